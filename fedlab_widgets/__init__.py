@@ -33,8 +33,8 @@ Median()
 """
 
 import contextlib
-import gc
 import os
+import pkgutil
 import sys
 import typing
 from importlib import import_module
@@ -43,24 +43,10 @@ from importlib import import_module
 # reads this at the process's first product; the cost was not measurable.
 os.environ.setdefault("MKL_CBWR", "AUTO")
 
-
-@contextlib.contextmanager
-def _no_garbage() -> typing.Iterator[None]:
-    """Imports make thousands of classes, and none is garbage: looking for some took a quarter of their time."""
-    usual, seldom = gc.get_threshold(), 500_000
-    gc.set_threshold(seldom)
-    try:
-        yield
-    finally:
-        if not gc.get_freeze_count():   # makes all of it old, without a look at it
-            gc.freeze()
-            gc.unfreeze()
-        if usual[0] != seldom:   # else another thread imports, and puts it back
-            gc.set_threshold(*usual)
-
+from .core import imports as _imports
 
 _IMPORTING = contextlib.ExitStack()
-_IMPORTING.enter_context(_no_garbage())
+_IMPORTING.enter_context(_imports.no_garbage())
 
 from .core import old_paths
 from .core.errors import BadInput
@@ -71,91 +57,31 @@ from .disparity.examples import canonical
 from .disparity.pid import decompose
 from .engine.executors import OneByOne, Stacked
 from .experiments.experiment import Evaluation, Experiment
-from .experiments.recipes import recipe
-from .parts import (
-    adapters,
-    aggregate,
-    attack,
-    bandits,
-    clustering,
-    correct,
-    diffusion,
-    distillation,
-    distribute,
-    encode,
-    fairness,
-    heavy_hitters,
-    local,
-    net,
-    network,
-    oracle,
-    partition,
-    personalise,
-    privatise,
-    probe,
-    prompts,
-    rank_voting,
-    schedule,
-    server,
-    synthetic_data,
-    task,
-    topology,
-)
-from .parts.adapters import *  # noqa: F403
-from .parts.aggregate import *  # noqa: F403  (each folder says in its __all__ which parts it has)
+from .parts import folders as _folders
 from .parts.aggregate.base import Aggregate
-from .parts.attack import *  # noqa: F403
 from .parts.attack.base import Attack
-from .parts.bandits import *  # noqa: F403
-from .parts.clustering import *  # noqa: F403
-from .parts.correct import *  # noqa: F403
 from .parts.correct.base import Correct
-from .parts.diffusion import *  # noqa: F403
-from .parts.distillation import *  # noqa: F403
-from .parts.distribute import *  # noqa: F403
 from .parts.distribute.base import Distribute
-from .parts.encode import *  # noqa: F403
 from .parts.encode.base import Encode
-from .parts.evaluate.accuracy import Accuracy
 from .parts.evaluate.base import Evaluate
-from .parts.evaluate.decomposition import Decomposition
-from .parts.evaluate.gaps import Gaps
-from .parts.evaluate.writing import Writing
-from .parts.fairness import *  # noqa: F403
 from .parts.fairness.base import Fairness
-from .parts.heavy_hitters import *  # noqa: F403
-from .parts.local import *  # noqa: F403
 from .parts.local.base import Local
-from .parts.net import *  # noqa: F403
 from .parts.net.base import Net
-from .parts.network import *  # noqa: F403
 from .parts.network.base import Network
-from .parts.oracle import *  # noqa: F403
-from .parts.partition import *  # noqa: F403
 from .parts.partition.base import Partition
-from .parts.personalise import *  # noqa: F403
 from .parts.personalise.base import Personalise
-from .parts.privatise import *  # noqa: F403
 from .parts.privatise.base import Privatise
-from .parts.probe import *  # noqa: F403
 from .parts.probe.base import Probe
-from .parts.prompts import *  # noqa: F403
-from .parts.rank_voting import *  # noqa: F403
-from .parts.schedule import *  # noqa: F403
 from .parts.schedule.base import Sampler, Schedule
-from .parts.server import *  # noqa: F403
 from .parts.server.base import Server
-from .parts.synthetic_data import *  # noqa: F403
-from .parts.task import *  # noqa: F403
 from .parts.task.base import Classification, Task
-from .parts.topology import *  # noqa: F403
 from .runs.run import Run, open_run, run
 from .runs.run_list import list_runs
 from .runs.session import stream
 from .runs.sweep import sweep
 from .runs.write_text import write
 
-# What is imported when it is asked for: the command line and scripts do without widgets, figures and sparse matrices.
+# Imported when they are asked for, as parts are: scripts do without widgets, and a lab without most methods.
 _LATER = {"Ray": ".engine.ray_executor", "check_part": ".contracts",
           "attack_success": ".runs.attack_success", "audit_privacy": ".runs.audit_privacy",
           "client_epsilons": ".runs.client_epsilons", "collect": ".runs.collect", "membership": ".runs.membership",
@@ -165,37 +91,37 @@ _LATER = {"Ray": ".engine.ray_executor", "check_part": ".contracts",
           "WhatIf": ".widgets.disparity.what_if",
           "accuracy_per_megabyte": ".runs.figures.accuracy_per_megabyte", "ask": ".widgets.course.ask",
           "frontier": ".disparity.limits", "limits": ".disparity.limits", "student": ".widgets.course.ask",
-          "tune": ".runs.tune", "wish": ".experiments.wishes.wish"}
+          "tune": ".runs.tune", "wish": ".experiments.wishes.wish", "recipe": ".experiments.recipes",
+          "Oracle": ".parts.oracle", "Topology": ".parts.topology", "from_texts": ".parts.prompts",
+          **dict.fromkeys(("from_arrays", "from_file", "from_folder", "from_frame", "from_graph"), ".parts.task"),
+          **dict.fromkeys(("max_sum_by_trees", "max_sum_recomputed", "prefix_sums"), ".parts.privatise")}
+_FOLDERS = [found.name for found in pkgutil.iter_modules(sys.modules[_imports.PARTS].__path__) if found.ispkg]
 
 
-def __getattr__(name: str) -> object:
+def __getattr__(name: str) -> typing.Any:
     if name in _LATER:
-        with contextlib.nullcontext() if __name__ + _LATER[name] in sys.modules else _no_garbage():
+        with contextlib.nullcontext() if __name__ + _LATER[name] in sys.modules else _imports.no_garbage():
             return getattr(import_module(_LATER[name], __name__), name)
+    if name == "__all__":
+        return sorted({*_AT_ONCE, *_LATER, *_folders.class_names()})
+    if name in _FOLDERS:
+        return import_module(f".parts.{name}", __name__)
+    if cls := _folders.built_in(name):
+        return cls
     if name in old_paths.OLD:
         return import_module(f".{name}", __name__)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 def __dir__() -> list[str]:
-    return sorted({*globals(), *_LATER})
+    return sorted({*globals(), *_FOLDERS, *__getattr__("__all__")})
 
 
-__all__ = [
-    "ClientExplorer",
-    "Accuracy", "Aggregate", "Attack", "BadInput", "Classification", "Correct", "Decomposition", "Distribute", "Encode",
-    "Evaluate", "Evaluation", "Experiment", "Fairness", "Gaps", "Lab", "LimitsPanel", "Local", "Net", "Network",
-    "OneByOne", "Partition", "Personalise", "Privatise", "Probe", "Ray", "Run", "RunsTable", "Sampler", "Schedule",
-    "Server", "Stacked", "SweepPanel", "Task", "WhatIf", "Writing",
-    "accuracy_per_megabyte", "ask", "attack_success", "audit", "audit_privacy", "canonical", "catalogue", "check_part",
-    "client_epsilons", "collect", "decompose", "frontier", "limits", "list_runs", "membership", "open_run", "part",
-    "recipe", "run", "stream", "student", "sweep", "tune", "verify_participation", "wish", "write",
-    *adapters.__all__,
-    *aggregate.__all__, *attack.__all__, *bandits.__all__, *clustering.__all__, *correct.__all__, *distribute.__all__,
-    *encode.__all__, *fairness.__all__, *heavy_hitters.__all__, *local.__all__, *net.__all__, *network.__all__,
-    *oracle.__all__, *partition.__all__, *personalise.__all__, *privatise.__all__, *probe.__all__,
-    *rank_voting.__all__, *schedule.__all__, *server.__all__, *synthetic_data.__all__, *task.__all__,
-    *topology.__all__, *diffusion.__all__, *distillation.__all__, *prompts.__all__,
+_AT_ONCE = [
+    "Aggregate", "Attack", "BadInput", "Classification", "Correct", "Distribute", "Encode", "Evaluate", "Evaluation",
+    "Experiment", "Fairness", "Local", "Net", "Network", "OneByOne", "Partition", "Personalise", "Privatise", "Probe",
+    "Run", "Sampler", "Schedule", "Server", "Stacked", "Task",
+    "audit", "canonical", "catalogue", "decompose", "list_runs", "open_run", "part", "run", "stream", "sweep", "write",
 ]
 
 old_paths.keep(sys.modules[__name__])

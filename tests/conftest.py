@@ -40,6 +40,7 @@ if shell := shutil.which("chromium-headless-shell"):   # for figures and PDF: it
     os.environ.setdefault("BROWSER_PATH", shell)
 sys.path.insert(0, str(Path(__file__).with_name("absent")))
 os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, (os.environ.get("PYTHONPATH"), sys.path[0])))
+fl.catalogue()   # all of it, before a test keeps it and puts it back
 gc.set_threshold(50_000, 10, 10)   # looking for garbage each time that a test had made 700 things took 4 %
 
 # --- which tests are quick, and which files begin -------------------------------------------------------------------

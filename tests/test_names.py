@@ -30,8 +30,10 @@ def test_all_names_what_is_there_and_no_more():
     there = {name for name, value in vars(fl).items()
              if not name.startswith("_") and not isinstance(value, types.ModuleType)}
     assert len(set(fl.__all__)) == len(fl.__all__)
+    parts = [cls.__name__ for shelf in fl.catalogue().values() for cls in shelf.values()
+             if cls.__module__.startswith("fedlab_widgets.")]
     # Recipes and slots are folders and functions of one name; the function is what counts.
-    there = (there | set(fl._LATER)) - {"import_module"}   # imported when they are asked for
+    there = {*there, *fl._LATER, *parts} - {"import_module"}
     assert there == {n for n in fl.__all__ if not isinstance(getattr(fl, n), types.ModuleType)}
     assert set(PROMISED) <= set(fl.__all__)
 

@@ -33,8 +33,10 @@ def serve(listening: int) -> None:
     import scipy.stats  # noqa: F401
     import sklearn.datasets  # noqa: F401
 
-    import fedlab_widgets.widgets.lab.lab  # noqa: F401
+    import fedlab_widgets.widgets.form.method
+    import fedlab_widgets.widgets.lab.lab
 
+    fedlab_widgets.catalogue()
     gc.freeze()   # else each kernel looks through all of it for garbage, and so copies its pages
     gc.enable()
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)   # no zombies

@@ -15,6 +15,7 @@ from ..core.errors import BadInput
 from ..core.part import Part, catalogue
 from ..experiments.experiment import Experiment
 from ..parts.aggregate import Mean
+from ..parts.folders import class_names
 from .rules import Broken, contract, need
 from .toy import beside
 
@@ -62,7 +63,7 @@ def json(case):
     import fedlab_widgets as fl
 
     cls = type(case.part)
-    names = dict(vars(fl))
+    names = {name: getattr(fl, name) for name in (*class_names(), "recipe")} | vars(fl)
     if cls.__module__.split(".")[0] != fl.__name__:
         names[cls.__name__] = cls
     cls.model_json_schema()

@@ -94,12 +94,7 @@ class OldPaths(MetaPathFinder, Loader):
 
 
 def keep(package: ModuleType) -> None:
-    """Let old paths be imported from now on, and parts of a system be found in their slot's folder as well."""
-    for slot, shelf in package.catalogue().items():
-        for cls in shelf.values():
-            folder = vars(package).get(slot)
-            if folder is not None and not hasattr(folder, cls.__name__):
-                setattr(folder, cls.__name__, cls)
+    """Let old paths be imported from now on."""
     for name in OLD:
         if callable(vars(package).get(name)):   # importing the module `run` must not replace the function `run`
             sys.modules[f"{PACKAGE}.{name}"] = module_at(OLD[name])

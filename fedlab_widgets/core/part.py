@@ -7,13 +7,10 @@ from __future__ import annotations
 
 import difflib
 import inspect
-import pkgutil
 import re
-import sys
 import warnings
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
-from importlib import import_module
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 from weakref import WeakSet
 
@@ -31,6 +28,7 @@ from pydantic_core import InitErrorDetails, PydanticCustomError
 
 from .errors import BadInput
 from .field_errors import field_at, sentence
+from .imports import PARTS, import_parts
 
 if TYPE_CHECKING:
     from .types import View
@@ -175,6 +173,7 @@ def parts_in(spec: Spec) -> Iterator[Part]:
 
 
 _CATALOGUE: dict[str, dict[str, type[Part]]] = {}
+_BUILT_IN: dict[str, type[Part]] = {}
 WATCHERS: WeakSet = WeakSet()   # open forms, whose menus show a new part at once
 
 
@@ -187,12 +186,19 @@ def part(cls: type[Part]) -> type[Part]:
     for words in ("phrase", "when"):   # those of another part would say what this one no longer does
         if words not in vars(cls):
             setattr(cls, words, getattr(Part, words))
+    built_in = cls.__module__.startswith(f"{PARTS}.")
+    if not built_in:
+        import_parts()   # one of them may hold the name
     shelf = _CATALOGUE.setdefault(cls.slot, {})
     holder = shelf.get(cls.name)
     if holder is not None and holder.__module__ != cls.__module__:
         raise BadInput(f"{cls.slot} has a part {cls.name!r} already, from {holder.__module__}; "
                        f"give the class {cls.__name__} another name")
     shelf[cls.name] = cls
+    if built_in:
+        _BUILT_IN[cls.__name__] = cls
+        if holder is None:   # no news to a form: who makes a menu imports all parts first
+            return cls
     for form in tuple(WATCHERS):
         try:
             form.refresh()
@@ -201,15 +207,9 @@ def part(cls: type[Part]) -> type[Part]:
     return cls
 
 
-def parts_of(package: str) -> list[str]:
-    """Import every file of a folder, and give the folder its parts: a new part is one file, entered nowhere else."""
-    folder = sys.modules[package]
-    for found in pkgutil.iter_modules(folder.__path__, f"{package}."):
-        import_module(found.name)
-    parts = {cls.__name__: cls for shelf in _CATALOGUE.values() for cls in shelf.values()
-             if cls.__module__.startswith(f"{package}.")}
-    vars(folder).update(parts)
-    return sorted(parts)
+def imported_parts() -> dict[str, type[Part]]:
+    """The package's own parts by class name, as far as their files are imported."""
+    return _BUILT_IN.copy()
 
 
 def catalogue(slot: str | None = None) -> dict:
@@ -218,6 +218,7 @@ def catalogue(slot: str | None = None) -> dict:
     >>> catalogue("aggregate")["median"].__name__
     'Median'
     """
+    import_parts()
     if slot is None:
         return {name: dict(sorted(shelf.items())) for name, shelf in sorted(_CATALOGUE.items())}
     if slot not in _CATALOGUE:
@@ -225,11 +226,17 @@ def catalogue(slot: str | None = None) -> dict:
     return dict(sorted(_CATALOGUE[slot].items()))
 
 
+def _shelf(slot: str) -> dict[str, type[Part]]:
+    import_parts()
+    return _CATALOGUE.get(slot, {})
+
+
 def lookup(slot: str, name: Any) -> type[Part]:
     """The class that a slot knows under a name; hyphens and capitals do not matter."""
-    shelf = _CATALOGUE.get(slot, {})
-    found = shelf.get(str(name).lower().replace("-", "_"))
+    key = str(name).lower().replace("-", "_")
+    found = _CATALOGUE.get(slot, {}).get(key) or _shelf(slot).get(key)
     if found is None:
+        shelf = _shelf(slot)
         near = difflib.get_close_matches(str(name), shelf, 1)
         hint = f"did you mean {near[0]!r}?" if near else "a part of your own must be defined before it is named"
         raise PydanticCustomError("worded", "is none of {names}; {hint}",
@@ -250,7 +257,7 @@ def slot(base: type[Part]):
         if not isinstance(value, dict) or "part" not in value:
             raise PydanticCustomError(
                 "worded", "is no part of the slot {slot}; give a part, its name, or an object with \"part\": "
-                "one of {names}", {"slot": base.slot, "names": ", ".join(sorted(_CATALOGUE.get(base.slot, {})))})
+                "one of {names}", {"slot": base.slot, "names": ", ".join(sorted(_shelf(base.slot)))})
         cls = lookup(base.slot, value["part"])
         try:
             return cls.model_validate({k: v for k, v in value.items() if k != "part"})
@@ -273,7 +280,7 @@ def worded(cls: type[Spec], error: ValidationError) -> ValidationError:
         loc, text = line["loc"], line["msg"]
         if line["type"] != "worded":
             owner, name, loc = field_at(cls, loc)
-            text = sentence(owner, name, line, _CATALOGUE.get(getattr(owner, "slot", ""), {}))
+            text = sentence(owner, name, line, _shelf(getattr(owner, "slot", "")))
         details = InitErrorDetails(type=PydanticCustomError("worded", "{text}", {"text": text}), loc=loc,
                                    input=line["input"])
         if not any(said[:len(loc)] == loc for said in lines):   # one sentence a field, or its wrong items

@@ -11,34 +11,37 @@ from pydantic_core import PydanticCustomError
 
 from ..core.errors import BadInput
 from ..core.part import Part, Spec, bad_input, is_current, parts_in, slot, slots, worded
-from ..parts.aggregate import Mean
 from ..parts.aggregate.base import Aggregate
+from ..parts.aggregate.mean import Mean
 from ..parts.attack.base import Attack
 from ..parts.distillation.different_nets import DifferentNets
-from ..parts.distribute import Broadcast
 from ..parts.distribute.base import Distribute
-from ..parts.encode import Update
+from ..parts.distribute.broadcast import Broadcast
 from ..parts.encode.base import Encode
-from ..parts.evaluate import Accuracy, Decomposition, Gaps
+from ..parts.encode.update import Update
+from ..parts.evaluate.accuracy import Accuracy
 from ..parts.evaluate.base import Evaluate
+from ..parts.evaluate.decomposition import Decomposition
+from ..parts.evaluate.gaps import Gaps
 from ..parts.fairness.base import Fairness
-from ..parts.local import SGD
 from ..parts.local.base import Local
-from ..parts.net import MLP
+from ..parts.local.sgd import SGD
 from ..parts.net.base import Net
-from ..parts.network import Instant
+from ..parts.net.mlp import MLP
 from ..parts.network.base import Network
-from ..parts.partition import ByGroup, Natural
+from ..parts.network.instant import Instant
 from ..parts.partition.base import Partition
+from ..parts.partition.by_group import ByGroup
+from ..parts.partition.natural import Natural
 from ..parts.personalise.base import Personalise
 from ..parts.privatise.base import Privatise
 from ..parts.probe.base import Probe
-from ..parts.schedule import Lockstep
 from ..parts.schedule.base import Schedule
-from ..parts.server import Apply
+from ..parts.schedule.lockstep import Lockstep
+from ..parts.server.apply import Apply
 from ..parts.server.base import Server
-from ..parts.task import Adult
 from ..parts.task.base import Task
+from ..parts.task.shipped import Adult
 from .changes import draft, put
 
 SCHEMA = 1

@@ -6,7 +6,7 @@ from functools import lru_cache
 from typing import Any
 
 from ..core.part import Part, Spec
-from ..parts.task import Arrays
+from ..parts.task.arrays import Arrays
 
 WIDTH = 100   # columns that a call may take on one line
 

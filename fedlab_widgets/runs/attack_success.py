@@ -10,7 +10,7 @@ from ..core.errors import BadInput
 from ..core.threads import one_thread
 from ..disparity.reading import Rate, wilson
 from ..engine.build_world import pick_device, world_of
-from ..parts.attack import Backdoor
+from ..parts.attack.backdoor import Backdoor
 
 
 @dataclass(frozen=True)

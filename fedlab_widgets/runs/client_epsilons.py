@@ -29,7 +29,7 @@ def client_epsilons(run) -> pd.DataFrame:
     Source: Abadi et al. 2016; parallel composition, McSherry 2009 (remembered).
     """
     from ..core.events import RoundEnded, Started
-    from ..parts.local import PrivateSGD
+    from ..parts.local.private_sgd import PrivateSGD
     from ..parts.privatise.local_noise import LocalNoise
 
     e, table = run.experiment, run.clients

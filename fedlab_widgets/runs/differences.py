@@ -13,7 +13,6 @@ from functools import lru_cache
 from typing import Any
 
 from ..experiments.experiment import Experiment
-from ..experiments.recipes import BOOK
 
 Settings = Mapping[str, Any]   # dotted path -> a value that JSON knows; of a part its name, and its fields below that
 
@@ -128,6 +127,8 @@ def _rank(path: str) -> int:
 @lru_cache(maxsize=128)
 def _usual(name: str) -> dict[str, Any]:
     """The settings of the recipe of a name, or of the default experiment."""
+    from ..experiments.recipes import BOOK
+
     experiment = BOOK[name].experiment if name in BOOK else Experiment()
     usual = {path: _key(value) for path, value in settings(json.loads(experiment.to_json())).items()}
     return usual | {"name": "fedavg"}

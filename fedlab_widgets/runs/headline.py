@@ -11,9 +11,9 @@ from ..core.errors import BadInput
 from ..core.events import Started
 from ..disparity import reading
 from ..disparity.reading import percent
-from ..drawing.lines_svg import Line, picture
 from ..drawing.view_html import page
 from . import answers
+from .accuracy_picture import accuracy_picture
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -61,11 +61,7 @@ def html(run: Run) -> str:
         said += [*made(run, read.iloc[-1]), accuracy(run, read.iloc[-1]), f"{told}." if (told := seeds(run)) else ""]
         with suppress(BadInput):   # no groups, or nobody is favoured
             said.append(reading.headline(reading.read(run.predictions(), draws=0)))
-        rounds = read["round"].tolist()
-        drawn = picture([Line("always the commonest answer", rounds, [run.majority] * len(rounds), "soft", "9 5", 1.5),
-                         Line("worst client", rounds, read.worst_client.tolist(), "vermillion", "2 3"),
-                         Line("mean client", rounds, read.mean_client.tolist(), "blue", "7 4"),
-                         Line("test set", rounds, read.accuracy.tolist(), width=3)], "accuracy")
+        drawn = accuracy_picture(run)
     drawn = page({name: run.views.get(name, []) for name in run.experiment.net.makes}) or drawn
     place = f"Run folder: <code>{escape(str(run.path))}</code>"
     return f'<div style="max-width:46rem"><p>{escape(" ".join(filter(None, said)))}</p>{drawn}<p>{place}</p></div>'

@@ -13,8 +13,8 @@ from ..core.events import Started
 from ..core.text import listed, span
 from ..disparity.reading import METHOD, Rate, read, signed, wilson
 from ..engine.forecast import size
-from ..parts.privatise import CorrelatedNoise
-from ..parts.schedule import Full
+from ..parts.privatise.correlated_noise import CorrelatedNoise
+from ..parts.schedule.samplers import Full
 from .participation import verify_participation
 from .placement import moved
 from .predictions import private_of

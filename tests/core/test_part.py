@@ -1,6 +1,5 @@
 """Parts of users' own: methods under the names of earlier releases, and a new part as one file."""
 
-import importlib
 
 import pytest
 
@@ -101,16 +100,3 @@ def test_distribute_under_earlier_names():
                    for part in (Earlier, fl.KeepLayers))
     assert calls == ["heard", "at_home", "after"] * 2
     assert mine == house
-
-
-def test_a_new_part_is_one_file(tmp_path, monkeypatch):
-    """A folder takes every part that a file in it defines; what the file only imports stays where it is."""
-    folder = tmp_path / "slot_of_this_test"
-    folder.mkdir()
-    (folder / "__init__.py").write_text("from fedlab_widgets.core.part import parts_of\n__all__ = parts_of(__name__)\n")
-    (folder / "halved.py").write_text(
-        "import fedlab_widgets as fl\nfrom fedlab_widgets import Mean\n\n\n@fl.part\nclass HalvedMean(fl.Aggregate):\n"
-        "    def finish(self, total, weights, expected):\n        return total / 2\n")
-    monkeypatch.syspath_prepend(tmp_path)
-    taken = importlib.import_module("slot_of_this_test")
-    assert taken.__all__ == ["HalvedMean"] and fl.catalogue("aggregate")["halved_mean"] is taken.HalvedMean

@@ -6,7 +6,7 @@ from torch import Tensor
 
 from ...core.part import part
 from ...core.types import Combined, Kind, Memory, Table, View
-from ..server import Apply
+from ..server.apply import Apply
 from .base import Aggregate
 from .mask_overlap import choose, overlaps
 from .row_math import gathered

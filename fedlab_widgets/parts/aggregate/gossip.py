@@ -8,9 +8,9 @@ from torch import Tensor
 from ...core.part import part, slot
 from ...core.types import Cohort, Combined, Memory, Table, View
 from ...core.world import World
-from ..server import Apply
-from ..topology import Regular, Topology
-from ..topology.base import among, mixing, pieces
+from ..server.apply import Apply
+from ..topology.base import Topology, among, mixing, pieces
+from ..topology.regular import Regular
 from .base import Aggregate
 from .weight_variances import share, spans, stretched, variances
 

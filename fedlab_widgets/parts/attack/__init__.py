@@ -1,5 +1,5 @@
 """What liars do; `access` says what they must be able to see or change for it."""
 
-from ...core.part import parts_of
+from ..folders import parts_of
 
-__all__ = parts_of(__name__)
+__getattr__, __dir__ = parts_of(__name__)

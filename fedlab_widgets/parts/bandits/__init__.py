@@ -1,5 +1,5 @@
 """Private linear bandits: silos that choose for one user after another."""
 
-from ...core.part import parts_of
+from ..folders import parts_of
 
-__all__ = parts_of(__name__)
+__getattr__, __dir__ = parts_of(__name__)

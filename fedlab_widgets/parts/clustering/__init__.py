@@ -1,5 +1,5 @@
 """Models for kinds of clients that nobody knows beforehand: branches of one net."""
 
-from ...core.part import parts_of
+from ..folders import parts_of
 
-__all__ = parts_of(__name__)
+__getattr__, __dir__ = parts_of(__name__)

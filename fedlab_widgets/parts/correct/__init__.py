@@ -1,5 +1,5 @@
 """Corrections of local steps against drift; they go into `local.correct`."""
 
-from ...core.part import parts_of
+from ..folders import parts_of
 
-__all__ = parts_of(__name__)
+__getattr__, __dir__ = parts_of(__name__)

@@ -1,5 +1,5 @@
 """Clients that exchange answers instead of weights, and so may have different nets."""
 
-from ...core.part import parts_of
+from ..folders import parts_of
 
-__all__ = parts_of(__name__)
+__getattr__, __dir__ = parts_of(__name__)

@@ -1,6 +1,6 @@
 """Readings of the model: each is a function of one table of counts."""
 
-from ...core.part import parts_of
 from ...disparity.pid import decompose
+from ..folders import parts_of
 
-__all__ = ["decompose", *parts_of(__name__)]
+__getattr__, __dir__ = parts_of(__name__, decompose)

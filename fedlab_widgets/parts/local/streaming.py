@@ -6,8 +6,10 @@ from pydantic import Field
 from ...core.layout import Columns, Layout
 from ...core.part import part
 from ...core.types import Memory, Table, Trained, View
-from ..distribute import Broadcast, Changes
-from ..schedule import Full, Lockstep
+from ..distribute.broadcast import Broadcast
+from ..distribute.changes import Changes
+from ..schedule.lockstep import Lockstep
+from ..schedule.samplers import Full
 from .adam_loop import Adam
 
 SEEN = 64   # clients, at most, whose weights are looked at for a live reading

@@ -1,5 +1,5 @@
 """How long the model and what clients learn are on their way, in seconds."""
 
-from ...core.part import parts_of
+from ..folders import parts_of
 
-__all__ = parts_of(__name__)
+__getattr__, __dir__ = parts_of(__name__)

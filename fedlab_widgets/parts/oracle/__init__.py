@@ -1,6 +1,6 @@
 """How users report a value of theirs under local differential privacy, and what many reports tell."""
 
-from ...core.part import parts_of
+from ..folders import parts_of
 from .base import Oracle
 
-__all__ = ["Oracle", *parts_of(__name__)]
+__getattr__, __dir__ = parts_of(__name__, Oracle)

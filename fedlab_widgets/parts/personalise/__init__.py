@@ -1,5 +1,5 @@
 """Models of the clients' own, beside the one that is trained together; they go into `personalise`."""
 
-from ...core.part import parts_of
+from ..folders import parts_of
 
-__all__ = parts_of(__name__)
+__getattr__, __dir__ = parts_of(__name__)

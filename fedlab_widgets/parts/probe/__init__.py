@@ -1,5 +1,5 @@
 """What a curious server reads from what it is sent: rows, labels, who was in the training set."""
 
-from ...core.part import parts_of
+from ..folders import parts_of
 
-__all__ = parts_of(__name__)
+__getattr__, __dir__ = parts_of(__name__)

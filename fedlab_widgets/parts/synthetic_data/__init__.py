@@ -1,5 +1,5 @@
 """Synthetic rows from private counts: the table, what silos count, its noise, and the search for rows that fit."""
 
-from ...core.part import parts_of
+from ..folders import parts_of
 
-__all__ = parts_of(__name__)
+__getattr__, __dir__ = parts_of(__name__)

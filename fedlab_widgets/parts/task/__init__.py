@@ -1,9 +1,9 @@
 """What is learned: data sets and their loss."""
 
-from ...core.part import parts_of
+from ..folders import parts_of
 from .arrays import from_arrays
 from .folder import from_folder
 from .frame import from_file, from_frame
 from .graph import from_graph
 
-__all__ = ["from_arrays", "from_file", "from_folder", "from_frame", "from_graph", *parts_of(__name__)]
+__getattr__, __dir__ = parts_of(__name__, from_arrays, from_file, from_folder, from_frame, from_graph)

@@ -1,6 +1,6 @@
 """Who is linked to whom, where there is no server."""
 
-from ...core.part import parts_of
+from ..folders import parts_of
 from .base import Topology
 
-__all__ = ["Topology", *parts_of(__name__)]
+__getattr__, __dir__ = parts_of(__name__, Topology)

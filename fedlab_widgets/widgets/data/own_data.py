@@ -9,9 +9,9 @@ from collections.abc import Callable
 import ipywidgets as w
 
 from ...core.errors import BadInput
-from ...parts.partition import Natural
 from ...parts.partition.base import Partition
-from ...parts.task import Arrays
+from ...parts.partition.natural import Natural
+from ...parts.task.arrays import Arrays
 from ...parts.task.frame import from_frame, plan
 from ..kit.explain import explained
 from ..kit.style import Names

@@ -14,7 +14,11 @@ from IPython.display import HTML, display
 from ...disparity import reading, reading_html
 from ...disparity.predictions import Predictions
 from ...disparity.private_tables import Private
-from ...parts.partition import IID, ByGroup, Dirichlet, Masked, Natural
+from ...parts.partition.by_group import ByGroup
+from ...parts.partition.dirichlet import Dirichlet
+from ...parts.partition.iid import IID
+from ...parts.partition.masked import Masked
+from ...parts.partition.natural import Natural
 from ..kit.controls import Scale, Slider
 from ..kit.explain import explained
 from ..kit.field_texts import spelled

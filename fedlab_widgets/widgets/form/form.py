@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import html
 from collections.abc import Mapping
 from functools import cached_property
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import ipywidgets as w
 import traitlets
@@ -13,30 +12,13 @@ import traitlets
 from ...core.errors import BadInput
 from ...core.part import WATCHERS
 from ...experiments.experiment import Experiment
-from ...experiments.recipes import BOOK, GROUPS
 from ..kit import field_texts
-from ..kit.controls import Kind
-from ..kit.menu import Menu
 from ..kit.style import Names
 from .fields import Field, Node, bury
-from .form_state import (
-    METHOD,
-    SECTIONS,
-    USUAL,
-    FormState,
-    decided,
-    differences,
-    fitting,
-    held,
-    slots_of,
-    value_at,
-)
-from .menu_groups import grouped
-from .quick_starts import STARTS
-from .remedies import Remedies
-from .search import Search
-from .section import Section
-from .task_field import TaskField
+from .form_state import SECTIONS, USUAL, FormState, value_at
+
+if TYPE_CHECKING:   # a lab opens with its form closed, and without the recipes and parts of its menus
+    from .section import Section
 
 
 class Form(w.VBox):
@@ -63,6 +45,11 @@ class Form(w.VBox):
     @cached_property
     def sections(self) -> dict[str, Section]:
         """The lines of the form by their titles, made when somebody wants to see them."""
+        from .method import Method
+        from .remedies import Remedies
+        from .section import Section
+        from .task_field import TaskField
+
         makers = {"method": lambda: Method(self.host, self.choose_method), "fairness": lambda: Remedies(self.host),
                   "task": lambda: TaskField(
             self.host, "task", field_texts.label(Experiment, "task"), field_texts.of_field(Experiment, "task"))}
@@ -77,6 +64,8 @@ class Form(w.VBox):
 
     def unfold(self) -> None:
         """Put the lines into the page."""
+        from .search import Search
+
         if not self.children:
             search = [] if self.only else [Search(self)]
             self.children = (*search, *(section.box for section in self.sections.values()), Names())
@@ -172,77 +161,6 @@ class Form(w.VBox):
 
     def choose_method(self, name: str) -> None:
         """Take back what the former method set, where it still stands, and set what this one does."""
-        e = self.host.experiment
-        brought = slots_of(name)[0 if "task" in slots_of(name) else 1:]   # data of its own come with their partition
-        if e.name not in BOOK:   # a quick start, or a method of the user's own: nobody knows what of it to keep
-            self.before = {}
-            slots = (*brought, "attack", "name")
-            self.host.submit_all({slot: getattr(BOOK[name].experiment, slot) for slot in slots}, "method")
-            return
-        changes = {path: self.before.get(path, value_at(USUAL, path))
-                   for path, value in decided(e.name).items() if held(e, path, value)}
-        before = {}
-        for path, value in decided(name).items():
-            path, value = fitting(e, path, value, BOOK[name].experiment)
-            if path:
-                before[path] = changes.get(path, value_at(e, path))
-                if inside := {p: changes.pop(p) for p in [*changes] if p.startswith(f"{path}.")}:
-                    before[path] = value_at(self.host.tried(inside)[0] or e, path)   # fields of a part that goes
-                changes[path] = value
-        changes["name"] = name
-        self.before = before
-        if self.host.submit_all(changes, "method", waits=False):   # the user's own does not go with it: as it stands
-            whole = {slot: getattr(BOOK[name].experiment, slot) for slot in (*brought, "name")}
-            if self.host.submit_all(whole, "method", waits=False):   # nor does the user's net
-                self.host.submit_all(whole | {"net": BOOK[name].experiment.net}, "method")
+        from .method import choose
 
-
-QUICK = {quick.experiment.name: quick.title for quick in STARTS}
-
-
-def called(e: Experiment, path: str) -> str:
-    """What the form calls a field: "aggregator", "local training: step size"."""
-    slot, *inner = path.split(".")
-    owner = value_at(e, path.rpartition(".")[0]) if inner else e
-    last = [field_texts.label(type(owner), inner[-1])] if inner else []
-    return ": ".join([field_texts.label(Experiment, slot), *last])
-
-
-class Method(Field):
-    """The recipes as a menu; beneath it what the chosen one is for, and what was changed since.
-
-    None is ever off: a method takes back what the one before set, and brings what it needs.
-    """
-
-    def __init__(self, host: FormState, chosen):
-        self.chosen = chosen
-        super().__init__(host, "method", "method", field_texts.explain("method"), Kind(Menu, str, str))
-        self.says = w.HTML(layout=host.wide).add_class("fl-says")
-        self.box = w.VBox((self.row, self.says), layout=host.wide)
-
-    def show(self, value):
-        names, groups = grouped(GROUPS, BOOK, lambda name: BOOK[name].tag)
-        names += [] if value in BOOK else [value]
-        self.control.offer([(name, name) for name in names], value, groups)
-        super().show(value)
-        about = f"{BOOK[value].says}. {BOOK[value].when}" if value in BOOK else (
-            f"The quick start “{QUICK[value]}”. Choosing a method takes back what it set. " if value in QUICK else
-            "A method of your own. ")
-        self.says.value = html.escape(about[0].upper() + about[1:] + self._apart(value))
-
-    def _apart(self, name: str) -> str:
-        """What is not as the recipe has it, so that the name promises nothing that is not there."""
-        if name not in BOOK:
-            return ""
-        e, book = self.host.experiment, BOOK[name].experiment
-        apart = [called(e, p) for slot in (*METHOD[1:], "attack")
-                 for p, _ in differences(getattr(book, slot), getattr(e, slot), slot)]
-        return f"Changed since: {', '.join(dict.fromkeys(apart))}." if apart else ""
-
-    def refresh(self):
-        with self.host.silence():
-            self.show(self.host.experiment.name)
-
-    def _typed(self, change):
-        if not self.host.quiet and change.new in BOOK:
-            self.chosen(change.new)
+        self.before = choose(self.host, name, self.before)

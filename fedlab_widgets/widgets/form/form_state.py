@@ -15,8 +15,7 @@ from ...core.part import Part
 from ...core.text import listed
 from ...engine.build_world import rows_of
 from ...experiments.experiment import Experiment
-from ...experiments.paths import differences, value_at
-from ...experiments.recipes import BOOK
+from ...experiments.paths import value_at
 from ..kit import field_texts
 
 USUAL = Experiment()
@@ -35,23 +34,6 @@ SECTIONS = {"Data": ("task", "task.*"), "Clients": ("partition",), "Method": ("m
             "Fairness": ("fairness", "evaluate.readings"), "Attacks": ("attack", "probe"),
             "What is sent": ("encode", "network"), "Privacy": ("privatise",), "Server": ("aggregate", "server"),
             "Everything else": ()}
-
-
-def slots_of(name: str) -> tuple[str, ...]:
-    """What a method decides; one that is about other data than the default experiment's brings them, and the net. A
-    net that its training cannot do without comes in any case."""
-    e = BOOK[name].experiment
-    own = type(e.task) is not type(USUAL.task)
-    needed = own or any(e.local.misfits(e.model_copy(update={"net": USUAL.net})))
-    return (*METHOD, *(("task",) if own else ()), *(("net", "rounds") if needed else ()))
-
-
-def decided(name: str) -> dict[str, Any]:
-    """What a method sets, by path: where its recipe differs from the default experiment."""
-    if name not in BOOK:
-        return {}
-    other = BOOK[name].experiment
-    return {p: v for slot in slots_of(name) for p, v in differences(getattr(USUAL, slot), getattr(other, slot), slot)}
 
 
 class FormState:
@@ -179,6 +161,8 @@ class FormState:
         return found
 
     def _beside(self, changes: dict[str, Any]) -> tuple[tuple[str, ...], dict[str, Any]] | None:
+        from ...experiments.recipes import BOOK
+
         tried = []
         books = [b.experiment for b in BOOK.values() if all(_has(b.experiment, p, v) for p, v in changes.items())]
         free = [slot for slot in (*METHOD[1:], "net") if slot not in map(_first, changes)]
@@ -227,21 +211,3 @@ def _has(e: Experiment, path: str, choice: Any) -> bool:
         return False
     return isinstance(name, str) and name in [
         part.name for part in (there if isinstance(there, tuple) else (there,)) if isinstance(part, Part)]
-
-
-def held(e: Experiment, path: str, value: Any) -> bool:
-    """Whether a path still has this value."""
-    try:
-        return value_at(e, path) == value
-    except (AttributeError, IndexError):
-        return False
-
-
-def fitting(e: Experiment, path: str, value: Any, recipe: Experiment) -> tuple[str, Any]:
-    """A path as it is, or its whole slot where the user has another part there; of a partition then nothing."""
-    try:
-        value_at(e, path)
-        return path, value
-    except (AttributeError, IndexError):
-        slot = path.split(".")[0]
-        return ("", None) if slot == "partition" else (slot, getattr(recipe, slot))

@@ -13,7 +13,7 @@ from ...core import seeds
 from ...core.threads import one_thread
 from ...engine.build_world import counted, rows_of, set_aside
 from ...experiments.experiment import Experiment
-from ...parts.partition import ByGroup
+from ...parts.partition.by_group import ByGroup
 from ...parts.partition.natural import client_names
 
 

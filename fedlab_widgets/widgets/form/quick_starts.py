@@ -5,12 +5,18 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from ...experiments.experiment import Experiment
-from ...experiments.recipes import recipe
-from ...parts.attack import SignFlip
-from ...parts.local import SGD
-from ...parts.partition import IID, ByFeature, Dirichlet
-from ...parts.probe import GradientInversion
-from ...parts.task import Digits, Points
+from ...parts.aggregate.mean import Mean
+from ...parts.attack.sign_flip import SignFlip
+from ...parts.local.sgd import SGD
+from ...parts.partition.by_feature import ByFeature
+from ...parts.partition.dirichlet import Dirichlet
+from ...parts.partition.iid import IID
+from ...parts.privatise.gaussian import Gaussian
+from ...parts.probe.gradient_inversion import GradientInversion
+from ...parts.schedule.lockstep import Lockstep
+from ...parts.schedule.samplers import Poisson
+from ...parts.task.points import Points
+from ...parts.task.shipped import Digits
 
 
 @dataclass(frozen=True)
@@ -42,9 +48,10 @@ STARTS = (
     QuickStart("What does privacy cost?",
                "Fifty clients share what they learn at epsilon 3. What does the model know without? (More, Privacy: "
                "none)",
-               recipe("dp-fedavg").changed(**{"name": "privacy-costs", "task": Digits(), "partition": IID(clients=50),
-                                              "schedule.sampler.q": 0.5, "local.batch": 16,
-                                              "privatise.epsilon": 3.0})),
+               Experiment(name="privacy-costs", task=Digits(), partition=IID(clients=50),
+                          schedule=Lockstep(sampler=Poisson(q=0.5)), local=SGD(epochs=2, batch=16),
+                          privatise=Gaussian(clip=0.5, epsilon=3.0),
+                          aggregate=Mean(weights="uniform", denominator="expected"))),
     QuickStart("What does the server see?",
                "No client sends pictures. Yet the server draws one back from what a client learned. Tick a defence.",
                Experiment(name="what-the-server-sees", task=Digits(), partition=IID(clients=8),

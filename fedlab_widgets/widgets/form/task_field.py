@@ -9,8 +9,10 @@ from ...core.part import catalogue
 from ...engine.build_world import rows_of
 from ...experiments.experiment import Experiment
 from ...experiments.recipes import BOOK
-from ...parts.partition import IID, ByGroup, Natural
-from ...parts.task import Arrays
+from ...parts.partition.by_group import ByGroup
+from ...parts.partition.iid import IID
+from ...parts.partition.natural import Natural
+from ...parts.task.arrays import Arrays
 from ...parts.task.base import Task
 from ..kit import field_texts
 from .fields import PartField

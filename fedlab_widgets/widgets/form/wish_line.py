@@ -16,7 +16,8 @@ from ...experiments.paths import value_at
 from ...runs.session import ready
 from ..kit.explain import files
 from ..kit.field_texts import brief
-from .form import Form, called
+from .form import Form
+from .method import called
 
 if TYPE_CHECKING:
     from ...experiments.wishes.wish import Change

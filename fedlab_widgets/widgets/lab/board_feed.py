@@ -11,9 +11,9 @@ from ...core.language import numerals, translate
 from ...core.part import Part
 from ...engine.evaluation import accuracies
 from ...experiments.experiment import Experiment
+from ...experiments.paths import differences, value_at
 from ...runs.answers import Answer, difference
 from ...runs.predictions import favourable_of
-from ..form.form_state import differences, value_at
 from ..kit import field_texts
 from ..runs.runner import AT_WORK, Phase
 from .board import Board

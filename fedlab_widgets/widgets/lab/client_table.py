@@ -24,8 +24,8 @@ from ...core.threads import one_thread
 from ...drawing.theme import COLOURS
 from ...engine.plan import liars
 from ...experiments.experiment import Experiment
-from ...parts.attack import SignFlip
 from ...parts.attack.base import Attack
+from ...parts.attack.sign_flip import SignFlip
 from ..form.partition_preview import Preview
 from ..kit import field_texts
 from ..kit.explain import files, page

@@ -23,7 +23,7 @@ from ...drawing.figure import Figure
 from ...drawing.heat_map import NO_SHARES, number
 from ...engine.executors import Executor
 from ...experiments.experiment import Experiment
-from ...parts.attack import Backdoor
+from ...parts.attack.backdoor import Backdoor
 from ...runs.attack_success import attack_success
 from ...runs.run import Run
 from ...runs.sweep import Grid, Sweep

@@ -76,10 +76,11 @@ def test_many_clients_are_two_edges(many):
 def test_the_caption_says_what_was_run(adult, many):
     text = still(adult)
     assert "Saved picture of the last run, first and last" in text
-    for piece in ("adult", "by group, clients 4", "4 rounds", "seed 5", "method fedavg", "attack sign flip", "scale 2",
+    for piece in ("adult", "by group, clients 4", "4 rounds", "seed 5", "attack sign flip", "scale 2",
                   str(adult.path), "less often than Male"):
         assert piece in text, piece
     assert re.search(r"\d+\.\d points less often than", text)
+    assert "aggregator" not in text and "aggregator mean, weights uniform" in still(many), "what is not as usual"
     assert "privacy gaussian, clip 0.5" in still(many) and "Male" not in still(many)
 
 

@@ -1,0 +1,131 @@
+"""The menu of methods: what a recipe decides in the form, and what stays the user's."""
+
+from __future__ import annotations
+
+import html
+from collections.abc import Callable
+from typing import Any
+
+import ipywidgets as w
+
+from ...experiments.experiment import Experiment
+from ...experiments.paths import differences, value_at
+from ...experiments.recipes import BOOK, GROUPS
+from ..kit import field_texts
+from ..kit.controls import Kind
+from ..kit.menu import Menu
+from .fields import Field
+from .form_state import METHOD, USUAL, FormState
+from .menu_groups import grouped
+from .quick_starts import STARTS
+
+QUICK = {quick.experiment.name: quick.title for quick in STARTS}
+
+
+def slots_of(name: str) -> tuple[str, ...]:
+    """What a method decides; one that is about other data than the default experiment's brings them, and the net. A
+    net that its training cannot do without comes in any case."""
+    e = BOOK[name].experiment
+    own = type(e.task) is not type(USUAL.task)
+    needed = own or any(e.local.misfits(e.model_copy(update={"net": USUAL.net})))
+    return (*METHOD, *(("task",) if own else ()), *(("net", "rounds") if needed else ()))
+
+
+def decided(name: str) -> dict[str, Any]:
+    """What a method sets, by path: where its recipe differs from the default experiment."""
+    if name not in BOOK:
+        return {}
+    other = BOOK[name].experiment
+    return {p: v for slot in slots_of(name) for p, v in differences(getattr(USUAL, slot), getattr(other, slot), slot)}
+
+
+def choose(host: FormState, name: str, former: dict[str, Any]) -> dict[str, Any]:
+    """Put a method into the form. former: what the one before replaced, by path; returns the same of this one."""
+    e = host.experiment
+    brought = slots_of(name)[0 if "task" in slots_of(name) else 1:]   # data of its own come with their partition
+    if e.name not in BOOK:   # a quick start, or a method of the user's own: nobody knows what of it to keep
+        slots = (*brought, "attack", "name")
+        host.submit_all({slot: getattr(BOOK[name].experiment, slot) for slot in slots}, "method")
+        return {}
+    changes = {path: former.get(path, value_at(USUAL, path))
+               for path, value in decided(e.name).items() if held(e, path, value)}
+    before: dict[str, Any] = {}
+    for path, value in decided(name).items():
+        path, value = fitting(e, path, value, BOOK[name].experiment)
+        if path:
+            before[path] = changes.get(path, value_at(e, path))
+            if inside := {p: changes.pop(p) for p in [*changes] if p.startswith(f"{path}.")}:
+                before[path] = value_at(host.tried(inside)[0] or e, path)   # fields of a part that goes
+            changes[path] = value
+    changes["name"] = name
+    if host.submit_all(changes, "method", waits=False):   # the user's own does not go with it: as it stands
+        whole = {slot: getattr(BOOK[name].experiment, slot) for slot in (*brought, "name")}
+        if host.submit_all(whole, "method", waits=False):   # nor does the user's net
+            host.submit_all(whole | {"net": BOOK[name].experiment.net}, "method")
+    return before
+
+
+def held(e: Experiment, path: str, value: Any) -> bool:
+    """Whether a path still has this value."""
+    try:
+        return value_at(e, path) == value
+    except (AttributeError, IndexError):
+        return False
+
+
+def fitting(e: Experiment, path: str, value: Any, recipe: Experiment) -> tuple[str, Any]:
+    """A path as it is, or its whole slot where the user has another part there; of a partition then nothing."""
+    try:
+        value_at(e, path)
+        return path, value
+    except (AttributeError, IndexError):
+        slot = path.split(".")[0]
+        return ("", None) if slot == "partition" else (slot, getattr(recipe, slot))
+
+
+def called(e: Experiment, path: str) -> str:
+    """What the form calls a field: "aggregator", "local training: step size"."""
+    slot, *inner = path.split(".")
+    owner = value_at(e, path.rpartition(".")[0]) if inner else e
+    last = [field_texts.label(type(owner), inner[-1])] if inner else []
+    return ": ".join([field_texts.label(Experiment, slot), *last])
+
+
+class Method(Field):
+    """The recipes as a menu; beneath it what the chosen one is for, and what was changed since.
+
+    None is ever off: a method takes back what the one before set, and brings what it needs.
+    """
+
+    def __init__(self, host: FormState, chosen: Callable[[str], None]):
+        self.chosen = chosen
+        super().__init__(host, "method", "method", field_texts.explain("method"), Kind(Menu, str, str))
+        self.says = w.HTML(layout=host.wide).add_class("fl-says")
+        self.box = w.VBox((self.row, self.says), layout=host.wide)
+
+    def show(self, value: str) -> None:
+        names, groups = grouped(GROUPS, BOOK, lambda name: BOOK[name].tag)
+        names += [] if value in BOOK else [value]
+        self.control.offer([(name, name) for name in names], value, groups)
+        super().show(value)
+        about = f"{BOOK[value].says}. {BOOK[value].when}" if value in BOOK else (
+            f"The quick start “{QUICK[value]}”. Choosing a method takes back what it set. " if value in QUICK else
+            "A method of your own. ")
+        self.says.value = html.escape(about[0].upper() + about[1:] + self._apart(value))
+
+    def _apart(self, name: str) -> str:
+        """What is not as the recipe has it, so that the name promises nothing that is not there."""
+        if name not in BOOK:
+            return ""
+        e, book = self.host.experiment, BOOK[name].experiment
+        apart = [called(e, p) for slot in (*METHOD[1:], "attack")
+                 for p, _ in differences(getattr(book, slot), getattr(e, slot), slot)]
+        return f"Changed since: {', '.join(dict.fromkeys(apart))}." if apart else ""
+
+    def refresh(self) -> None:
+        with self.host.silence():
+            self.show(self.host.experiment.name)
+
+    def _typed(self, change: Any) -> None:
+        if not self.host.quiet and change.new in BOOK:
+            self.chosen(change.new)

@@ -1,0 +1,88 @@
+"""Parts are imported when they are needed, and nobody can tell: each case is the first thing that a process does."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+pytestmark = [pytest.mark.long, pytest.mark.skipif(not hasattr(os, "fork"), reason="each case is a fork")]
+
+# Runs each line in a fork of its own, and answers with what went wrong there.
+FORKS = """
+import os, signal, sys, traceback
+import fedlab_widgets as fl
+from fedlab_widgets.core.imports import import_parts
+
+def refusal(make):
+    try:
+        make()
+    except fl.BadInput as error:
+        return str(error)
+
+for line in sys.stdin:
+    if os.fork() == 0:
+        signal.alarm(120)
+        try:
+            exec(eval(line))
+            print("fine", end="", flush=True)
+        except BaseException:
+            print(repr(traceback.format_exc()), end="", flush=True)
+        os._exit(0)
+    os.wait()
+    print(flush=True)
+"""
+CASES = {
+    "by class": "assert fl.Krum is fl.aggregate.krum.Krum",
+    "by file": "assert fl.aggregate.krum.Krum.name == 'krum'",
+    "by name": "assert fl.Experiment(aggregate='krum').aggregate.name == 'krum'",
+    "by an old path": "from fedlab_widgets.nets import SuperMask, cnn",
+    "by a star": "from fedlab_widgets.parts.task import *\nassert Austen and from_frame",
+    "completed": "assert {'Krum', 'from_frame', 'recipe', 'oracle'} <= {*dir(fl)} and 'Krum' in dir(fl.aggregate)",
+    "not there": "assert not (hasattr(fl, 'Krumm') or hasattr(fl.encode, 'Krum') or hasattr(fl.encode, 'krum'))",
+    "mistyped": "assert \"did you mean 'krum'\" in refusal(lambda: fl.Experiment(aggregate='krumm'))",
+    "no part": "assert 'krum' in refusal(lambda: fl.Experiment(aggregate=3))",
+    "name taken": "class Krum(fl.Aggregate): pass\nassert 'already' in refusal(lambda: fl.part(Krum))",
+    "a new part is one file": """
+os.mkdir('more')
+with open('more/halved.py', 'w') as file:
+    print('import fedlab_widgets as fl', '@fl.part', 'class HalvedMean(fl.Mean): pass', sep=chr(10), file=file)
+fl.aggregate.__path__.append('more')
+assert fl.HalvedMean is fl.catalogue('aggregate')['halved_mean'] and 'HalvedMean' in fl.aggregate.__all__""",
+    "threads": """
+from concurrent.futures import ThreadPoolExecutor
+wishes = (fl.catalogue, lambda: fl.recipe('frl'), lambda: fl.Ring, lambda: fl.check_part, fl.catalogue)
+found = [*ThreadPoolExecutor(5).map(lambda wish: wish(), wishes)]
+assert found[0] == found[-1] == fl.catalogue()""",
+    "a lab and its run need few": """
+import asyncio
+from fedlab_widgets.widgets.lab.saved_picture import still
+lab = fl.Lab(fl.Experiment(rounds=1))
+lab.bar.speed.value = 0.0
+lab.start()
+assert still(asyncio.run(lab.wait()))
+assert not {'fedlab_widgets.parts.aggregate.krum', 'pandas', 'scipy', 'sklearn', 'plotly'} & {*sys.modules}
+assert 'krum' in str(lab.form.field('aggregate').control.options)""",
+}
+
+
+@pytest.fixture(scope="module")
+def first(tmp_path_factory):
+    with subprocess.Popen([sys.executable, "-c", FORKS], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
+                          cwd=tmp_path_factory.mktemp("imports")) as process:
+        def run(code):
+            print(repr(code), file=process.stdin, flush=True)
+            return process.stdout.readline().strip()
+        yield run
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_as_if_all_were_imported(first, case):
+    assert first(CASES[case]) == "fine"
+
+
+def test_any_file_of_parts_can_be_the_first(first):
+    """One that asked for all the others would meet itself, half made."""
+    files = [name for name in sys.modules if name.startswith("fedlab_widgets.parts.")]
+    said = {name: first(f"import {name}\nassert not import_parts.cache_info().misses") for name in files}
+    assert len(said) > 200 and {name: text for name, text in said.items() if text != "fine"} == {}
