@@ -56,7 +56,7 @@ def run(what: Annotated[str, typer.Argument(metavar="[RECIPE, SPEC.json or TABLE
         sets: Sets = None, rounds: Rounds = None, out: Out = None, device: Device = None, seeds: Seeds = "1",
         one_by_one: Single = False, workers: Workers = None, chunk: Chunk = None, cluster: Cluster = None,
         outcome: Column("of a table: what is to be predicted") = None,
-        client: Column("of a table: who holds a row") = None,
+        client: Column("of a table: the branch, hospital or other place") = None,
         sensitive: Column("of a table: whose groups are compared") = None):
     """Run a recipe, a spec file or a table of your own, write the run folder, print the result."""
     from ..runs.run import run as go
@@ -174,8 +174,8 @@ def audit_(table: Annotated[str, typer.Argument(metavar="TABLE.csv", show_defaul
            prediction: Column("what the model decided") = None, outcome: Column("what was really so") = None,
            group: Annotated[list[str] | None, typer.Option(metavar="COLUMN", show_default=False, help=(
                "whose groups are compared; given twice, two columns are crossed"))] = None,
-           client: Column("who holds a row") = None,
-           favourable: Annotated[str | None, typer.Option(metavar="VALUE", help="The answer that is good to get.",
+           client: Column("the branch, hospital or other place") = None,
+           favourable: Annotated[str | None, typer.Option(metavar="VALUE", help="The answer that people want.",
                                                           show_default=False)] = None,
            out: Annotated[Path | None, typer.Option(help="A summary for print, .html or .pdf.",
                                                     show_default=False)] = None):

@@ -232,8 +232,8 @@ def _shelf(slot: str) -> dict[str, type[Part]]:
 
 
 def lookup(slot: str, name: Any) -> type[Part]:
-    """The class that a slot knows under a name; hyphens and capitals do not matter."""
-    key = str(name).lower().replace("-", "_")
+    """The class that a slot knows under a name; hyphens, spaces and capitals do not matter."""
+    key = str(name).lower().replace("-", "_").replace(" ", "_")
     found = _CATALOGUE.get(slot, {}).get(key) or _shelf(slot).get(key)
     if found is None:
         shelf = _shelf(slot)

@@ -12,8 +12,9 @@ def people(group: str) -> str:
     """A group by its plural, where it is a word that has one; other values stay as they are.
 
     >>> people("woman"), people("Man, 18 to 24"), people("Female")
-    ('women', 'Men, 18 to 24', 'Female')
+    ('women', 'Men, 18 to 24', 'women')
     """
+    group = ", ".join({"female": "women", "male": "men"}.get(piece.lower(), piece) for piece in group.split(", "))
     return re.sub(r"\b([Ww]om|[Mm])an\b", r"\1en", group)
 
 

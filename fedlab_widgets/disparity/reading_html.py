@@ -39,6 +39,7 @@ var(--line);background:none;color:inherit;vertical-align:middle;white-space:nowr
 .fl-fair svg{display:block}.fl-fair .atoms{width:100%;min-width:380px;max-width:560px;height:auto;margin:2px 0 10px}
 .fl-fair svg text{fill:var(--ink);font-size:12px;font-family:inherit}.fl-fair ul{margin:0;padding-left:18px}
 .fl-fair li{margin-bottom:4px}.fl-fair .wide:focus-visible{outline:2px solid var(--jp-brand-color1,#1976d2)}
+.fl-fair .out>th{box-shadow:inset 3px 0 var(--ink);padding-left:9px}
 @media (min-width:1800px){.fl-fair{font-size:16px}}</style>"""
 
 
@@ -53,6 +54,11 @@ def lead(r: Reading) -> str:
     return f"<p class=lead>{_safe(r.message[0])}</p>"
 
 
+def finding(r: Reading) -> str:
+    """What an auditor reads first: the sentence, and the places that it names."""
+    return STYLE + framed(lead(r), by_client(r, named=True) if r.standing_out else "")
+
+
 def standing(reading: Reading) -> str:
     """What no split can move: the gap, how often the model is right, and the table over everybody."""
     where = "on held-out rows" if reading.held_out else "in these rows"
@@ -64,9 +70,9 @@ def standing(reading: Reading) -> str:
 
 
 def moving(reading: Reading, scale: float | None = None) -> str:
-    """What a split moves: parts and clients side by side, and the sentences. Needs the style of `standing`."""
-    return framed(f"<div class=pair><div>{parts(reading, scale)}</div><div>{by_client(reading)}</div></div>",
-                  said(reading, reading.message))
+    """What a split moves: parts and sentences, and beside them the clients. Needs the style of `standing`."""
+    return framed(f"<div class=pair><div>{parts(reading, scale)}{said(reading, reading.message)}</div>"
+                  f"<div>{by_client(reading)}</div></div>")
 
 
 def framed(*pieces: str) -> str:
@@ -85,7 +91,9 @@ def headline(r: Reading) -> str:
     """The gap in large type; of a handful of people its interval alone, in type like any other."""
     whose = f"<small>{WHOSE}</small>" if r.held_out else ""
     whose += f"<small>{UNPROTECTED}</small>" if r.private else ""
-    what = f"percentage points, {_minus(r.gap)} in being predicted “{_safe(r.answer)}”"
+    more, less = r.gap.first, r.gap.second
+    what = _safe(f"percentage points: {percent(more.rate)} of {people(more.group)} get “{r.answer}”, against "
+                 f"{percent(less.rate)} of {people(less.group)}")
     rows = f"n = {r.n:,}{' held-out rows' if r.held_out else ''}"
     if min(r.gap.first.n, r.gap.second.n) < HANDFUL:
         return (f"<p><b>{signed(r.gap.low)} to {signed(r.gap.high)}</b> {what}<small>95 % interval ({METHOD}); {rows}: "
@@ -120,17 +128,20 @@ def _share(rate: Rate) -> str:
     return f"<td>{percent(rate.rate)}<small>{rate.positives:,} of {rate.n:,}</small>"
 
 
-def by_client(r: Reading) -> str:
-    """Each client's signed gap, with a dot and its interval on a common axis, then its rates; the largest gap first."""
-    shown = worst_first(r.clients, MOST_ROWS)
+def by_client(r: Reading, named: bool = False) -> str:
+    """Each client's signed gap, with a dot and its interval on a common axis, then its rates; the largest gap first.
+    Those that stand out are marked; `named`: only these."""
+    marked = r.standing_out
+    shown = worst_first(marked if named else r.clients, MOST_ROWS)
     ends = [abs(e) for c in shown if c.gap for e in (c.gap.low, c.gap.high)]
     wide = 25 * math.ceil(max(ends, default=25) / 25 - 1e-9)      # coarse, so that it holds still while dragging
     pair = [r.groups.index(rate.group) for rate in (r.gap.first, r.gap.second)]
     order = [*pair, *(g for g in range(len(r.groups)) if g not in pair)]
     head = "".join(f"<th scope=col>{_safe(people(r.groups[g]))}" for g in order)
-    rows = "".join(f"<tr><th scope=row>{_safe(r.called(c))}{_gap_cells(c.gap, wide)}"
+    rows = "".join(f"<tr{' class=out' * (c in marked)}><th scope=row>{_safe(r.called(c))}{_gap_cells(c.gap, wide)}"
                    f"{''.join(_share(c.rates[g]) for g in order)}" for c in shown)
-    more = f": the {MOST_ROWS} clearest of {r.places(len(r.clients))}" if len(r.clients) > MOST_ROWS else ""
+    more = f": the {len(shown)} clearest of {r.places(len(r.clients))}" if len(r.clients) > len(shown) else ""
+    more = f": {len(shown)} of {r.places(len(r.clients))}" if named else more
     axis = f"<svg width=92 height=14 role=img aria-label='axis from −{wide} to +{wide} points'>"
     axis += "".join(f"<text x={x} y=11 text-anchor={a}>{t}</text>" for x, a, t in
                     ((0, "start", f"−{wide}"), (46, "middle", 0), (92, "end", f"+{wide}"))) + "</svg>"

@@ -26,7 +26,7 @@ def data_html(title: str, data: Data) -> str:
     said = [f"{len(data.y):,} rows to learn from and {len(data.test_y):,} to test on, each of {shape} numbers.",
             f"Labels: {_counted(data.labels, data.y)}."]
     if data.favourable is not None:
-        said.append(f"Good to get: {data.labels[data.favourable]}.")
+        said.append(f"The answer people want: {data.labels[data.favourable]}.")
     if len(data.groups) > 1:
         said.append(f"Groups: {_counted(data.groups, data.group)}.")
     if data.client is not None:

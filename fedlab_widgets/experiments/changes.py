@@ -53,7 +53,7 @@ def _classes(here: Any) -> list[type[Part]]:
     """The parts that a dictionary may stand for: a name may be taken in several slots."""
     if not isinstance(here, dict) or "part" not in here:
         return []
-    name = str(here["part"]).lower().replace("-", "_")
+    name = str(here["part"]).lower().replace("-", "_").replace(" ", "_")
     return [shelf[name] for shelf in catalogue().values() if name in shelf]
 
 

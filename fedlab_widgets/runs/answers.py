@@ -157,8 +157,7 @@ def _clients(started: Started, last: Evaluated, table: np.ndarray | None) -> tup
     rows, right = table.sum((1, 2, 3)), np.einsum("kgll->k", table)
     several = int((rows > 0).sum())
     worst, luck = _behind(rows, right)
-    about = next((c for c in started.clients if c["client"] == (last.clients or [])[worst]), {})
-    name = str(about.get("name") or translate("client {number}", number=(last.clients or [])[worst]))
+    name = _client(started, last, worst)
     mine = Rate(name, int(rows[worst]), int(right[worst]))
     others = Rate("the others", int(rows.sum() - rows[worst]), int(right.sum() - right[worst]))
     apart = gap(others, mine, _sure(several))
@@ -173,13 +172,22 @@ def _clients(started: Started, last: Evaluated, table: np.ndarray | None) -> tup
         text = translate("The model is right for {low:.0f} to {high:.0f} % of its {n:,} rows, and for {others:.1f} % "
                          "of the others'.", low=100 * low, high=100 * high, n=mine.n, others=100 * others.rate)
     if luck < 0.05:   # the interval is a rougher one than the test
-        return (Answer(_treated_worse(name, apart, mine.n, apart.low if apart.low >= 1 else None), text),
+        lowest = min(np.flatnonzero(rows).tolist(), key=lambda i: right[i] / rows[i])   # the plot's "worst"
+        lower = "" if right[lowest] / rows[lowest] == mine.rate else " " + translate(
+            "{name} is lower, maybe by chance.", name=_begun(_client(started, last, lowest)))
+        return (Answer(_treated_worse(name, apart, mine.n, apart.low if apart.low >= 1 else None), text + lower),
                 Answer(translate("No"), translate(
                     "If all clients were served alike, one would be this far behind in at most {share:.1f} % of runs.",
                     share=math.ceil(1000 * luck) / 10)))
     return (Answer(translate("No client clearly"), translate("The lowest is {name}.", name=name) + " " + text),
             Answer(translate("Yes"), translate("With {n:,} rows, the lowest of {clients} clients may be that by luck.",
                                                n=mine.n, clients=several)))
+
+
+def _client(started: Started, last: Evaluated, place: int) -> str:
+    number = (last.clients or [])[place]
+    about = next((c for c in started.clients if c["client"] == number), {})
+    return str(about.get("name") or translate("client {number}", number=number))
 
 
 def _behind(rows: np.ndarray, right: np.ndarray) -> tuple[int, float]:

@@ -12,11 +12,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Any
 
+from ..core.part import catalogue
 from ..experiments.experiment import Experiment
 
 Settings = Mapping[str, Any]   # dotted path -> a value that JSON knows; of a part its name, and its fields below that
 
 FIRST = ("name", "aggregate", "attack.liars", "attack", "privatise", "encode", "local", "partition")   # in a name
+# Empty where the other is given: "no noise" would be untrue of a run with an epsilon.
+ONE_OF_TWO = ("local.epochs", "local.steps", "privatise.epsilon", "privatise.noise_multiplier")
 NO_NUMBERS = ("evaluate", "schema")   # readings change nothing that is read
 CALLED = {"lr": "step size", "noise_multiplier": "noise", "lam": "lambda", "privatise": "privacy", "encode": "codec",
           "net": "model", "task": "data"}
@@ -101,7 +104,8 @@ def names(runs: Sequence[Settings], apart: Iterable[str] = ()) -> list[str]:
     for run, twin in zip(runs, twins, strict=True):
         usual = _usual(str(run.get("name")))
         told = [said[path][_key(run[path])] for path in paths
-                if path in run and (path in twin or _key(run[path]) != usual.get(path, ""))]
+                if path in run and (path in twin or _key(run[path]) != usual.get(path, ""))
+                and not (run[path] is None and path in ONE_OF_TWO)]
         found.append(", ".join(told) or str(run.get("name", "run")))
     return found
 
@@ -169,7 +173,9 @@ def _short(path: str, value: Any) -> str:
         return called(path) if value else f"not {called(path)}"
     if path in ("rounds", "partition.clients"):
         return f"{value:,} {called(path)}"
-    named = path in ("name", "task") or isinstance(value, str) or isinstance(value, tuple) and isinstance(value[0], str)
+    first = value[0] if isinstance(value, tuple) else value
+    named = isinstance(first, str) and ("." not in path or any(first in shelf for shelf in catalogue().values())
+                                        or isinstance(value, tuple))
     return plain(value) if named else f"{called(path)} {plain(value)}"
 
 

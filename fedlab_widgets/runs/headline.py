@@ -29,7 +29,7 @@ def accuracy(run: Run, last: pd.Series) -> str:
     shared = last.get("shared_accuracy", math.nan)
     beside = "" if math.isnan(shared) else f", the model of all for {percent(shared)}"
     return (f"After round {last['round']:.0f} {who} right for {percent(last.accuracy)} of the {start.test_rows:,} "
-            f"test rows{beside}; always guessing the commonest answer is right for {percent(run.majority)}.")
+            f"test rows{beside}; always giving the commonest answer is right for {percent(run.majority)}.")
 
 
 def made(run: Run, last: pd.Series) -> list[str]:

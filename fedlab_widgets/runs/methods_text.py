@@ -130,8 +130,8 @@ def _results(runs, start):
            f"{', each read with its own model' * own}.")
     if _known(last, "accuracy"):
         level = "" if own or len(ends) > 1 else _level(last.accuracy, start.test_rows)
-        yield (f"After round {last['round']:.0f} accuracy is {_over(ends, 'accuracy')}{level}; always guessing the "
-               f"commonest label gives {100 * run.majority:.1f} %.")
+        yield (f"After round {last['round']:.0f} accuracy is {_over(ends, 'accuracy')}{level}; always giving the "
+               f"commonest label reaches {100 * run.majority:.1f} %.")
     if _known(last, "worst_client") and clients > 1:
         yield (f"The mean over clients is {_over(ends, 'mean_client')}, the worst client is at "
                f"{_over(ends, 'worst_client')} and the best at {_over(ends, 'best_client')}.")

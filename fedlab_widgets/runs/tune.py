@@ -105,7 +105,8 @@ class Tuning:
                         key=lambda pair: (-pair[0].rounds, 1 if pair[0].problem else -pair[0].held_out))
         body = "".join(f'<tr title="{escape(t.problem)}"{" style=font-weight:700" * (t is self.best)}>'
                        + "".join(f"<td>{cell}</td>" for cell in row) + "</tr>" for t, row in ranked)
-        return f"<table><tr>{''.join(f'<th scope=col>{head}</th>' for head in heads)}</tr>{body}</table>"
+        return ('<div style="overflow-x:auto" tabindex=0 role=group aria-label=Tries>'
+                f"<table><tr>{''.join(f'<th scope=col>{head}</th>' for head in heads)}</tr>{body}</table></div>")
 
     def __repr__(self) -> str:
         return "\n".join([*self.lines(), self.summary()])

@@ -131,6 +131,7 @@ class Page:
         return self.page.evaluate("""async () => {
             if (!window.jupyterapp || document.querySelector('.jp-Dialog')) return false;
             const { commands, shell } = window.jupyterapp;
+            if (!shell.widgets('main')[Symbol.iterator]) return false;   // JupyterLab 3
             [...shell.widgets('main')].forEach(w => w.dispose());
             await commands.execute('application:set-mode', { mode: 'multiple-document' });
             if (document.body.dataset.jpThemeLight !== 'true')

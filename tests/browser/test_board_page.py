@@ -201,10 +201,10 @@ def test_a_title_opens_what_it_means_and_gives_the_focus_back(page):
     until(page, n=5)
     plot(page, "difference").locator(".flb-canvas").click()
     button(page, "^its parts, in bits$").click()
-    word = button(page, "^Disparity, in bits$")
+    word = button(page, "^What answers give away, in bits$")
     word.focus()
     page.keyboard.press("Enter")
-    note = page.get_by_role("dialog", name="what is Disparity, in bits?")
+    note = page.get_by_role("dialog", name="what is What answers give away, in bits?")
     assert word.get_attribute("aria-expanded") == "true"
     assert note.locator("summary").all_inner_texts() == ["Redundant", "Unique", "Masked", "Bits", "Band"]
     assert "Example: " in note.inner_text() and "Try: " in note.inner_text()
@@ -248,17 +248,17 @@ def test_old_figures_turn_grey_and_the_board_says_why(page):
     assert page.locator(".flb-grid").evaluate("g => getComputedStyle(g).opacity") == "1"
 
 
-def test_amounts_add_up_as_they_are_shown(page):
+def test_amounts_are_rounded_once(page):
     kernel(page, "begin('Small'); board.add(dict(round=1, bytes_up=123_400, bytes_down=123_400, accuracy=0.7)); end()")
     until(page, n=1)
-    # 123.4 kB twice are 246.8 kB; three digits would say 123 + 123 = 247
-    page.locator("[data-plot=communication] .flb-newest", has_text="246\u00a0kB").wait_for()
+    # 123.4 kB twice are 246.8 kB
+    page.locator("[data-plot=communication] .flb-newest", has_text="247\u00a0kB").wait_for()
     enlarge(page, "communication")
     read = page.locator(".flb-large .flb-read")
-    assert "123 kB up and 123 kB down, together 246 kB" in read.inner_text().replace("\u00a0", " ")
+    assert "123 kB up and 123 kB down, together 247 kB" in read.inner_text().replace("\u00a0", " ")
     kernel(page, "board.add(dict(round=2, bytes_up=10_000, bytes_down=20_000_000)); board.flush()")
     until(page, n=2)                               # 0.1334 MB up and 20.1234 MB down
-    assert "0.13 MB up and 20.12 MB down, together 20.25 MB" in read.inner_text().replace("\u00a0", " ")
+    assert "133 kB up and 20.1 MB down, together 20.3 MB" in read.inner_text().replace("\u00a0", " ")
 
 
 def test_dark_live_axis_hover_and_table(page):

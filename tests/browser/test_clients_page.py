@@ -55,7 +55,7 @@ def test_ticks_reach_the_kernel_and_come_back(notebook):
     page.page.get_by_text("9 of 10 take part; 1 lies (sign flip).").wait_for()
     page.shot("light-chosen")
     assert kernel(page, "print(form.experiment.schedule.clients, form.experiment.attack)") == (
-        "(0, 1, 2, 4, 5, 6, 7, 8, 9) liars=(7,) scale=1.0")
+        "(0, 1, 2, 4, 5, 6, 7, 8, 9) liars=(7,) scale=10.0")
     kernel(page, "form.show(form.experiment.changed(**{'partition.clients': 5}))")
     page.page.get_by_text("Clients 5, 6, 7, 8 and 9 are gone: there are 5 clients now. Nobody lies now.").wait_for()
     assert page.page.locator(".flc tbody tr").count() == 5
@@ -108,7 +108,10 @@ def test_the_rows_in_view_are_drawn_first_and_the_others_follow(notebook):
     kernel(page, "form.show(fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=150)))")
     page.page.wait_for_function("() => document.querySelectorAll('.flc tbody tr').length === 150 && "
                                 "document.querySelector('.flc tbody[aria-busy=false]')")
-    page.page.locator(".flc-box").evaluate("b => b.scrollTop = b.scrollHeight / 2")
+    page.button("next").click()
+    page.page.wait_for_selector(".flc tbody[aria-busy=false]")
+    assert page.page.locator(".flc tbody th:visible").all_inner_texts() == [f"client {i}" for i in range(20, 40)]
+    assert page.page.locator(".flc-box").evaluate("b => b.scrollHeight - b.clientHeight") == 0, "it takes the wheel"
     page.page.evaluate("""() => { const body = document.querySelector('.flc tbody'); window.first = null;
         const said = () => [...body.rows].map((r) => r.querySelector('.flc-size span').textContent);
         new MutationObserver(() => { if (body.ariaBusy === 'true') window.first ??= said(); })
@@ -118,9 +121,7 @@ def test_the_rows_in_view_are_drawn_first_and_the_others_follow(notebook):
     first, sizes = page.page.evaluate("() => window.first"), page.page.locator(".flc-size span").all_inner_texts()
     want = kernel(page, "print(*Preview.of(form.experiment).sizes.tolist())").split()
     assert sizes == want and first != want
-    top = page.page.locator(".flc-box").evaluate(
-        "b => Math.floor(b.scrollTop / b.querySelector('tbody tr').offsetHeight)")
-    assert first[top:top + 14] == want[top:top + 14]
+    assert first[20:40] == want[20:40]
 
 
 def test_nothing_overflows_in_a_narrow_window(notebook):

@@ -100,3 +100,7 @@ def test_distribute_under_earlier_names():
                    for part in (Earlier, fl.KeepLayers))
     assert calls == ["heard", "at_home", "after"] * 2
     assert mine == house
+
+
+def test_a_part_is_found_as_the_menu_writes_it():
+    assert fl.Experiment(aggregate="Trimmed mean").aggregate == fl.TrimmedMean()

@@ -91,8 +91,8 @@ def test_the_headline_by_hand():
     r = told(((100, 20), (200, 80)))
     assert (r.gap.first.group, r.gap.second.group, r.gap.points) == ("Male", "Female", pytest.approx(20))
     # Wilson: .3346 to .4692 and .1334 to .2888; .2 - hypot(.0654, .0888) = .0897, .2 + hypot(.0692, .0666) = .2961.
-    assert r.sentences[:2] == ("Female get “yes” 20.0 points less often than Male (95 % interval 9.0 to 29.6).",
-                               "In these 300 rows “yes” is predicted for 40.0 % of Male (n = 200) and 20.0 % of Female "
+    assert r.sentences[:2] == ("Women get “yes” 20.0 points less often than men (95 % interval 9.0 to 29.6).",
+                               "In these 300 rows “yes” is predicted for 40.0 % of men (n = 200) and 20.0 % of women "
                                "(n = 100).")
     assert r.accuracy == 1 and r.n == 300 and r.favourable == "yes"
 
@@ -102,7 +102,7 @@ def test_the_gap_in_the_data_is_of_the_labels():
     r = read(Predictions(counts, GROUPS, LABELS, 1))
     assert r.gap.points == pytest.approx(100 * (60 / 100 - 20 / 100))
     assert r.data_gap.points == pytest.approx(100 * (60 / 100 - 40 / 100))
-    assert ("In the data of these 200 rows “yes” is the outcome for 60.0 % of Male and 40.0 % of Female: +20.0"
+    assert ("In the data of these 200 rows “yes” is the outcome for 60.0 % of men and 40.0 % of women: +20.0"
             in text(r))
     other = read(Predictions(counts, GROUPS, LABELS, 0))
     assert other.gap.first.group == "Female"   # "no" is what they are given more often
@@ -127,7 +127,7 @@ def test_the_corrected_value_is_beside_the_sentence_and_not_in_it():
 def test_iid_is_unique_and_which_is_larger_cannot_be_told():
     r = told(*IID)
     assert [a.above for a in r.atoms] == [False, True, False]
-    assert "Male get it more often at 4 of 4 clients; clear at 4 of 4 clients" in text(r)
+    assert "Men get it more often at 4 of 4 clients; clear at 4 of 4 clients" in text(r)
     assert "nobody can say whether global or local is larger" in text(r)
 
 
@@ -139,14 +139,14 @@ def test_skewed_clients_are_redundant_and_every_client_has_a_gap():
     assert all(c.gap.points == pytest.approx(10) and c.direction == 1 for c in r.clients)
     line = next(s for s in r.sentences if s.startswith("Redundant"))
     assert "does not speak of gaps inside clients" in line
-    assert line.endswith("Male get it more often at 4 of 4 clients.")
+    assert line.endswith("men get it more often at 4 of 4 clients.")
 
 
 def test_masked_with_opposite_signs():
     r = told(*OPPOSITE)
     line = next(s for s in r.sentences if s.startswith("Masked"))
     assert [a.above for a in r.atoms] == [False, False, True]
-    assert re.search(r"(Female|Male) get it more often at 2 clients, (Female|Male) at 2\.$", line)
+    assert re.search(r"((?i:women|men)) get it more often at 2 clients, ((?i:women|men)) at 2\.$", line)
     assert "as often as" in r.sentences[0] and "which could be chance" in r.sentences[0]
     assert "Local is larger" in text(r)
 
@@ -154,7 +154,7 @@ def test_masked_with_opposite_signs():
 def test_masked_with_equal_signs_says_so():
     r = told(*EQUAL_SIGNS)
     line = next(s for s in r.sentences if s.startswith("Masked"))
-    assert r.atoms[2].above and line.endswith("Male get it more often at 2 of 2 clients.")
+    assert r.atoms[2].above and line.endswith("men get it more often at 2 of 2 clients.")
     assert "Local is larger than global" in text(r)
 
 
@@ -191,7 +191,7 @@ def test_chance_deals_of_alike_clients_are_not_called_redundant_or_masked():
 def test_small_groups_are_shown_but_count_only_when_clear():
     r = told(((10, 3), (300, 120)), ((12, 0), (300, 200)), ((200, 20), (200, 60)))
     assert [c.direction for c in r.clients] == [0, 1, 1]
-    assert "Male get it more often at 2 of 3 clients" in text(r)
+    assert "Men get it more often at 2 of 3 clients" in text(r)
     assert "too few people to say at 1" in text(r)
     assert "3 of 10" in fairness.html(r)
 
@@ -290,7 +290,7 @@ def test_the_picture_is_tables_and_one_labelled_image():
 def test_the_first_sentence_leads_and_is_said_once():
     r = told(*IID)
     pages = fairness.html(r), reading_html.moving(r)
-    assert [page.count("10.0 points less often than Male") for page in pages] == [1, 1]
+    assert [page.count("10.0 points less often than men") for page in pages] == [1, 1]
 
 
 def test_names_are_escaped():

@@ -183,3 +183,9 @@ def test_in_german_no_word_is_english():
 
 def test_in_english_each_situation_has_words_for_it():
     assert all(answer.text for three in situations() for answer in three)
+
+
+def test_a_lower_client_that_could_be_chance_is_named_too():
+    table = [one_client(950, 1000), one_client(140, 200), one_client(1, 2)]
+    _, worse, _ = told(table, groups=("all",), task=fl.Digits())
+    assert worse.short.startswith("Client 1, by ") and worse.text.endswith("Client 2 is lower, maybe by chance.")

@@ -35,7 +35,7 @@ def test_lines_by_hand():
 
 @pytest.mark.parametrize("task, said", [
     (fl.Digits(), ("1,438 rows to learn from and 359 to test on", "data:image/png;base64,")),
-    (fl.TwoGaussians(), ("700 rows to learn from", "Groups: A ", "Good to get: 1")),
+    (fl.TwoGaussians(), ("700 rows to learn from", "Groups: A ", "people want: 1")),
 ], ids=lambda value: getattr(value, "name", ""))
 def test_a_task_shows_what_it_holds(task, said):
     html = task._repr_html_()

@@ -38,7 +38,7 @@ def test_every_recipe_is_told(run):
     assert 3 <= len(text.split("\n\n")) <= 4
     assert "doi 10.24432/C5XW20" in text and "16,281 rows are the test set" in text
     assert "5,890 weights" in text       # by hand: 90 columns, 64 units: 90 · 64 + 64 + 64 · 2 + 2
-    assert f"accuracy is {100 * last.accuracy:.1f} %" in text and "guessing the commonest label gives 76.4 %" in text
+    assert f"accuracy is {100 * last.accuracy:.1f} %" in text and "giving the commonest label reaches 76.4 %" in text
     assert f"{last.global_disparity:.4f} bits globally" in text and "plug-in estimates" in text
     assert "There were 2 rounds, in float32, with seed 0." in text
     sent = run.history.bytes_up.sum() > 0
@@ -95,7 +95,7 @@ def test_a_lie_and_a_stop_are_told(tmp_path, stopped):
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), net=fl.Logistic(), rounds=6,
                       attack=fl.SignFlip(liars=(1, 4, 7), scale=2))
     text = fl.open_run(stopped(e, tmp_path / "half", 3)).methods_text()
-    assert "Of the 10 clients, 3 lied: they sent the opposite of the trained update, 2 times as long." in text
+    assert "Of the 10 clients, 3 lied: they sent the opposite of the trained update, 2 times as strong." in text
     assert "3 rounds of the 6 that were planned (the run was stopped)" in text
 
 

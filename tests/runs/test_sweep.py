@@ -41,7 +41,7 @@ def test_the_methods_text_says_once_what_all_runs_share_and_names_the_rest(found
     assert shared.startswith("We ran every attack (none and sign flip) with every aggregate (mean and median): 8 runs.")
     assert shared.endswith("There were 2 rounds, in float32, with one run for each of the seeds 0 and 1.")
     assert attacks == ("With attack sign flip: Of the 4 clients, 1 lied: it sent the opposite of the trained update, 8 "
-                       "times as long.")
+                       "times as strong.")
     assert rules.count("With aggregate ") == 2 and text.count("We used the 8 × 8 digits") == 1
 
 

@@ -66,6 +66,7 @@ def main(repetitions: int) -> None:
         code += more
         works[stage] = (in_a_process, code)
     works["the same in a kernel"] = (in_a_kernel, KERNEL)
+    works["… and More opened"] = (in_a_kernel, f"{KERNEL}lab.settings()\n{SETTLED}")
     works["its lab, after torch"] = (in_a_kernel, "import time, torch\nbegan = time.process_time()\n"
                                                   "import fedlab_widgets as fl\nlab = fl.Lab()")
     print(f"{'':22} processor s  resident MB  its own MB")

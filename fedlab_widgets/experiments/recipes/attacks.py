@@ -54,7 +54,7 @@ enter(
 )
 
 enter(
-    "boosting", "one client in five makes its update ten times as long, against the mean",
+    "boosting", "one client in five makes its update ten times as strong, against the mean",
     "Bhagoji et al., Analyzing Federated Learning through an Adversarial Lens, ICML 2019 (arXiv 1811.12470)",
     attack=Scaled(),
 )

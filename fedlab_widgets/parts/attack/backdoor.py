@@ -29,7 +29,7 @@ class Backdoor(Attack):
     share: float = Field(0.5, gt=0, le=1, description="share of a liar's rows that get trigger and target label")
     size: int = Field(2, ge=1, le=1000, description="side of the trigger in pixels, or how many columns it takes")
     value: float = Field(3.0, ge=-1e6, le=1e6, description="what the trigger sets (features are standardised)")
-    factor: float = Field(5.0, gt=0, le=1e6, description="how many times as long as learned the row is sent")
+    factor: float = Field(5.0, gt=0, le=1e6, description="how many times as strong as learned the row is sent")
 
     def triggered(self, x: Tensor, lead: int = 1) -> Tensor:
         """The rows x with the trigger on each; `lead` dimensions stand before those of a row."""
@@ -57,4 +57,4 @@ class Backdoor(Attack):
     def phrase(self):
         return (f"trained with a trigger ({self.size:g} columns, or pixels a side, set to {self.value:g}) "
                 f"and label number {self.target} on {100 * self.share:g} % of the rows, and sent the update, "
-                f"{self.factor:g} times as long (model replacement, Bagdasaryan et al., AISTATS 2020)")
+                f"{self.factor:g} times as strong (model replacement, Bagdasaryan et al., AISTATS 2020)")

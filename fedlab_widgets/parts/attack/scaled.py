@@ -23,4 +23,4 @@ class Scaled(Attack):
         return torch.where(bad[:, None], self.factor * rows, rows)
 
     def phrase(self):
-        return f"sent the trained update, {self.factor:g} times as long (Bhagoji et al., ICML 2019)"
+        return f"sent the trained update, {self.factor:g} times as strong (Bhagoji et al., ICML 2019)"

@@ -4,12 +4,13 @@ import torch
 from pydantic import Field
 
 from ...core.part import part
+from ..aggregate.byzantine_tolerance import coming
 from .base import Attack
 
 
 @part
 class SignFlip(Attack):
-    """Liars send the opposite of what they learned, `scale` times as long.
+    """Liars send the opposite of what they learned, `scale` times as strong.
 
     Access: own row. lie: rows [C, D], bad [C] -> rows with -scale * row where bad.
     Raises BadInput for fields out of range. Source: standard; e.g. Li et al., RSA, AAAI 2019.
@@ -22,6 +23,13 @@ class SignFlip(Attack):
     def lie(self, rows, bad, keys, space=None):
         return torch.where(bad[:, None], -self.scale * rows, rows)
 
+    def remarks(self, plan):
+        yield from super().remarks(plan)
+        rows, lying = coming(plan)
+        if self.scale == 1 and 0 < lying < rows / 2 and plan.experiment.aggregate.name == "mean":
+            yield (f"with attack.scale = 1 and {lying:g} of {rows:g} clients lying, the lies may only slow learning "
+                   f"down; set attack.scale above {rows / lying - 1:.3g} to outweigh honest clients of the same size")
+
     def phrase(self):
         return ("sent the opposite of the trained update"
-                + (f", {self.scale:g} times as long" if self.scale != 1 else ""))
+                + (f", {self.scale:g} times as strong" if self.scale != 1 else ""))

@@ -37,7 +37,7 @@ def central_notes(ledger, clients: int, width: int, expected: float, draw: float
         yield "privatise.noise_multiplier = 0 adds no noise: there is no privacy, and epsilon is infinite"
     length = draw * ledger.noise_multiplier * width**0.5 / max(expected, 1e-9)
     if length > 1:
-        yield (f"the noise on the averaged update is about {length:.2g} times as long as the longest update "
+        yield (f"the noise on the averaged update is about {length:.2g} times as large as the largest update "
                f"allowed, with {expected:.3g} clients expected a round: it may drown a single round; over many "
                "rounds what clients learn adds up and the noise partly cancels, and more clients a round help")
     yield OUTSIDE

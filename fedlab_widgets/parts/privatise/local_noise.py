@@ -55,7 +55,7 @@ class LocalNoise(Privatise):
             yield "privatise.noise_multiplier = 0 adds no noise: there is no privacy, and epsilon is infinite"
         length = ledger.noise_multiplier * (width**0.5 if self.mechanism == "gaussian" else width)
         if length > 1:
-            yield (f"the noise in each row that arrives is about {length:.2g} times as long as the longest row "
+            yield (f"the noise in each row that arrives is about {length:.2g} times as large as the largest row "
                    "allowed; the mean of m rows that count the same has 1 / sqrt(m) of it")
         yield OUTSIDE
 

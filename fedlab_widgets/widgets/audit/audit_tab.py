@@ -12,6 +12,7 @@ import numpy as np
 from ...core.errors import BadInput
 from ...disparity.audit import Audit, audit
 from ...disparity.names import NO, YES
+from ...disparity.reading_html import finding
 from ...disparity.rows_to_audit import rows_to_audit
 from ...parts.task.readers import read_adult
 from ..data import guess_columns
@@ -19,6 +20,7 @@ from ..data.data_html import LOOK
 from ..data.data_texts import HERE, WORDS
 from ..data.file_chooser import FileChooser, Status, choice, chosen, offer
 from ..disparity.what_if import WhatIf
+from ..kit.closing import close_all
 from ..kit.controls import NOTHING
 from ..kit.explain import explained
 from ..kit.style import Names
@@ -55,7 +57,7 @@ class AuditTab(w.VBox):
         self.example = w.Button(description="Try an example", icon="flask", layout=w.Layout(width="auto"),
                                 tooltip="Make a small table of predictions from data that come with the lab")
         self.example.on_click(lambda _: self.chooser.status.work(self.try_example, "Making an example …"))
-        self.controls = {role: choice(called, wide) for role, (called, _) in ROLES.items()}
+        self.controls = {role: choice(called, wide) for role, (called, _) in ROLES.items() if role != "group"}
         self.groups = Groups(ROLES["group"][0], wide)
         self.controls["group"] = self.groups.columns[0]
         self.said = w.HTML(layout=wide)   # the two roles in words: swapped, they acquit whoever decides
@@ -100,9 +102,11 @@ class AuditTab(w.VBox):
             self.status.say(SLOW)
         panel = WhatIf.of(told)
         with self._mutex:
+            self._clear()
             self.audit, self.panel = told, panel
             self.summary.show(told, name)
-            self.result.children = (self.summary, panel, *pictures(told))
+            found = w.HTML(finding(panel.reading)).add_class("fl-finding")
+            self.result.children = (found, self.summary, panel, *pictures(told))
         self.status.say(" ".join(filter(None, (said, ALONE * (not told.truth_known)))))
 
     def try_example(self) -> None:
@@ -130,8 +134,12 @@ class AuditTab(w.VBox):
             self._quiet = False
             self._values()
             self.below.layout.display = None
-            self.result.children, self.panel, self.audit = (), None, None
+            self._clear()
             self.status.say("")
+
+    def _clear(self) -> None:
+        old, self.result.children, self.panel, self.audit = self.result.children, (), None, None
+        close_all(old, keep=self.summary)
 
     def _values(self, _=None) -> None:
         """Offer the answers that there are as the favourable one."""

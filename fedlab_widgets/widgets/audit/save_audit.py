@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from base64 import b64encode
 from collections.abc import Callable
 from pathlib import Path
 
@@ -13,6 +14,7 @@ from ...disparity.audit import Audit
 from ..data.file_chooser import Status
 from ..kit.explain import explained
 from ..kit.field_texts import Word
+from ..kit.pages import Folded
 from ..kit.style import Names
 
 SUMMARY = Word(
@@ -67,6 +69,9 @@ class Summary(w.VBox):
                            "write") from None
         path = self.audit.save(_free(self.out / f"{_stem(self.name)}.{kind}"))
         self.status.say(f"Saved in {path.parent}: {path.name}. Two pages of A4; no number of fewer than ten people.")
+        # The file itself, since the page may be far from the kernel's disk.
+        self.status.value += (f'<a class=fl-download download="{path.name}" href="data:application/octet-stream;base64,'
+                              f'{b64encode(path.read_bytes()).decode()}">Download {path.name}</a>')
         return path
 
     def _work(self, kind: str) -> None:
@@ -81,29 +86,28 @@ class Summary(w.VBox):
             button.disabled = busy
 
 
-def pictures(source) -> list[w.Accordion]:
+def pictures(source) -> list[Folded]:
     """The hull of an audit or a run, and the best accuracy within limits; each is made when it is first opened."""
     from ..disparity.limits_panel import folded  # with pandas, plotly and scipy: a second that no lab need wait
 
     return [Closed("What the prediction tells beyond the client", lambda: _hull(source)), folded(source)]
 
 
-class Closed(w.Accordion):
+class Closed(Folded):
     """A section that begins closed; what it holds is made on a thread when it is opened for the first time."""
 
     def __init__(self, title: str, make: Callable[[], w.Widget]):
         self.make, self.status = make, Status()
-        self.inside = w.VBox(layout={"width": "100%", "overflow": "auto"})
-        super().__init__([w.VBox([self.status, self.inside])], selected_index=None)
-        self.set_title(0, title)   # ipywidgets 7, which Google Colab has, knows no `titles`
+        self.made = w.VBox(layout={"width": "100%", "overflow": "auto"})
+        super().__init__(title, w.VBox([self.status, self.made]))
         self.observe(self._opened, "selected_index")
 
     def _opened(self, change) -> None:
-        if change.new is not None and not self.inside.children:
+        if change.new is not None and not self.made.children:
             self.status.work(self._fill, "Drawing …")
 
     def _fill(self) -> None:
-        self.inside.children = [self.make()]
+        self.made.children = [self.make()]
         self.status.say("")
 
 

@@ -21,7 +21,7 @@ WORDS = {
         "readmitted, hired, or income above 50 000.",
         "Choose a column with few different values."),
     "favourable value": Word(
-        "The favourable value is the outcome that is good to get; gaps between groups are gaps in getting it. Only "
+        "The favourable value is the outcome that people want; gaps between groups are gaps in getting it. Only "
         "you can know which one it is.",
         "yes for hired, but no for readmitted.",
         "Swap it, and see the sign of the gap turn."),

@@ -31,7 +31,7 @@ OWN = ("<p role=note>Here each client has a model of its own. People who move ke
 AS_IS, ALIKE, BY_GROUP, MASKED, LABELS = "as it was", "alike", "by group", "masked", "by label"
 ANEW = ("people are dealt anew at random, by seed; so it differs a little from “as it was”, even where that was the "
         "same split")
-HELP = {AS_IS: "the clients as they were",
+HELP = {AS_IS: "the real split",
         ALIKE: "every client is a small copy of the whole",
         BY_GROUP: "each group has a home among the clients; skew is the share of its rows that live there",
         MASKED: "half of the clients hold those whose label and group agree, half the others; lambda = share at home",
@@ -109,12 +109,12 @@ class WhatIf(w.VBox):
         self._strengths = _strengths(len(self.frozen.groups))
         self.strength = w.VBox(layout={"min_height": "36px"})
         self.standing, self.hint, self.view = w.HTML(), w.HTML(), w.HTML(layout={"width": "auto"})
-        self.train = w.Button(description="Train on this split", icon="play", layout={"width": "auto"},
+        self.train = w.Button(description="Train on this split", icon="play", layout={"width": "max-content"},
                               tooltip="Start a run whose clients hold the rows this way")
         train = explained(self.train, "train on this split")
         train.layout.display = None if on_train else "none"
         Thread(target=lambda: import_module("scipy.special"), daemon=True).start()   # Dirichlet needs it: 0.1 s
-        self._scale = {kind: self._widest(kind == MASKED) for kind in self.choice.options}
+        self._scale = self._widest()
         self.choice.observe(self._chosen, "value")
         for strength in self._strengths.values():
             strength.box.observe(self._moved, "value")
@@ -185,7 +185,7 @@ class WhatIf(w.VBox):
 
     def _show(self, draws: int):
         self.reading = reading.read(self._shown, draws)
-        self.view.value = reading_html.moving(self.reading, self._scale[self.choice.value])
+        self.view.value = reading_html.moving(self.reading, self._scale)
 
     def picture(self) -> str:
         """What the panel shows, as HTML that needs no kernel and no widgets."""
@@ -193,7 +193,7 @@ class WhatIf(w.VBox):
         split = self.choice.value + (f", {held.box.description} = {spelled(held.value)}" if held else "")
         return (f"{STILL}{split}</b><br>To move people, run the cell.</figcaption>"
                 f"{reading_html.standing(self.reading)}{self._pinned}"
-                f"{reading_html.moving(self.reading, self._scale[self.choice.value])}</figure>")
+                f"{reading_html.moving(self.reading, self._scale)}</figure>")
 
     def _ipython_display_(self) -> None:
         """The panel, and beneath it the picture that a notebook shows when nobody runs it."""
@@ -206,12 +206,12 @@ class WhatIf(w.VBox):
         if self.on_train:
             self.on_train(self.partition)
 
-    def _widest(self, masked: bool) -> float:
-        """Bits of the tallest stack to be met, at the end of the slider: a scale that holds still while dragging."""
+    def _widest(self) -> float:
+        """Bits of the tallest stack to be met, at the end of a slider: on one scale, what stays is seen to stay."""
         n, ends = len(self.frozen.counts), [self.frozen]
-        if masked:
+        if MASKED in self.choice.options:
             ends.append(self.frozen.split(Masked(clients=max(n, 2), lam=1.0), self.seed))
-        elif len(self.frozen.groups) == 2:
+        if len(self.frozen.groups) == 2:
             ends.append(self.frozen.split(ByGroup(clients=n, skew=0.9), self.seed))
         found = (end.decomposition for end in ends)
         return max(d.unique + d.redundant + d.masked for d in found)

@@ -17,6 +17,7 @@ from pydantic import BaseModel
 
 from ...core.part import Part, Spec, catalogue
 from ..kit import field_texts
+from ..kit.closing import close_all
 from ..kit.controls import NOTHING, Kind, Scale, Slider, kind_of, meant, members, scale_of, start
 from ..kit.explain import explained
 from ..kit.menu import Mark, Menu
@@ -116,7 +117,10 @@ class Field(Node):
         self.slider.said = field_texts.spelled(value)
 
     def _arrange(self) -> None:
+        old = self.row.children
         self.row.children = tuple(filter(None, (self.control, self.slider, self.wrong, self.advice)))
+        if gone := [widget for widget in old if widget not in self.row.children]:
+            close_all(gone, keep=self.host)
 
 
 class Body(Node):
@@ -145,8 +149,7 @@ class Body(Node):
             node.lock(self.host.locked)
         said = [w.HTML(html.escape(self.empty), layout=self.host.wide)] if self.empty and not self.nodes else []
         self.box.children = (*said, *(node.box for node in self.nodes))
-        for node in old:
-            bury(node.box)
+        close_all(old, keep=self.host)
 
 
 class Folded(Field):
@@ -368,11 +371,10 @@ class PartList(SlotField):
             f"{name.replace('_', ' ').capitalize()} was added. {also}".strip())
 
     def _build(self, value: tuple[Part, ...]) -> None:
-        old = self.list.children
+        old = self.rows
         self.rows = [self._row(i, part) for i, part in enumerate(value)]
         self.list.children = [row for row, *_ in self.rows]
-        for row in old:
-            bury(row)
+        close_all(old, keep=self.host)
 
     def _row(self, i: int, part: Part) -> tuple[w.Box, Body, w.Button]:
         host, name = self.host, field_texts.title(type(part))
@@ -435,12 +437,13 @@ def begun(slot: str, choice: str) -> Any:
     needs = {n: start(cls, n) for n, f in cls.model_fields.items() if f.is_required()} if cls else {}
     if cls and {"epsilon", "noise_multiplier"} <= set(cls.model_fields):   # people know what epsilon they want
         needs |= {"epsilon": start(cls, "epsilon"), "noise_multiplier": None}
+    needs |= field_texts.FROM_A_MENU.get((slot, name), {})
     return {"part": name, **needs} if needs else name
 
 
 def nodes_of(host, path: str, cls: type[BaseModel], skip: tuple[str, ...] = ()) -> list[Node]:
     """A node for every field of a spec; alternatives share one."""
-    nodes, done, first = [], set(skip), strength_of(cls)
+    nodes, done, first = [], set(skip), strength_of(cls) or "epsilon"
     for name in sorted(cls.model_fields, key=lambda name: name != first):
         group = next((names for names in getattr(cls, "alternatives", ()) if name in names), None)
         if name not in done:
@@ -474,10 +477,3 @@ def strength_of(cls: type[BaseModel]) -> str:
     """
     numbers = [n for n, f in cls.model_fields.items() if members(f.annotation) == [float]]
     return numbers[0] if numbers and getattr(cls, "fair_between", "") else ""
-
-
-def bury(widget: w.Widget) -> None:
-    """Close a widget and what is in it, so that changed slots leave nothing behind in the page."""
-    for child in getattr(widget, "children", ()):
-        bury(child)
-    widget.close()

@@ -13,8 +13,9 @@ from ...core.errors import BadInput
 from ...core.part import WATCHERS
 from ...experiments.experiment import Experiment
 from ..kit import field_texts
+from ..kit.closing import close_all
 from ..kit.style import Names
-from .fields import Field, Node, bury
+from .fields import Field, Node
 from .form_state import SECTIONS, USUAL, FormState, value_at
 
 if TYPE_CHECKING:   # a lab opens with its form closed, and without the recipes and parts of its menus
@@ -36,7 +37,7 @@ class Form(w.VBox):
 
     def __init__(self, experiment: Experiment | None = None, show: tuple[str, ...] = (),
                  fixed: Mapping[str, Any] | None = None, **keys):
-        self.host, self.before, self.only = FormState(self._accepted, fixed), {}, show
+        self.host, self.before, self.only = FormState(self._accepted, fixed), None, show
         super().__init__(**keys)
         self.add_class("fl-form")
         self.show(experiment or USUAL)
@@ -135,9 +136,10 @@ class Form(w.VBox):
 
     def close(self) -> None:
         """Close the form with all that is in it."""
-        for child in self.children:
-            bury(child)
-        super().close()
+        if self.comm is not None:
+            super().close()
+            WATCHERS.discard(self)
+            close_all(self)
 
     @traitlets.observe("experiment")
     def _given(self, change) -> None:

@@ -95,6 +95,6 @@ def refusals(path: str, marks: Mapping[str, Mark]) -> str:
                                    f"{more} also {'change' if more > 1 else 'changes'} another setting" * (more > 0))))
     items = "".join(
         f"<li><b>{html.escape(listed(name.replace('_', ' ') for name in names))}</b>: {html.escape(why)}"
-        f"{'' if is_off else ' It can be chosen; a button then makes all changes.'}</li>"
+        f"{'' if is_off else ' It can be chosen; the lab then makes all changes.'}</li>"
         for (why, is_off), names in lines.items())
     return f'<details class="fl-refused"><summary>{said}: why?</summary><ul>{items}</ul></details>'

@@ -33,5 +33,5 @@ def grouped(groups: Iterable[str], names: Iterable[str], tag: Callable[[str], st
         return [*tags], {}
     known = [t for t in order if t in tags.values()]
     order = [*known, *(t for t in dict.fromkeys(tags.values()) if t and t not in known), ""]
-    called = {name: t[:1].upper() + t[1:] if t else "Others" for name, t in tags.items()}
+    called = {name: t[:1].upper() + t[1:] if t else "Your own" for name, t in tags.items()}
     return sorted(tags, key=lambda name: order.index(tags[name])), called

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import html
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NamedTuple
 
 import ipywidgets as w
 
@@ -39,30 +39,38 @@ def decided(name: str) -> dict[str, Any]:
     return {p: v for slot in slots_of(name) for p, v in differences(getattr(USUAL, slot), getattr(other, slot), slot)}
 
 
-def choose(host: FormState, name: str, former: dict[str, Any]) -> dict[str, Any]:
-    """Put a method into the form. former: what the one before replaced, by path; returns the same of this one."""
-    e = host.experiment
+class Chosen(NamedTuple):
+    """A method that was put into the form, and by path what it set and what stood there before."""
+
+    name: str
+    replaced: dict[str, tuple[Any, Any]]
+
+
+def choose(host: FormState, name: str, former: Chosen | None) -> Chosen | None:
+    """Take back what the former method set, where it still stands; then set what this one does."""
+    e, recipe = host.experiment, BOOK[name].experiment
     brought = slots_of(name)[0 if "task" in slots_of(name) else 1:]   # data of its own come with their partition
+    whole = {slot: getattr(recipe, slot) for slot in (*brought, "name")}
     if e.name not in BOOK:   # a quick start, or a method of the user's own: nobody knows what of it to keep
-        slots = (*brought, "attack", "name")
-        host.submit_all({slot: getattr(BOOK[name].experiment, slot) for slot in slots}, "method")
-        return {}
-    changes = {path: former.get(path, value_at(USUAL, path))
-               for path, value in decided(e.name).items() if held(e, path, value)}
-    before: dict[str, Any] = {}
-    for path, value in decided(name).items():
-        path, value = fitting(e, path, value, BOOK[name].experiment)
-        if path:
-            before[path] = changes.get(path, value_at(e, path))
-            if inside := {p: changes.pop(p) for p in [*changes] if p.startswith(f"{path}.")}:
-                before[path] = value_at(host.tried(inside)[0] or e, path)   # fields of a part that goes
-            changes[path] = value
-    changes["name"] = name
-    if host.submit_all(changes, "method", waits=False):   # the user's own does not go with it: as it stands
-        whole = {slot: getattr(BOOK[name].experiment, slot) for slot in (*brought, "name")}
-        if host.submit_all(whole, "method", waits=False):   # nor does the user's net
-            host.submit_all(whole | {"net": BOOK[name].experiment.net}, "method")
-    return before
+        host.submit_all(whole | {"attack": recipe.attack}, "method")
+        return None
+    if former is None or former.name != e.name:
+        former = Chosen(e.name, {path: (value, value_at(USUAL, path)) for path, value in decided(e.name).items()})
+    back = {path: before for path, (value, before) in former.replaced.items() if held(e, path, value)}
+    own = host.tried(back)[0] if back else e   # None where what the user changed since needs the former method
+    changes = dict(fitting(own or e, path, value, recipe) for path, value in decided(name).items())
+    changes.pop("", None)
+    # Where the user's own settings do not go with it, it comes as it stands; if need be with its net.
+    for new, last in ((changes | {"name": name}, False), (whole, False), (whole | {"net": recipe.net}, True)):
+        rest = {path: value for path, value in back.items() if not path.startswith(tuple(f"{p}." for p in new))}
+        if not host.submit_all(rest | new, "method", waits=last):
+            break
+    else:
+        return former
+    if own is None:
+        return None
+    return Chosen(name, {path: (value, value_at(own, path)) for slot in own.draft() if slot != "name"
+                         for path, value in differences(getattr(own, slot), getattr(host.experiment, slot), slot)})
 
 
 def held(e: Experiment, path: str, value: Any) -> bool:

@@ -8,6 +8,7 @@ from ...experiments.experiment import Experiment
 from ...parts.aggregate.mean import Mean
 from ...parts.attack.sign_flip import SignFlip
 from ...parts.local.sgd import SGD
+from ...parts.net.mlp import MLP
 from ...parts.partition.by_feature import ByFeature
 from ...parts.partition.dirichlet import Dirichlet
 from ...parts.partition.iid import IID
@@ -30,7 +31,8 @@ STARTS = (
     QuickStart("Watch it learn",
                "Six clients each see one strip of the plane. Each pulls the border towards its own points, and the "
                "server averages them.",
-               Experiment(name="watch-it-learn", task=Points(), partition=ByFeature(clients=6))),
+               Experiment(name="watch-it-learn", task=Points(), partition=ByFeature(clients=6),
+                          net=MLP(hidden=(64, 64)), local=SGD(epochs=5, batch=16, momentum=0.8))),
     QuickStart("Who is treated worse?",
                "Clients hold mostly women or mostly men, and the model was never told anybody's sex. Read the second "
                "answer.",

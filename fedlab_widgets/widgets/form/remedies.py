@@ -14,9 +14,10 @@ from ...core.part import Part, catalogue
 from ...experiments.experiment import Experiment
 from ...experiments.remedies import remedies, taken_out
 from ..kit import field_texts
+from ..kit.closing import close_all
 from ..kit.controls import NOTHING, Kind
 from ..kit.menu import Mark, Menu
-from .fields import Body, Field, Node, SlotField, begun, bury
+from .fields import Body, Field, Node, SlotField, begun
 from .form_state import FormState, value_at
 from .menu_choices import ChoiceCheck, told
 from .search import SLOTS
@@ -63,15 +64,15 @@ class Remedies(Node):
         while len(self.blocks) < len(in_use):
             self.blocks.append(Remedy(self.host, self, len(self.blocks)))
             self.blocks[-1].lock(self.host.locked)
-        for gone in self.blocks[len(in_use):]:
-            bury(gone.box)
-        self.blocks = self.blocks[:len(in_use)]
+        self.blocks, gone = self.blocks[:len(in_use)], self.blocks[len(in_use):]
         for block, (path, part) in zip(self.blocks, in_use, strict=True):
             block.place = path
             block.show(part)
         asked = self.whom.control.value != NOTHING
         self.box.children = (self.whom.box, *(block.box for block in self.blocks if asked),
                              *([self.add] if there and not self.more else []))
+        if gone:
+            close_all(gone, keep=self)
 
     def asked(self, whom: str) -> None:
         """Make it fairer between these: remedies for others go, what stood in their place comes back, and so do those
@@ -167,7 +168,7 @@ class Remedy(SlotField):
         self.tell(told(type(value)) if value and self.path not in self.host.waiting else "")
         if (self.body and self.body.path) != (self.place or None):
             if self.body:
-                bury(self.body.box)
+                close_all(self.body, keep=self.host)
             self.body = Body(self.host, self.place) if value else None
             self.inside.children = [self.body.box] if self.body else []
         if self.body:

@@ -16,7 +16,7 @@ from ...parts.schedule.lockstep import Lockstep
 from ...parts.schedule.samplers import Fixed, Full, InTurn, Poisson
 from ..kit import field_texts
 from .fields import Body, Node, node_of
-from .form_state import FormState, value_at
+from .form_state import USUAL, FormState, value_at
 
 # What the usual parts are, said without their names; "" goes without saying.
 PLAIN = {("encode", "update"): "whole updates", ("local", "sgd"): "each client on its own rows",
@@ -92,6 +92,8 @@ class Section:
             value = tuple(remedies(e).values())
         if path.endswith(".*"):
             return _compared(value)
+        if path == "evaluate.readings" and value == USUAL.evaluate.readings:
+            return ""
         if path == "rounds":
             return translate("{n:,} rounds", n=value)
         if path == "partition":
@@ -143,7 +145,8 @@ def _split(partition: Part) -> str:
     '10, by group, skew 0.9'
     """
     many = getattr(partition, "clients", None)
-    rest = [text for text in _settings(partition, everything=True) if not text.startswith("clients ")]
+    main = _settings(partition, everything=True, skip=("clients",))[:1]
+    rest = dict.fromkeys([*main, *_settings(partition, skip=("clients",))])
     counted = [numerals(f"{many:,}")] if isinstance(many, int) else []
     return ", ".join([*counted, field_texts.title(type(partition)), *rest])
 

@@ -39,7 +39,7 @@ LABELS = {"task": "data set", "net": "model", "schedule": "who takes part", "dis
           "network.capacity": "clients a node", "network.speed": "GB added a second",
           "network.cold": "seconds to start", "network.link": "Mbit/s between nodes",
           "aggregate.topology": "links", "local.oracle": "reports", "partition.min_rows": "smallest client",
-          "partition.of": "holdings"}
+          "partition.of": "holdings", "partition.alike": "clients with the same mix"}
 
 SAYS = {"task": "the rows and what is to be learned from them", "net": "the model that learns",
         "partition": "how the rows are dealt out to the clients", "schedule": "who takes part in a round, and when",
@@ -58,6 +58,9 @@ SAYS = {"task": "the rows and what is to be learned from them", "net": "the mode
 
 # What stands for a field in the one-line summary of a section, where its label is too long for that.
 SHORT = {"task.sensitive": "", "task.withhold": "withheld"}
+
+# What stands there for a field with its value, where these are words of code.
+PLAIN = {"weights uniform": "every client counts the same", "denominator expected": "divided by the clients expected"}
 
 # Sentences for fields whose description is too short for somebody who meets the word for the first time.
 SENTENCES = {
@@ -92,6 +95,9 @@ SENTENCES = {
 
 # A value to begin with when the other of two alternatives is chosen, whose own default is empty.
 STARTS = {"local.steps": 20, "privatise.epsilon": 3.0}
+
+# What a part begins with in the lab, where its default would show nothing: one liar in ten is to outweigh the rest.
+FROM_A_MENU: dict[tuple[str, str], dict[str, typing.Any]] = {("attack", "sign_flip"): {"scale": 10.0}}
 
 # Parts made by a function, from data that a form does not have: listed only while they are in use.
 NOT_BY_HAND = {("task", "arrays")}
@@ -207,7 +213,7 @@ def settings(value: Spec, everything: bool = False, skip: tuple[str, ...] = ()) 
             continue
         words.append(_liars(held) if key_of(cls, name) == "attack.liars" else
                      _setting(SHORT.get(key_of(cls, name), label(cls, name)), held))
-    return words
+    return [PLAIN.get(word, word) for word in words]
 
 
 def _liars(who: float | tuple[int, ...]) -> str:

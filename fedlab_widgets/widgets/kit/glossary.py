@@ -98,7 +98,7 @@ GLOSSARY: dict[str, Word] = {
                    "Keep everything else as it is, change only the method, and compare the two runs."),
     "convergence": Word("The convergence plot shows after each round how often the model is right: on the test rows, "
                         "and on rows of each client that nobody trained on.",
-                        "A thick line at 86 % above a dashed one at 76 % is ten points better than always guessing.",
+                        "A thick line at 86 % above a dashed one at 76 % is ten points better than always saying no.",
                         "Find the round from which the thick line no longer rises: the rest was paid for nothing."),
     "headline numbers": Word("The cards are the newest values of the plots, with the difference from the run before at "
                              "the same round.", "+1.2 points: this run is right on 1.2 in 100 rows more.",

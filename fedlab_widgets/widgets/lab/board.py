@@ -79,6 +79,7 @@ class _Shown:
                 "covers": self.covers, "about": self.about,
                 "says": self.says, "was": self.was, "count": len(self.clients),
                 "lines": self.lines if lines is None else lines,
+                "ids": [int(c.get("client", i)) for i, c in enumerate(self.clients[:self.lines])],
                 "clients": [_client(c, i) for i, c in enumerate(self.clients[:named])]}
 
     def pack(self, rounds: Iterable[int], lines: int) -> np.ndarray:

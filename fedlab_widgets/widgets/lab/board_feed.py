@@ -95,7 +95,9 @@ def compared(former: Experiment | None, e: Experiment) -> tuple[str | None, str]
             before, now = numerals(field_texts.brief(old)), numerals(field_texts.brief(new))
             says.append(translate("{setting} {now} instead of {before}", setting=called, now=now, before=before))
             was.append(before if isinstance(old, Part) else f"{called} {before}")
-    return "; ".join(says) if len(says) <= NAMED else None, "; ".join(was[:NAMED] + ["…"] * (len(was) > NAMED))
+    if len(says) > NAMED:
+        return None, translate("{n:,} settings differ", n=len(says))
+    return "; ".join(says), "; ".join(was)
 
 
 def _holder(e: Experiment, path: str) -> tuple[type, str]:

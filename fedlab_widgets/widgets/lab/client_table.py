@@ -82,7 +82,8 @@ class ClientTable(anywidget.AnyWidget):
         self.on_change = on_change
         self._lock = threading.Lock()   # never held while on_change runs: the form has a lock of its own
         self._shown: _Shown | None = None
-        self._attack: Attack = SignFlip()   # the last one there was: who takes all liars back and ticks one wants it
+        # The last one there was: who takes all liars back and ticks one wants it.
+        self._attack: Attack = SignFlip(**field_texts.FROM_A_MENU["attack", "sign_flip"])
         self._sort, self._said, self._answered = ("client", False), "", ""
         self.explorer = WhoIsAlike(lambda shown: self.set_trait("alike", shown))
         self.on_msg(self._asked)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from html import escape
 
 import ipywidgets as w
@@ -14,6 +14,7 @@ from ...parts.task.base import Task
 from ...runs.run import Run
 from ..audit.save_audit import pictures
 from ..disparity.what_if import WhatIf
+from ..kit.closing import close_all
 from ..kit.field_texts import brief
 
 _REVEALED: dict[Task, str] = {}   # task -> the sentence on its withheld attribute
@@ -22,6 +23,8 @@ _REVEALED: dict[Task, str] = {}   # task -> the sentence on its withheld attribu
 class GroupsPage(w.VBox):
     """`show(run)` reads a run that has ended. on_train: called with the partition of "Train on this split"."""
 
+    children: Sequence[w.Widget]
+
     def __init__(self, on_train: Callable[[object], None]):
         self.on_train = on_train
         self.told: Run | None = None
@@ -29,7 +32,8 @@ class GroupsPage(w.VBox):
 
     def show(self, run: Run) -> None:
         """Read the run's last counts; where there is nothing to compare, say why."""
-        self.told = run
+        self.told, old, self.children = run, self.children, []
+        close_all(old)
         try:
             panel = WhatIf.of(run, on_train=self.on_train)
         except BadInput as error:

@@ -31,6 +31,7 @@ from ..form.form import Form
 from ..form.partition_preview import Preview
 from ..form.quick_starts import STARTS, QuickStart
 from ..kit import field_texts
+from ..kit.closing import Descendants
 from ..kit.explain import explained
 from ..kit.ipywidgets_7 import show
 from ..kit.pages import Pages
@@ -78,7 +79,8 @@ class Lab(w.VBox):
     what the device picker begins with. name: the lab of a name that is at work is re-attached when its cell runs again.
 
     For a lesson: show names the only settings that can be changed, as `("partition", "aggregate")`; fixed holds those
-    that stay, as `{"rounds": 20}`; question stands above the lab; projector makes everything large.
+    that stay, as `{"rounds": 20}`; question stands above the lab; projector makes everything large and
+    leaves out *More*.
 
     `await lab.wait()` waits for the run and raises what went wrong; `lab.run` is the last run, `lab.experiment` the one
     in the form. Raises BadInput for an experiment that is none, a setting that is none, and a device that is not there.
@@ -95,6 +97,7 @@ class Lab(w.VBox):
         self.name, self.out, self.lesson, self.language = name, out, show is not None, language()
         self.runner = old.runner if old is not None and old.runner.phase in AT_WORK else Runner()
         self.form = Form((begin or Experiment()).changed(**fixed) if fixed else begin, tuple(show or ()), fixed)
+        self._given = (experiment or Experiment()), fixed or {}
         self.bar = RunBar(self._pressed, device)
         self.board = Board()
         self._seen, self._still, self._view_closed = 0, None, False
@@ -111,22 +114,23 @@ class Lab(w.VBox):
         self.pages = Pages({"Clients": self._clients_page, "Groups and what if": lambda: self.groups,
                             "Runs": lambda: self.recorded, "Compare settings": self._sweep_page,
                             "Find good settings": self._tune_page,
-                            "Inside the method": lambda: self.inside, "Audit predictions": self._audit_page,
+                            "Inside the method": self._inside_page, "Audit predictions": self._audit_page,
                             "For a paper": lambda: self.keep}, "More about this run")
         self.screen = w.Box([self.bar, self.board], layout=w.Layout(width="100%")).add_class("fedlab-screen")
-        if not self.lesson:
+        if not (self.lesson or projector):
             self.bar.children = (*self.bar.children, self.more)
         starts = [] if self.lesson else [w.HBox([self._quick(s) for s in STARTS]).add_class("fedlab-starts")]
         asked = [w.HTML(f"<p class=fedlab-question>{escape(question)}</p>")] if question else []
         super().__init__([*asked, *starts, self._point, self._problem, self.screen, self._warned,
                           *([] if self.lesson or projector else [self.pages]), self.names])
         self.add_class("fedlab-lab")
+        self._descendants = Descendants(self)
         if projector:
             self.add_class("fedlab-projector")
         if show:
             self.settings(True)
         self.form.observe(self._edited, "experiment")
-        self.form.observe(lambda change: self.say_problem(change["new"]), "problem")
+        self.form.observe(lambda _: self._say_forms_problem(), "problem")
         self._buttons_follow()
         if old is not None:
             old.retire()
@@ -176,6 +180,8 @@ class Lab(w.VBox):
             self.form.unfold()
             self.form.lock(self.runner.phase in AT_WORK)
         self._arrange()
+        if self.form.problem:
+            self._say_forms_problem()
         with speaking(self.language):
             self.more.description = translate("Less") if wanted else translate("More")
         self._changed()
@@ -191,9 +197,8 @@ class Lab(w.VBox):
     def retire(self) -> None:
         """Stop showing: a newer view of the same lab has taken over."""
         self._view_closed = True
-        if search := self.pages.made.get("Find good settings"):
-            search.close()   # nobody could end it any more
         self.close()
+        self._descendants.close()
 
     def say_problem(self, text: str, details: str = "") -> None:
         """Say what is wrong above the plots; `details` (a traceback) is folded away."""
@@ -201,14 +206,35 @@ class Lab(w.VBox):
         alert = '<div role="alert" style="border-left:4px solid #D55E00;padding:4px 8px">'
         self._problem.value = f"{alert}{escape(text)}{more}</div>" if text else ""
 
+    def _say_forms_problem(self) -> None:
+        """Unless it stands beside its field already."""
+        self.say_problem("" if self.opened and self.form.host.waiting else self.form.problem)
+
     # What is made when somebody opens it.
 
     @functools.cached_property
     def drawer(self) -> w.VBox:
         """All settings, what a run with them will take, and the same as code."""
         if self.lesson:
-            return w.VBox([self.form])
-        return w.VBox([self.wish_line, self.form, explained(self._forecast, "forecast"), self.bar.pace, self.code])
+            return w.VBox([self.form, self.undo])
+        return w.VBox([self.wish_line, self.form, self.undo, explained(self._forecast, "forecast"), self.bar.pace,
+                       self.code])
+
+    @functools.cached_property
+    def undo(self) -> w.Button:
+        """Back to the settings that the cell gave."""
+        with speaking(self.language):
+            button = w.Button(description=translate("Reset the settings"), icon="undo",
+                              tooltip=translate("Back to the settings that this lab began with; runs stay"),
+                              disabled=self.runner.phase in AT_WORK, layout={"width": "max-content", "margin": "8px 0"})
+        button.on_click(lambda _: self._undo())
+        return button
+
+    @said
+    def _undo(self) -> None:
+        experiment, fixed = self._given
+        self._quickly, self._point.value, self.form.before = None, "", None
+        self.form.show(experiment.changed(**fixed))
 
     @functools.cached_property
     def wish_line(self) -> WishLine:
@@ -305,6 +331,12 @@ class Lab(w.VBox):
         self._changed()
         return w.VBox([explained(w.HTML("<b>Who holds what</b>"), "partition picture", "heterogeneity"), self.table])
 
+    def _inside_page(self) -> w.Widget:
+        nothing = w.HTML("<p>Some methods remember things from round to round, and show them here. "
+                         "Run one: choose <i>rffl</i>, <i>gossip</i> or <i>fedbuff</i> under More, Method.</p>")
+        w.dlink((self.inside.layout, "display"), (nothing.layout, "display"), lambda gone: None if gone else "none")
+        return w.VBox([nothing, self.inside])
+
     def _sweep_page(self) -> w.Widget:
         from ..sweep.sweep_page import SweepPage
 
@@ -332,6 +364,8 @@ class Lab(w.VBox):
 
     def _quick(self, quick: QuickStart) -> w.Button:
         title, point = translate(quick.title), translate(quick.point)
+        if self.more not in self.bar.children:
+            point = re.sub(r" \([^()]*\)$", "", point)   # the way to a setting
         button = w.Button(description=title, tooltip=point, layout=w.Layout(width="auto"))
 
         def press(_):
@@ -379,7 +413,7 @@ class Lab(w.VBox):
 
     def _edited(self, _) -> None:
         """Another experiment is in the form: what was said of the one before is taken back."""
-        self.say_problem(self.form.problem)
+        self._say_forms_problem()
         if "code" in vars(self):
             self.code.follow()
         self._changed()
@@ -422,7 +456,7 @@ class Lab(w.VBox):
         if self.runner.phase in AT_WORK or e is not self.experiment or self._view_closed:
             return   # it would be slowed down, and measure nonsense
         try:
-            text = f"<p><b>Forecast</b>: {escape(str(e.forecast(self.bar.device)))}.</p>"
+            text = f"<p><b>Forecast</b>: at full speed {escape(str(e.forecast(self.bar.device)))}.</p>"
         except (BadInput, ValueError) as error:
             text = f'<p role="alert"><b>This cannot run: {escape(str(error))}</b></p>'
         if e is self.experiment:
@@ -430,6 +464,8 @@ class Lab(w.VBox):
 
     def _buttons_follow(self) -> None:
         self.bar.follow(self.runner)
+        if "undo" in vars(self):
+            self.undo.disabled = self.runner.phase in AT_WORK
         self.form.lock(self.runner.phase in AT_WORK)
 
     def _flush_for_ever(self) -> None:

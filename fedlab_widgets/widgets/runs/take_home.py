@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 FIGURES = ("convergence", "disparity", "communication", "accuracy_per_mb", "epsilon", "partition", "clients", "hull",
            "remedy")
+COPY = '<button type=button class="jupyter-button fl-copy">Copy the code</button>'   # static/names.js does it
 CODE = Word("The code makes exactly the experiment in the form, and runs it without any widget.",
             "fl.recipe(\"fedavg\").changed(rounds=50) names only what you changed.",
             "Copy it into a cell, change one number, and run it.")
@@ -52,7 +53,7 @@ class ShowCode(w.VBox):
     def follow(self) -> None:
         """Show the experiment as it is now, if it is to be shown."""
         code = as_python(self.source()) if self.shown else ""
-        self.text.value = f'<pre tabindex="0">{escape(code)}</pre>' if code else ""
+        self.text.value = f'<pre class=fl-code tabindex="0">{escape(code)}</pre>{COPY}' if code else ""
 
 
 def figures_of(run: Run) -> list[Figure]:

@@ -37,7 +37,7 @@ function makePlot(kind, st, env, group, told) {
           labelFont: `${12 * zoom}px system-ui, sans-serif`,
           labelGap: 0 } : {}),
         values: (_, ticks) => ticks.map((t) => (env.axis === "rounds" && t % 1 ? "" : axisMb(t))) },
-      { ...axis, size: 52 * zoom, space: 26, values: (_, ticks) => ticks.map(kind.ticks) }],
+      { ...axis, size: 52 * zoom, space: env.large ? 26 * zoom : 12, values: (_, ticks) => ticks.map(kind.ticks) }],
       series: [{}, ...kind.series().map((s) => ({ spanGaps: true,
         points: { show: env.view.now.n === 1 && s.width > 0 }, ...s, width: zoom * s.width }))],
       bands: kind.bands ? kind.bands() : undefined,
@@ -162,7 +162,7 @@ function makeAnswers(questions) {
     draw: (answers) => parts.forEach((p, i) => {
       const [short, text] = answers[i] || ["", ""];
       put(p.short, short);
-      put(p.text, text);
+      put(p.text, text.replaceAll(" %", "\u00a0%"));
     }),
   };
 }
@@ -171,7 +171,7 @@ function makeAnswers(questions) {
 function against(st, v) {
   const a = lastKnown(v.now.accuracy);
   if (a < 0 || !v.ghost.n) return "";
-  const end = LIVE.includes(st.say.state) ? null : v.ghost.accuracy[lastKnown(v.ghost.accuracy)];
+  const end = underWay(st) ? null : v.ghost.accuracy[lastKnown(v.ghost.accuracy)];
   const was = known(end) ? end : ghostAt(v, "accuracy", v.now.round[a]);
   if (!known(was)) return "";
   if (st.run.says === null) return translate("Not compared with the run before: too many settings differ.");
@@ -289,6 +289,12 @@ function render({ model, el }) {
     watchTheme(() => requestAnimationFrame(recolour)),       // a frame later the new style sheet is in force
     guardKeys(root),
   ];
+  // The table of clients says whose row was clicked.
+  const marked = ({ target, detail }) => {
+    if (target.closest(".fedlab-lab")?.contains(root)) { env.marked = detail; schedule(); }
+  };
+  document.addEventListener("fedlab-client", marked);
+  undo.push(() => document.removeEventListener("fedlab-client", marked));
   const size = new ResizeObserver(() => plots.forEach((p) => p.resize()));
   size.observe(root);
   // Only now may the element be in the page; the forms beside the board need the guard as well.

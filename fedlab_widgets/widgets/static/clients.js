@@ -2,7 +2,7 @@
 // The kernel sends all that is shown as one trait; rows are made once and then only changed where they differ.
 
 const SEEN_AT_ONCE = 12;                 // more clients than this are drawn above the table as well
-const SEEN = 16, REST = 150;             // rows of the table in view, at most; ms after which the others follow
+const SEEN = 20, REST = 150;             // rows on a page of the table; ms after which the others follow
 const LONGEST = 24;                      // letters of a client's name in the table; the rest is in its title
 const count = new Intl.NumberFormat("en").format;
 const percent = (share) => `${share > 0 && share < 0.01 ? "<1" : Math.round(100 * share)} %`;
@@ -156,7 +156,7 @@ function drawMap(map, t) {
 function render({ model, el }) {
   const me = Math.random().toString(36).slice(2);
   const waits = new Map();                // "part 3" -> the id of the message that says so
-  let sent = 0, frame = 0, rest = 0, rows = [];
+  let sent = 0, frame = 0, rest = 0, rows = [], first = 0;   // first: the row at the top of the page
 
   const send = (message) => {
     const id = `${me} ${++sent}`;
@@ -203,12 +203,20 @@ function render({ model, el }) {
   const table = tag("table", {}, caption, tag("thead", {}, tag("tr", {}, ...heads.map((h) => h.th))), body);
   const box = tag("div", { className: "flc-box", role: "region", tabIndex: 0, ariaLabel: "Clients" }, table);
   const bar = tag("div", { className: "flc-bar" }, chosen, everyone, nobody, numbers);
-  const mark = (client) => rows.forEach((row) => row.node.classList.toggle("flc-found", row.id === client));
+  const mark = (client) => {
+    rows.forEach((row) => row.node.classList.toggle("flc-found", row.id === client));
+    root.dispatchEvent(new CustomEvent("fedlab-client", { bubbles: true, detail: client }));
+  };
+  // Pages, since a table that scrolls by itself swallows the wheel.
+  const turnTo = (row) => { first = row - row % SEEN; draw(); };
+  const back = button("previous", () => turnTo(first - SEEN)), next = button("next", () => turnTo(first + SEEN));
+  const which = p("which", { role: "status" }), pager = tag("div", { className: "flc-bar" }, back, next, which);
   const alike = makeAlike(model, send, mark);
-  const root = tag("div", { className: "flc" }, holds, keys, map, bar, said, closed, box, more, alike.node);
+  const root = tag("div", { className: "flc" }, holds, keys, map, bar, said, closed, pager, box, more, alike.node);
 
   function sort(by) {
     const [now, down] = model.get("table").sort;
+    first = 0;
     send({ op: "sort", by, down: by === now ? !down : by === "rows" || by === "heterogeneity" });
   }
   const show = (node, text) => { if (node.textContent !== text) node.textContent = text; };
@@ -218,8 +226,11 @@ function render({ model, el }) {
     const t = model.get("table");
     if (!t.rows) return;
     box.hidden = bar.hidden = !t.rows.length;   // a partition that cannot be: there is only the sentence
-    const above = rows.length ? Math.floor(box.scrollTop / (rows[0].node.offsetHeight || 1)) : 0;
-    const first = Math.max(Math.min(above, t.rows.length - SEEN), 0);   // row in view
+    if (first >= t.rows.length) first = 0;
+    pager.hidden = t.rows.length <= SEEN;
+    back.disabled = !first;
+    next.disabled = first + SEEN >= t.rows.length;
+    show(which, `${first + 1} to ${Math.min(first + SEEN, t.rows.length)} of ${t.rows.length}`);
     if (t.answered === `${me} ${sent}`) waits.clear();
     for (const [name, node] of Object.entries({ holds, chosen, closed, more })) show(node, t[name]);
     show(said, alike.follow(t) && t.rows.length ? "" : t.said);
@@ -245,6 +256,7 @@ function render({ model, el }) {
         drawRow(rows[i], t.rows[i], t.names[i], t, key, waits);
         rows[i].read.hidden = !t.read;
       }
+      rows.forEach((row, i) => { row.node.hidden = i < first || i >= first + SEEN; });
       if (model.get("alike").by) mark(model.get("alike").client);
     };
     drawTo(first, first + SEEN);
@@ -265,12 +277,17 @@ function render({ model, el }) {
     if (!step || !op || e.ctrlKey || e.metaKey || e.altKey) return;
     e.preventDefault();
     const at = rows.findIndex((row) => row.node.contains(e.target)) + step;
+    if (rows[at]?.node.hidden) turnTo(at);
     if (rows[at]) rows[at][op].focus();
   });
   const columnAt = (e) => {
     const svg = e.target.closest("svg"), at = svg && svg.getBoundingClientRect();
     return svg ? rows[Math.min(rows.length - 1, Math.floor((e.clientX - at.left) / at.width * rows.length))] : null;
   };
+  body.addEventListener("click", ({ target }) => {
+    const row = rows.find(({ node }) => node.contains(target));
+    if (row && !target.closest("label, button")) mark(row.node.matches(".flc-found") ? null : row.id);
+  });
   body.addEventListener("mousemove", nameMix);
   map.addEventListener("mousemove", (e) => {
     const row = columnAt(e);
@@ -279,7 +296,7 @@ function render({ model, el }) {
   map.addEventListener("click", (e) => {
     const row = columnAt(e);
     if (!row) return;
-    box.scrollTop = row.node.offsetTop - box.clientHeight / 2;
+    turnTo(rows.indexOf(row));
     mark(row.id);
     if (model.get("alike").by) alike.choose(row.id);
   });

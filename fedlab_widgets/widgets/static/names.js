@@ -1,4 +1,22 @@
 // Labels and headings that have something to say can be clicked, and what ipywidgets leaves without a name gets one.
+// Over a number that has the focus the wheel would change it.
+const letGo = ({ target }) => { if (target.matches("input[type=number]:focus")) target.blur(); };
+
+// By the selection, since a class's server without https has no clipboard for scripts.
+function copy({ target }) {
+  if (!target.matches(".fl-copy")) return;
+  getSelection().selectAllChildren(target.previousElementSibling);
+  target.textContent = document.execCommand("copy") ? "Copied" : "Now press Ctrl+C";
+}
+
+// What a click has opened at the window's edge comes into view; else nothing would seem to happen.
+function reveal(node) {
+  const page = node.matches?.(".fl-pages > :not(:first-child)"), finding = node.matches?.(".fl-finding");
+  if (!(page || finding) || !node.closest(".fl-pages")?.matches(":focus-within, :hover")) return;
+  if (node.getBoundingClientRect().top < 0.6 * innerHeight) return;
+  (page ? node.parentElement.firstElementChild : node).scrollIntoView({ block: "center" });
+}
+
 function render({ model, el }) {
   sentences = model.get("sentences") || {};
   // A label says what its title holds; a heading what stands in the hidden label beside it.
@@ -37,9 +55,14 @@ function render({ model, el }) {
     if (gone) return;
     if (!root) return requestAnimationFrame(wait);
     const ours = ({ target }) => !target.closest(".flb");   // the board changes ten times a second and names itself
-    seen = new MutationObserver((changes) => { if (changes.some(ours)) name(root); });
+    seen = new MutationObserver((changes) => {
+      if (changes.some(ours)) name(root);
+      changes.filter(ours).forEach((change) => change.addedNodes.forEach(reveal));
+    });
     seen.observe(root, { childList: true, subtree: true, attributes: true, attributeFilter: ["class", "title"] });
     root.addEventListener("keydown", keep);
+    root.addEventListener("wheel", letGo, { passive: true });
+    root.addEventListener("click", copy);
     name(root);
   };
   wait();

@@ -112,7 +112,7 @@ function axisRange(st, v, low, high) {
   if (v.axis === "rounds") {
     first = st.rows.length ? Math.min(st.rows[0][0], 1) : 0;
     if (!st.rows.length) last = Math.max(last, st.say.rounds || 0);   // those that Start will run
-    else if (LIVE.includes(st.say.state) || st.say.state === "paused") last = Math.max(last, st.run.rounds);
+    else if (underWay(st)) last = Math.max(last, st.run.rounds);
   }
   return [first, last > first ? last : first + 1];
 }
@@ -129,12 +129,21 @@ function before(st, env, of = "x", what = translate("run before")) {
   const was = st.run.was ? ` (${st.run.was})` : "";
   return [[`${what}: ${st.ghost.title}${was}`, "ghost", 2, "3 3"]];
 }
-const runBefore = (was, say) => (known(was) ? `. ${translate("Run before: {value}.", { value: say(was) })}` : ".");
+// An end is held against an end; a round that goes on, or is pointed at, against the same round.
+function runBefore(st, env, name, i, say) {
+  const ended = env.at === null && !underWay(st), was = ghostAt(env.view, name, ended ? Infinity : env.view.now.round[i]);
+  if (!known(was)) return ".";
+  const value = say(was);
+  return `. ${ended ? translate("The run before ended at {value}.", { value })
+    : translate("The run before had {value} by then.", { value })}`;
+}
+const underWay = (st) => LIVE.includes(st.say.state) || st.say.state === "paused";
 const between = (low, high) => translate("{low} to {high}", { low: signed(100 * low, 1), high: signed(100 * high, 1) });
 const nobody = (st) => st.run.groups.length < 2 && st.rows.length > 0;
 const many = (st) => st.run.lines === 0 && st.run.count > 0;
 
 function convergence(st, env) {
+  const whose = () => (env.who >= 0 ? env.who : (st.run.ids || []).indexOf(env.marked));
   const worstAt = () => { const i = lastKnown(env.view.now.worst_at); return i < 0 ? -1 : env.view.now.worst_at[i]; };
   const p = () => env.colours;
 
@@ -188,8 +197,8 @@ function convergence(st, env) {
   function over(u, big) {
     inside(u, (g) => {
       const v = env.view, r = dpr(), b = u.bbox, tall = 15 * zoom * r, labels = [];
-      const who = env.who;
-      if (v.now.clients[who]) line(u, g, v.now.x, v.now.clients[who], p().fg, 2, []);
+      const who = whose();
+      if (v.now.clients[who]) line(u, g, v.now.x, v.now.clients[who], p().purple, 4, []);
       if (!big) { worstLine(u, g); return; }
       const beside = (x, y, d) => [x, y + d * zoom * r, Math.abs(d) / 8];
       const fits = ([, y]) => y > b.top + tall / 2 && y < b.top + b.height - tall / 2;
@@ -254,7 +263,7 @@ function convergence(st, env) {
       [many(st) ? translate("worst client of each round") : translate("worst client now"), "vermillion", 2, ""],
       ...before(st, env)],
     read: (v, i) => {
-      const w = v.now.worst_at[i], was = ghostAt(v, "accuracy", v.now.round[i]), who = env.who;
+      const w = v.now.worst_at[i], who = whose();
       if (!known(v.now.accuracy[i]) && !known(v.now.mean_client[i])) {
         return translate("Accuracy was not read after this round.");
       }
@@ -263,7 +272,7 @@ function convergence(st, env) {
         : translate("the model is right for {share}", { share }))
         + `; ${translate("worst client")}: ${known(w) ? `${st.clientName(w)}, ` : ""}${worst}`
         + (v.now.clients[who] ? `; ${st.clientWords(who)}: ${percent(v.now.clients[who][i])}` : "")
-        + runBefore(was, percent);
+        + runBefore(st, env, "accuracy", i, percent);
     },
     head: () => translated("test set", "mean client", "worst client", "best client", "loss"),
     cells: (v, i) => [percent(v.now.accuracy[i]), percent(v.now.mean_client[i]), percent(v.now.worst_client[i]),
@@ -310,11 +319,11 @@ function difference(st, env) {
     newest: (v) => apart(v.now.apart[lastKnown(v.now.apart)]),
     read: (v, i) => {
       if (!known(v.now.apart[i])) return translate("the groups were not compared after this round.");
-      const was = ghostAt(v, "apart", v.now.round[i]), [low, high] = [v.now.apart_lo[i], v.now.apart_hi[i]];
+      const [low, high] = [v.now.apart_lo[i], v.now.apart_hi[i]];
       const size = apart(v.now.apart[i]), group = translate(st.run.groups[v.now.apart[i] < 0 ? 0 : 1]);
       return (two() ? translate("{size} more for {group}", { size, group })
         : translate("{size} between the two groups furthest apart", { size }))
-        + (known(low) ? ` (${between(low, high)})` : "") + runBefore(was, apart);
+        + (known(low) ? ` (${between(low, high)})` : "") + runBefore(st, env, "apart", i, apart);
     },
     head: () => [translate("difference, in points"), translate("95 % interval")],
     cells: (v, i) => [apart(v.now.apart[i]),
@@ -404,7 +413,7 @@ function disparity(st, env) {
       : translate("Ticks: what chance alone reaches; all three lie above.")}`;
   }
   return {
-    key: "disparity", title: translate("Disparity, in bits"), series, bands, range, over, under: () => {}, gutter: GUTTER,
+    key: "disparity", title: translate("What answers give away, in bits"), series, bands, range, over, under: () => {}, gutter: GUTTER,
     more: [back], shown: (large) => large === "disparity", newest: () => "",
     data: (v) => [v.now.top, v.now.mid, v.now.low],
     ticks: (v) => numeral(String(+v.toPrecision(4))),
@@ -413,7 +422,7 @@ function disparity(st, env) {
       ...before(st, env, "top", translate("run before, the same three edges"))],
     read: (v, i) => (known(v.now.top[i])
       ? `${ATOMS.map((name) => `${translate(name)} ${bits(v.now[name][i])}`).join(", ")} ${translate("bits")}.`
-        + note(v) + was(v, v.now.round[i])
+        + note(v) + was(v, env.at === null && !underWay(st) ? Infinity : v.now.round[i])
       : translate("disparity was not read after this round.")),
     head: () => translated(...ATOMS, "global", "local", "chance reaches (r, u, m)"),
     cells: (v, i) => [...ATOMS.map((a) => bits(v.now[a][i])), bits(v.now.mid[i]),
@@ -427,7 +436,7 @@ function communication(st, env) {
   const p = () => env.colours;
   return {
     key: "communication", title: translate("Sent, in MB"), over: () => {}, shown: () => true,
-    newest: (v) => (v.now.n ? sent(v.now.up[v.now.n - 1], v.now.down[v.now.n - 1]).sum : ""),
+    newest: (v) => (v.now.n ? translate("{sum} up + down", sent(v.now.up[v.now.n - 1], v.now.down[v.now.n - 1])) : ""),
     under: (u) => inside(u, (g) => {
       const was = env.view.ghost;
       for (const ys of [was.up, was.down]) line(u, g, was.x, ys, p().ghost, 1.5, [4, 4]);

@@ -23,22 +23,13 @@ const plain = (v, d = 2) => (known(v) ? numeral(v.toFixed(d)) : "–");
 const count = (n) => numeral(String(n).replace(/\B(?=(\d{3})+$)/g, ","));
 const axisMb = (v) => minus(String(+v.toPrecision(6)));
 
-// Amounts in MB as texts, in one unit: three significant digits of the largest, two of the smallest.
-function amounts(...values) {
-  const some = values.map(Math.abs).filter((v) => v > 0), most = Math.max(...some, 0);
-  const [unit, factor] = most < 0.9995 ? ["kB", 1e3] : most < 999.5 ? ["MB", 1] : ["GB", 1e-3];
-  const need = (v, n) => n - 1 - Math.floor(Math.log10(v * factor));
-  const places = some.length ? Math.min(Math.max(need(most, 3), need(Math.min(...some), 2), 0), 4) : 0;
-  const rounded = values.map((v) => (v * factor).toFixed(places));
-  return { unit, places, rounded, texts: rounded.map((text) => `${minus(text)}\u00a0${unit}`) };
+// An amount in MB as a text, to three digits, as the table of runs and the methods text have it.
+function amount(mb) {
+  if (!known(mb)) return "–";
+  const [unit, factor] = mb < 0.9995 ? ["kB", 1e3] : mb < 999.5 ? ["MB", 1] : ["GB", 1e-3], v = mb * factor;
+  return `${numeral(v && v < 999.5 ? v.toPrecision(3) : v.toFixed(0))}\u00a0${unit}`;
 }
-const amount = (v) => (known(v) ? amounts(v).texts[0] : "–");
-// What went up and down and both together: the sum is that of the rounded parts, so that a reader may add them up.
-function sent(up, down) {
-  const { unit, places, rounded, texts } = amounts(up, down, up + down);
-  const sum = Number(rounded[0]) + Number(rounded[1]);
-  return { up: texts[0], down: texts[1], sum: `${numeral(sum.toFixed(places))}\u00a0${unit}` };
-}
+const sent = (up, down) => ({ up: amount(up), down: amount(down), sum: amount(up + down) });
 
 function span(seconds) {
   if (seconds < 90) return `${Math.max(Math.round(seconds), 1)} s`;

@@ -16,7 +16,7 @@ from ...core.text import listed
 from ...experiments.experiment import Experiment
 from ..kit.controls import start
 from ..kit.explain import explained
-from ..kit.field_texts import Word
+from ..kit.field_texts import FROM_A_MENU, Word
 
 if TYPE_CHECKING:
     from .sweep_panel import SweepPanel
@@ -50,7 +50,8 @@ def _part(slot: str, word: str) -> Any:
     if cls is None:
         there = listed(name.replace("_", " ") for name in shelf)
         raise BadInput(f"{word!r} cannot be compared here; choose from none, {there}")
-    return {"part": cls.name, **{name: start(cls, name) for name, f in cls.model_fields.items() if f.is_required()}}
+    needs = {name: start(cls, name) for name, f in cls.model_fields.items() if f.is_required()}
+    return {"part": cls.name, **needs, **FROM_A_MENU.get((slot, cls.name), {})}
 
 
 def _number(path: str, word: str) -> float | int:

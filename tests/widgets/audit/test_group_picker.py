@@ -167,10 +167,10 @@ def test_a_folder_that_cannot_be_made(tab, tmp_path):
 def test_the_pictures_are_made_when_opened(tab):
     pressed(tab)
     hull, best = tab.result.children[-2:]
-    assert hull.selected_index is None and hull.inside.children == () and best.selected_index is None
+    assert hull.selected_index is None and hull.made.children == () and best.selected_index is None
     hull.selected_index = 0
     hull.status.thread.join(30)
-    drawn = hull.inside.children[0].children[-1].children[0]
+    drawn = hull.made.children[0].children[-1].children[0]
     assert {"prediction", "client", "hull"} <= {trace.name for trace in drawn.data} and text(hull.status).strip() == ""
     best.selected_index = 0
     panel = next(w for w in best.inside.children if isinstance(w, LimitsPanel))

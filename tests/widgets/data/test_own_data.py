@@ -186,7 +186,7 @@ def test_the_form_offers_your_file_and_opens_the_panel(form):
     assert field.control.label == "people.csv" and field.panel not in field.box.children
     assert "Your own rows. 60 rows were read and 60 are used." in field.says.value
     assert "Clients go by number: 0 A, 1 B, 2 C." in field.says.value
-    assert form.sections["Fairness"].button.description == "Fairness: no remedy; accuracy, gaps, decomposition"
+    assert form.sections["Fairness"].button.description == "Fairness: no remedy"
     choose(form, "Your file…")
     choose(form, "people.csv")   # back, with nothing changed
     assert form.experiment.task.title == "people.csv" and field.panel not in field.box.children

@@ -167,6 +167,14 @@ def test_what_stands_still_is_on_top_and_words_come_before_bits():
     order = [panel.children.index(c) for c in (panel.standing, panel.strength, shown(panel), panel.view)]
     assert order == sorted(order) and panel.standing.value.count("<table") == 1
     page = panel.view.value
-    places = [page.index(s) for s in ("<svg class=atoms", "client by client", "In words", "get it more often",
-                                      "In bits", "Redundant:", "Plain secure aggregation")]
-    assert places == sorted(places) and "percentage points, Male" not in page.split("In words")[0]
+    places = [page.index(s) for s in ("<svg class=atoms", "In words", "get it more often",
+                                      "In bits", "Redundant:", "Plain secure aggregation", "client by client")]
+    assert places == sorted(places) and "percentage points:" not in page.split("In words")[0]
+
+
+def test_all_splits_are_drawn_on_one_scale():
+    panel, ends = WhatIf(counts(), **NAMES), set()
+    for split in panel.choice.options:
+        panel.choice.value = split
+        ends.add(panel.view.value.split("y=196 text-anchor=end>")[1].split()[0])
+    assert len(ends) == 1

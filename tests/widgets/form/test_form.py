@@ -31,7 +31,7 @@ def made():
 def form(made):
     """The form as if it had just been made, with the fields of all sections."""
     made.lock(False)
-    made.before = {}
+    made.before = None
     made.show(fl.Experiment())
     made.refresh()   # parts that a test entered are gone
     WATCHERS.add(made)
@@ -466,7 +466,7 @@ def test_summaries_follow(form):
     form.show(fl.recipe("dp-fedavg"))
     assert form.sections["Privacy"].button.description == "Privacy: gaussian, clip 0.5, noise 1"
     typed(form, "attack", "sign_flip")
-    assert form.sections["Attacks"].button.description == "Attacks: sign flip, 20 % of the clients lie, scale 1"
+    assert form.sections["Attacks"].button.description == "Attacks: sign flip, 20 % of the clients lie, scale 10"
     for ids, who in (((9,), "client 9 lies"), ((1, 4), "clients 1 and 4 lie"), ((1, 2, 4), "clients 1, 2 and 4 lie")):
         form.show(form.experiment.changed(**{"attack.liars": ids}))
         assert f"sign flip, {who}" in form.sections["Attacks"].button.description
@@ -513,3 +513,21 @@ def test_a_method_with_data_of_its_own_brings_their_partition(former):
     assert form.experiment.partition == fl.recipe("learned-links").partition
     form.choose_method("fedavg")
     assert (form.experiment.partition, form.experiment.aggregate) == (fl.Experiment().partition, fl.Mean())
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("step", [1, 17, 50])
+def test_no_method_leaves_a_setting_behind(step):
+    own, names = fl.Experiment().changed(**{"partition.clients": 50, "local.lr": 0.07}), [*BOOK]
+    form = Form(own)
+    for pair in zip(names, names[step:] + names[:step], strict=True):
+        for name in (*pair, "fedavg"):
+            form.choose_method(name)
+            assert form.experiment.name == name, pair
+        assert form.experiment == own, pair
+
+
+def test_privacy_asks_for_epsilon_first_and_says_plainly_what_it_changed(form):
+    typed(form, "privatise", "gaussian")
+    assert "epsilon" in form.field("privatise").body.nodes[0].path
+    assert "every client counts the same" in form.field("privatise").says.value

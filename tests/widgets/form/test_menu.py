@@ -75,7 +75,7 @@ def test_a_recipe_of_ones_own_has_no_group_and_one_entered_again_keeps_its():
         assert (mine.tag, mine.when, again.tag, again.when) == ("", "", "basics", fedavg.when)
         assert fl.recipe("fedavg").rounds == 3 and [*BOOK][0] == "fedavg" and [*BOOK][-1] == "mine"
         menu = Form().field("method").control
-        assert dict(zip((name for _, name in menu.options), menu.groups, strict=True))["mine"] == "Others"
+        assert dict(zip((name for _, name in menu.options), menu.groups, strict=True))["mine"] == "Your own"
     finally:
         BOOK.pop("mine", None)
         BOOK["fedavg"] = fedavg
@@ -100,7 +100,7 @@ def test_a_part_of_ones_own_stands_among_others_or_where_its_tag_says():
     for name, tag in (("Mine", ""), ("Firm", "robust to liars"), ("New", "a group of my own")):
         fl.part(type(name, (fl.Aggregate,), {"__doc__": "A part from a cell.", "tag": tag}))
     pairs, groups = choices(fl.Aggregate)
-    assert (groups["mine"], groups["firm"], groups["new"]) == ("Others", "Robust to liars", "A group of my own")
+    assert (groups["mine"], groups["firm"], groups["new"]) == ("Your own", "Robust to liars", "A group of my own")
     assert [name for _, name in pairs][-2:] == ["new", "mine"]
 
 

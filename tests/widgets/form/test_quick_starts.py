@@ -52,3 +52,9 @@ def test_privacy_costs():
     spent = [last(private.changed(seed=s))["accuracy"] for s in SEEDS]
     free = [last(private.changed(seed=s, privatise=None))["accuracy"] for s in SEEDS]
     assert np.mean(free) - np.mean(spent) > 0.05, f"private {spent}, free {free}"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", SEEDS)
+def test_the_border_bends_around_the_moons(seed):
+    assert last(BY["watch-it-learn"].changed(seed=seed))["accuracy"] > 0.94   # a straight one stays below 0.9

@@ -66,7 +66,7 @@ def test_every_control_of_the_audit_is_explained(unexplained):
     hull = tab.result.children[-2]
     hull.selected_index = 0
     hull.status.thread.join(30)
-    assert len(hull.inside.children) == 1 and unexplained(tab) == []
+    assert len(hull.made.children) == 1 and unexplained(tab) == []
 
 
 def test_a_control_without_a_word_is_named(unexplained):

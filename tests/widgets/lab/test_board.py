@@ -188,7 +188,7 @@ def test_quick_starts_that_differ_in_much_are_not_compared():
     """One is of a liar, the other of privacy: 71 points more say nothing of either."""
     liar, private = (next(s.experiment for s in STARTS if s.title == title)
                      for title in ("What does one liar do?", "What does privacy cost?"))
-    assert compared(liar, private) == (None, "clients 10; full; local epochs 1; …")
+    assert compared(liar, private) == (None, "8 settings differ")
     assert compared(private, private.changed(privatise=None)) == (
         "privacy none instead of gaussian, clip 0.5, target epsilon 3", "gaussian, clip 0.5, target epsilon 3")
 

@@ -125,7 +125,7 @@ def test_the_last_one_stays_in():
 def test_the_first_liar_brings_an_attack_and_the_last_takes_it_away():
     w = Wired()
     assert w.send("liar", 3, True).startswith("Client 3 lies now. The attack is sign flip;")
-    assert w.e.attack == fl.SignFlip(liars=(3,)) and w.asked == [{"attack": fl.SignFlip(liars=(3,))}]
+    assert w.e.attack == fl.SignFlip(liars=(3,), scale=10) and w.asked == [{"attack": w.e.attack}]
     w.send("liar", 1, True)
     assert w.asked[-1] == {"attack.liars": (1, 3)} and w.table.table["chosen"] == "All take part; 2 lie (sign flip)."
     w.send("liar", 1, False)
@@ -315,3 +315,9 @@ def test_a_tick_that_would_name_a_crowd_is_refused_with_the_way_out():
     assert w.send("part", 3, True) == "" and w.e.schedule.clients == (1, 2, 3)
     w = Wired(fl.Experiment(partition=fl.IID(clients=NAMED + 1)))
     assert w.send("part", 3, False) == "" and len(w.e.schedule.clients) == NAMED
+
+
+@pytest.mark.parametrize(("scale", "said"), [(1, True), (10, False)])
+def test_a_lie_too_weak_to_show_is_said(scale, said):
+    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), attack=fl.SignFlip(liars=0.2, scale=scale))
+    assert ("set attack.scale above 4 " in str([*fl.stream(e.changed(rounds=1))])) is said   # 8 honest against 2

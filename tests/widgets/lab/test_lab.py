@@ -61,7 +61,7 @@ def test_the_partition_is_drawn_before_any_training_and_follows_the_form(lab):
     assert "4 clients hold" in lab.table.table["holds"] and len(lab.table.table["rows"]) == 4
     lab.form.show(lab.experiment.changed(**{"partition.clients": 6}))
     assert "6 clients hold" in lab.table.table["holds"] and len(lab.table.table["rows"]) == 6
-    until(lambda: "</b>: 3 rounds" in lab._forecast.value)
+    until(lambda: "</b>: at full speed 3 rounds" in lab._forecast.value)
 
 
 def test_what_goes_wrong_is_said_and_raised_by_wait(lab):
@@ -76,14 +76,14 @@ def test_what_goes_wrong_is_said_and_raised_by_wait(lab):
 @pytest.mark.long
 def test_what_was_said_of_another_experiment_is_taken_back(lab):
     lab.settings()
-    until(lambda: "</b>: 3 rounds" in lab._forecast.value)
+    until(lambda: "</b>: at full speed 3 rounds" in lab._forecast.value)
     lab.code.button.click()
     lab.say_problem("of the run before")
     lab.form.show(lab.experiment.changed(rounds=5))
     assert "rounds=5" in lab.code.text.value and "rounds=3" not in lab.code.text.value
     assert "3 rounds" not in lab._forecast.value and lab._problem.value == ""
     lab.form.show(lab.experiment.changed(rounds=3))   # there and back, before the forecast has settled
-    until(lambda: "</b>: 3 rounds" in lab._forecast.value)
+    until(lambda: "</b>: at full speed 3 rounds" in lab._forecast.value)
     lab.code.button.click()
     lab.form.show(lab.experiment.changed(rounds=5))
     assert lab.code.text.value == ""
@@ -226,7 +226,7 @@ def test_clients_are_picked_in_their_table(lab):
     lab.table._handle_custom_msg({"op": "part", "client": 1, "on": False}, [])
     assert lab.experiment.schedule.clients == (0, 2, 3)
     lab.table._handle_custom_msg({"op": "liar", "client": 2, "on": True}, [])
-    assert lab.experiment.attack == fl.SignFlip(liars=(2,))
+    assert lab.experiment.attack == fl.SignFlip(liars=(2,), scale=10)
     lab.start()
     run = asyncio.run(lab.wait(60))
     assert run.clients.trips.tolist() == [3, 0, 3, 3] and run.clients.liar.tolist() == [False, False, True, False]
@@ -363,3 +363,27 @@ def test_a_lab_opens_without_what_draws_finished_runs(python):
     """A second and ninety megabytes."""
     heavy = "[m for m in ('pandas', 'plotly', 'scipy') if m in sys.modules]"
     assert python(f"import sys, fedlab_widgets as fl; fl.Lab(); print({heavy})") == "[]\n"
+
+
+@pytest.mark.long
+def test_no_widget_is_left_behind_when_the_cell_runs_again(tmp_path):
+    there = getattr(ipywidgets.widgets.widget, "_instances", None) or ipywidgets.Widget.widgets
+    before = set(there)
+    lab = Lab(QUICK, tmp_path, name="used")
+    lab.settings()
+    lab.form.fields()
+    for method in ("dp-fedavg", "fairfed", "scaffold", "fedavg"):
+        lab.form.choose_method(method)
+    lab.form.field("rounds").control.value = 0
+    lab.form.show(QUICK)
+    for title in lab.pages.makers:
+        lab.pages.chosen = title
+    lab.bar.speed.value = 0.0
+    for _ in range(2):
+        lab.start()
+        asyncio.run(lab.wait(60))
+        lab.pages.made["Compare settings"].make()
+    used = set(there) - before
+    Lab(name="used")
+    assert len(used) > 400 and [type(there[key]).__name__ for key in used & set(there)] == []
+    assert lab.run.status == "finished" and lab.experiment == QUICK

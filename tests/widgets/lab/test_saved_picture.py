@@ -77,11 +77,11 @@ def test_the_caption_says_what_was_run(adult, many):
     text = still(adult)
     assert "Saved picture of the last run, first and last" in text
     for piece in ("adult", "by group, clients 4", "4 rounds", "seed 5", "attack sign flip", "scale 2",
-                  str(adult.path), "less often than Male"):
+                  str(adult.path), "less often than men"):
         assert piece in text, piece
     assert re.search(r"\d+\.\d points less often than", text)
-    assert "aggregator" not in text and "aggregator mean, weights uniform" in still(many), "what is not as usual"
-    assert "privacy gaussian, clip 0.5" in still(many) and "Male" not in still(many)
+    assert "aggregator" not in text and "aggregator mean, every client" in still(many), "what is not as usual"
+    assert "privacy gaussian, clip 0.5" in still(many) and "less often" not in still(many)
 
 
 def test_it_stands_alone(adult):
@@ -120,7 +120,7 @@ def test_a_panel_alone_leaves_a_picture(adult, saved):
     panel, picture = saved(adult)
     assert "application/vnd.jupyter.widget-view+json" in panel
     text = picture["text/html"]
-    for piece in ("who holds whom: as it was", "Male − Female", "No client trained on these rows",
+    for piece in ("who holds whom: as it was", "men − women", "No client trained on these rows",
                   "Nobody's prediction changed", "masked", "client by client"):
         assert piece in text, piece
     assert not re.search(r"<script|<img|https?:", text) and len(text) < 50_000
