@@ -13,7 +13,7 @@ from ..core.errors import BadInput
 _INSTALLED = Path(__file__).parents[1] / "notebooks"
 _CHECKOUT = Path(__file__).parents[2] / "notebooks"
 FIRST = "00_the_lab.ipynb"
-# Else JupyterLab asks, in a pop-up over the lab, whether it may fetch news. Nothing here needs a network.
+# JupyterLab fetches no news and looks for no updates: nothing here needs a network.
 QUIET = ("--LabApp.news_url=None", "--LabApp.check_for_updates_class=jupyterlab.NeverCheckForUpdate")
 
 
@@ -61,6 +61,9 @@ def open_lab(wanted: Path | None = None, browser: bool = True) -> int:
                f"--LabApp.default_url=/lab/tree/{FIRST}", "-y", *QUIET, *([] if browser else ["--no-browser"])]
     if hasattr(os, "geteuid") and os.geteuid() == 0:
         command.append("--allow-root")   # in a container there is often nobody else
+    # Whether it asks about news is a setting of the page, which no flag reaches; the user's own settings still count.
+    folders = os.environ.get("JUPYTER_CONFIG_PATH"), str(Path(__file__).with_name("jupyter"))
+    os.environ["JUPYTER_CONFIG_PATH"] = os.pathsep.join(filter(None, folders))
     if os.name != "nt":   # JupyterLab in this very process: it gets every signal itself, and its status is ours
         os.execv(command[0], command)
     try:

@@ -1,5 +1,10 @@
 """The one-screen promise: beside JupyterLab's list of files, all that a beginner needs is seen without scrolling."""
 
+import os
+import re
+import subprocess
+import sys
+
 import pytest
 
 pytestmark = [pytest.mark.browser]
@@ -76,3 +81,24 @@ def test_start_stays_in_sight_beside_the_settings_and_less_restores_the_screen(p
     page.page.locator(".fl-form").wait_for(state="detached")
     resized(page, width, height)
     assert page.page.evaluate(PLACES) == before
+
+
+def test_the_first_lesson_as_the_command_opens_it(chromium, tmp_path):
+    """With none of the settings that the other tests give their JupyterLab, and with the lesson's text above."""
+    own = {name: str(tmp_path) for name in ("HOME", "JUPYTER_CONFIG_DIR", "JUPYTER_DATA_DIR", "JUPYTER_RUNTIME_DIR")}
+    command = [sys.executable, "-m", "fedlab_widgets", "lab", tmp_path / "course", "--no-browser"]
+    with (subprocess.Popen(command, env=os.environ | own, stderr=subprocess.PIPE, text=True, cwd=tmp_path) as server,
+          chromium.new_context(viewport={"width": 1366, "height": 768}) as context):
+        try:
+            context.set_default_timeout(120_000)
+            page = context.new_page()
+            page.goto(next(url[0] for line in server.stderr if (url := re.search(r"http://127\S+token=\w+", line))))
+            page.get_by_text("| Idle").wait_for()
+            page.locator(".jp-CodeCell .cm-content").first.press("Shift+Enter")
+            page.get_by_role("button", name=re.compile("Start$")).click()
+            page.locator(".flb-answers", has_text="Women, by").wait_for()
+            assert page.evaluate(OUT_OF_SIGHT) == {}
+            assert page.get_by_text("Jupyter news").count() == 0
+        finally:
+            server.terminate()
+            server.communicate()

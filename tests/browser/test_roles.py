@@ -127,6 +127,9 @@ def test_a_researcher_compares_names_opens_and_deletes_runs(lab):
     find(".flr-danger").click()
     expect(names).to_have_text(["the long one"])
     assert page.kernel("print(len(fl.list_runs(lab.out)))").strip() == "1"
+    page.button("Compare settings").click()
+    page.button("Make the map").click()
+    expect(find(".fl-finding").get_by_text("label flip", exact=True)).to_be_in_viewport()
 
 
 def test_an_auditor_reads_first_where_it_happens(lab):

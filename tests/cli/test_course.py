@@ -75,7 +75,7 @@ def test_jupyterlab_answers_on_the_first_notebook_and_ends_with_the_command(tmp_
         else:
             pytest.fail("the page never answered")
         page = urllib.request.urlopen(f"{found[1]}/lab?{found[2]}", timeout=20).read().decode()
-        assert re.search(r'"news":\s*{"disabled":\s*true}', page)   # no pop-up over the lab
+        assert re.search(r'"news":\s*{"disabled":\s*true}', page)
         process.terminate()
         process.communicate(timeout=60)   # its pipe too: nobody who holds it is left
         with pytest.raises(OSError):

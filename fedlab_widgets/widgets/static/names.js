@@ -11,10 +11,31 @@ function copy({ target }) {
 
 // What a click has opened at the window's edge comes into view; else nothing would seem to happen.
 function reveal(node) {
-  const page = node.matches?.(".fl-pages > :not(:first-child)"), finding = node.matches?.(".fl-finding");
+  const page = node.matches(".fl-pages > :not(:first-child)"), finding = node.matches(".fl-finding");
   if (!(page || finding) || !node.closest(".fl-pages")?.matches(":focus-within, :hover")) return;
   if (node.getBoundingClientRect().top < 0.6 * innerHeight) return;
   (page ? node.parentElement.firstElementChild : node).scrollIntoView({ block: "center" });
+}
+
+// Text above the lab must not push its plots out of the window: as it appears, and as a run begins, it moves up. Once,
+// and not after the user has done anything else.
+function fitInto(lab) {
+  const MOMENT = 3000, STATUS_BAR = 28;
+  let until = Date.now() + MOMENT;
+  const fit = () => {
+    const { top } = lab.getBoundingClientRect(), end = lab.querySelector(".fedlab-screen")?.getBoundingClientRect().bottom;
+    if (Date.now() > until || top < 0 || top > innerHeight || !(end > innerHeight - STATUS_BAR)) return;
+    until = 0;
+    lab.scrollIntoView({ block: "start" });
+  };
+  const size = new ResizeObserver(fit), ended = new AbortController();
+  const how = { capture: true, passive: true, signal: ended.signal };
+  size.observe(lab);
+  for (const kind of ["wheel", "keydown", "pointerdown"]) document.addEventListener(kind, () => { until = 0; }, how);
+  lab.addEventListener("click", ({ target }) => {
+    if (target.closest(".fedlab-starts button, .fedlab-run-bar .mod-primary")) { until = Date.now() + MOMENT; fit(); }
+  }, how);
+  return () => { size.disconnect(); ended.abort(); };
 }
 
 function render({ model, el }) {
@@ -49,7 +70,7 @@ function render({ model, el }) {
   };
   // Plain keys are the form's: the notebook would take b for a new cell and d d for deleting this one.
   const keep = (e) => { if (!e.ctrlKey && !e.metaKey && !e.altKey && !e.shiftKey) e.stopPropagation(); };
-  let seen, gone = false;
+  let seen, unfit, gone = false;
   const wait = () => {
     const root = el.isConnected && el.parentElement.closest(".widget-box");
     if (gone) return;
@@ -57,15 +78,17 @@ function render({ model, el }) {
     const ours = ({ target }) => !target.closest(".flb");   // the board changes ten times a second and names itself
     seen = new MutationObserver((changes) => {
       if (changes.some(ours)) name(root);
-      changes.filter(ours).forEach((change) => change.addedNodes.forEach(reveal));
+      changes.filter(ours).forEach((change) => change.addedNodes.forEach(
+        (node) => node.nodeType === 1 && requestAnimationFrame(() => reveal(node))));   // its classes come after it
     });
     seen.observe(root, { childList: true, subtree: true, attributes: true, attributeFilter: ["class", "title"] });
     root.addEventListener("keydown", keep);
     root.addEventListener("wheel", letGo, { passive: true });
     root.addEventListener("click", copy);
+    if (root.matches(".fedlab-lab")) unfit = fitInto(root);
     name(root);
   };
   wait();
-  return () => { gone = true; if (seen) seen.disconnect(); };
+  return () => { gone = true; if (seen) seen.disconnect(); unfit?.(); };
 }
 export default { render };

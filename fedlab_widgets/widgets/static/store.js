@@ -85,7 +85,8 @@ const floats = (b) => new Float32Array(bytesOf(b).slice().buffer);
 function dataName(about) {
   try {
     const { part, title, ...rest } = JSON.parse(about);
-    return [title || part, ...(title ? [] : Object.values(rest))].map((value) => numeral(String(value))).join(", ");
+    const told = title ? [] : Object.values(rest).filter((value) => value !== null && typeof value !== "boolean");
+    return [title || part, ...told].map((value) => numeral(String(value))).join(", ");
   } catch { return about || translate("unnamed"); }
 }
 

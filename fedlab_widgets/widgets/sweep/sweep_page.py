@@ -108,4 +108,4 @@ class SweepPage(w.VBox):
             self.said.value = f'<p role="alert">{escape(str(error))}.</p>'
             return
         self.said.value = ""
-        self.children = (self.form, self.panel)
+        self.children = (self.form, self.panel.add_class("fl-finding"))
