@@ -2,6 +2,7 @@
 
 import os
 import re
+import socket
 import subprocess
 import sys
 
@@ -86,13 +87,22 @@ def test_start_stays_in_sight_beside_the_settings_and_less_restores_the_screen(p
 def test_the_first_lesson_as_the_command_opens_it(chromium, tmp_path):
     """With none of the settings that the other tests give their JupyterLab, and with the lesson's text above."""
     own = {name: str(tmp_path) for name in ("HOME", "JUPYTER_CONFIG_DIR", "JUPYTER_DATA_DIR", "JUPYTER_RUNTIME_DIR")}
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        address = free.getsockname()
+    own["JUPYTER_PORT"] = str(address[1])
     command = [sys.executable, "-m", "fedlab_widgets", "lab", tmp_path / "course", "--no-browser"]
     with (subprocess.Popen(command, env=os.environ | own, stderr=subprocess.PIPE, text=True, cwd=tmp_path) as server,
           chromium.new_context(viewport={"width": 1366, "height": 768}) as context):
         try:
             context.set_default_timeout(120_000)
             page = context.new_page()
-            page.goto(next(url[0] for line in server.stderr if (url := re.search(r"http://127\S+token=\w+", line))))
+            url = next(found[0] for line in server.stderr if (found := re.search(r"http://127\S+token=\w+", line)))
+            for _ in range(300):   # it says where it is before it listens
+                with socket.socket() as knock:
+                    if knock.connect_ex(address) == 0:
+                        break
+                page.wait_for_timeout(200)
+            page.goto(url)
             page.get_by_text("| Idle").wait_for()
             page.locator(".jp-CodeCell .cm-content").first.press("Shift+Enter")
             page.get_by_role("button", name=re.compile("Start$")).click()
