@@ -18,8 +18,6 @@ from ..experiments.experiment import Experiment
 Settings = Mapping[str, Any]   # dotted path -> a value that JSON knows; of a part its name, and its fields below that
 
 FIRST = ("name", "aggregate", "attack.liars", "attack", "privatise", "encode", "local", "partition")   # in a name
-# Empty where the other is given: "no noise" would be untrue of a run with an epsilon.
-ONE_OF_TWO = ("local.epochs", "local.steps", "privatise.epsilon", "privatise.noise_multiplier")
 NO_NUMBERS = ("evaluate", "schema")   # readings change nothing that is read
 CALLED = {"lr": "step size", "noise_multiplier": "noise", "lam": "lambda", "privatise": "privacy", "encode": "codec",
           "net": "model", "task": "data"}
@@ -105,9 +103,21 @@ def names(runs: Sequence[Settings], apart: Iterable[str] = ()) -> list[str]:
         usual = _usual(str(run.get("name")))
         told = [said[path][_key(run[path])] for path in paths
                 if path in run and (path in twin or _key(run[path]) != usual.get(path, ""))
-                and not (run[path] is None and path in ONE_OF_TWO)]
+                and not _other_is_given(run, path)]
         found.append(", ".join(told) or str(run.get("name", "run")))
     return found
+
+
+def _other_is_given(run: Settings, path: str) -> bool:
+    """Whether a field is empty for its alternative: "no noise" would be untrue of a run with an epsilon.
+
+    >>> names([{"privatise": "gaussian", "privatise.epsilon": epsilon, "privatise.noise_multiplier": noise}
+    ...        for epsilon, noise in ((3, None), (None, 2))])
+    ['epsilon 3', 'noise 2']
+    """
+    owner, _, field = path.rpartition(".")
+    return run[path] is None and any(field in pair for shelf in catalogue().values() if run.get(owner) in shelf
+                                     for pair in shelf[run[owner]].alternatives)
 
 
 def numbered(names: Sequence[Any]) -> list[int]:

@@ -29,7 +29,7 @@ class Backdoor(Attack):
     share: float = Field(0.5, gt=0, le=1, description="share of a liar's rows that get trigger and target label")
     size: int = Field(2, ge=1, le=1000, description="side of the trigger in pixels, or how many columns it takes")
     value: float = Field(3.0, ge=-1e6, le=1e6, description="what the trigger sets (features are standardised)")
-    factor: float = Field(5.0, gt=0, le=1e6, description="how many times as strong as learned the row is sent")
+    factor: float = Field(5.0, gt=0, le=1e6, description="what a liar multiplies its update by")
 
     def triggered(self, x: Tensor, lead: int = 1) -> Tensor:
         """The rows x with the trigger on each; `lead` dimensions stand before those of a row."""

@@ -5,6 +5,7 @@ from pydantic import Field
 
 from ...core.part import part
 from ..aggregate.byzantine_tolerance import coming
+from ..aggregate.mean import Mean
 from .base import Attack
 
 
@@ -26,7 +27,8 @@ class SignFlip(Attack):
     def remarks(self, plan):
         yield from super().remarks(plan)
         rows, lying = coming(plan)
-        if self.scale == 1 and 0 < lying < rows / 2 and plan.experiment.aggregate.name == "mean":
+        adds_up = isinstance(plan.experiment.aggregate, Mean) and plan.experiment.privatise is None
+        if self.scale == 1 and 0 < lying < rows / 2 and adds_up:   # where rows are clipped or vote, no scale helps
             yield (f"with attack.scale = 1 and {lying:g} of {rows:g} clients lying, the lies may only slow learning "
                    f"down; set attack.scale above {rows / lying - 1:.3g} to outweigh honest clients of the same size")
 

@@ -225,7 +225,7 @@ class Lab(w.VBox):
         """Back to the settings that the cell gave."""
         with speaking(self.language):
             button = w.Button(description=translate("Reset the settings"), icon="undo",
-                              tooltip=translate("Back to the settings that this lab began with; runs stay"),
+                              tooltip=translate("Back to the settings that the cell gives; runs stay"),
                               disabled=self.runner.phase in AT_WORK, layout={"width": "max-content", "margin": "8px 0"})
         button.on_click(lambda _: self._undo())
         return button

@@ -317,7 +317,8 @@ def test_a_tick_that_would_name_a_crowd_is_refused_with_the_way_out():
     assert w.send("part", 3, False) == "" and len(w.e.schedule.clients) == NAMED
 
 
-@pytest.mark.parametrize(("scale", "said"), [(1, True), (10, False)])
-def test_a_lie_too_weak_to_show_is_said(scale, said):
-    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), attack=fl.SignFlip(liars=0.2, scale=scale))
-    assert ("set attack.scale above 4 " in str([*fl.stream(e.changed(rounds=1))])) is said   # 8 honest against 2
+@pytest.mark.parametrize(("change", "said"), [({}, True), ({"attack.scale": 10}, False), *(
+    ({"aggregate": rule}, False) for rule in ("median", "majority_sign", "norm_clipping"))])
+def test_a_lie_too_weak_to_show_is_said(change, said):
+    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), attack=fl.SignFlip(liars=0.2))
+    assert ("set attack.scale above 4 " in str([*fl.stream(e.changed(rounds=1, **change))])) is said   # 8 against 2
