@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import difflib
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
 from ...core.errors import BadInput
+from ...core.spec.scenario import Scenario
 from ..experiment import Experiment
 
 
@@ -25,6 +26,7 @@ class Recipe:
         tag: The recipe's group in the menu.
         differences: Where the algorithm departs from the paper.
         label: The published spelling of the method's name.
+        scenario: A comparison in which the method matters. The lab's menu features the recipes that have one.
     """
 
     experiment: Experiment
@@ -33,6 +35,7 @@ class Recipe:
     tag: str = ""
     differences: str = ""
     label: str = ""
+    scenario: Scenario | None = field(default=None, compare=False, repr=False)
 
     @property
     def name(self) -> str:
@@ -50,10 +53,10 @@ GROUPS: dict[str, str] = {}   # of the menu, in its order, and when to use each
 
 
 def enter(name: str, says: str, paper: str, tag: str = "", differences: str = "", label: str = "",
-          **fields: Any) -> Recipe:
+          scenario: Scenario | None = None, **fields: Any) -> Recipe:
     """Register a recipe. An existing recipe of the same name is replaced and keeps its group."""
     tag = tag or (BOOK[name].tag if name in BOOK else "")
-    BOOK[name] = Recipe(Experiment(name=name, **fields), says, paper, tag, differences, label or name)
+    BOOK[name] = Recipe(Experiment(name=name, **fields), says, paper, tag, differences, label or name, scenario)
     return BOOK[name]
 
 

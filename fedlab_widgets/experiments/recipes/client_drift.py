@@ -1,5 +1,6 @@
 """Corrections of local training against client drift."""
 
+from ...core.spec.scenario import Scenario
 from ...parts.aggregate.mean import Mean
 from ...parts.aggregate.pcb_merging import PcbMerging
 from ...parts.correct.contrastive import Contrastive
@@ -29,6 +30,10 @@ enter(
     "scaffold", "FedAvg with control variates against client drift. Doubles upload and download.",
     "Karimireddy et al., SCAFFOLD: Stochastic Controlled Averaging for Federated Learning, ICML 2020",
     label="SCAFFOLD", differences="None known; control variates are updated by option II.",
+    scenario=Scenario("Each client holds about one digit, so local models drift apart: SCAFFOLD reaches a higher "
+                      "accuracy for twice the communication.", "FedAvg",
+                      {"task": "digits", "partition": {"part": "shards", "shards": 1}, "local.epochs": 5,
+                       "local.lr": 0.3, "rounds": 20}),
     local=SGD(correct=(ControlVariate(),)),
     aggregate=Mean(weights="uniform"),
 )

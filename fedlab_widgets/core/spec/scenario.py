@@ -1,0 +1,36 @@
+"""A small comparison that shows what a part or recipe is for."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, Literal
+
+
+@dataclass(frozen=True, eq=False)
+class Scenario:
+    """Two short runs, with and without a part or recipe, in which its effect is visible.
+
+    The lab's menus feature the entries that have one. All settings are dotted paths and values, as
+    `Experiment.changed` takes them, and are applied to the default experiment or to the recipe's.
+
+    Args:
+        look: One sentence that says what to look at.
+        baseline_label: The baseline's label in the plots.
+        shared: The settings of both runs.
+        changes: Further settings of the run with the entry. A part is put into its slot without being named here.
+        baseline: Further settings of the baseline, such as its own tuned learning rate.
+        expect: How the final value of each history column compares with the baseline's.
+
+    Example:
+        >>> Scenario("The mean follows the attackers; this rule does not.", "Mean",
+        ...          shared={"task": "digits", "partition": "iid", "attack": "sign_flip"}).expect
+        {'accuracy': 'higher'}
+    """
+
+    look: str
+    baseline_label: str
+    shared: Mapping[str, Any] = field(default_factory=dict)
+    changes: Mapping[str, Any] = field(default_factory=dict)
+    baseline: Mapping[str, Any] = field(default_factory=dict)
+    expect: Mapping[str, Literal["higher", "lower", "similar"]] = field(default_factory=lambda: {"accuracy": "higher"})

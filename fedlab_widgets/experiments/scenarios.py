@@ -1,0 +1,75 @@
+"""The scenarios of parts and recipes, as experiments that can be run."""
+
+from __future__ import annotations
+
+from copy import deepcopy
+
+from ..core.errors import BadInput
+from ..core.spec.part import Part, catalogue, catalogue_key
+from ..core.spec.scenario import Scenario
+from .experiment import Experiment
+from .paths import slot_path
+from .recipes import BOOK, Recipe
+
+Entry = type[Part] | Recipe
+
+
+def scenario_of(entry: Entry) -> Scenario | None:
+    """Return the scenario that a part or recipe states. A subclass does not inherit its parent's.
+
+    Args:
+        entry: The class of a part, or a recipe of `BOOK`.
+
+    Returns:
+        The scenario, or None if the entry has none.
+
+    Example:
+        >>> scenario_of(BOOK["scaffold"]).baseline_label, scenario_of(BOOK["fedavg"])
+        ('FedAvg', None)
+    """
+    stated = vars(entry).get("scenario")
+    return stated if isinstance(stated, Scenario) else None   # a user's part may use the name for something else
+
+
+def experiments_of(entry: Entry) -> tuple[Experiment, Experiment]:
+    """Build the two runs of an entry's scenario.
+
+    Args:
+        entry: The class of a part, or a recipe of `BOOK`.
+
+    Returns:
+        The experiment with the entry, and its baseline. The first has the name of its method: the recipe's, or
+        "fedavg" for a part.
+
+    Raises:
+        BadInput: If the entry has no scenario, or its settings are invalid.
+
+    Example:
+        >>> [experiment.name for experiment in experiments_of(BOOK["scaffold"])]
+        ['scaffold', 'scaffold-baseline']
+    """
+    scenario = scenario_of(entry)
+    if scenario is None:
+        raise BadInput(f"{entry.name} has no scenario")
+    if isinstance(entry, Recipe):
+        start, chosen = entry.experiment, {}
+    else:
+        start, chosen = Experiment(), {slot_path(entry.slot): catalogue_key(entry)}
+    # Copies, because a dotted path is written into the dictionary that a shorter path gave.
+    run = start.changed(**deepcopy({**scenario.shared, **chosen, **scenario.changes}))
+    baseline = deepcopy({"name": f"{run.name[:51]}-baseline", **scenario.shared, **scenario.baseline})
+    return run, Experiment().changed(**baseline)
+
+
+def featured() -> list[Entry]:
+    """List the recipes and parts that have a scenario. This imports all parts.
+
+    Returns:
+        The recipes in the order of `BOOK`, then the parts by slot and name.
+
+    Example:
+        >>> BOOK["scaffold"] in featured()
+        True
+    """
+    entries: list[Entry] = [*BOOK.values(), *(cls for shelf in catalogue().values() for cls in shelf.values())]
+    return [entry for entry in entries if scenario_of(entry)]
