@@ -21,6 +21,7 @@ from ..core.machine import free
 from ..core.random import seeds
 from ..core.random.rng import Scope, seeded
 from ..core.spec.part import parts_in
+from ..core.spec.problem import Problem, caused_by
 from ..core.text import size
 from ..core.user_code.file_digest import file_fingerprints
 from ..core.user_code.fingerprint import code_fingerprint
@@ -93,8 +94,9 @@ def counted(partition: Partition, data: Data) -> tuple[int, int]:
     clients, holdings = partition.count(data), partition.holdings(data)
     if holdings > len(data.y):
         field = "partition.of.clients" if holdings < clients else "partition.clients"
-        raise BadInput(f"{field} = {holdings} exceeds the {len(data.y)} training samples; use at most {len(data.y)}, "
-                       "or let clients share samples with partition=reuse")
+        raise BadInput(Problem(f"{field} = {holdings} exceeds the {len(data.y)} training samples",
+                               f"use at most {len(data.y)}, or let clients share samples with partition=reuse",
+                               (field, "task"), [{field: len(data.y)}]))
     return clients, holdings
 
 
@@ -104,7 +106,7 @@ def _partitioned(task: Task, partition: Partition, seed: int, dtype: torch.dtype
     """The data sorted by client, the public and the common samples, and the shards. `code` only keys the cache."""
     data = rows_of(task)
     key = seeds.keys(seed, "partition", 0, 0)
-    with seeded(seed_of(key), shared=runs_user_code(partition)):
+    with seeded(seed_of(key), shared=runs_user_code(partition)), caused_by("partition task"):
         clients, holdings = counted(partition, data)
         for_rows(data, dtype, place)
         owner = partition.assign(data, key)
@@ -125,7 +127,8 @@ def _world(task: Task, net: Net, partition: Partition, seed: int, precision: str
     dtype = torch.float32 if mixed else getattr(torch, precision)
     data, few, common, shards = _partitioned(task, partition, seed, dtype, place, net.public_rows, common_rows,
                                              validation, code)
-    module = build(net, few, seed)
+    with caused_by("net task"):
+        module = build(net, few, seed)
     move(module, place, dtype)
     layout = Layout.of(set_training(module))
     for_weights(net, layout, dtype, place)
@@ -148,8 +151,8 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
     layout = world.layout
     for pattern in patterns:
         if not layout.columns((pattern,)).width and not layout.buffer_columns((pattern,)).width:
-            raise BadInput(f"distribute.layers = {pattern!r} matches no layer; the model has the trainable tensors "
-                           f"{', '.join(layout.names)}")
+            raise BadInput(Problem(f"distribute.layers = {pattern!r} matches no layer",
+                                   f"the model has the trainable tensors {', '.join(layout.names)}", "distribute net"))
     if e.local.needs_plain:
         world = world.as_plain("local training runs its own loop")
     elif revision:

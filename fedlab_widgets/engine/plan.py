@@ -177,20 +177,24 @@ def prepare(experiment: Experiment, world: World, stored: bool = False) -> Plan:
     return replace(plan, notes=(*notes, *(remark for part in parts_in(e) for remark in part.remarks(plan))))
 
 
-def all_problems(e: Experiment) -> list[Problem]:
-    """What `Experiment.problems` returns, for an experiment whose parts need not fit together."""
+def examined(e: Experiment) -> tuple[list[Problem], Plan | None]:
+    """All problems of an experiment whose parts need not fit together, and its plan if there are none."""
     from . import memory_check  # these import this module
     from .build_world import pick_device, world_of
     from .executors import fitting
 
+    plan = None
+
     def with_data() -> Iterator[str]:
+        nonlocal plan
         with one_thread():
             plan = prepare(e, world_of(e, pick_device(None)))
         memory_check.for_run(plan, fitting(plan.world)[0].settled(plan.world))
         return iter(())
 
     found = misfits(e)
-    return list(dict.fromkeys([*found, *collected([("", with_data)], failing=bool(found))]))
+    found = list(dict.fromkeys([*found, *collected([("", with_data)], failing=bool(found))]))
+    return found, None if found else plan
 
 
 def _problems_with_kinds(e: Experiment, space: Space, meant: Space) -> Iterator[Problem]:

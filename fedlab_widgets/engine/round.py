@@ -154,7 +154,7 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
     monitor.observe(start)
     yield start, None
     for note in plan.notes:
-        yield Warned(0, note), None
+        yield Warned(0, str(note)), None
     with ThreadPoolExecutor(1, "readings", stay_on_one_thread) as pool:
         later: Future | None = None
         while state.round < e.rounds and not monitor.verdict:

@@ -230,17 +230,18 @@ class Experiment(Spec):
             **changes: Changes to apply first, as in `changed`. They need not be valid.
 
         Returns:
-            The problems, each with its `paths` and its `fix`; empty if the experiment can run. A value that is invalid
-            on its own, or data or a model that cannot be built, hide the problems that depend on them.
+            The problems, each with its `paths`, its `fix` in words and any `changes` that resolve it; empty if the
+            experiment can run. A value that is invalid on its own, or data or a model that cannot be built, hide the
+            problems that depend on them.
 
         Example:
             >>> [problem.paths for problem in Experiment().problems(rounds=0, **{"local.lr": -1})]
             [('local.lr',), ('rounds',)]
         """
-        from ..engine.plan import all_problems
+        from ..engine.plan import examined
 
         try:
-            return all_problems(self._changed(changes, Unchecked))
+            return examined(self._changed(changes, Unchecked))[0]
         except BadInput as error:
             return list(problems_of(error))
 

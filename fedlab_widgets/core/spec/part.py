@@ -120,6 +120,7 @@ class Part(Spec):
     label: ClassVar[str]       # in menus and tables, if not the name with spaces; not inherited
     menu_text: ClassVar[str]   # in the lab, if not the first line of the docstring; not inherited
     scenario: ClassVar[Any]    # a `Scenario` in which the part matters; the lab's menus feature it; not inherited
+    in_menu: ClassVar[str]     # "first" to feature it without a scenario, "no" if it needs its recipe; not inherited
     needs_classes: ClassVar[bool] = False   # whether it works only on tasks with one class label per sample
     tag: ClassVar[str] = ""   # its group in the menu, where a slot has many parts: one of `menu_groups` …
     menu_groups: ClassVar[dict[str, str]] = {}   # … of the slot, with "where …" to use each

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any, Self
 
 from ..errors import BadInput
@@ -16,33 +17,41 @@ class Problem(str):
         fix: What the user can change.
         paths: The settings at fault, as `Experiment.changed` names them, separated by spaces or as a sequence. The
             part that yields the problem is added.
+        changes: The fixes that a program can apply, best first, each as `Experiment.changed` takes it. A part writes
+            its own fields with a leading dot, as in `{".f": 3}`, since it does not know where it stands.
 
     Example:
-        >>> problem = Problem("aggregate.f = 9 is too large", "set it to 3", "aggregate.f")
-        >>> str(problem), problem.paths
-        ('aggregate.f = 9 is too large; set it to 3', ('aggregate.f',))
+        >>> problem = Problem("aggregate.f = 9 is too large", "set it to 3", "aggregate.f", [{"aggregate.f": 3}])
+        >>> str(problem), problem.paths, problem.changes
+        ('aggregate.f = 9 is too large; set it to 3', ('aggregate.f',), ({'aggregate.f': 3},))
     """
 
     text: str
     fix: str
     paths: tuple[str, ...]
+    changes: tuple[dict[str, Any], ...]
 
-    def __new__(cls, text: str, fix: str = "", paths: str | Iterable[str] = ()) -> Self:
+    def __new__(cls, text: str, fix: str = "", paths: str | Iterable[str] = (),
+                changes: Iterable[Mapping[str, Any]] = ()) -> Self:
         self = super().__new__(cls, f"{text}; {fix}" if fix else text)
         self.text, self.fix = str(text), fix
         self.paths = tuple(paths.split() if isinstance(paths, str) else paths)
+        self.changes = tuple(map(dict, changes))
         return self
 
     def __getnewargs__(self) -> tuple[Any, ...]:
-        return self.text, self.fix, self.paths
+        return self.text, self.fix, self.paths, self.changes
 
     @classmethod
     def of(cls, message: str, path: str = "") -> Problem:
         """A check's message as a problem. `path` is that of the part which reported it, and is among its paths."""
         problem = message if isinstance(message, Problem) else cls(message)
-        if not path or any(f"{own}.".startswith(f"{path}.") for own in problem.paths):
+        if not path:
             return problem
-        return type(problem)(problem.text, problem.fix, (path, *problem.paths))
+        named = any(f"{own}.".startswith(f"{path}.") for own in problem.paths)
+        changes = [{path + at if at.startswith(".") else at: value for at, value in change.items()}
+                   for change in problem.changes]
+        return type(problem)(problem.text, problem.fix, problem.paths if named else (path, *problem.paths), changes)
 
 
 class PrivacyProblem(Problem):
@@ -52,6 +61,17 @@ class PrivacyProblem(Problem):
 def problems_of(error: BadInput) -> tuple[Problem, ...]:
     """All that an error stands for; its message may name only the first."""
     return error.problems or (Problem.of(error.args[0] if len(error.args) == 1 else str(error)),)
+
+
+@contextmanager
+def caused_by(paths: str) -> Iterator[None]:
+    """Attribute a refusal that names no settings to these, separated by spaces."""
+    try:
+        yield
+    except BadInput as error:
+        error.problems = tuple(problem if problem.paths else type(problem)(problem.text, problem.fix, paths)
+                               for problem in problems_of(error))
+        raise
 
 
 def collected(checks: Iterable[tuple[str, Callable[[], Iterable[str]]]], failing: bool = False) -> list[Problem]:

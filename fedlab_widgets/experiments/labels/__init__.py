@@ -113,6 +113,17 @@ def part_description(cls: type[Part]) -> str:
     return _own(cls, "menu_text") or cls.summary() + (f" Use it {cls.when}." if cls.when else "")
 
 
+def part_paper(cls: type[Part]) -> str:
+    """The paper of a part: what follows "Source:" in its own docstring; "" if it names none.
+
+    >>> import fedlab_widgets as fl
+    >>> part_paper(fl.Krum)[:16], part_paper(fl.Krum)[-13:]
+    ('Blanchard et al.', 'NeurIPS 2017.')
+    """
+    paragraph = " ".join((cls.__doc__ or "").partition("Source:")[2].partition("\n\n")[0].split())
+    return paragraph.partition(" Differs:")[0]
+
+
 def field_label(cls: type[BaseModel], name: str, inline: bool = False) -> str:
     """The label of a field beside its control.
 

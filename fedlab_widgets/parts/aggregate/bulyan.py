@@ -18,7 +18,7 @@ class Bulyan(Aggregate):
     With f = 0 it is the mean. Aggregation weights are ignored. Memory: three copies of the updates and C² distances in
     float64.
 
-    Raises BadInput if too few updates or more than f malicious clients are expected per round.
+    Raises BadInput if too few updates are expected per round, and warns of more than f malicious clients.
 
     Source: El Mhamdi et al., The Hidden Vulnerability of Distributed Learning in Byzantium, ICML 2018.
     """
@@ -42,6 +42,9 @@ class Bulyan(Aggregate):
 
     def problems_with_data(self, plan):
         return byzantine_tolerance.lacking(self, plan)
+
+    def remarks(self, plan):
+        return byzantine_tolerance.exceeded(self, plan)
 
     def phrase(self):
         return f"the server aggregated them with Bulyan (El Mhamdi et al., ICML 2018; f = {self.f:,})"

@@ -1,70 +1,84 @@
-"""How many liars a rule tolerates, how many rows it needs for that, and what is said where they do not come.
+"""How many Byzantine clients an aggregator tolerates, and how many updates it needs for that.
 
-A rule with a field `f`, the liars tolerated in a round, has `room = (a, b)`: it needs a f + b rows. A round that brings
-fewer is combined with the largest f that they allow.
+An aggregator with a field `f`, the number of Byzantine clients tolerated in a round, has `room = (a, b)`: it needs
+a f + b updates. A round with fewer uses the largest f that they allow. Too few expected updates are refused. Too many
+attackers only cause a warning, so that a defence can be watched as it fails.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from math import ceil, floor
+from typing import TYPE_CHECKING, Any
 
 from ...core.spec.problem import Problem
 
+if TYPE_CHECKING:
+    from ...engine.plan import Plan
 
-def needs(rule) -> int:
-    """The rows that a rule needs for its f."""
+
+def needs(rule: Any) -> int:
+    """The number of updates that an aggregator needs for its f."""
     times, more = rule.room
     return times * rule.f + more
 
 
-def fits(rule, count: int) -> int:
-    """The liars that a rule tolerates in a round of `count` rows: f, or fewer where the rows are too few."""
+def largest_f(rule: Any, updates: float) -> int:
+    """The largest f that this many updates allow; negative if they allow none."""
     times, more = rule.room
-    return max(0, min(rule.f, (count - more) // times))
+    return floor((updates + 1e-9 - more) / times)
 
 
-def small(rule, count: int) -> str | None:
-    """What is said of a round of `count` rows; None when they are enough."""
+def fits(rule: Any, count: int) -> int:
+    """The f that is used in a round with `count` updates."""
+    return max(0, min(rule.f, largest_f(rule, count)))
+
+
+def small(rule: Any, count: int) -> str | None:
+    """The warning for a round with `count` updates; None if they are enough."""
     if count >= needs(rule):
         return None
     return (f"{rule.name} with f = {rule.f} requires at least {needs(rule)} client updates, but received {count}; f is "
             f"reduced to {fits(rule, count)} in this round")
 
 
-def lacking(rule, plan) -> Iterator[str]:
-    """Why a rule with f cannot do its work with these clients, in sentences."""
-    rows, lying = coming(plan)
-    times, more = rule.room
-    if rows < needs(rule) - 1e-9:
-        most = floor((rows + 1e-9 - more) / times)
-        way = (f"set f to {most}, or sample more clients" if most >= 0 else
-               "sample more clients, or choose another aggregator")
-        yield Problem(f"aggregate: {rule.name} with f = {rule.f} requires at least {needs(rule)} client updates per "
-                      f"round ({_form(rule)}), but expects only {rows:g}", way)
-    if lying > rule.f + 1e-9:
-        most = floor((rows + 1e-9 - more) / times)
-        raised = f"set f to {ceil(lying)}, or " if ceil(lying) <= most else ""
-        yield Problem(f"aggregate: {rule.name} with f = {rule.f} tolerates at most f Byzantine clients per round, but "
-                      f"{lying:g} of {rows:g} are expected to be malicious",
-                      f"{raised}reduce attack.liars, or add honest clients")
+def lacking(rule: Any, plan: Plan) -> Iterator[Problem]:
+    """The problem if fewer updates are expected than f requires."""
+    updates = coming(plan)[0]
+    if (most := largest_f(rule, updates)) >= rule.f:
+        return
+    fix, changes = "sample more clients, or choose another aggregator", []
+    if most >= 0:
+        fix, changes = f"set f to {most}, or sample more clients", [{".f": most}]
+    yield Problem(f"aggregate: {rule.name} with f = {rule.f} requires at least {needs(rule)} client updates per round "
+                  f"({rule.room[0]}f + {rule.room[1]}), but expects only {updates:g}", fix,
+                  "partition.clients schedule", changes)
 
 
-def half(rule, plan) -> Iterator[str]:
-    """Why a rule that needs a majority of honest rows cannot do its work with these clients."""
-    rows, lying = coming(plan)
-    if lying and 2 * lying >= rows - 1e-9:
-        yield Problem(f"aggregate: {rule.name} requires an honest majority, but {lying:g} of {rows:g} clients per "
-                      "round are expected to be malicious", "reduce attack.liars")
+def exceeded(rule: Any, plan: Plan) -> Iterator[Problem]:
+    """The warning if more than f attackers are expected in a round."""
+    updates, attackers = coming(plan)
+    if attackers <= rule.f + 1e-9:
+        return
+    fix, changes = "use fewer attackers or more clients", []
+    if (best := min(ceil(attackers - 1e-9), largest_f(rule, updates))) > rule.f:
+        changes = [{".f": best}]
+    if best >= attackers - 1e-9:
+        fix = f"set f to {best}"
+    yield Problem(f"{rule.name} with f = {rule.f} tolerates at most f Byzantine clients per round, but {attackers:g} "
+                  f"of {updates:g} are expected to be malicious, so it may fail", fix, "attack.liars", changes)
 
 
-def coming(plan) -> tuple[float, float]:
-    """How many rows a round is expected to bring, and how many of them lies."""
+def half(rule: Any, plan: Plan) -> Iterator[str]:
+    """The warning if no honest majority is expected."""
+    updates, attackers = coming(plan)
+    if attackers and 2 * attackers >= updates - 1e-9:
+        yield (f"{rule.name} requires an honest majority, but {attackers:g} of {updates:g} clients per round are "
+               "expected to be malicious, so it may fail")
+
+
+def coming(plan: Plan) -> tuple[float, float]:
+    """The expected number of updates in a round, and how many of them come from malicious clients."""
     eligible, rate = plan.world.eligible, plan.participation.rate
     among = eligible if isinstance(eligible, range) else set(eligible)
     return rate * len(eligible), rate * sum(i in among for i in plan.liars.tolist())
-
-
-def _form(rule) -> str:
-    times, more = rule.room
-    return f"{times}f + {more}"

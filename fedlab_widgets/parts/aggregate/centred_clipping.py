@@ -15,7 +15,7 @@ class CentredClipping(Aggregate):
     v) min(1, tau / |x_i - v|)` `steps` times, so one client moves v by at most tau / C per step. Requires an honest
     majority. Aggregation weights are ignored. State: v. Memory: two copies of the updates.
 
-    Raises BadInput if half or more of the clients are expected to be malicious.
+    Warns if half or more of the clients are expected to be malicious.
 
     Source: Karimireddy, He, Jaggi, Learning from History for Byzantine Robust Optimization, ICML 2021. Differs: there
     clients send momenta. The default radius, the median of the distances `|x_i - v|` in each step, is our addition,
@@ -44,7 +44,7 @@ class CentredClipping(Aggregate):
             move = scale.to(away) @ away / len(away)
         return v + move, Memory(shared={"last": v + move})
 
-    def problems_with_data(self, plan):
+    def remarks(self, plan):
         return byzantine_tolerance.half(self, plan)
 
     def phrase(self):

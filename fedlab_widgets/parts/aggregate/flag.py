@@ -30,7 +30,7 @@ class Flag(Aggregate):
     It tolerates faulty clients with unrelated updates. It has no breakdown point: colluding clients share a direction,
     which the subspace keeps.
 
-    Raises BadInput if half or more of the clients are expected to be malicious.
+    Warns if half or more of the clients are expected to be malicious.
 
     Source: Almasi et al., Flag Aggregator: Scalable Distributed Training under Failures and Augmented Losses using
     Convex Optimization, ICLR 2024 (arXiv 2302.05865), without the pairwise regularisation term.
@@ -62,10 +62,8 @@ class Flag(Aggregate):
             f"{count} updates span at most {count} dimensions, and aggregate.directions = {self.directions} keeps them "
             "all, so this round computes a mean")
 
-    def problems_with_data(self, plan: Plan) -> Iterator[str]:
-        return byzantine_tolerance.half(self, plan)
-
     def remarks(self, plan: Plan) -> Iterator[str]:
+        yield from byzantine_tolerance.half(self, plan)
         if len(plan.liars) > 1:
             yield ("aggregate = flag gives no guarantee against colluding clients: similar poisoned updates form a "
                    "direction of their own, which it keeps; compare with aggregate='median'")

@@ -42,6 +42,7 @@ class FunctionalSimilarity(Aggregate):
     per-sample logits make it work with any model.
     """
 
+    in_menu = "no"
     label = "Functional similarity (FED-PUB)"
     tag = "models of their own"
     returns_rows = of_models = True

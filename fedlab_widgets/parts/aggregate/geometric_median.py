@@ -14,7 +14,7 @@ class GeometricMedian(Aggregate):
     the median distance. Iterations use only the C² pairwise distances, so their number hardly affects the cost.
     Requires an honest majority. Memory: two copies of the updates.
 
-    Raises BadInput if half or more of the clients are expected to be malicious.
+    Warns if half or more of the clients are expected to be malicious.
 
     Source: Pillutla et al., Robust Aggregation for Federated Learning, IEEE TSP 2022 (RFA), which stops after three or
     four steps.
@@ -45,7 +45,7 @@ class GeometricMedian(Aggregate):
         return ("the geometric median is not robust with fewer than 3 updates, and received "
                 f"{count}") if count < 3 else None
 
-    def problems_with_data(self, plan):
+    def remarks(self, plan):
         return byzantine_tolerance.half(self, plan)
 
     def phrase(self):

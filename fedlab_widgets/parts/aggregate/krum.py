@@ -18,7 +18,7 @@ class Krum(Aggregate):
     two updates are averaged. Aggregation weights are ignored. Memory: two copies of the updates and C² distances in
     float64.
 
-    Raises BadInput if too few updates or more than f malicious clients are expected per round.
+    Raises BadInput if too few updates are expected per round, and warns of more than f malicious clients.
 
     Source: Blanchard et al., Machine Learning with Adversaries: Byzantine Tolerant Gradient Descent, NeurIPS 2017.
     """
@@ -49,7 +49,11 @@ class Krum(Aggregate):
         if self.select > max(1, count - self.f) + 1e-9:
             yield Problem(f"aggregate: krum with select = {self.select} could select Byzantine updates, since f = "
                           f"{self.f} of {count:g} clients may be malicious",
-                          f"set select to {max(1, int(count + 1e-9) - self.f)} or less")
+                          f"set select to {max(1, int(count + 1e-9) - self.f)} or less",
+                          "partition.clients", [{".select": max(1, int(count + 1e-9) - self.f)}])
+
+    def remarks(self, plan):
+        return byzantine_tolerance.exceeded(self, plan)
 
     def phrase(self):
         return (

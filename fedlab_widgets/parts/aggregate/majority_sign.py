@@ -17,8 +17,7 @@ class MajoritySign(Aggregate):
     for a tie. NaN values do not vote. Requires an honest majority. One bit per coordinate would suffice, but the
     communication cost is that of the chosen codec.
 
-    Raises BadInput if half or more of the clients are expected to be malicious, or if clients send more than the
-    update.
+    Raises BadInput if clients send more than the update. Warns if half or more are expected to be malicious.
 
     Source: Bernstein et al., signSGD with Majority Vote is Communication Efficient and Fault Tolerant, ICLR 2019.
     Differs: there clients send gradients; with several local steps, this uses the sign of the whole update.
@@ -43,8 +42,10 @@ class MajoritySign(Aggregate):
             yield Problem("aggregate = majority_sign takes steps of a fixed size, but local.correct relies on the "
                           "mean of the updates", "remove the correction, or set aggregate to 'mean'", "local.correct")
 
+    def remarks(self, plan):
+        return byzantine_tolerance.half(self, plan)
+
     def problems_with_data(self, plan):
-        yield from byzantine_tolerance.half(self, plan)
         if len(plan.space.blocks) > 1:
             more = ", ".join(b.name for b in plan.space.blocks[1:])
             yield Problem(f"aggregate: majority_sign keeps only signs, but local sends {more} with the update",

@@ -24,6 +24,7 @@ class Mean(Aggregate):
     Source: McMahan et al., AISTATS 2017, Algorithm 1 (samples); ICLR 2018 (capped, expected).
     """
 
+    in_menu = "first"
     tag = "averages"
     takes = frozenset({Kind.VALUES, Kind.RANKS, Kind.BITS, Kind.COUNTS})
     folds = True

@@ -19,7 +19,7 @@ class MeanAroundMedian(Aggregate):
     Byzantine clients per round and requires 2f + 1 updates; in a round with fewer, f is reduced. Aggregation weights
     are ignored. Memory: three copies of the updates.
 
-    Raises BadInput if too few updates or more than f malicious clients are expected per round.
+    Raises BadInput if too few updates are expected per round, and warns of more than f malicious clients.
 
     Source: Xie, Koyejo and Gupta, Generalized Byzantine-tolerant SGD, 2018 (arXiv 1802.10116), mean around median.
     """
@@ -48,6 +48,9 @@ class MeanAroundMedian(Aggregate):
 
     def problems_with_data(self, plan: Any) -> Iterable[str]:
         return byzantine_tolerance.lacking(self, plan)
+
+    def remarks(self, plan: Any) -> Iterable[str]:
+        return byzantine_tolerance.exceeded(self, plan)
 
     def phrase(self) -> str:
         return (f"the server averaged each coordinate without the {self.f:,} values furthest from its median (mean "

@@ -19,8 +19,8 @@ class NearestNeighbourMixing(Before):
     aggregator `then` with its own weight. Tolerates f Byzantine clients per round and requires 2f + 1 updates; in a
     round with fewer, f is reduced. Memory: three copies of the updates and C² distances in float64.
 
-    Raises BadInput if too few updates or more than f malicious clients are expected per round, or if `then` must know
-    which client sent each update.
+    Raises BadInput if too few updates are expected per round, or if `then` must know which client sent each update.
+    Warns of more than f malicious clients.
 
     Source: Allouah et al., Fixing by Mixing, AISTATS 2023.
     """
@@ -47,6 +47,9 @@ class NearestNeighbourMixing(Before):
 
     def problems_with_data(self, plan):
         return byzantine_tolerance.lacking(self, plan)
+
+    def remarks(self, plan):
+        return byzantine_tolerance.exceeded(self, plan)
 
     def phrase(self):
         return (

@@ -16,7 +16,7 @@ class TrimmedMean(Aggregate):
     fewer, f is reduced so that at least one value remains. Aggregation weights are ignored. Memory: two copies of the
     updates.
 
-    Raises BadInput if too few updates or more than f malicious clients are expected per round.
+    Raises BadInput if too few updates are expected per round, and warns of more than f malicious clients.
 
     Source: Yin et al., Byzantine-Robust Distributed Learning, ICML 2018, which trims a fraction of the updates.
     """
@@ -39,6 +39,9 @@ class TrimmedMean(Aggregate):
 
     def problems_with_data(self, plan):
         return byzantine_tolerance.lacking(self, plan)
+
+    def remarks(self, plan):
+        return byzantine_tolerance.exceeded(self, plan)
 
     def phrase(self):
         return (f"the server averaged every coordinate without its {self.f:,} largest and {self.f:,} "

@@ -41,6 +41,7 @@ class VotedLabels(Aggregate):
     continue from the fine-tuned model, which there is only evaluated.
     """
 
+    in_menu = "no"
     label = "Pseudo-label voting (FedKA)"
     needs_classes = True
     tag = "taught by the server"

@@ -29,6 +29,7 @@ class LinearBandit(Classification):
     and noise 0.5. Their feature distribution was not verified.
     """
 
+    in_menu = "no"
     apart = True
 
     silos: int = Field(20, ge=1, le=1000, description="number of silos, each of which is a client")

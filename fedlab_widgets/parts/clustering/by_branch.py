@@ -28,6 +28,7 @@ class ByBranch(Aggregate):
     addition.
     """
 
+    in_menu = "no"
     label = "Per cluster (IFCA)"
     tag = "before another rule"
 

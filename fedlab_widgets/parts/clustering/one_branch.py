@@ -21,6 +21,7 @@ class OneBranch(Encode):
     Source: Ghosh et al., NeurIPS 2020 (see LeastLoss): clients send their model and their choice.
     """
 
+    in_menu = "no"
     label = "One cluster model"
     tag = "fewer entries"
 

@@ -31,6 +31,7 @@ class Items(Classification):
     distributions.
     """
 
+    in_menu = "no"
     label = "Frequent items"
     apart = True
 

@@ -22,6 +22,7 @@ class SumByItem(Aggregate):
     server side of heavy-hitter discovery.
     """
 
+    in_menu = "no"
     tag = "of lists"
     takes = frozenset({Kind.VALUES, Kind.BITS})
 

@@ -22,6 +22,7 @@ class ByFeature(Partition):
     Raises BadInput if the data have no such feature. Source: textbook (covariate shift).
     """
 
+    in_menu = "first"
     label = "By feature range"
     tag = "other features"
 

@@ -17,6 +17,7 @@ class ByGroup(Partition):
     two clients to any number.
     """
 
+    in_menu = "first"
     tag = "other groups"
 
     clients: int = Field(10, ge=1, le=1_000_000, description="number of clients")

@@ -24,6 +24,7 @@ class Dirichlet(Partition):
     Yurochkin et al., ICML 2019; `balance` is the variant of NIID-Bench (Li et al., ICDE 2022).
     """
 
+    in_menu = "first"
     tag = "other labels"
 
     clients: int = Field(10, ge=1, le=1_000_000, description="number of clients")

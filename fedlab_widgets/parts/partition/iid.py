@@ -16,6 +16,7 @@ class IID(Partition):
     ICLR 2024.
     """
 
+    in_menu = "first"
     label = "IID"
     tag = "alike"
 

@@ -20,6 +20,7 @@ class Natural(Partition):
     the natural splits of Caldas et al., LEAF, arXiv 1812.01097.
     """
 
+    in_menu = "first"
     tag = "as the data name them"
 
     column: str | None = Field(None,

@@ -19,6 +19,7 @@ class Quantity(Partition):
     package's choice.
     """
 
+    in_menu = "first"
     label = "Quantity skew"
     tag = "other sizes"
     alternatives = (("power", "beta"),)

@@ -21,6 +21,7 @@ class Rotated(OtherFeatures):
     Efficient Framework for Clustered Federated Learning, NeurIPS 2020 (Rotated MNIST, with turns by 90 degrees).
     """
 
+    in_menu = "first"
     label = "Rotated images"
 
     turns: int = Field(4, ge=2, le=4,

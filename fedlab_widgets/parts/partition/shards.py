@@ -20,6 +20,7 @@ class Shards(Partition):
     2017, section 3 (MNIST: 200 shards of 300 samples, two for each of 100 clients).
     """
 
+    in_menu = "first"
     label = "Label shards"
     tag = "other labels"
 

@@ -39,6 +39,7 @@ class LimitedDomain(Privatise):
     for one vote. Source: Durfee and Rogers, NeurIPS 2019, as used by Hong et al., DP-OPT, ICLR 2024.
     """
 
+    in_menu = "no"
     label = "Private vote"
     tag = "at the server"
     takes = frozenset({Kind.COUNTS})

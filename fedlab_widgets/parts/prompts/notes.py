@@ -122,6 +122,7 @@ class Notes(Classification):
     Raises BadInput for fields out of range. Source: original and model-written; not medical advice.
     """
 
+    in_menu = "no"
     label = "Household notes"
     apart = True
 

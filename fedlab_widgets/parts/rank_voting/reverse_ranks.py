@@ -22,6 +22,7 @@ class ReverseRanks(Attack):
     Source: Mozaffari et al., USENIX Security 2023 (see RankSGD), the attack on FRL in its released code.
     """
 
+    in_menu = "no"
     label = "Reversed ranking"
     takes: ClassVar = frozenset({Kind.RANKS})
     needs_all = True

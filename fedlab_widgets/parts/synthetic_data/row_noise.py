@@ -45,6 +45,7 @@ class RowNoise(Privatise):
     through dp-accounting.
     """
 
+    in_menu = "no"
     label = "Private marginals"
     tag = "at the server"
     takes = frozenset({Kind.COUNTS})

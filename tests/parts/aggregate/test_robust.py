@@ -301,19 +301,29 @@ def test_too_few_rows_are_refused_before_the_run(line):
     line(SIX, aggregate=a.Krum(f=1, select=5))
 
 
-def test_too_many_liars_are_refused_before_the_run(line):
-    liars = fl.SignFlip(liars=(0, 3))
-    said = refusal(line, aggregate=a.Krum(f=1), attack=liars)
-    assert "f = 1 tolerates" in said and "but 2 of 6" in said and "set f to" not in said   # 2 needs 7 rows
-    assert "set f to 2, or" in refusal(line, aggregate=a.TrimmedMean(f=1), attack=liars)
-    line(SIX, aggregate=a.TrimmedMean(f=2), attack=liars)
-    half = fl.SignFlip(liars=(0, 1, 3))
+def test_a_refusal_carries_the_change_that_resolves_it():
+    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=6))
+    for rule, change in ((a.Krum(), {"aggregate.f": 1}), (a.Bulyan(), {"aggregate.f": 0}),
+                         (a.NormClipping(then=a.TrimmedMean(f=3)), {"aggregate.then.f": 2}),
+                         (a.Krum(f=1, select=6), {"aggregate.select": 5})):
+        (problem,) = e.problems(aggregate=rule)
+        assert problem.changes == (change,) and not e.problems(aggregate=rule, **change)
+
+
+def test_too_many_attackers_only_warn(line):
+    def warned(rule, attack, **fields):
+        return [note for note in line(SIX, aggregate=rule, attack=attack, **fields).notes if note.startswith(rule.name)]
+
+    two, half = fl.SignFlip(liars=(0, 3)), fl.SignFlip(liars=(0, 1, 3))
+    assert [note.changes for note in warned(a.Krum(f=1), two)] == [()]   # f = 2 needs 7 updates
+    for rule in (a.TrimmedMean, a.NearestNeighbourMixing, fl.MeanAroundMedian):
+        assert [note.changes for note in warned(rule(f=1), two)] == [({".f": 2},)]
+        assert not warned(rule(f=2), two)
     for rule in (a.GeometricMedian(), a.CentredClipping(), a.MajoritySign()):
-        assert "an honest majority" in refusal(line, aggregate=rule, attack=half)
-        line(SIX, aggregate=rule, attack=liars)
-    # Who never takes part does not count; who comes in half of the rounds counts half.
-    line(SIX, aggregate=a.TrimmedMean(f=1), attack=liars, schedule=fl.Lockstep(clients=(1, 2, 3, 4)))
-    line(SIX, aggregate=a.TrimmedMean(f=1), attack=liars, schedule=fl.Lockstep(sampler=fl.Poisson(q=0.5)))
+        assert warned(rule, half) and not warned(rule, two)
+    # A client that never participates does not count; one that is sampled in half of the rounds counts half.
+    assert not warned(a.TrimmedMean(f=1), two, schedule=fl.Lockstep(clients=(1, 2, 3, 4)))
+    assert not warned(a.TrimmedMean(f=1), two, schedule=fl.Lockstep(sampler=fl.Poisson(q=0.5)))
 
 
 def test_the_trusted_client_must_be_there_and_honest(line):

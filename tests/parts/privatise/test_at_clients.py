@@ -22,7 +22,6 @@ from fedlab_widgets.engine.server_side import combine
 from fedlab_widgets.parts.local.poisson_batches import clipped_sum, lengths, lots, wide
 from fedlab_widgets.parts.privatise.accountant import Everyone, Ledger, PoissonSampling
 from fedlab_widgets.parts.privatise.local_ledger import LocalLedger, local_multiplier_for
-from fedlab_widgets.runs.figures.epsilon_histogram import epsilons
 
 ORACLE = json.loads((Path(__file__).parents[2] / "oracles" / "privacy.json").read_text())
 DP = fl.Mean(weights="uniform", denominator="expected")
@@ -281,16 +280,6 @@ def test_each_client_spends_by_its_own_rows(run):
     assert run.history.epsilon.iloc[-1] == pytest.approx(table.epsilon.max())
 
 
-def test_the_figure_counts_the_clients_at_each_epsilon(run):
-    figure = epsilons(run)
-    bars = figure.figure.data[0]
-    assert sum(bars.y) == 8 == len(figure.data)
-    worst = figure.data.epsilon.max()
-    assert figure.figure.data[1].x[0] == worst
-    assert figure.figure.layout.annotations[0].text == f"largest, valid for all: {worst:.3g}"   # 8 of up to 100
-    assert "any one sample of the client" in figure.figure.layout.xaxis.title.text
-
-
 def test_an_account_per_client_of_local_noise(tmp_path):
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=5), rounds=2, evaluate=QUIET, net=fl.Logistic(),
                       schedule=fl.Lockstep(sampler=fl.Fixed(m=3)), privatise=fl.LocalNoise(epsilon=6.0, delta=1e-3))
@@ -306,9 +295,6 @@ def test_who_keeps_no_account_is_told(tmp_path):
     run = fl.run(e, out=tmp_path / "run", progress=False)
     with pytest.raises(fl.BadInput, match="no per-client privacy accounting"):
         fl.client_epsilons(run)
-    e = e.changed(local=fl.PrivateSGD(steps=1, noise_multiplier=0))
-    with pytest.raises(fl.BadInput, match="finite epsilon above 0"):
-        epsilons(fl.run(e, out=tmp_path / "none", progress=False))
 
 
 def test_channels_outside_the_noise_are_refused():

@@ -30,6 +30,7 @@ class SyntheticClients(Classification):
     Federated Optimization in Heterogeneous Networks, MLSys 2020; the random numbers differ from theirs.
     """
 
+    in_menu = "first"
     label = "Synthetic(α, β)"
     names_clients: ClassVar[bool] = True
 

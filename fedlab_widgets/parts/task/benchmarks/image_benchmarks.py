@@ -95,6 +95,7 @@ class Cifar10(ImageBenchmark):
     has been called. Source: Krizhevsky 2009, Learning Multiple Layers of Features from Tiny Images.
     """
 
+    in_menu = "first"
     label = "CIFAR-10"
     menu_text = "60,000 colour images in 10 classes. Downloaded on request."
     title = "CIFAR-10"

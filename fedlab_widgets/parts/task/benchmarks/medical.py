@@ -33,6 +33,7 @@ class HeartDisease(Classification):
     Steinbrunn, Pfisterer & Detrano 1988, UCI Machine Learning Repository; CC BY 4.0.
     """
 
+    in_menu = "first"
     title: ClassVar[str] = "Heart disease"
     names_clients: ClassVar[bool] = True
     sensitive: ClassVar[str] = "sex"

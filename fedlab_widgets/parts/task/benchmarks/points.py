@@ -30,6 +30,7 @@ class Points(Classification):
     Raises BadInput for fields out of range. Source: scikit-learn, sklearn.datasets.
     """
 
+    in_menu = "first"
     label = "2D points"
 
     shape: Literal["moons", "circles", "gaussians"] = Field("moons", description="shape of the two classes")

@@ -33,6 +33,7 @@ class Adult(Classification):
     Raises BadInput if the file is missing or damaged. Source: Becker & Kohavi 1996, doi 10.24432/C5XW20, CC BY 4.0.
     """
 
+    in_menu = "first"
     good_news = "are predicted to earn over 50,000 dollars"
 
     sensitive: Literal["sex", "race", "sex x race", "age"] = Field(
@@ -59,6 +60,7 @@ class Mnist(Classification):
     Raises BadInput if the file is missing or damaged. Source: LeCun, Cortes, Burges, CC BY-SA 3.0.
     """
 
+    in_menu = "first"
     label = "MNIST"
 
     pixels: Literal["standardised", "unit"] = Field(
@@ -86,6 +88,7 @@ class Digits(Classification):
     Raises BadInput if scikit-learn cannot read them. Source: Alpaydin & Kaynak 1998, through scikit-learn.
     """
 
+    in_menu = "first"
     label = "Digits (8×8)"
 
     each_pixel: bool = Field(False,
