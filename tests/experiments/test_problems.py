@@ -23,7 +23,7 @@ def test_all_problems_are_listed_with_and_without_the_data(monkeypatch):
     monkeypatch.setattr(fl.SGD, "train", None)   # nothing is trained
     assert BASE.problems() == []
     found = BASE.problems(aggregate=fl.Krum(f=3), privatise=fl.Gaussian(), attack=fl.Backdoor(target=77))
-    assert slots(found) == [{"privatise", "aggregate"}, {"attack"}, {"aggregate"}]
+    assert slots(found) == [{"privatise", "aggregate"}, {"attack"}, {"aggregate", "partition", "schedule"}]
     assert all(problem.fix and problem == f"{problem.text}; {problem.fix}" for problem in found)
 
 
@@ -37,7 +37,8 @@ def test_a_refusal_carries_its_problems():
         BASE.changed(aggregate="krum", privatise="gaussian", fairness="qffl")
     with pytest.raises(fl.BadInput) as data:
         ready(BASE.changed(aggregate=fl.Krum(f=3), attack=fl.Backdoor(target=77)), None, "cpu")
-    assert len(spec.value.problems) == 3 and slots(data.value.problems) == [{"attack"}, {"aggregate"}]
+    assert len(spec.value.problems) == 3
+    assert slots(data.value.problems) == [{"attack"}, {"aggregate", "partition", "schedule"}]
     problem = data.value.problems[0]
     for same in (pickle.loads(pickle.dumps(problem)), copy.deepcopy(problem)):
         assert (same, same.fix, same.paths) == (problem, problem.fix, problem.paths)
