@@ -16,33 +16,13 @@ import traitlets
 from pydantic import BaseModel
 
 from . import field_texts
-
-# A native range input: its handle has a name and says the value, where that of ipywidgets' sliders does neither.
-SLIDER = """
-function render({ model, el }) {
-  const input = document.createElement("input");
-  Object.assign(input, { type: "range", min: 0, max: 1 });
-  const draw = () => {
-    input.step = model.get("step");   // before the value, which it rounds
-    input.value = model.get("position");
-    input.disabled = model.get("disabled");
-    input.setAttribute("aria-label", model.get("label"));
-    input.setAttribute("aria-valuetext", model.get("said"));
-  };
-  input.addEventListener("keydown", (e) => e.stopPropagation());   // arrows would move the notebook's cells
-  input.addEventListener("input", () => { model.set("position", Number(input.value)); model.save_changes(); });
-  model.on("change", draw);
-  draw();
-  el.append(input);
-}
-export default { render };
-"""
+from .explain import files
 
 
 class Slider(anywidget.AnyWidget):
     """Where a number lies between its bounds, 0 to 1; the field beside it turns that into the number."""
 
-    _esm = SLIDER
+    _esm = files("slider.js")
     position = traitlets.Float(0.0).tag(sync=True)
     step = traitlets.Float(0.005).tag(sync=True)
     label = traitlets.Unicode("").tag(sync=True)

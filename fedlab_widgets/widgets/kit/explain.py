@@ -19,6 +19,7 @@ from .glossary import headword
 from .ipywidgets_7 import set_tooltip
 
 STATIC = Path(__file__).parents[1] / "static"
+EXPORT = "export default { render };"
 Shown = TypeVar("Shown", bound=w.DOMWidget)
 
 
@@ -62,5 +63,11 @@ def _entry(word: Word, name: str) -> str:
 
 
 def files(*names: str) -> str:
-    """Files of `static/` in one piece, so that a page loads nothing from a network."""
-    return "\n".join((STATIC / name).read_text(encoding="utf-8") for name in names)
+    """Files of `static/` in one piece, so that a page loads nothing from a network.
+
+    A widget's module, which ends in `export default { render };`, also gets the repair for slow pages.
+    """
+    text = "\n".join((STATIC / name).read_text(encoding="utf-8") for name in names)
+    if EXPORT not in text:
+        return text
+    return text.replace(EXPORT, files("slow_page.js") + "export default { initialize: hearLate, render };")

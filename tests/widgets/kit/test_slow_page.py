@@ -1,0 +1,21 @@
+"""Every widget with a module of its own has the repair for slow pages; tests/browser/test_lab_lives.py uses it."""
+
+import importlib
+from pathlib import Path
+
+import anywidget
+import pytest
+
+import fedlab_widgets as fl
+
+ROOT = Path(fl.__file__).parent
+
+
+@pytest.mark.long
+def test_every_module_has_the_repair():
+    for path in ROOT.rglob("*.py"):
+        if "anywidget.AnyWidget" in path.read_text(encoding="utf-8"):
+            importlib.import_module(".".join(path.relative_to(ROOT.parent).with_suffix("").parts))
+    ours = [cls for cls in anywidget.AnyWidget.__subclasses__() if cls.__module__.startswith("fedlab_widgets.")]
+    assert len(ours) >= 12
+    assert {cls.__name__ for cls in ours if "initialize: hearLate" not in cls._esm} <= {"Menu"}
