@@ -212,7 +212,7 @@ def candidates(e: Experiment, fixed: tuple[str, ...] = ()) -> list[dict[str, Any
         axes[path] = [*dict.fromkeys([now, *values])]
     if not axes:
         raise BadInput(f"local = {e.local.name} and net = {e.net.name} have no learning rate, local epochs or width to "
-                       "tune; compare their own settings with fl.sweep, or on the lab's Sweep page")
+                       "tune; compare their own settings with fl.sweep, or in the lab under Compare, Sweep")
     yours, *grid = itertools.product(*axes.values())
     alone = [values for values in grid if values[1:] == yours[1:]]
     rest = [values for values in grid if values not in alone]

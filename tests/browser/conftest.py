@@ -98,9 +98,9 @@ def jupyterlab(home: Path, python: str = sys.executable, **how):
                           f"--LabApp.app_settings_dir={settings}"], **how)
 
 
-# anywidget gives up on a model that takes over two seconds to initialise, which depends on the machine's load alone.
-NO_SHORT_DEADLINES = """(() => { const timeout = AbortSignal.timeout.bind(AbortSignal);
-    AbortSignal.timeout = (ms) => timeout(Math.max(ms, 120000)); })()"""
+# anywidget throws this for a module that loads slowly, which static/slow_page.js repairs.
+LATE = "[anywidget] Failed to initialize model"
+TABS = {"Runs": "Compare", "Sweep": "Compare", "Tuning": "Compare", "Audit": "Fairness", "Last run": "Fairness"}
 
 
 class Page:
@@ -111,10 +111,13 @@ class Page:
         self.page, self.url, self.outside, self.broken = page, url, [], []
         origin = "/".join(url.split("/")[:3])
         self._own = (origin, "data:", "blob:", origin.replace("http", "ws"))
-        self._heard = {"request": self._note, "websocket": self._note, "pageerror": self.broken.append}
+        self._heard = {"request": self._note, "websocket": self._note, "pageerror": self._note_error}
         for event, handler in self._heard.items():
             page.on(event, handler)
-        page.add_init_script(NO_SHORT_DEADLINES)
+
+    def _note_error(self, error) -> None:
+        if LATE not in str(error):
+            self.broken.append(error)
 
     def _note(self, asked) -> None:
         if not asked.url.startswith(self._own):
@@ -183,8 +186,11 @@ class Page:
         return self.page.locator(".jp-OutputArea-output").get_by_role("button", name=re.compile(f"{name}$")).first
 
     def open_page(self, title: str) -> None:
-        """Open one of the pages beneath the plots."""
-        self.page.locator(".fl-pages > .widget-toggle-buttons").get_by_role("button", name=title, exact=True).click()
+        """Open one of the pages beneath the plots, through its tab if it shares one."""
+        rows = self.page.locator(".fl-pages > .widget-toggle-buttons")
+        rows.first.get_by_role("button", name=TABS.get(title, title), exact=True).click()
+        if title in TABS:
+            rows.nth(1).get_by_role("button", name=title, exact=True).click()
 
     def choose(self, option: str) -> None:
         """Choose an option in whichever menu of the lab has it."""

@@ -9,15 +9,15 @@ axe_playwright = pytest.importorskip("axe_playwright_python.sync_playwright",
                                      reason="axe-playwright-python is not installed")
 pytestmark = [pytest.mark.browser]
 CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(out='runs-axe')\nlab"]
-PAGES = {"Clients": "32,561", "Fairness": "The model did not change.",   # what each says once it is there
-         "Privacy": "What the last run sent", "Runs": "1 run", "Sweep": "Run sweep", "Method state": "", "Audit": "",
+PAGES = {"Clients": "32,561", "Last run": "The model did not change.",   # what each says once it is there
+         "Privacy": "What the last run sent", "Runs": "1 run", "Sweep": "Run sweep", "Audit": "",
          "Export": "We used the UCI Adult census data"}
 CONTROLS = "button|combobox|textbox|checkbox|radio|slider|spinbutton|searchbox"
 NAMELESS = re.compile(rf"^\s*- '?((?:{CONTROLS})(?! \").*)", re.M)
 MISNAMED = """() => [...document.querySelectorAll('.fedlab-lab .fl-word')].filter(w => w.labels.length && !w.ariaLabel)
     .map(w => w.textContent)"""   # else its name is that of the label around it, whose title is the whole explanation
-SHOWN = """([name, says]) => { const [titles, page] = document.querySelector('.fl-pages').children;
-    return page && titles.querySelector('.mod-active')?.textContent === name && page.textContent.includes(says); }"""
+SHOWN = """([name, says]) => { const [page, titles] = [...document.querySelector('.fl-pages').children].reverse();
+    return titles?.querySelector('.mod-active')?.textContent === name && page.textContent.includes(says); }"""
 OUT = """() => { const lab = document.querySelector('.fedlab-lab'), end = lab.getBoundingClientRect().right + 1;
     const own = e => { for (let p = e.parentElement; p && p !== lab; p = p.parentElement)
         if (p.tabIndex === 0 && /auto|scroll/.test(getComputedStyle(p).overflowX)) return true; return false; };

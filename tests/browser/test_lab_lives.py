@@ -137,6 +137,65 @@ def test_the_picture_of_a_run_is_in_the_file_and_shows_without_its_kernel(lab, s
     assert page.kernel("print('lab' in globals())").strip() == "False"
 
 
+def test_a_notebook_saved_during_the_first_run_says_how_to_get_the_lab_back(lab):
+    page = lab("early")
+    page.takes(30)
+    page.button("Start").click()
+    page.wait_for("+b.dataset.n >= 1")
+    assert not page.page.locator(".fedlab-absent").is_visible()
+    page.save()
+    page.page.evaluate("() => window.jupyterapp.shell.currentWidget.sessionContext.shutdown()")
+    page.page.goto("about:blank")
+    page.ready()   # a kernel that has run nothing
+    page.page.locator(".fedlab-absent").wait_for(timeout=60_000)
+    nothing_else(page)
+    page.shot("saved-early")
+
+
+def test_two_cells_have_a_lab_each_and_a_cell_run_again_replaces_its_own(lab):
+    page = lab("cells", CELL.format(name="cells"))
+    boards = page.page.locator(".flb[data-seq]")
+    boards.nth(1).wait_for(state="attached", timeout=120_000)
+    page.kernel("second = lab")
+    page.button("Start").click()
+    page.wait_for("+b.dataset.n >= 1")
+    page.button("Pause").click()
+    page.wait_for("b.dataset.state === 'paused'")
+    page.page.evaluate("() => { window.jupyterapp.shell.currentWidget.content.activeCellIndex = 0; }")
+    page.command("notebook:run-cell")
+    page.wait_for("b.dataset.state === 'paused'")
+    assert page.kernel("print(lab is second, lab.busy, second.busy, second.comm is None)").split() == [
+        "False", "True", "False", "False"]
+    assert boards.count() == 2
+
+
+# Every widget's module takes longer to load than anywidget waits.
+STALL = """() => { const plain = URL.createObjectURL, pause = "await new Promise((done) => setTimeout(done, 2500));";
+    window.unstall = () => { URL.createObjectURL = plain; };
+    URL.createObjectURL = (blob) => plain.call(URL, blob.type === "text/javascript"
+        ? new Blob([pause, blob], { type: blob.type }) : blob); }"""
+
+
+def test_widgets_that_load_slowly_still_hear_the_kernel(notebook):
+    page = notebook("slow", [CELL.format(name="slow")], run=False)
+    page.page.evaluate(STALL)
+    try:
+        page.run_all()
+        page.set("Rounds", 3)
+        page.takes(0)
+        page.open_page("Runs")
+        page.page.locator(".flr").wait_for(timeout=120_000)
+        page.button("Start").click()
+        page.wait_for("b.dataset.state === 'done' && b.dataset.n === '3'")
+        page.page.locator(".flr tbody tr").wait_for(timeout=120_000)
+        page.page.locator(".fl-search input").fill("krum")
+        page.page.locator(".fl-search").get_by_role("option").first.wait_for(timeout=120_000)
+        page.shot("slow-page")
+    finally:
+        page.page.evaluate("() => window.unstall()")   # the page goes on to other tests
+    assert not page.broken
+
+
 PANEL = """import fedlab_widgets as fl
 panel = fl.WhatIf.of(fl.run(fl.Experiment(rounds=3), out='runs-panel', progress=False))
 panel"""

@@ -69,8 +69,8 @@ def test_a_student_sees_it_learn_and_finds_a_clients_line(lab):
     expect(find(".flc-size").nth(1)).to_be_in_viewport()
     find(".flc-size").nth(1).click()
     expect(find("[data-card=convergence] .flb-legend")).to_contain_text("client 1, n = 475")
-    page.open_page("Method state")
-    expect(page.page.get_by_text("Some methods keep state")).to_be_visible()
+    expect(find(".fl-pages > .widget-toggle-buttons button")).to_have_text(
+        ["Clients", "Fairness", "Privacy", "Compare", "Export"])
     page.button("All settings").click()
     page.button("Show code").click()
     page.page.context.grant_permissions(["clipboard-read"])

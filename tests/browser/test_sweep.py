@@ -15,7 +15,8 @@ def test_three_methods_across_alpha_become_a_table_and_a_figure(notebook):
     expect = pytest.importorskip("playwright.sync_api").expect
     page = notebook("sweep", [CELL], width=1366, height=900)
     find = page.page.locator(".jp-OutputArea")
-    page.button("Sweep").click(timeout=LONG)
+    page.button("Compare").wait_for(timeout=LONG)
+    page.open_page("Sweep")
     page.button("Run sweep").click(timeout=LONG)
     panel = find.locator(".fl-sweep")
     panel.get_by_text("All runs have ended").wait_for(timeout=LONG)
@@ -42,7 +43,7 @@ def test_three_methods_across_alpha_become_a_table_and_a_figure(notebook):
     panel.scroll_into_view_if_needed()
     page.shot("sweep")
 
-    page.button("Runs").click()
+    page.open_page("Runs")
     for row in (0, 1):
         find.locator(".flr tbody input").nth(row).click(timeout=LONG)
         expect(find.locator(".flr-bar")).to_contain_text(("is ticked", "2 runs")[row], timeout=LONG)

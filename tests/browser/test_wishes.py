@@ -40,7 +40,7 @@ def test_search_ask_choose_undo_and_tune(notebook):
     page.get_by_label("Batch size").first.wait_for()
     ask("digits, iid, learning rate 0.001, nine rounds, warm up for 5 rounds", "Not applied: “warm up for 5 rounds”")
     box.press("Escape")
-    shown.button("Tuning").click()
+    shown.open_page("Tuning")
     shown.button("Tune hyperparameters").click()
     page.get_by_text("Best of").wait_for(timeout=120_000)
     page.locator(".fl-tries").scroll_into_view_if_needed()

@@ -34,7 +34,7 @@ Coverage = Literal["yes", "partly", "no"]
 SECTIONS = {"message": "Sent by clients", "metadata": "Also known to the server",
             "preprocessing": "Derived from the data before training", "training": "Other uses of the data in training",
             "simulation": "Recorded by the simulation"}
-STYLE = (".fl-privacy table{border-collapse:collapse;table-layout:auto}"
+STYLE = (".fl-privacy table{border-collapse:collapse;table-layout:auto;overflow-wrap:break-word}"
          ".fl-privacy td,.fl-privacy th{text-align:left!important;vertical-align:top!important;padding:.25em .6em}"
          ".fl-privacy th[scope=rowgroup]{border-bottom:1px solid;padding-top:.8em}"
          ".fl-privacy .fl-bytes{text-align:right!important;white-space:nowrap}")

@@ -18,6 +18,8 @@ from pathlib import Path
 
 import psutil
 
+from ...core.language import translate
+
 NEEDED = {"@jupyter-widgets/jupyterlab-manager": "jupyterlab_widgets", "anywidget": "anywidget"}   # -> pip package
 PATIENCE = 5.0     # seconds in which the kernel could have heard a page, and heard none
 IN_CODE = "run = fl.run(experiment)\nrun.figure('convergence')"
@@ -108,6 +110,14 @@ def message(code: str) -> str:
             f'margin:8px 0;max-width:60em"><b>No page has shown this lab for {PATIENCE:.0f} s.</b>'
             f'{"".join(f"<p>{text}</p>" for text in advice)}<p>The same in code, which needs no widgets:</p>'
             f"<pre>{escape(code.strip())}\n{IN_CODE}</pre></div>")
+
+
+def placeholder() -> str:
+    """HTML that stands in for a lab that has no model, in place of the front end's "Error displaying widget"."""
+    absent = ".jp-OutputArea:has(.fedlab-absent):not(:has(.fedlab-lab))"
+    text = translate("The lab appears here while its kernel is running. If it does not, run this cell again.")
+    return (f"<style>.fedlab-absent,{absent} .jupyter-widgets{{display:none}}{absent} .fedlab-absent{{display:block}}"
+            f'</style><p class="fedlab-absent">{escape(text)}</p>')
 
 
 def watch(board, code: Callable[[], str]) -> None:

@@ -25,6 +25,7 @@ from ...core.user_code.user_objects import edited_parts, runs_user_code
 from ...engine.build_world import pack_rows, rows_of
 from ...experiments.experiment import Experiment
 from ...experiments.supplied import is_supplied
+from ...runs.privacy.standing_notes import standing_notes
 from ...runs.report.headline_metric import headline_of
 from ...runs.report.primary_metric import PrimaryMetric
 from ...runs.run import Run
@@ -39,7 +40,7 @@ from ..kit.ipywidgets_7 import show
 from ..kit.style import Names
 from ..runs.baselines import BaselineFirst
 from ..runs.runner import AT_WORK, Phase, Runner
-from . import board_feed, front_end
+from . import board_feed, front_end, open_labs
 from .board import Board
 from .examples_menu import ExamplesMenu
 from .forecast_line import SETTLE, SETTLED
@@ -51,7 +52,6 @@ from .setup_panel import SetupPanel
 
 HERTZ = 10             # flushes a second, at most
 NUMBERED = re.compile(r"(\d+)-(?!\d\d-\d\dT)")   # run folders of a lab; others begin with a date
-_LIVE: dict[str, Lab] = {}   # the newest lab of each name
 
 
 def said(handler: Callable[..., Any]) -> Callable[..., Any]:
@@ -77,7 +77,8 @@ class Lab(Panels):
         experiment: The initial settings. Defaults to `fl.Experiment()`.
         out: The folder in which runs are saved. Defaults to `./runs`.
         device: The initial device. Defaults to a GPU if one is available.
-        name: Rerunning the cell reattaches to the run in progress of the lab with this name.
+        name: A lab replaces the earlier lab of the same name, and takes over its run in progress. Without a name, it
+            replaces only the lab that the same cell created before.
         show: For a lesson, the only settings that can be changed, such as `("partition", "aggregate")`.
         fixed: Settings that cannot be changed, such as `{"rounds": 20}`.
         question: A line of text above the lab.
@@ -92,14 +93,14 @@ class Lab(Panels):
     """
 
     def __init__(self, experiment: Experiment | None = None, out: str | Path | None = None, device: str | None = None,
-                 name: str = "lab", *, show: Sequence[str] | None = None, fixed: Mapping[str, Any] | None = None,
-                 question: str = "", projector: bool = False):
+                 name: str | None = None, *, show: Sequence[str] | None = None,
+                 fixed: Mapping[str, Any] | None = None, question: str = "", projector: bool = False):
         if experiment is not None and not isinstance(experiment, Experiment):
             raise BadInput(f"experiment = {experiment!r:.60} is not an Experiment; use fl.Experiment() or "
                            "fl.recipe('fedavg')")
-        old = _LIVE.get(name)
+        old = open_labs.predecessor(name)
         begin = experiment or (old.experiment if old is not None else None)
-        self.name, self.out, self.lesson, self.language = name, out, show is not None, language()
+        self.name, self.out, self.lesson, self.language = name or "lab", out, show is not None, language()
         self._training = old._training if old is not None and old.busy else BaselineFirst(Runner())
         self.runner = self._training.runner
         self._given = (experiment or Experiment()), fixed or {}
@@ -140,9 +141,7 @@ class Lab(Panels):
             self.settings(True)
         self._buttons_follow()
         self._edited()
-        if old is not None:
-            old.retire()
-        _LIVE[name] = self
+        open_labs.register(self, old, named=name is not None)
         aside(self._flush_for_ever, name="fedlab board")
 
     def __repr__(self) -> str:
@@ -416,11 +415,16 @@ class Lab(Panels):
             self.inside.hear(event)
         self._views.hear(event, self.experiment)
         if isinstance(event, (Started, Warned)):
-            notes = [translate("Note: {text}.", text=text) for text in board_feed.warnings(self.runner.events)]
+            events = self.runner.events
+            on_page = standing_notes(events) if self.pages in self.children else []   # a lesson has no Privacy page
+            notes = [translate("Note: {text}.", text=text) for text in board_feed.warnings(events)
+                     if text not in on_page]
             self._warned.value = "".join(f'<p role="status">{escape(note)}</p>' for note in notes)
 
     def _flush_panels(self, final: bool) -> bool:
         self._views.flush()
+        if self.board.views or final:   # not at Start: the tab would vanish until the first evaluation
+            self.pages.hidden = set() if self.board.views else {"Method state"}
         return "inside" in vars(self) and self.inside.flush(now=final)
 
     def _turned(self, phase: Phase, drawn: bool) -> None:
@@ -453,7 +457,7 @@ class Lab(Panels):
 
             from .saved_picture import still
 
-            self._still.update(HTML(still(run)))
+            self._still.update(HTML(still(run) or front_end.placeholder()))
         pack_rows()
         give_back()
 
@@ -470,7 +474,7 @@ class Lab(Panels):
         front_end.watch(self.board, lambda: self.experiment.to_python())
         show(self)
         aside(self._fetch)
-        self._still = display(HTML(""), display_id=True)
+        self._still = display(HTML(front_end.placeholder()), display_id=True)
 
 
 def _clients_of(e: Experiment) -> tuple:

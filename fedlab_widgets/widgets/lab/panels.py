@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from ..form.form import Form
     from ..memory.method_memory import Inside
     from ..runs.runner import Runner
+    from ..runs.runs_table import RunsTable
     from ..runs.take_home import Keep, ShowCode
     from .boundary import Boundary
     from .client_table import ClientTable
@@ -29,6 +30,9 @@ if TYPE_CHECKING:
     from .remedy_view import RemedyView
     from .run_bar import RunBar
     from .server_view import ServerView
+
+SHARED_TABS = {"Fairness": {"Fairness": "Last run", "Audit": "Audit"},
+               "Compare": {"Runs": "Runs", "Sweep": "Sweep", "Tuning": "Tuning"}}
 
 
 class Panels(w.VBox):
@@ -52,10 +56,16 @@ class Panels(w.VBox):
         """The pages beneath the plots."""
         pages = Pages({"Clients": self._clients_page, "Fairness": lambda: self.groups, "Privacy": self._privacy_page,
                        "Runs": lambda: self.recorded, "Sweep": self._sweep_page, "Tuning": self._tune_page,
-                       "Method state": self._inside_page, "Audit": self._audit_page, "Export": lambda: self.keep},
-                      "Pages")
-        pages.observe(lambda _: self._report_privacy(), "chosen")
+                       "Audit": self._audit_page, "Export": lambda: self.keep, "Method state": self._inside_page},
+                      "Pages", SHARED_TABS)
+        pages.hidden = {"Method state"}
+        pages.observe(lambda _: self._page_opened(), "chosen")
         return pages
+
+    def _page_opened(self) -> None:
+        self._report_privacy()
+        if self.pages.chosen == "Runs":   # a sweep or another lab may have added some
+            self.recorded.refresh()
 
     @cached_property
     def code(self) -> ShowCode:
@@ -132,7 +142,7 @@ class Panels(w.VBox):
         return panel
 
     @cached_property
-    def recorded(self) -> w.Widget:
+    def recorded(self) -> RunsTable:
         """All runs of the folder, to compare, name, delete and open."""
         from ..runs.runs_table import RunsTable
 

@@ -9,8 +9,10 @@ import ipywidgets as w
 
 from ...core.errors import BadInput
 from ...core.events import Event
+from ...core.language import translate
 from ...experiments.experiment import Experiment
 from ...runs.privacy.privacy_report import privacy_report
+from ...runs.privacy.standing_notes import standing_notes
 
 
 class PrivacyPage(w.HTML):
@@ -19,8 +21,9 @@ class PrivacyPage(w.HTML):
     def show(self, e: Experiment, events: Sequence[Event] = ()) -> None:
         """Report on the run with these events; without any, on what the experiment would send."""
         about = "What the last run sent." if events else "What a run with the current settings would send."
+        notes = "".join(f"<p>{escape(translate('Note: {text}.', text=text))}</p>" for text in standing_notes(events))
         try:
-            self.value = (f'<p>{about}</p><div role="region" aria-label="Privacy report" tabindex="0" '
+            self.value = (f'<p>{about}</p>{notes}<div role="region" aria-label="Privacy report" tabindex="0" '
                           f'style="overflow-x:auto">{privacy_report(e, events)._repr_html_()}</div>')
         except BadInput as error:
             self.value = f"<p>{escape(str(error))}</p>"

@@ -244,11 +244,14 @@ def test_a_run_is_described_and_its_figures_are_saved(lab):
 
 def test_what_a_run_warns_of_is_said_once(lab):
     lab.form.show(fl.recipe("dp-fedavg").changed(**{"task": fl.Digits(), "partition": fl.IID(clients=5),
-                                                            "rounds": 3}))
+                                                            "rounds": 3, "privatise.delta": 0.5}))
     lab.start()
     run = asyncio.run(lab.wait(60))
+    assert "delta" in lab._warned.value
     texts = {e.text for e in run.events if type(e).__name__ == "Warned"}
-    assert texts and all(lab._warned.value.count(html.escape(text)) == 1 for text in texts)
+    lab.pages.chosen = "Privacy"
+    shown = lab._warned.value + lab.pages.made["Privacy"].value
+    assert texts and all(shown.count(html.escape(text)) == 1 for text in texts)
     until(lambda: not lab.bar.buttons["reset"].disabled)
     lab.bar.buttons["reset"].click()
     assert not lab._warned.value
@@ -256,7 +259,7 @@ def test_what_a_run_warns_of_is_said_once(lab):
 
 def test_the_audit_is_a_page_that_needs_no_run(lab):
     lab.pages.chosen = "Audit"
-    assert _kind(lab.pages.children[1]) == "AuditTab" and lab.run is None
+    assert _kind(lab.pages.children[-1]) == "AuditTab" and lab.run is None
 
 
 def test_a_part_from_a_cell_is_in_the_menu_at_once(lab):
