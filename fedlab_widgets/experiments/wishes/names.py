@@ -85,6 +85,8 @@ def _meant(sentence: Sentence, word: Word) -> str | type[Part] | None:
         recipe = "gossip-common-start"
     if recipe == "local-dp" and not whole:   # the entry of the privacy menu; the recipe would replace data and model
         return part
+    if recipe == "dp-sgd-local" and not whole and not word.text.endswith("local"):   # likewise
+        return catalogue("local")["private_sgd"]
     if recipe and (part is None or whole or part.slot not in ALONE or getattr(part, "returns_rows", False) is True):
         return recipe
     return part

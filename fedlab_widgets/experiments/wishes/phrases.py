@@ -6,9 +6,10 @@ from collections.abc import Callable
 from typing import Any
 
 from ...core.errors import BadInput
-from ...core.spec.part import catalogue
 from .client_ids import checked_ids, choose_clients, merge_ids
+from .comparisons import has_attack, read_baseline
 from .field_labels import merge_labels, read_labels
+from .lexicon import Meaning, choices_of
 from .names import path_of, read_choices, read_names, read_numbers, read_rest
 from .numbers import PARTS
 from .sentence import Match, Sentence, Word
@@ -37,6 +38,8 @@ def read(sentence: Sentence, s: Settings) -> None:
                 except NotUnderstood:
                     sentence.release(match)
 
+    read_baseline(sentence, s)
+    _gaps(sentence)
     merge_labels(sentence, s)
     merge_ids(sentence)
     _by_context(sentence)
@@ -50,7 +53,8 @@ def read(sentence: Sentence, s: Settings) -> None:
     apply(ATTACKS)
     for words in sentence.find("LIAR | LIE CLIENT | CLIENT ~ LIE"):
         article = sentence.beside(words[0], -1, ())
-        counted = sentence.beside(article, -1, ("", "OF", "CLIENT")).tag in ("N", "SHARE", "NOT")   # "one is a liar"
+        subject = sentence.beside(article, -1, ("", "OF", "CLIENT"))   # "one is a liar", "make client 2 a liar"
+        counted = subject.tag in ("N", "SHARE", "NOT", "IDS")
         if article.text in ("a", "an") and not counted:
             article.tag, article.value = "N", 1
     apply(PHRASES)
@@ -98,6 +102,23 @@ def _by_context(sentence: Sentence) -> None:
             word.tag = "CLIENT"
 
 
+def _gaps(sentence: Sentence) -> None:
+    """Tag a gap between groups or clients that is to shrink. Elsewhere the word names a field or a metric."""
+    for word in sentence.words:
+        between = sentence.beside(word, 1, ("", "OF", "ALL")).tag if sentence.beside(word, 1).tag == "OF" else ""
+        if not (word.text in ("gap", "gaps", "inequality") or word.text == "difference" and between == "GROUP"):
+            continue
+        verb = sentence.beside(word, -1, ("", "GROUP", "CHOICE", "FAIR", "PARITY", "OPPORTUNITY", "ODDS"))
+        if verb.tag not in ("LESS", "SAVE", "NARROWER", "CLOSE"):
+            verb = sentence.beside(word, 1, ("", "OF", "GROUP", "AND", "CLIENT"))   # "make the gap smaller"
+            if verb.text not in ("smaller", "narrower"):
+                continue
+        metric = sentence.beside(word, -1, ())   # the mitigations for groups equalise predictions, not accuracy
+        if between == "CLIENT" or between in ("", "GROUP") and metric.text != "accuracy":
+            verb.tag, word.tag, word.meaning = "CLOSE", "GAP", Meaning()
+            metric.used |= metric.text == "accuracy"
+
+
 def _ambiguous(sentence: Sentence) -> None:
     """Words that are harmless elsewhere, and here change the meaning in a way that no setting expresses."""
     for word in sentence.words:
@@ -125,8 +146,7 @@ def _alternatives(sentence: Sentence, word: Word) -> bool:
     """Whether "or" or "versus" offers two settings for one run, unlike "no Krum or DP" and "ALIE versus Krum"."""
     if word.tag == "OR":
         return not any(w.tag in ("NOT", "DROP") for w in sentence.onward(word, -1))
-    attacks = catalogue("attack")
-    return not any(w.tag in ("LIE", "LIAR") or attacks.keys() & {*w.meaning.names} for w in sentence.words)
+    return not has_attack(sentence)
 
 
 def affirmed(m: Match) -> Match:
@@ -280,6 +300,17 @@ def criterion(s: Settings, m: Match) -> None:
             raise NotUnderstood
 
 
+def group_gap(s: Settings, m: Match) -> None:
+    """A smaller gap between groups. Men and women also say which groups."""
+    if affirmed(m).has("PARITY", "OPPORTUNITY", "ODDS"):
+        criterion(s, m)
+    elif "fairness" not in s.reasons:
+        s.suggest("fairness", "reweigh")
+    sensitive = dict(s.places()).get("task.sensitive")
+    if sensitive and "sex" in choices_of(sensitive.annotation) and {"men", "women"} & {w.text for w in m.words}:
+        s.set("task.sensitive", "sex")
+
+
 def different(s: Settings, m: Match) -> None:
     if m.has("SAME") != m.negated:
         s.suggest("partition", "iid")
@@ -407,6 +438,8 @@ PHRASES: list[tuple[str, Rule]] = [
     ("(EVALUATE|SEE|SHOW) ~ (EACH N|SHARE) ROUND", evaluate_every),
     ("EACH N ROUND", not_understood),   # what is to happen so often?
     ("EVALUATE WITH? N CLIENT", lambda s, m: s.set("evaluate.clients", affirmed(m).numbers[0])),
+    ("(CLOSE USED?)? GAP OF ALL? CLIENT CLOSE?", lambda s, m: part("fairness", "qffl")(s, affirmed(m))),
+    ("(CLOSE (USED|GROUP|FAIR|PARITY|OPPORTUNITY|ODDS)*)? GAP (OF ALL? GROUP (AND GROUP)?)? CLOSE?", group_gap),
     ("(SEE|EVALUATE|SHOW|ENFORCE|FAIR)* WITH? (PARITY|OPPORTUNITY|ODDS) FAIR?", criterion),
     (f"ADD N {SIZED}", resize),
     (f"TOLERATE OF? N {BAD}*", tolerate),

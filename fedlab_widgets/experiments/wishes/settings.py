@@ -19,8 +19,8 @@ from ..recipes import BOOK
 from ..supplied import hidden_fields, supplied_in
 
 USUAL = draft(Experiment())
-# What a new part takes over from the one before it.
-KEPT = {"partition": ("clients",), "attack": ("liars",)}
+# What a new part takes over from the one before it, by its path or its name.
+KEPT = {"partition": ("clients",), "attack": ("liars",), "private_sgd": ("lr", "epochs", "batch")}
 
 
 class Incompatible(BadInput):
@@ -42,6 +42,7 @@ class Settings:
         self.chosen: list[type[Part]] = []
         self.notes: list[str] = []
         self.device: str | None = None
+        self.baseline: str | None = None
         self.waiting: list[tuple[str, Callable[[], None]]] = []
 
     def get(self, path: str, fields: Any = None) -> Any:
@@ -122,7 +123,7 @@ class Settings:
             self.asked[path] = old
             self.reasons.setdefault(path, self.why)
             return path
-        kept = {name: self.get(self.inner(path, name)) for name in KEPT.get(path, ())}
+        kept = {name: self.get(self.inner(path, name)) for name in KEPT.get(path, KEPT.get(cls.name, ()))}
         self.set(path, new)
         for name, value in kept.items():
             if value is not None and self.get(self.inner(path, name)) is not None:

@@ -18,6 +18,7 @@ from .clauses import doubtful
 from .phrases import read
 from .sentence import Sentence
 from .settings import Incompatible, Settings
+from .tolerance import with_enough_tolerance
 
 LONGEST = 500   # characters
 EXAMPLE = "20 clients, Dirichlet 0.1, FedProx, ε = 3"
@@ -49,6 +50,8 @@ class Wish:
         skipped: The clauses that were not applied because a part of them was not understood.
         device: The device that was asked for, to pass to `fl.run`, or None.
         choices: What the skipped clauses would set if their unknown words were ignored.
+        baseline: The baseline that was asked for, such as "centralised", or None. The lab sets *Compare with* to it;
+            "" is the previous run.
     """
 
     experiment: Experiment
@@ -58,11 +61,14 @@ class Wish:
     skipped: tuple[str, ...] = ()
     device: str | None = None
     choices: tuple[Choice, ...] = ()
+    baseline: str | None = None
 
     def __repr__(self) -> str:
         lines = [f"{c.path}: {_brief(c.before)} → {_brief(c.after)}, {'for' if c.why[0] == '“' else 'as'} {c.why}"
                  for c in self.changes]
         lines += [f"device: {self.device} (pass it to the run)"] if self.device else []
+        if self.baseline is not None:
+            lines.append(f"baseline: {self.baseline or 'previous run'} (for “Compare with” in the lab)")
         unknown = [f"Not understood: {', '.join(self.unknown)}."] if self.unknown else []
         return "\n".join([*(lines or ["Nothing changed."]), *self.notes, *unknown,
                           *(f"Not applied: “{clause}”." for clause in self.skipped)])
@@ -162,10 +168,12 @@ def _without_doubtful(sentence: Sentence, literal: Settings) -> tuple[Settings, 
 
 def _finished(settings: Settings, unknown: tuple[str, ...] = (), skipped: tuple[str, ...] = ()) -> Wish:
     def result(new: Experiment, otherwise: str = "another field replaces it") -> Wish:
+        new = with_enough_tolerance(new, settings)
         changes = tuple(Change(path, value_at(settings.start, path), value,
                                _why(path, [*settings.reasons.items()]) or otherwise)
                         for path, value in _differences(settings.start, new))
-        return Wish(new, changes, unknown, tuple(dict.fromkeys(settings.notes)), skipped, settings.device)
+        return Wish(new, changes, unknown, tuple(dict.fromkeys(settings.notes)), skipped, settings.device,
+                    baseline=settings.baseline)
 
     try:
         return result(settings.finish())

@@ -43,6 +43,7 @@ class Search(anywidget.AnyWidget):
         reveal: Called with the path of a setting, or the name of a plot, that the user picked. Defaults to opening the
             form at that setting.
         devices: The device menu, for requests such as "train on the GPU".
+        compare: The *Compare with* menu, for requests such as "compare with centralised training".
 
     >>> from fedlab_widgets.widgets.form.form import Form
     >>> box = Search(Form())
@@ -61,11 +62,13 @@ class Search(anywidget.AnyWidget):
     choices: traitlets.List = traitlets.List().tag(sync=True)   # the labels of the reply's buttons
     undoable = traitlets.Bool(False).tag(sync=True)
 
-    def __init__(self, form: Form, reveal: Callable[[str], Any] | None = None, devices: Any = None) -> None:
+    def __init__(self, form: Form, reveal: Callable[[str], Any] | None = None, devices: Any = None,
+                 compare: Any = None) -> None:
         super().__init__(sentences=for_the_page())
         self.form, self.reveal, self.devices, self.language = form, reveal or form.reveal, devices, language()
+        self.compare = compare
         self.thread: Thread | None = None
-        self._before: tuple[Experiment, Any] = form.experiment, None   # and the device
+        self._before: tuple[Experiment, Any, Any] = form.experiment, None, None   # and the device and baseline
         self._actions: list[Callable[[], str]] = []
         self._hits: dict[str, Hit] = {}
         self.on_msg(self._received)
@@ -151,10 +154,12 @@ class Search(anywidget.AnyWidget):
 
     def _undone(self) -> str:
         self._check_unlocked()
-        experiment, device = self._before
+        experiment, device, baseline = self._before
         self.form.show(experiment)
         if device is not None:
             self.devices.value = device
+        if baseline in self._baselines():
+            self.compare.value = baseline
         return ""
 
     def _grant(self, read: Callable[[Experiment], Wish]) -> str:
@@ -188,11 +193,13 @@ class Search(anywidget.AnyWidget):
             if found.changes:
                 self.form.show(new)
             device, moved = self._move(found.device, notes)
-            self._before, self.undoable = (before, device), bool(found.changes or moved)
+            baseline, compared = self._compare_with(found.baseline, notes)
+            moved += compared
+            self._before, self.undoable = (before, device, baseline), bool(found.changes or moved)
         self._offer({label: partial(self._apply, wish, before, self.form.experiment) for label, wish in found.choices})
         if new.privatise != before.privatise and (advice := host.advice("privatise")):
             notes.append(f"{advice[0]}.")
-        if not (found.changes or found.device or found.notes or found.skipped):
+        if not (found.changes or found.device or found.notes or found.skipped or found.baseline is not None):
             notes.append(translate("Nothing changed. Try “{example}”.", example=EXAMPLE) if found.unknown else
                          translate("The settings already match."))
         problems = [translate("Not understood: {words}.", words=", ".join(found.unknown))] * bool(found.unknown)
@@ -217,6 +224,20 @@ class Search(anywidget.AnyWidget):
         before, self.devices.value = self.devices.value, fitting[0]
         return before, _change(translate_label("Device"), str(before), fitting[0])
 
+    def _baselines(self) -> dict[str, str]:
+        return {key: label for label, key in self.compare.options} if self.compare is not None else {}
+
+    def _compare_with(self, wanted: str | None, notes: list[str]) -> tuple[str | None, str]:
+        """Choose a baseline. Returns the one before and the change as HTML, or (None, "") with a note on why not."""
+        if wanted is None:
+            return None, ""
+        offered = self._baselines()
+        if wanted not in offered:
+            notes.append(translate("That baseline is not available for these settings."))
+            return None, ""
+        before, self.compare.value = self.compare.value, wanted
+        return before, _change(translate("Compare with"), offered[before], offered[wanted])
+
     def _chosen(self, key: str) -> str:
         slot, is_entry, name = key.partition("/")
         if not is_entry:
@@ -238,7 +259,7 @@ class Search(anywidget.AnyWidget):
         self.form.choose_method(name)
         if self.form.experiment.name != name:
             raise BadInput(self.form.problem)
-        self._before, self.undoable = (before, None), self.form.experiment != before
+        self._before, self.undoable = (before, None, None), self.form.experiment != before
         return (f"<p><b>{escape(translate_label(labels.method_label(name)))}</b>: "
                 f"{escape(labels.method_description(name))}</p><p class=fl-search-note>{escape(BOOK[name].paper)}</p>")
 
@@ -246,7 +267,7 @@ class Search(anywidget.AnyWidget):
         before = self.form.experiment
         if problem := self.form.submit({slot: part}):
             raise BadInput(problem)
-        self._before, self.undoable = (before, None), True
+        self._before, self.undoable = (before, None, None), True
         return f"<dl>{_change(labels.slot_label(slot), _value(getattr(before, slot)), _value(part))}</dl>"
 
     def _set_part(self, cls: type[Part]) -> str:
@@ -293,6 +314,8 @@ class Search(anywidget.AnyWidget):
             return str(error)
         said = [f"{_label(found.experiment, change.path)}: {_value(change.after)}" for change in found.changes]
         said += [f"{translate_label('Device')}: {found.device}"] if found.device else []
+        if found.baseline is not None:
+            said.append(f"{translate('Compare with')}: {self._baselines().get(found.baseline, found.baseline)}")
         return " · ".join(said) or ("" if found.unknown else translate("The settings already match."))
 
 

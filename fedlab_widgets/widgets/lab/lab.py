@@ -261,7 +261,7 @@ class Lab(Panels):
     @functools.cached_property
     def wish_line(self) -> Search:
         """The box for searches and natural-language requests."""
-        return Search(self.form, reveal=self._reveal, devices=self.bar.devices)
+        return Search(self.form, reveal=self._reveal, devices=self.bar.devices, compare=self.bar.compare)
 
     def _fetch(self) -> None:
         """Read the rows and begin a round, for two seconds at most: the first run would else begin a second later."""

@@ -10,6 +10,7 @@ from ...core.events import Event
 from ...experiments.experiment import Experiment
 from ...experiments.remedies import remedies, taken_out
 from ...experiments.supplied import is_supplied
+from ...parts.distribute.keep_layers import KeepLayers
 from ...parts.partition.iid import IID
 from ...runs.quick_try import cut
 from ...studies.sweep_methods import ALGORITHM, as_fedavg
@@ -37,10 +38,20 @@ def _fedavg(e: Experiment) -> dict[str, Any]:
     return {slot: getattr(plain, slot) for slot in (*ALGORITHM, "net")} | {"network": USUAL.network, "probe": ()}
 
 
+def _centralised(e: Experiment) -> dict[str, Any]:
+    """The same model and optimiser on all data in one place, as in the recipe "centralised"."""
+    plain = _fedavg(e)
+    if not plain or not _iid(e):
+        return {}
+    return plain | {"partition": IID(clients=1), "distribute": KeepLayers(layers=("*",)), "schedule": USUAL.schedule,
+                    "attack": None}
+
+
 BASELINES = {"no attack": Baseline("No attack", lambda e: {"attack": None}),
              "no privacy": Baseline("No privacy", lambda e: {"privatise": None}),
              "no mitigation": Baseline("No mitigation", lambda e: taken_out(e, remedies(e))),
-             "iid": Baseline("IID clients", _iid), "fedavg": Baseline("Plain FedAvg", _fedavg)}
+             "iid": Baseline("IID clients", _iid), "fedavg": Baseline("Plain FedAvg", _fedavg),
+             "centralised": Baseline("Centralised training", _centralised)}
 
 
 def baseline_of(e: Experiment, key: str) -> Experiment | None:

@@ -206,6 +206,8 @@ def test_a_garbled_clause_sets_nothing_and_the_others_what_they_mean(seed):
         intact = DEFAULT.changed(**{path: value for (_, means), bad in zip(chosen, damaged, strict=True) if not bad
                                     for path, value in means.items()})
         found = ask(text)
+        if found.experiment.aggregate.name == intact.aggregate.name == "trimmed_mean":   # its f follows the others
+            intact = intact.changed(aggregate=found.experiment.aggregate)
         assert bool(found.unknown) == any(damaged), text
         if not any(damaged):
             assert found.experiment == intact, text

@@ -50,7 +50,7 @@ def test_examples_are_compared_with_their_own_baseline_not_with_each_other(tmp_p
 
 
 def test_a_baseline_is_trained_once_and_leaves_the_menu_with_its_setting(lab):
-    assert [key for _, key in lab.bar.compare.options] == ["", "no attack"]
+    assert [key for _, key in lab.bar.compare.options] == ["", "no attack", "centralised"]
     lab.bar.compare.value = "no attack"
     trained(lab)
     baseline = [row["accuracy"] for row in lab.board._ghost.rows.values()]
@@ -58,6 +58,21 @@ def test_a_baseline_is_trained_once_and_leaves_the_menu_with_its_setting(lab):
     assert lab.runner.runs == 3 and [row["accuracy"] for row in lab.board._ghost.rows.values()] == baseline
     trained(lab, ATTACKED.changed(attack=None))
     assert lab.bar.compare.value == "" == lab.board._run.baseline and lab.board._ghost.made.attack.scale == 2
+
+
+@pytest.mark.long
+def test_a_request_sets_the_centralised_baseline_and_undo_takes_it_back(lab):
+    lab.wish_line.ask("compare with centralized training")
+    assert (lab.bar.compare.value, lab.experiment) == ("centralised", ATTACKED)
+    lab.wish_line.undo()
+    assert lab.bar.compare.value == ""
+    lab.wish_line.ask("compare with no privacy")   # there is none to leave out
+    assert lab.bar.compare.value == "" and not lab.wish_line.undoable
+    lab.wish_line.ask("3 rounds, compared with pooled data")
+    trained(lab)
+    pooled, rows = lab.board._ghost.made, lab.board._ghost.rows.values()
+    assert (pooled.partition.clients, pooled.attack, pooled.rounds, pooled.local) == (1, None, 3, ATTACKED.local)
+    assert all(row["bytes_up"] == row["bytes_down"] == 0 and row["accuracy"] > 0.5 for row in rows) and len(rows) == 3
 
 
 def test_stopping_a_baseline_starts_nothing_else(lab):
