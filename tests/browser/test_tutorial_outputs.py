@@ -17,6 +17,7 @@ pytestmark = [pytest.mark.browser,
               pytest.mark.skipif("FEDLAB_TUTORIALS" not in os.environ, reason="FEDLAB_TUTORIALS is not set")]
 
 TUTORIALS = sorted((Path(__file__).parents[2] / "notebooks" / "tutorials").glob("*.ipynb"))
+CAPTION = "<p><b>Picture of the lab after a run.</b> Its controls do not respond: run the cell for the live lab.</p>"
 PLOTLY = "application/vnd.plotly.v1+json"
 
 
@@ -28,7 +29,7 @@ def picture(png):
 
 
 def trained_lab(page, cell):
-    """Press Start, and take a picture of the lab down to its plots."""
+    """Press Start, and take a picture of the lab down to its plots. It is shown smaller than the lab, captioned."""
     cell.locator(".fls[aria-busy=false]").wait_for(timeout=120_000)
     cell.get_by_role("button", name="Start").first.click()
     cell.locator("[data-n][data-state=done]").wait_for(timeout=300_000)
@@ -36,7 +37,9 @@ def trained_lab(page, cell):
     lab = cell.locator(".fedlab-lab")
     lab.evaluate("lab => lab.scrollIntoView({block: 'center'})")
     top, plots = lab.bounding_box(), cell.locator(".flb-grid").bounding_box()
-    return picture(page.screenshot(clip=top | {"height": plots["y"] + plots["height"] - top["y"] + 6}))
+    shot = picture(page.screenshot(clip=top | {"height": plots["y"] + plots["height"] - top["y"] + 6}))
+    shot.metadata = {"image/png": {"width": 720}}
+    return [new_output("display_data", {"text/html": CAPTION}), shot]
 
 
 def static(output, cell):
@@ -68,6 +71,6 @@ def test_save_outputs(path, notebook):
         source.execution_count = number
         source.outputs = [kept for output in outputs for kept in static(output, cell)]
         if "fl.Lab(" in source.source:
-            source.outputs = [trained_lab(page.page, cell)]
+            source.outputs = trained_lab(page.page, cell)
     assert not page.broken and not page.outside
     nbformat.write(note, path)

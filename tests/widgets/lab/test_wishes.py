@@ -1,5 +1,10 @@
 """Requests and tuning, in the lab: they set the form and start nothing."""
 
+import asyncio
+import json
+import re
+from pathlib import Path
+
 import pytest
 
 import fedlab_widgets as fl
@@ -41,3 +46,17 @@ def test_the_best_settings_wait_for_their_button(lab):
     assert lab.experiment == TINY and page.table.value.count("<tr") == 1 + 7   # step sizes alone are free
     page.use.click()
     assert lab.experiment == page.found.experiment != TINY and lab.run is None
+
+
+@pytest.mark.long
+def test_the_request_of_the_tour_gives_the_grey_line_that_it_promises(tmp_path):
+    tour = json.loads((Path(fl.__file__).parents[1] / "notebooks/tutorials/tour_of_the_lab.ipynb").read_text("utf-8"))
+    request, = re.findall(r"Type `(.+?)` into the search box", "".join("".join(c["source"]) for c in tour["cells"]))
+    lab = fl.Lab(fl.Experiment(partition=fl.IID(), fairness=["reweigh"], rounds=2), tmp_path, name="wishes")
+    lab.bar.speed.value = 0.0
+    lab.wish_line.submit(request)
+    lab.start()
+    run = asyncio.run(lab.wait(120))
+    assert run.experiment.is_private and run.experiment.fairness == ()
+    assert lab.board._ghost.made == run.experiment.changed(privatise=None, name="fedavg-baseline")
+    lab.retire()
