@@ -127,9 +127,13 @@ class FormState:
         return ""
 
     def advice(self, path: str) -> tuple[str, dict[str, Any]] | None:
-        """What would make a choice work better, and the changes for it: noise needs many clients to hide among."""
+        """What would make a choice work better, and the changes for it: central noise is shared by all clients.
+
+        Each client adds its own local noise, and no dataset here has enough clients for that to average out.
+        """
         e, clients = self.experiment, self.experiment.stated_clients
-        if path != "privatise" or e.privatise is None or not isinstance(clients, int) or clients >= FEW:
+        central = e.privatise is not None and e.privatise.central
+        if path != "privatise" or not central or not isinstance(clients, int) or clients >= FEW:
             return None
         many = min(MANY, len(rows_of(e.task).y) // 200 * 10)
         return None if many <= clients else (

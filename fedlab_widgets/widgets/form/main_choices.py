@@ -1,53 +1,53 @@
-"""What a choice on the first screen does to the experiment, and the ways out of a conflict between two choices."""
+"""What a choice on the first screen does to the experiment, and whether it conflicts with another."""
 
 from __future__ import annotations
 
 import copy
 import math
-from collections.abc import Iterable, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Sequence
+from typing import Any, cast
 
 from ...core.errors import BadInput
 from ...core.language import numerals, translate
-from ...core.spec.part import Part, catalogue
-from ...experiments.conflicts import Resolution, resolutions
-from ...experiments.experiment import Experiment
+from ...core.spec.part import Part
+from ...core.spec.problem import Problem
+from ...experiments.conflicts import resolutions
+from ...experiments.experiment import Experiment, misfits
 from ...experiments.paths import value_at
 from ...experiments.remedies import remedies, taken_out
 from ...parts.schedule.samplers import Fixed, InTurn, Poisson
 from ..kit import field_texts
+from .conflict import Conflict, conflict_of, parties, slots_text
 from .fields import begun
 from .form import Form
 from .form_state import DATA, USUAL
-from .main_controls import CONTROLS, PRIVATE_ELSEWHERE, clients_path, controls, privacy_part, sampling
-from .remedies import offered, place_of
+from .main_controls import CONTROLS, clients_path, controls, entry_of, privacy_part, sampling
+from .method import choose
+from .remedies import place_of
+from .verdict import Checks, awaits_download, is_light
+from .ways_out import unchecked
 
 Changes = dict[str, Any]
-CAN_CONFLICT = ("aggregate", "fairness", "privatise", "attack")
+CAN_CONFLICT = ("aggregate", "fairness", "privatise", "attack", "encode")
 DEFAULT_PRIVACY, DEFAULT_ATTACK = "gaussian", "sign_flip"   # what typing ε or a share of malicious clients turns on
 
 
-class Conflict(NamedTuple):
-    """A choice that waits at `path`: a short `text`, the full `reason`, and the experiments that resolve it."""
-
-    path: str
-    text: str
-    reason: str
-    ways_out: list[tuple[str, Experiment]]
-
-
 class MainChoices:
-    """Applies the first screen's choices to a form.
+    """Applies the first screen's choices to a form, and checks each on the data.
 
     A choice brings the settings that it needs, and takes them back when it is replaced. It never replaces another
-    choice: it then waits in the form, which blocks Start, until the conflict is resolved.
+    choice. If the two cannot be in one experiment, it waits in the form; if they cannot run on these data, the form
+    holds both. Either conflict blocks Start until it is resolved.
     """
 
     def __init__(self, form: Form) -> None:
         self.form, self.host = form, form.host
         self.clients: int | None = None   # their number, once the data have been partitioned
-        self._waiting: dict[str, tuple[str, float | None]] = {}   # key -> the entry that waits, and its epsilon
+        self.last = ""                    # the key of the last choice
+        self._waiting: dict[str, tuple[Any, float | None]] = {}   # key -> the value that waits, and its epsilon
         self._brought: dict[str, dict[str, tuple[Any, Any]]] = {}   # key -> slot -> (what it set, what was there)
+        self.checks = Checks(self.host)
+        self._conflict: tuple[Any, Conflict | None] = None, None
 
     def waiting(self) -> dict[str, Any]:
         """The values that controls show while their choice waits."""
@@ -65,66 +65,99 @@ class MainChoices:
             elif key == "task":
                 self.form.field("task").control.value = value
             elif key == "partition":
-                self._submit(self._partition(value))
+                self._submit(key, value, self._partition(value))
             elif key in CAN_CONFLICT:
                 self._choose(key, value)
             else:
                 self._number(key, _parsed(key, value))
             for other in self.waiting().keys() & {*CAN_CONFLICT} - {key}:   # this change may have resolved it
                 self._choose(other, *self._waiting[other])
-            return _also_changed(key, before, self.host.experiment)
+            chosen = self.host.experiment
+            self.follow(key)
+            return _also_changed(key, before, chosen, self.host.experiment)
+
+    def follow(self, key: str) -> None:
+        """Note a choice that was made at a control, and let the dependent settings follow it."""
+        self.last = key
+        self.checks.follow(key)
 
     def obstacle(self, key: str, entry: str) -> str:
-        """A note for a menu entry that would conflict with the current settings; empty if it would not."""
-        changes, fits = self._plan(key, entry)
-        if fits:
+        """A note for a menu entry that cannot run with the current settings; empty if it can."""
+        now = self.host.experiment
+        new, problems = self._preview(key, entry)
+        if new is not None and awaits_download(new):
+            return translate("needs a download")
+        if new is not None and new.task == now.task and is_light(new):   # other data would take long to load
+            problems = [found for found in self.checks.adjusted(new)[1].problems
+                        if found not in self.checks.verdict.problems]
+        if not problems:
             return ""
-        other = self._rival(key, resolutions(self.host.experiment, changes))
-        return translate("conflicts with {other}", other=other) if other else translate("needs other settings")
+        others = [text for other, text in parties(new or now, problems[0]).items() if other != key]
+        return translate("conflicts with {other}", other=others[0]) if others else translate("needs other settings")
+
+    def _preview(self, key: str, entry: str) -> tuple[Experiment | None, Sequence[Problem]]:
+        """The experiment that choosing an entry would give, or why there is none."""
+        if key == "method":
+            trial = copy.copy(self.host)
+            trial.waiting, trial.accept = {}, lambda: None
+            choose(trial, entry, self.form.before)
+            return (None, [Problem.of(trial.waiting[key][1])]) if trial.waiting else (trial.experiment, ())
+        if key == "task":
+            changes = {key: entry} if entry_of(key, entry) else {}
+        else:
+            changes = self._partition(entry) if key == "partition" else self._plan(key, entry)[0]
+        new, problem = self.host.tried(changes)
+        return new, [Problem.of(problem)] if problem and key != "task" else ()   # a dataset brings what it needs
 
     @property
     def conflicting(self) -> str:
         """The path of a method or part that waits, whether it was chosen here or under All settings; or empty."""
-        return next((at for at in tuple(self.host.waiting) if at in (*CAN_CONFLICT, "method", "task")), "")
+        return next((at for at in tuple(self.host.waiting) if at in CONTROLS and at != "rounds"), "")
+
+    @property
+    def blocked(self) -> bool:
+        """Whether there is a conflict."""
+        return bool(self.conflicting or self.checks.verdict.problems)
 
     def conflict(self) -> Conflict | None:
-        """That conflict, with its ways out."""
-        if not (path := self.conflicting):
-            return None
-        changes, reason = self.host.waiting[path]
-        found = resolutions(self.host.experiment, changes)
-        ways_out = [(way.label, way.experiment) for way in found if way.experiment != self.host.experiment]
-        if not ways_out and (beside := self.host.beside(changes)) and (new := self.host.tried(beside[1])[0]):
-            ways_out = [(translate("Also change {settings}", settings=_listed(new, beside[0])), new)]
-        other, entry = self._rival(path, found), self.waiting().get(path)
-        text = translate("{choice} cannot be combined with {other}.", other=other,
-                         choice=field_texts.title(_class_of(path, entry))) if other and entry else reason
-        return Conflict(path, text, reason, [way for way in ways_out if self._keeps_fixed(way[1])])
+        """The conflict, with its ways out. The search for them runs once."""
+        state = self.host.experiment, self.host.waiting.get(self.conflicting), self.blocked
+        if state != self._conflict[0]:
+            self._conflict = state, self._find_conflict() if self.blocked else None
+        return self._conflict[1]
+
+    def _find_conflict(self) -> Conflict:
+        now, runs = self.host.experiment, self.checks.runs
+        if not (key := self.conflicting):
+            return conflict_of(now, self.checks.verdict.problems, self.checks.cause, runs)
+        changes, reason = self.host.waiting[key]
+        if (wanted := unchecked(now, changes)) is None:
+            return Conflict(key, reason, reason, [])
+        return conflict_of(wanted, misfits(wanted) or [Problem.of(reason)], key, lambda e: e != now and runs(e),
+                           resolutions(now, changes))
+
+    @property
+    def can_cancel(self) -> bool:
+        """Whether there is a choice to forget, or an earlier experiment that runs."""
+        return bool(self.conflicting or self.checks.runnable)
 
     def cancel(self, path: str) -> None:
-        """Forget the choice that waits at a path."""
+        """Forget the choice that waits at a path, or else return to the last experiment that could run."""
         with self.host.mutex:
-            self.host.waiting.pop(path, None)
+            if self.host.waiting.pop(path, None) is None:
+                self.host.experiment = self.checks.runnable or self.host.experiment
             self.host.accept()
 
-    def _keeps_fixed(self, e: Experiment) -> bool:
-        try:
-            return e.changed(**self.host.fixed) == e
-        except BadInput:
-            return False
+    def take(self, new: Experiment) -> None:
+        """Show the experiment of a way out or of Undo."""
+        self.form.show(new)
+        self.checks.follow("")
 
-    def _rival(self, key: str, ways_out: Sequence[Resolution]) -> str:
-        """The label of the other choice in a conflict: the one that a way out replaces."""
-        now = controls(self.host.experiment, self.clients)
-        for way in ways_out:
-            then = controls(way.experiment, self.clients)
-            for other in CAN_CONFLICT:
-                if other != key and now[other].value not in ("", then[other].value):
-                    return now[other].text
-        return ""
-
-    def _submit(self, changes: Changes) -> None:
-        if problem := self.form.submit(changes):
+    def _submit(self, key: str, value: Any, changes: Changes) -> None:
+        """Apply changes. An invalid value raises BadInput; a valid one that conflicts with another choice waits."""
+        waits = key != "rounds" and unchecked(self.host.experiment, changes) is not None
+        self._waiting[key] = value, None
+        if (problem := self.host.submit_all(changes, key, waits)) and not waits:
             raise BadInput(problem)
 
     def _choose(self, key: str, entry: str, epsilon: float | None = None) -> None:
@@ -171,7 +204,7 @@ class MainChoices:
             return {"attack": None} if key == "attack" else {}
         if supplied := self.host.supplied(key).get(entry):
             return {key: supplied}
-        cls = _class_of(key, entry)
+        cls = cast("type[Part]", entry_of(key, entry))
         fields = _fields(begun(cls.slot, entry))
         if key == "attack" and self.host.experiment.attack is not None:
             fields["liars"] = self.host.experiment.attack.liars
@@ -200,22 +233,16 @@ class MainChoices:
                 raise BadInput(translate("ε must be a positive number, not {value}.", value=f"{value:g}"))
             self._choose("privatise", self.waiting().get("privatise") or DEFAULT_PRIVACY, value)
         elif key == "participation":
-            self._submit({"schedule.sampler": _sampler(e, _share(key, value), now["clients"].value)})
+            self._submit(key, value, {"schedule.sampler": _sampler(e, _share(key, value), now["clients"].value)})
         elif key == "malicious":
             attack = {} if e.attack else {"attack": begun("attack", DEFAULT_ATTACK)}
-            self._submit(attack | {"attack.liars": _share(key, value)} if value else {"attack": None})
+            self._submit(key, value, attack | {"attack.liars": _share(key, value)} if value else {"attack": None})
         else:
             changes: Changes = {now[key].path: value}
             sampler, share = sampling(e, None)[0], now["participation"].value
             if key == "clients" and isinstance(sampler, Fixed) and share and 1 <= value < math.inf:
                 changes["schedule.sampler"] = _sampler(e, share / 100, int(value))
-            self._submit(changes)
-
-
-def _class_of(key: str, entry: str) -> type[Part]:
-    if key == "fairness":
-        return offered()[entry]
-    return catalogue(PRIVATE_ELSEWHERE.get(entry, key) if key == "privatise" else key)[entry]
+            self._submit(key, value, changes)
 
 
 def _fields(choice: str | dict[str, Any]) -> dict[str, Any]:
@@ -256,15 +283,11 @@ def _sampler(e: Experiment, share: float, clients: int | None) -> Any:
     return InTurn(size=size) if isinstance(sampler, InTurn) else Fixed(m=size)
 
 
-def _also_changed(key: str, before: Experiment, after: Experiment) -> str:
-    """The settings that a choice changed besides its own; for a method, only those on the first screen."""
+def _also_changed(key: str, before: Experiment, chosen: Experiment, after: Experiment) -> str:
+    """The settings that a choice changed besides its own, and those that followed; for a method, only the main ones."""
     own = {"clients": ("partition", "schedule"), "parameter": ("partition",), "participation": ("schedule",),
-           "epsilon": ("privatise",), "malicious": ("attack",)}.get(key, (key,))
+           "epsilon": ("privatise",), "malicious": ("attack",), "epochs": ("local",)}.get(key, (key,))
     slots = ("task", "partition", *CAN_CONFLICT, "rounds") if key == "method" else Experiment.model_fields
-    changed = [slot for slot in slots if slot not in (*own, "name") and getattr(before, slot) != getattr(after, slot)]
-    return translate("Also changed: {settings}.", settings=_listed(after, changed)) if changed else ""
-
-
-def _listed(e: Experiment, slots: Iterable[str]) -> str:
-    return "; ".join(f"{field_texts.label(Experiment, slot)} → {numerals(field_texts.brief(getattr(e, slot)))}"
-                     for slot in slots)
+    changed = [slot for slot in slots if slot != "name" and getattr(before, slot) != getattr(after, slot)
+               and (slot not in own or getattr(chosen, slot) != getattr(after, slot))]
+    return translate("Also changed: {settings}.", settings=slots_text(after, changed)) if changed else ""

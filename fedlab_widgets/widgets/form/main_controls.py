@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ...core.errors import BadInput
-from ...core.language import translate, translate_label
-from ...core.spec.part import Part
+from ...core.language import numerals, translate, translate_label
+from ...core.spec.part import Part, catalogue
 from ...experiments.experiment import Experiment
 from ...experiments.labels import method_group_label, method_label
 from ...experiments.paths import value_at
@@ -20,6 +20,9 @@ from .form_state import FormState
 from .quick_starts import STARTS
 from .user_code import menu_key
 
+if TYPE_CHECKING:
+    from ...experiments.recipes import Recipe
+
 # Key -> (label, the glossary term or field that explains it).
 CONTROLS = {"task": ("Dataset", "task"), "clients": ("Clients", "client"),
             "participation": ("Participation", "participation"), "partition": ("Partition", "non-iid"),
@@ -27,7 +30,8 @@ CONTROLS = {"task": ("Dataset", "task"), "clients": ("Clients", "client"),
             "method": ("Method", "method"), "aggregate": ("Aggregator", "aggregator"),
             "fairness": ("Fairness", "fairness mitigation"), "privatise": ("Privacy", "differential privacy"),
             "epsilon": ("ε", "epsilon"), "attack": ("Attack", "byzantine client"),
-            "malicious": ("Malicious", "byzantine client")}
+            "malicious": ("Malicious", "byzantine client"), "epochs": ("Local epochs", "local epoch"),
+            "encode": ("Compression", "compression")}
 # Privacy mechanisms that are parts of other slots, by their names in the Privacy menu.
 PRIVATE_ELSEWHERE = {"private_sgd": "local", "secure_sum": "encode"}
 RATIO_STOPS = (0.01, 0.02, 0.03, 0.05, 0.1, 0.2, 0.3, 0.5, 1.0, 2.0, 3.0, 5.0, 10.0, 20.0, 50.0, 100.0)
@@ -68,7 +72,8 @@ def controls(e: Experiment, clients: int | None) -> dict[str, Control]:
         "fairness": Control("menu", "+".join(part.name for part in mitigations), "fairness",
                             " + ".join(field_texts.title(part) for part in mitigations) or field_texts.title(None)),
         "privatise": _menu("privatise", private), "epsilon": _epsilon(private_at, private),
-        "attack": _menu("attack", e.attack),
+        "attack": _menu("attack", e.attack), "epochs": _epochs(e.local),
+        "encode": Control("menu", "", text="–") if private_at == "encode" else _menu("encode", e.encode),
         "malicious": Control("number", _percent(share), "attack.liars", unit="%")} | _built_in_privacy(e, private)
 
 
@@ -91,6 +96,13 @@ def privacy_part(e: Experiment) -> tuple[str, Part | None]:
 
 def _menu(path: str, part: Part | None) -> Control:
     return Control("menu", menu_key(part) if part else "", path, field_texts.title(part))
+
+
+def _epochs(local: Part) -> Control:
+    """Read-only for local training without epochs. If it counts steps, typing a number switches to epochs."""
+    fields = dict(local)
+    steps = translate("{n:,} steps", n=fields["steps"]) if isinstance(fields.get("steps"), int) else "–"
+    return Control("number", fields.get("epochs"), "local.epochs" if "epochs" in fields else "", steps)
 
 
 def _percent(share: float | None) -> float | None:
@@ -160,7 +172,6 @@ def _built_in_privacy(e: Experiment, shown: Part | None) -> dict[str, Control]:
 
 def menus(host: FormState) -> dict[str, list[Entry]]:
     """The entries of every menu but the device. This imports all parts and recipes."""
-    from ...core.spec.part import catalogue
     from ...experiments.recipes import BOOK, GROUPS
     from .menu_groups import grouped
     from .remedies import offered
@@ -174,6 +185,7 @@ def menus(host: FormState) -> dict[str, list[Entry]]:
         "partition": [*_entries(host, "partition")],
         "method": [(name, translate_label(method_label(name)), groups[name]) for name in names],
         "aggregate": [*_entries(host, "aggregate")],
+        "encode": [entry for entry in _entries(host, "encode") if entry[0] not in PRIVATE_ELSEWHERE],
         "fairness": [none, *((name, field_texts.title(cls), group) for whom, group in between.items()
                              for name, cls in offered().items() if cls.fair_between == whom)],
         "privatise": [none, *_entries(host, "privatise"),
@@ -187,4 +199,39 @@ def _entries(host: FormState, slot: str) -> Iterator[Entry]:
 
     base = next(kind for kind in members(Experiment.model_fields[slot].annotation) if isinstance(kind, type))
     pairs, groups = choices(base, host.supplied(slot))
-    return ((key, label, groups.get(key, "")) for label, key in pairs)
+    needs_recipe = {key for key, cls in catalogue(slot).items() if vars(cls).get("in_menu") == "no"}
+    return ((key, label, groups.get(key, "")) for label, key in pairs if key not in needs_recipe)
+
+
+def entry_of(key: str, value: str) -> type[Part] | Recipe | None:
+    """The part or recipe behind a menu's value; None for "None" and for an object that the user supplied."""
+    from ...experiments.recipes import BOOK
+    from .remedies import offered
+
+    if key == "method":
+        return BOOK.get(value)
+    if key == "fairness":
+        return offered().get(value)
+    return catalogue(PRIVATE_ELSEWHERE.get(value, key) if key == "privatise" else key).get(value)
+
+
+def control_at(e: Experiment, path: str) -> str:
+    """The key of the control that a setting belongs to. The method stands for those without one of their own."""
+    def within(other: str) -> bool:
+        return bool(other) and f"{path}.".startswith(f"{other}.")
+
+    private_at, private = privacy_part(e)
+    places = {clients_path(e.partition): "clients", "attack.liars": "malicious", "local.epochs": "epochs",
+              **dict.fromkeys(remedies(e), "fairness"), private_at if private else "privatise": "privatise",
+              "schedule.sampler": "participation"}
+    slot = path.partition(".")[0]
+    return next((key for at, key in places.items() if within(at)), slot if slot in CONTROLS else "method")
+
+
+def value_text(key: str, control: Control) -> str:
+    """What a control shows, in words that stand on their own: "Krum", "20 clients", "Participation 30%"."""
+    if control.kind == "menu" or control.value is None:
+        return control.text
+    if key == "clients":
+        return translate("{n:,} clients", n=control.value)
+    return f"{control.label or translate(CONTROLS[key][0])} {numerals(f'{control.value:g}')}{control.unit}"

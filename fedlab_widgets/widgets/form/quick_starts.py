@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from ...experiments.experiment import Experiment
 from ...parts.aggregate.mean import Mean
@@ -19,6 +20,9 @@ from ...parts.schedule.samplers import Poisson
 from ...parts.task.benchmarks.points import Points
 from ...parts.task.benchmarks.shipped import Digits
 
+if TYPE_CHECKING:
+    from ...experiments.scenarios import Entry
+
 
 @dataclass(frozen=True)
 class QuickStart:
@@ -26,6 +30,15 @@ class QuickStart:
     point: str
     baseline: str   # a key of `baselines.BASELINES`
     experiment: Experiment
+    reference: Experiment | None = None   # a baseline with settings of its own; `baseline` is then its label
+
+
+def demonstration(entry: Entry) -> QuickStart | None:
+    """The scenario of a part or recipe as an example that the lab can run; None if it has none."""
+    from ...experiments.scenarios import experiments_of, scenario_of  # imports the recipes
+
+    scenario = scenario_of(entry)
+    return scenario and QuickStart(entry.name, scenario.look, scenario.baseline_label, *experiments_of(entry))
 
 
 STARTS = (

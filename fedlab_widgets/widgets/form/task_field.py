@@ -14,6 +14,7 @@ from ...experiments.experiment import Experiment
 from ...experiments.recipes import BOOK
 from ...experiments.supplied import is_supplied, supplied_in
 from ...parts.partition.by_group import ByGroup
+from ...parts.partition.dirichlet import Dirichlet
 from ...parts.partition.iid import IID
 from ...parts.partition.natural import Natural
 from ...parts.task.arrays import Arrays
@@ -147,19 +148,23 @@ class TaskField(PartField):
         return self._fitted(new) | renamed(new) | _method_for(new)
 
     def _fitted(self, new: Experiment) -> dict:
-        """The partition that these data get where they cannot have the one there is: by group if they name groups."""
+        """The partition that these data get where they cannot have the one there is: by group if they name groups.
+
+        Data without groups would be IID under a partition by group, so their labels are skewed instead.
+        """
         try:
             data = rows_of(new.task)
         except Exception:   # noqa: BLE001   the data are what is missing; whoever needs them says so
             return {}
-        try:
-            if new.partition.holdings(data) <= len(data.y):   # else the picture says it: how many is the user's to say
-                Preview.of(new)
-            return {}
+        try:   # too many clients stay: how many there are is the user's to say
+            if new.partition.holdings(data) > len(data.y) or not Preview.of(new).note:
+                return {}
         except BadInput:   # the partition asks for groups or clients that these rows do not name
-            old, partition = new.partition, ByGroup() if len(data.groups) > 1 else IID()
+            pass
         except Exception:   # noqa: BLE001   a partition of the user's own is broken, with these data as with others
             return {}
+        old, skewed = new.partition, Dirichlet if data.kind == "classification" else IID
+        partition = (ByGroup if len(data.groups) > 1 else skewed)(clients=new.stated_clients or 10)
         named = field_texts.title(type(partition))
         why = (f"These data have no client column, so the partition is now {named}." if isinstance(old, Natural) else
                f"These data do not support the partition {field_texts.title(type(old))}, so it is now {named}.")

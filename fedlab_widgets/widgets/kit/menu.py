@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from pathlib import Path
 from typing import Any, NamedTuple
 
 import anywidget
 import ipywidgets as w
 import traitlets
+
+from .explain import files
 
 
 class Mark(NamedTuple):
@@ -29,7 +30,7 @@ class Menu(anywidget.AnyWidget, w.Dropdown):
     ('mean', ['', 'Robust to liars'], True)
     """
 
-    _esm = (Path(__file__).parents[1] / "static" / "menu.js").read_text(encoding="utf-8")
+    _esm = files("menu.js")
     groups = traitlets.List(traitlets.Unicode()).tag(sync=True)   # of every option, in their order; "" is none
     # The same; {} where there is nothing to say. None while nobody knows: the page then tells who comes to the menu.
     marks = traitlets.List(traitlets.Dict(), allow_none=True, default_value=None).tag(sync=True)

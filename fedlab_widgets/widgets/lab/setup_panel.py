@@ -1,7 +1,7 @@
 """The settings of the first screen, with the client strip beneath them. A view of the form, which holds the truth.
 
 The page sends {"op": "load" | "set" | "role" | "act" | "visit", "id": ...}. `state` carries everything that it draws,
-and the ID of the last message handled.
+and the ID of the last message handled. Each "visit" marks a few more entries of a menu, so that no choice has to wait.
 """
 
 from __future__ import annotations
@@ -14,13 +14,14 @@ import anywidget
 import traitlets
 
 from ...core.errors import BadInput
-from ...core.language import for_the_page, language, speaking, translate
+from ...core.language import for_the_page, language, speaking, translate, translate_label
 from ...core.spec.part import WATCHERS
 from ...core.threads import one_thread
 from ...experiments.experiment import Experiment
 from ..form.form import Form
 from ..form.main_controls import CONTROLS, Control, controls, menus
 from ..form.partition_preview import Preview
+from ..form.quick_starts import QuickStart, demonstration
 from ..kit import field_texts
 from ..kit.explain import files, page
 from . import client_roles
@@ -30,8 +31,9 @@ from .devices import DevicePicker, short_options
 if TYPE_CHECKING:
     from ..form.main_choices import MainChoices
 
-CELLS = (("task",), ("clients", "participation"), ("partition",), ("parameter",), ("device", "rounds"),
-         ("method",), ("aggregate",), ("fairness",), ("privatise", "epsilon"), ("attack", "malicious"))
+CELLS = (("task",), ("clients", "participation"), ("partition",), ("parameter",), ("rounds", "epochs"), ("device",),
+         ("method",), ("aggregate",), ("fairness",), ("privatise", "epsilon"), ("attack", "malicious"), ("encode",))
+MARKS_PER_VISIT = 10
 Action = tuple[str, Callable[[], object]]
 
 
@@ -43,6 +45,7 @@ class SetupPanel(anywidget.AnyWidget):
         devices: The lab's device menu.
         reveal: Opens All settings at a path, for a choice that needs more input, such as a file.
         editable: False to show only the client strip.
+        demonstrate: Trains a scenario beside its baseline.
     """
 
     _esm = files("language.js", "words.js", "store.js", "strip.js", "setup.js")
@@ -50,19 +53,23 @@ class SetupPanel(anywidget.AnyWidget):
     cells: traitlets.List = traitlets.List().tag(sync=True)
     state: traitlets.Dict = traitlets.Dict().tag(sync=True)
     menus: traitlets.Dict = traitlets.Dict().tag(sync=True)   # key -> [value, label, group]
+    featured: traitlets.Dict = traitlets.Dict().tag(sync=True)   # key -> the values that stand before "More…"
+    unmarked: traitlets.Dict = traitlets.Dict().tag(sync=True)   # key -> the values that a visit has yet to check
     notes: traitlets.Dict = traitlets.Dict().tag(sync=True)   # key -> value -> what that entry conflicts with
     help: traitlets.Dict = traitlets.Dict().tag(sync=True)
     sentences: traitlets.Dict = traitlets.Dict().tag(sync=True)
     loaded = traitlets.Bool(False)
 
-    def __init__(self, form: Form, devices: DevicePicker, reveal: Callable[[str], None], editable: bool = True) -> None:
+    def __init__(self, form: Form, devices: DevicePicker, reveal: Callable[[str], None], editable: bool = True,
+                 demonstrate: Callable[[QuickStart], None] | None = None) -> None:
         self.form, self.devices, self._reveal, self._language = form, devices, reveal, language()
         self._preview: Preview | None = None
         self._attack = client_roles.DEFAULT_ATTACK   # the last one in use: a click on a client brings it back
         self._message: tuple[Experiment | None, str, str, list[Action]] = None, "", "", []   # for, kind, text, actions
         self._actions: list[Action] = []
+        self._offer: Action | None = None
         self._answered, self._handling, self._noted = "", False, form.experiment
-        self._marked: set[str] = set()
+        self._demonstrate = demonstrate
         words = {key: page({term: field_texts.explain(term)}) for key, (_, term) in CONTROLS.items()}
         words["strip"] = page({term: field_texts.explain(term) for term in ("partition picture", "heterogeneity")})
         super().__init__(cells=[*CELLS] if editable else [], help=words, sentences=for_the_page())
@@ -91,8 +98,12 @@ class SetupPanel(anywidget.AnyWidget):
     def refresh(self) -> None:
         """Read the menus again, as when a cell has defined a part."""
         if self.loaded and self.cells:
+            from ..form.featured import featured
+
             with speaking(self._language):
-                self.menus = menus(self.form.host) | {"device": [(value, text, "") for text, value in short_options()]}
+                entries = menus(self.form.host)
+                self.featured = {key: featured(key, (value for value, *_ in menu)) for key, menu in entries.items()}
+                self.menus = entries | {"device": [(value, text, "") for text, value in short_options()]}
 
     def focus(self, path: str) -> bool:
         """Move the focus to the control of a setting. False if it has none here."""
@@ -104,8 +115,10 @@ class SetupPanel(anywidget.AnyWidget):
 
     @property
     def shows_conflict(self) -> bool:
-        """Whether the form's problem is a conflict, which this panel shows with its ways out."""
-        return bool(self.loaded and self.cells and self.choices.conflicting)
+        """Whether the settings cannot run, which this panel shows with the ways out."""
+        if not (self.loaded and self.cells):
+            return False
+        return self._handling or self.choices.blocked   # a choice is checked, and reported here, once it is complete
 
     def close(self) -> None:
         WATCHERS.discard(self)
@@ -118,8 +131,7 @@ class SetupPanel(anywidget.AnyWidget):
                 return
             e, preview = self.form.experiment, self._preview
             if e is not self._noted:
-                self._noted, self.notes = e, {}
-                self._marked.clear()
+                self._noted, self.notes, self.unmarked = e, {}, {}
                 self.refresh()
             self.state = {"controls": self._controls(e), "notice": self._notice(e), "locked": self.form.host.locked,
                           "strip": {} if preview is None else strip(e, preview), "loaded": self.loaded,
@@ -150,9 +162,35 @@ class SetupPanel(anywidget.AnyWidget):
             kind, text, self._actions = "", "", []
         if kind != "error" and self.shows_conflict and (conflict := self.choices.conflict()):
             kind, text, more = "conflict", conflict.text, {"reason": conflict.reason, "key": conflict.path}
-            self._actions = [*((label, partial(self.form.show, new)) for label, new in conflict.ways_out),
-                             (translate("Cancel"), partial(self.choices.cancel, conflict.path))]
-        return {"kind": kind, "text": text, "actions": [label for label, _ in self._actions], **more}
+            self._actions = [(label, partial(self.choices.take, new)) for label, new in conflict.ways_out]
+            if self.choices.can_cancel:
+                self._actions.append((translate("Cancel"), partial(self.choices.cancel, conflict.path)))
+        self._offer = None if kind in ("conflict", "error") else self._demonstration(e)
+        return {"kind": kind, "text": text, "actions": [label for label, _ in self._actions], **more,
+                "offer": self._offer[0] if self._offer else ""}
+
+    def _demonstration(self, e: Experiment) -> Action | None:
+        """The button that shows where the current choice matters: its scenario, or else its recipe."""
+        if not (self.loaded and self.cells and self._demonstrate) or self.form.host.locked or self.form.host.fixed:
+            return None
+        from ..form.featured import recipe_for, subject
+
+        entry = subject(controls(e, None), self.choices.last)
+        if entry and (example := demonstration(entry)):
+            label = translate("Show me where this matters")
+            return None if example.experiment == e else (label, partial(self._demonstrate, example))
+        if entry and (recipe := recipe_for(entry, e)):
+            return (translate("Open the recipe {name}", name=translate_label(recipe.label)),
+                    partial(self._replace, recipe.experiment))
+        return None
+
+    def _replace(self, new: Experiment) -> None:
+        before = self.form.experiment
+        self.form.show(new)
+        self._tell("note", translate("All settings were replaced."), self._undo(before))
+
+    def _undo(self, before: Experiment) -> Action:
+        return translate("Undo"), partial(self.choices.take, before)
 
     def _tell(self, kind: str, text: str, *actions: Action) -> None:
         self._message = self.form.experiment, kind if text else "", text, [*actions] if text else []
@@ -185,9 +223,12 @@ class SetupPanel(anywidget.AnyWidget):
         elif op == "role" and self._preview and message.get("client") in range(len(self._preview.sizes)):
             self._tell("", "")
             changes = next_role(self.form.experiment, len(self._preview.sizes), message["client"], self._attack)
-            self._tell("error", self.form.submit(changes))
+            if problem := self.form.submit(changes):
+                raise BadInput(problem)
+            self.choices.follow("malicious" if "attack" in changes else "participation")
+            self._report("", self.form.experiment, None)
         elif op == "act":
-            for label, action in self._actions:
+            for label, action in filter(None, (*self._actions, self._offer)):
                 if label == message.get("label"):   # a click on a button that has since gone does nothing
                     self._tell("", "")
                     action()
@@ -201,21 +242,44 @@ class SetupPanel(anywidget.AnyWidget):
             if self.devices.clustered:
                 self._reveal("device")
             return
+        from ..form.verdict import awaits_download
+
         also, e = self.choices.set(key, value), self.form.experiment
         if key == "task" and e.task == before.task and value != e.task.name and not self.form.problem:
             self._reveal("task")   # it needs a file or a download
+        elif key == "method" and awaits_download(e):
+            self._reveal("task")
+        conflict = self.choices.conflict()
+        if conflict and not conflict.ways_out and not self.choices.conflicting and self.choices.can_cancel:
+            self.choices.cancel(key)   # nothing would make it run, as with more clients than any dataset has samples
+            raise BadInput(conflict.reason)
         advice = self.form.host.advice("privatise") if before.privatise is None and key != "method" else None
-        if also or advice:
-            self._tell("note", also or translate("With so few clients, the noise dominates the updates."),
-                       (translate("Undo"), partial(self.form.show, before)),
-                       *([(translate("Use {n:,} clients", n=advice[1]["partition.clients"]),
-                           partial(self.form.submit, advice[1]))] if advice else []))
+        self._report(also, before, advice[1] if advice else None)
+
+    def _report(self, also: str, before: Experiment, advice: dict[str, Any] | None) -> None:
+        """Say what else a choice changed, the advice with its reason, and the first warning of the parts."""
+        sentences, actions = [also], [self._undo(before)] if also or advice else []
+        if advice:
+            sentences.append(translate("With so few clients, the noise dominates the updates."))
+            actions.append((translate("Use {n:,} clients", n=advice["partition.clients"]), partial(self._fix, advice)))
+        for warning in self.choices.checks.verdict.warnings[:1]:
+            sentences.append(translate("Note: {text}.", text=warning))
+            if warning.changes:
+                actions.append((translate("Apply the fix"), partial(self._fix, warning.changes[0])))
+        self._tell("note", " ".join(filter(None, sentences)), *actions)
+
+    def _fix(self, changes: dict[str, Any]) -> None:
+        if problem := self.form.submit(changes):
+            raise BadInput(problem)
+        self.choices.follow(self.choices.last)
 
     def _mark(self, key: str) -> None:
-        """Name the conflicts of a menu's entries. Trying every entry takes time, so it waits for a visit."""
-        from ..form.main_choices import CAN_CONFLICT
-
-        if key in CAN_CONFLICT and key not in self._marked:
-            self._marked.add(key)
-            notes = {value: self.choices.obstacle(key, value) for value, *_ in self.menus[key]}
-            self.notes = self.notes | {key: {value: note for value, note in notes.items() if note}}
+        """Check the next few entries of a menu, the featured ones first, and note why they cannot run."""
+        if key not in self.featured:
+            return
+        values = [*dict.fromkeys([*self.featured[key], *(value for value, *_ in self.menus[key])])]
+        left = self.unmarked.get(key, values)
+        notes = {value: note for value in left[:MARKS_PER_VISIT] if (note := self.choices.obstacle(key, value))}
+        with self.hold_sync():
+            self.notes = self.notes | {key: self.notes.get(key, {}) | notes}
+            self.unmarked = self.unmarked | {key: left[MARKS_PER_VISIT:]}

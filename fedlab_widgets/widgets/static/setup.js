@@ -3,11 +3,26 @@
 
 const set = (node, name, value) => { if (node[name] !== value) node[name] = value; };
 
+const MORE = " more";   // no entry's value begins with a space
+
+// The menu opens with its featured entries. Choosing "More…" reveals the rest until the menu loses the focus.
 function makeMenu(key, id, model, send) {
   const select = tag("select", { id });
-  let shape = "", control;
-  const visit = () => { if (!select.disabled) send({ op: "visit", key }); };
-  select.addEventListener("change", () => send({ op: "set", key, value: select.value }));
+  let shape = "", control, whole = false;
+  // The kernel checks a few entries per visit, so ask again while the user is here and visible ones are left.
+  const visit = () => {
+    const left = model.get("unmarked")[key], featured = model.get("featured")[key] || [];
+    const wanted = !left || left.some((value) => whole || featured.includes(value));
+    if (wanted && !select.disabled && select.matches(":focus, :hover")) send({ op: "visit", key });
+  };
+  select.addEventListener("change", () => {
+    if (select.value !== MORE) return send({ op: "set", key, value: select.value });
+    whole = true;
+    draw(control, true);
+    visit();
+    try { select.showPicker(); } catch { /* the list opens with the next click */ }
+  });
+  select.addEventListener("blur", () => { if (whole) { whole = false; draw(control, false); } });
   select.addEventListener("focus", visit);
   select.addEventListener("pointerenter", visit);
   function draw(now, settled) {
@@ -21,6 +36,7 @@ function makeMenu(key, id, model, send) {
         if (group && select.lastChild?.label !== group) select.append(tag("optgroup", { label: group }));
         (group ? select.lastChild : select).append(tag("option", { value }));
       }
+      select.append(tag("option", { value: MORE }, translate("More…")));
       settled = true;
     }
     if (settled) set(select, "value", control.value);
@@ -28,9 +44,15 @@ function makeMenu(key, id, model, send) {
       const name = value === control.value && !control.waits ? control.text : text;
       set(select.options[i], "textContent", notes[value] && value !== select.value ? `${name} (${notes[value]})` : name);
     });
+    const featured = model.get("featured")[key];
+    entries.forEach(([value], i) => {
+      set(select.options[i], "hidden", !(whole || !featured || featured.includes(value) || value === select.value));
+    });
+    for (const group of select.querySelectorAll("optgroup")) set(group, "hidden", !group.querySelector(":not([hidden])"));
+    set(select.lastChild, "hidden", entries.every((_, i) => !select.options[i].hidden));
     select.title = select.selectedOptions[0]?.textContent || "";
   }
-  return { nodes: [select], inputs: [select], draw };
+  return { nodes: [select], inputs: [select], draw, visit };
 }
 
 function makeNumber(key, id, model, send) {
@@ -87,7 +109,7 @@ function makeField(key, kind, model, send) {
       input.ariaInvalid = control.waits ? "true" : null;
     }
   }
-  return { node, draw, focus: () => made.inputs.at(-1).focus() };
+  return { node, draw, visit: made.visit, focus: () => made.inputs.at(-1).focus() };
 }
 
 function render({ model, el }) {
@@ -109,7 +131,9 @@ function render({ model, el }) {
   const strip = makeStrip((client) => send({ op: "role", client }), () => model.get("help").strip);
   const alert = tag("div", { class: "fls-conflict", role: "alert" }), line = tag("div", { class: "fls-line" });
   const status = tag("span", { role: "status" }), summary = tag("span"), actions = tag("span");
-  line.append(status, actions, summary);
+  const offer = tag("button", { type: "button", class: "fls-action fls-offer" });
+  offer.addEventListener("click", () => send({ op: "act", label: offer.textContent }));
+  line.append(offer, status, actions, summary);
   const root = tag("section", { class: "fls", "aria-label": translate("Main settings") }, grid,
     tag("div", { class: "fls-lower" }, tag("div", { class: "fls-clients" }, strip.node, line), alert));
   el.append(root);
@@ -125,6 +149,8 @@ function render({ model, el }) {
     const conflict = notice.kind === "conflict", hint = grid.children.length && clients.sizes
       ? translate("Click a client to exclude it, and again to make it malicious.") : "";
     put(summary, notice.text ? "" : [clients.summary, clients.note || hint].filter(Boolean).join(" · "));
+    put(offer, notice.offer || "");
+    offer.hidden = !notice.offer;
     root.dataset.notice = notice.kind;
     if (shownAlert === JSON.stringify(notice)) return;
     shownAlert = JSON.stringify(notice);
@@ -147,13 +173,20 @@ function render({ model, el }) {
     root.ariaBusy = String(Boolean(awaited) || !state.loaded);
   }
   const focus = (message) => fields[message.focus]?.focus();
-  const news = ["change:state", "change:menus", "change:notes"];
+  const visit = () => Object.values(fields).forEach((field) => field.visit?.());
+  const news = ["change:state", "change:menus", "change:featured", "change:notes"];
+  model.on("change:unmarked", visit);
   news.forEach((name) => model.on(name, draw));
   model.on("msg:custom", focus);
   draw();
   const unguard = guardKeys(root);
   try { model.send({ op: "load" }); } catch { /* no kernel: the board says so */ }
-  return () => { news.forEach((name) => model.off(name, draw)); model.off("msg:custom", focus); unguard(); };
+  return () => {
+    news.forEach((name) => model.off(name, draw));
+    model.off("change:unmarked", visit);
+    model.off("msg:custom", focus);
+    unguard();
+  };
 }
 
 export default { render };

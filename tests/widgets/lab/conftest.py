@@ -1,9 +1,11 @@
-"""Cells in a kernel without a page."""
+"""Cells in a kernel without a page, and a first screen without a browser."""
 
+import asyncio
 import json
 
 import pytest
 
+import fedlab_widgets as fl
 from fedlab_widgets.course.slides.run_notebook import ipc_config
 
 
@@ -24,3 +26,58 @@ def executed(tmp_path, monkeypatch, warm_kernel):
             nbclient.NotebookClient(note, timeout=60, kernel_name="warm", config=config).execute()
         return [output.data for output in note.cells[0].outputs if "data" in output]
     return run
+
+
+class Screen:
+    """A lab as its page uses it."""
+
+    def __init__(self, lab):
+        self.lab = lab
+        self.send(op="load")
+
+    def send(self, **message):
+        self.lab.setup._handle_custom_msg(message, [])
+
+    def set(self, **values):
+        for key, value in values.items():
+            self.send(op="set", key=key, value=str(value))
+        return self.lab.experiment
+
+    def click(self, client):
+        self.send(op="role", client=client)
+        return self.strip["roles"][client]
+
+    def press(self, label):
+        assert label in self.notice["actions"]
+        self.send(op="act", label=label)
+        return self.lab.experiment
+
+    def marks(self, key):
+        """The notes of a menu, once every entry has been checked."""
+        while self.lab.setup.unmarked.get(key, True):
+            self.send(op="visit", key=key)
+        return self.lab.setup.notes[key]
+
+    def start(self):
+        """Press Start and return the finished run."""
+        self.lab.bar.speed.value = 0.0
+        self.lab.start()
+        return asyncio.run(self.lab.wait(600))
+
+    def shows(self, key):
+        return self.lab.setup.state["controls"][key]["value"]
+
+    notice = property(lambda self: self.lab.setup.state["notice"])
+    strip = property(lambda self: self.lab.setup.state["strip"])
+
+
+@pytest.fixture
+def screen(tmp_path):
+    labs = []
+
+    def open_(experiment=None, **how):
+        labs.append(fl.Lab(experiment, tmp_path, name=f"{tmp_path}{len(labs)}", **how))
+        return Screen(labs[-1])
+    yield open_
+    for lab in labs:
+        lab.retire()

@@ -15,49 +15,6 @@ from fedlab_widgets.widgets.form.partition_preview import Preview
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(), rounds=2)
 
 
-class Screen:
-    """A lab as its page uses it."""
-
-    def __init__(self, lab):
-        self.lab = lab
-        self.send(op="load")
-
-    def send(self, **message):
-        self.lab.setup._handle_custom_msg(message, [])
-
-    def set(self, **values):
-        for key, value in values.items():
-            self.send(op="set", key=key, value=str(value))
-        return self.lab.experiment
-
-    def click(self, client):
-        self.send(op="role", client=client)
-        return self.strip["roles"][client]
-
-    def press(self, label):
-        assert label in self.notice["actions"]
-        self.send(op="act", label=label)
-        return self.lab.experiment
-
-    def shows(self, key):
-        return self.lab.setup.state["controls"][key]["value"]
-
-    notice = property(lambda self: self.lab.setup.state["notice"])
-    strip = property(lambda self: self.lab.setup.state["strip"])
-
-
-@pytest.fixture
-def screen(tmp_path):
-    labs = []
-
-    def open_(experiment=None, **how):
-        labs.append(fl.Lab(experiment, tmp_path, name=f"{tmp_path}{len(labs)}", **how))
-        return Screen(labs[-1])
-    yield open_
-    for lab in labs:
-        lab.retire()
-
-
 def test_the_settings_of_a_typical_study(screen):
     s = screen()
     s.set(clients=20, partition="dirichlet", parameter=0.1, aggregate="krum", fairness="parity_penalty", epsilon=3)

@@ -1,0 +1,102 @@
+"""A conflict on the first screen, and its ways out, in the words of the menus."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import NamedTuple
+
+from ...core.language import numerals, translate
+from ...core.spec.problem import Problem
+from ...experiments.conflicts import Resolution
+from ...experiments.experiment import Experiment
+from ...experiments.recipes import BOOK
+from ...experiments.remedies import remedies
+from ..kit import field_texts
+from .form_state import USUAL
+from .main_controls import CONTROLS, control_at, controls, value_text
+from .ways_out import ways_out
+
+MOST_NAMED = 3   # settings on one button
+
+
+class Conflict(NamedTuple):
+    """Why Start is blocked: the control at fault, a short `text`, the full `reason`, and labelled ways out."""
+
+    path: str
+    text: str
+    reason: str
+    ways_out: list[tuple[str, Experiment]]
+
+
+def conflict_of(wanted: Experiment, problems: Sequence[Problem], key: str, runs: Callable[[Experiment], bool],
+                known: Iterable[Resolution] = ()) -> Conflict:
+    """Describe why an experiment cannot run, and find its ways out.
+
+    Args:
+        wanted: What the user asked for. Its parts need not fit together.
+        problems: Why it cannot run.
+        key: The control whose choice caused this, which the ways out keep if they can; "" if it is unknown.
+        runs: Whether an experiment can run.
+        known: Ways out that were found without the data. If any of them runs, no others are searched for.
+    """
+    shown, named = controls(wanted, None), parties(wanted, problems[0])
+    key = key or next(iter(named), "")
+
+    def keeps_choice(e: Experiment) -> bool:
+        return controls(e, None)[key].value == shown[key].value and runs(e)
+
+    ways = [(way.label, way.experiment) for way in known if runs(way.experiment)]
+    if not ways:
+        found = ways_out(wanted, problems, keeps_choice, _slot_of(wanted, key)) if key else []
+        ways = [*{_label(wanted, new): new for new in found or ways_out(wanted, problems, runs)}.items()]
+    choice = value_text(key, shown[key]) if key else ""
+    if others := [text for text in named.values() if text != choice]:
+        text = translate("{choice} cannot be combined with {other}.", choice=choice, other=others[0])
+    else:
+        text = translate("{choice} cannot run with these settings.", choice=choice) if choice else str(problems[0])
+    return Conflict(key, text, str(problems[0]), ways)
+
+
+def parties(e: Experiment, problem: Problem) -> dict[str, str]:
+    """The controls that a problem is about, with what they show. Of those at their defaults, only the data count."""
+    shown, usual = controls(e, None), controls(USUAL, None)
+    keys = dict.fromkeys(control_at(e, path) for path in problem.paths)
+    return {key: value_text(key, shown[key]) for key in keys if shown[key].value not in (None, "")
+            and (key in ("task", "partition", "clients") or shown[key].value != usual[key].value)}
+
+
+def slots_text(e: Experiment, slots: Iterable[str]) -> str:
+    """Some slots with their values: "Aggregator → Krum, f 3"."""
+    return "; ".join(f"{field_texts.label(Experiment, slot)} → {numerals(field_texts.brief(getattr(e, slot)))}"
+                     for slot in slots)
+
+
+def _slot_of(e: Experiment, key: str) -> str:
+    """The field of the experiment that holds the choice of a control."""
+    path = next(iter(remedies(e)), key) if key == "fairness" else controls(e, None)[key].path
+    return path.partition(".")[0]
+
+
+def _label(wanted: Experiment, new: Experiment) -> str:
+    """A way out as its button says it: "Use Adult", "Remove Krum". Another method stands for all that it sets."""
+    then, now = controls(wanted, None), controls(new, None)
+    method = BOOK[new.name].experiment if new.name != wanted.name and new.name in BOOK else None
+    used, removed = [], []
+    for slot, value in new:
+        if value == getattr(wanted, slot):
+            continue
+        keys = [key for key in CONTROLS if key in now and then[key].value != now[key].value
+                and slot in (_slot_of(wanted, key), _slot_of(new, key))]
+        menus = [key for key in keys if now[key].kind == "menu"]
+        if method and value == getattr(method, slot) and slot not in ("name", "task", "attack"):
+            continue
+        if menus and now[menus[0]].value == "":
+            removed.append(then[menus[0]].text)
+        elif menus or keys and type(value) is type(getattr(wanted, slot)):
+            used.append(value_text((menus or keys)[0], now[(menus or keys)[0]]))
+        else:
+            used.append(slots_text(new, [slot]))
+    if len(used) > MOST_NAMED:
+        used[MOST_NAMED - 1:] = [translate("{n:,} other settings", n=len(used) - MOST_NAMED + 1)]
+    return "; ".join(translate(sentence, settings=", ".join(dict.fromkeys(names)))
+                     for sentence, names in (("Use {settings}", used), ("Remove {settings}", removed)) if names)

@@ -1,0 +1,166 @@
+"""Whether an experiment runs on its data, found fast enough to ask after every choice, and the settings that follow."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Any, NamedTuple
+
+import torch
+
+from ...core.errors import BadInput
+from ...core.spec.part import parts_in, paths_in
+from ...core.spec.problem import Problem
+from ...core.user_code.user_objects import runs_user_code
+from ...engine.plan import examined
+from ...experiments.experiment import Experiment
+from ...experiments.paths import value_at
+from ...parts.task.benchmarks.downloadable import Downloadable
+from .form_state import FormState
+from .main_controls import controls
+
+ORDINARY_EPSILON = 0.1, 10.0   # a target in this range can always be met, so its noise need not be calibrated
+
+
+class Verdict(NamedTuple):
+    """What keeps an experiment from running and, if nothing does, what its parts warn of."""
+
+    problems: tuple[Problem, ...] = ()
+    warnings: tuple[Problem, ...] = ()
+
+
+class Checks:
+    """The verdict on a form's experiment, and the settings that have followed the user's choices.
+
+    Attributes:
+        cause: The key of the choice since which the experiment cannot run; "" if it was made elsewhere.
+        runnable: The last experiment that could run.
+    """
+
+    def __init__(self, host: FormState) -> None:
+        self.host, self.cause = host, ""
+        self.runnable: Experiment | None = None
+        self._checked: tuple[Experiment | None, Verdict] = None, Verdict()
+        self._followed: dict[str, tuple[type, Any]] = {}   # path -> (its part's class, the value that it was given)
+
+    @property
+    def verdict(self) -> Verdict:
+        """That of the form's experiment. One that is not light is checked only by `follow`."""
+        e = self.host.experiment
+        if e is not self._checked[0]:
+            if self.host.locked or not is_light(e) or awaits_download(e):
+                return Verdict()
+            self._checked, self.cause = (e, verdict_of(e)), ""
+        if not self._checked[1].problems:
+            self.runnable = e
+        return self._checked[1]
+
+    def follow(self, key: str) -> None:
+        """After a choice at a control, let the dependent settings follow it, and check the result."""
+        if not (self._checked[1].problems and self.cause):
+            self.cause = key
+        e = self.host.experiment
+        if key == "method":
+            self._followed.clear()
+        if not awaits_download(e):
+            new, verdict, applied = self.adjusted(e)
+            self._followed |= {path: (_owner(new, path), value) for path, value in applied.items()}
+            self._checked = new, verdict
+            if new is not e:
+                self.host.experiment = new
+                self.host.accept()
+
+    def runs(self, e: Experiment) -> bool:
+        """Whether an experiment keeps the fixed settings and can run, once its dependent settings have followed."""
+        try:
+            return e.changed(**self.host.fixed) == e and not self.adjusted(e)[1].problems
+        except BadInput:
+            return False
+
+    def adjusted(self, e: Experiment) -> tuple[Experiment, Verdict, dict[str, Any]]:
+        """`_adjusted`, starting again from the default of each setting that has followed and was not edited since."""
+        now = self.host.experiment
+        self._followed = {path: was for path, was in self._followed.items() if _owner(now, path) is was[0]}
+        followed = {path: value for path, (owner, value) in self._followed.items() if _owner(e, path) is owner}
+        back = {path: _default_at(e, path) for path, value in followed.items() if value_at(e, path) == value}
+        on_screen = [control.path for control in controls(e, None).values() if control.kind != "menu"]
+        new, verdict, applied = _adjusted(e.changed(**back) if back else e,
+                                          [*self.host.fixed, *on_screen, *followed.keys() - back.keys()])
+        return new, verdict, back | applied
+
+
+def is_light(e: Experiment) -> bool:
+    """Whether it may be checked unasked: no user's code runs and no pretrained model is loaded."""
+    return not (e.net.pretrained or runs_user_code(*parts_in(e)))
+
+
+def awaits_download(e: Experiment) -> bool:
+    """Whether its data have yet to be downloaded, which the lab offers under *All settings*."""
+    return isinstance(e.task, Downloadable) and not e.task.available
+
+
+def verdict_of(e: Experiment) -> Verdict:
+    """Check an experiment as Start would, but on the CPU, so that no GPU is opened before a run."""
+    low, high = ORDINARY_EPSILON
+    targets = [path for path, part in paths_in(e)
+               if "noise_multiplier" in type(part).model_fields and low <= (dict(part).get("epsilon") or 0) <= high]
+    try:
+        # Calibrating the noise takes up to a second, and few problems depend on it.
+        quick = e.changed(**{f"{path}.noise_multiplier": 1.0 for path in targets}) if targets else e
+        problems, plan = examined(quick, "cpu", memory=not torch.cuda.is_available())
+        if any(at.startswith(f"{path}.") for problem in problems for at in problem.paths for path in targets):
+            problems, plan = examined(e, "cpu", memory=False)
+        if plan is None:
+            return Verdict(tuple(problems))
+        return Verdict((), tuple(Problem.of(remark, path) for path, part in paths_in(plan.experiment)
+                                 if path not in targets for remark in part.remarks(plan)))
+    except Exception as error:   # noqa: BLE001   a user's part may raise anything
+        return Verdict((Problem(str(error) if isinstance(error, BadInput) else f"{type(error).__name__}: {error}"),))
+
+
+def _adjusted(e: Experiment, explicit: Collection[str] = ()) -> tuple[Experiment, Verdict, dict[str, Any]]:
+    """Let the settings that the user has not touched follow the others, as a defence's `f` follows the attackers.
+
+    Args:
+        e: The experiment.
+        explicit: Paths that must stay as they are, even at their defaults.
+
+    Returns:
+        The experiment after the changes that its problems and warnings propose for fields at their defaults, its
+        verdict, and those changes.
+    """
+    applied: dict[str, Any] = {}
+    while True:
+        verdict = verdict_of(e)
+        proposals = (change for found in verdict.problems or verdict.warnings for change in found.changes)
+        change = next((change for change in proposals if all(
+            path not in applied and _is_free(e, path, explicit) for path in change)), None)
+        if not change:
+            return e, verdict, applied
+        try:
+            e = e.changed(**change)
+        except BadInput:
+            return e, verdict, applied
+        applied |= change
+
+
+def _default_at(e: Experiment, path: str) -> Any:
+    """The default of the field at a dotted path."""
+    owner, _, name = path.rpartition(".")
+    return type(value_at(e, owner)).model_fields[name].get_default(call_default_factory=True)
+
+
+def _is_free(e: Experiment, path: str, explicit: Collection[str]) -> bool:
+    if "." not in path or any(f"{path}.".startswith(f"{other}.") for other in explicit):
+        return False
+    try:
+        return bool(value_at(e, path) == _default_at(e, path))
+    except (AttributeError, IndexError, KeyError):
+        return False
+
+
+def _owner(e: Experiment, path: str) -> type:
+    """The class of the part that has the field at a path."""
+    try:
+        return type(value_at(e, path.rpartition(".")[0]))
+    except (AttributeError, IndexError):
+        return type(None)

@@ -1,0 +1,109 @@
+"""The smallest changes that make an experiment run while it keeps the user's choice."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any
+
+from ...core.errors import BadInput
+from ...core.spec.part import parts_in
+from ...core.spec.problem import Problem
+from ...experiments.experiment import Experiment, Unchecked
+from ...experiments.recipes import BOOK
+from ...parts.partition.dirichlet import Dirichlet
+from ...parts.task.benchmarks.shipped import Digits
+from .form_state import METHOD, USUAL
+from .main_controls import clients_path
+from .verdict import awaits_download
+
+MOST = 3   # ways that fit on the screen
+CLIENT_COUNTS = (10, 20, 50, 5, 100)
+IMAGES = Experiment(task=Digits(), partition=Dirichlet())
+
+
+def ways_out(wanted: Experiment, problems: Sequence[Problem], accept: Callable[[Experiment], bool],
+             slot: str = "") -> list[Experiment]:
+    """Search for experiments close to one that cannot run.
+
+    Single changes that leave the method intact are tried first. If none is enough, the search begins at an experiment
+    that is known to run, and restores as many of the user's settings as possible.
+
+    Args:
+        wanted: What the user asked for. Its parts need not fit together.
+        problems: Why it cannot run.
+        accept: Whether an experiment runs and has the user's choice.
+        slot: The slot that holds that choice, if known.
+
+    Returns:
+        Up to three experiments, the smallest change first.
+    """
+    def attempt(start: Experiment, changes: dict[str, Any]) -> Experiment | None:
+        try:
+            new = start.changed(**changes)
+        except BadInput:
+            return None
+        intact = new.name != wanted.name or all(type(getattr(new, name)) is type(getattr(wanted, name))
+                                                for name in _defining(wanted))
+        return new if intact and not awaits_download(new) and accept(new) else None
+
+    found: dict[str, Experiment] = {}   # by what changes: one number of clients is enough
+    for change in _single_changes(wanted, problems):
+        if len(found) < MOST and (what := " ".join(change)) not in found and (new := attempt(wanted, change)):
+            found[what] = new
+    if found:
+        return [*found.values()]
+    for anchor in _anchors(wanted, slot):
+        if new := attempt(anchor, {slot: getattr(wanted, slot)} if slot else {}) or attempt(anchor, {}):
+            own = [name for name in Experiment.model_fields if name != "name" and not _is_methods(wanted, name)]
+            for name in 2 * own:   # restoring one slot may make room for an earlier one
+                if getattr(new, name) != getattr(wanted, name):
+                    new = attempt(new, {name: getattr(wanted, name)}) or new
+            return [new if wanted.name in BOOK else attempt(new, {"name": wanted.name}) or new]
+    return []
+
+
+def _is_methods(e: Experiment, slot: str) -> bool:
+    """Whether a slot is as the experiment's method set it, so that it goes with the method. The data stay."""
+    recipe = BOOK[e.name].experiment if e.name in BOOK else USUAL
+    return slot not in ("task", "partition") and getattr(e, slot) == getattr(recipe, slot) != getattr(USUAL, slot)
+
+
+def _defining(e: Experiment) -> list[str]:
+    """The slots without which the experiment would not be the method that it is named after."""
+    return [slot for slot in (*METHOD[1:], "net") if _is_methods(e, slot)]
+
+
+def unchecked(e: Experiment, changes: dict[str, Any]) -> Experiment | None:
+    """The experiment with changes that need not fit together; None if a value is invalid on its own."""
+    try:
+        return e._changed(changes, Unchecked)
+    except BadInput:
+        return None
+
+
+def _single_changes(e: Experiment, problems: Sequence[Problem]) -> Iterator[dict[str, Any]]:
+    """The parts' own fixes, then the default for each slot at fault, and other data last."""
+    slots = [*dict.fromkeys(path.partition(".")[0] for problem in problems for path in problem.paths)]
+    for problem in problems:
+        yield from problem.changes
+    for slot in slots:
+        if slot not in ("task", "partition") and slot in Experiment.model_fields:
+            yield {slot: getattr(USUAL, slot)}
+    if count := clients_path(e.partition):
+        yield from ({count: clients} for clients in CLIENT_COUNTS if "task" not in slots or count in problems[0].paths)
+    if "partition" in slots:
+        for name in ("dirichlet", "iid", "natural"):
+            yield {"partition": {"part": name} | ({} if name == "natural" else {"clients": e.stated_clients or 10})}
+    if "task" in slots:
+        yield from ({"task": other.task} for other in (USUAL, IMAGES) if type(other.task) is not type(e.task))
+
+
+def _anchors(wanted: Experiment, slot: str) -> Iterator[Experiment]:
+    """Experiments that run and may have room for the choice: its method, the defaults, the recipes with its part."""
+    if wanted.name in BOOK:
+        yield BOOK[wanted.name].experiment
+    yield from (USUAL, IMAGES)
+    chosen = {type(part) for part in parts_in(USUAL.model_copy(update={slot: getattr(wanted, slot)}))} if slot else ()
+    if special := {*chosen} - {type(part) for part in parts_in(USUAL)}:
+        recipes = (entry.experiment for entry in BOOK.values())
+        yield from [e for e in recipes if special <= {type(part) for part in parts_in(e)}][:MOST]
