@@ -50,7 +50,8 @@ def conflict_of(wanted: Experiment, problems: Sequence[Problem], key: str, runs:
         found = ways_out(wanted, problems, keeps_choice, _slot_of(wanted, key)) if key else []
         ways = [*{_label(wanted, new): new for new in found or ways_out(wanted, problems, runs)}.items()]
     choice = value_text(key, shown[key]) if key else ""
-    if others := [text for text in named.values() if text != choice]:
+    rivals = sorted(named, key=lambda other: _slot_of(wanted, other) == _slot_of(wanted, key))
+    if others := [named[other] for other in rivals if named[other] != choice]:
         text = translate("{choice} cannot be combined with {other}.", choice=choice, other=others[0])
     else:
         text = translate("{choice} cannot run with these settings.", choice=choice) if choice else str(problems[0])

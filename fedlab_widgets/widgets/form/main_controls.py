@@ -73,7 +73,7 @@ def controls(e: Experiment, clients: int | None) -> dict[str, Control]:
                             " + ".join(field_texts.title(part) for part in mitigations) or field_texts.title(None)),
         "privatise": _menu("privatise", private), "epsilon": _epsilon(private_at, private),
         "attack": _menu("attack", e.attack), "epochs": _epochs(e.local),
-        "encode": Control("menu", "", text="–") if private_at == "encode" else _menu("encode", e.encode),
+        "encode": Control("menu", "", text="–") if e.encode.name in PRIVATE_ELSEWHERE else _menu("encode", e.encode),
         "malicious": Control("number", _percent(share), "attack.liars", unit="%")} | _built_in_privacy(e, private)
 
 

@@ -11,6 +11,7 @@ from ...core.spec.problem import Problem
 from ...experiments.experiment import Experiment, Unchecked
 from ...experiments.recipes import BOOK
 from ...parts.partition.dirichlet import Dirichlet
+from ...parts.task.benchmarks.medical import HeartDisease
 from ...parts.task.benchmarks.shipped import Digits
 from .form_state import METHOD, USUAL
 from .main_controls import clients_path
@@ -95,7 +96,8 @@ def _single_changes(e: Experiment, problems: Sequence[Problem]) -> Iterator[dict
         for name in ("dirichlet", "iid", "natural"):
             yield {"partition": {"part": name} | ({} if name == "natural" else {"clients": e.stated_clients or 10})}
     if "task" in slots:
-        yield from ({"task": other.task} for other in (USUAL, IMAGES) if type(other.task) is not type(e.task))
+        others = (USUAL.task, IMAGES.task) if count else (HeartDisease(), USUAL.task, IMAGES.task)   # it names clients
+        yield from ({"task": task} for task in others if type(task) is not type(e.task))
 
 
 def _anchors(wanted: Experiment, slot: str) -> Iterator[Experiment]:
