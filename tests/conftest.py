@@ -11,6 +11,7 @@ import sys
 import tempfile
 from functools import cache
 from pathlib import Path
+from zlib import crc32
 
 import numpy as np
 import pytest
@@ -54,9 +55,14 @@ LONGEST = ("notebooks", "browser", "contracts", *HEAVY)   # in this order
 # What a plain `pytest` runs besides the quick tests. Its budget is ten minutes on two cores.
 ESSENTIAL = ("runs/test_older_versions.py", "experiments/recipes/test_every_recipe.py", "browser/test_lab.py",
              "test_readme.py")
+# Slow tests that `--tenth` leaves out, by the beginning of their IDs: they time something, install other versions, or
+# take over five minutes.
+BY_HAND = ("speed/", "browser/test_budgets.py", "browser/test_board_page.py::test_emitted", "browser/test_kernels.py",
+           "browser/test_roles.py", "test_lowest_versions.py", "notebooks/test_notebooks.py::test_lessons_in_full")
 
 
 def pytest_addoption(parser):
+    parser.addoption("--tenth", metavar="COMMIT", help="run the tenth of the selected tests that this commit chooses")
     parser.addoption("--lane", choices=("first", "rest", "all"),
                      help="first: the quick and the essential tests (default); rest: the others; all: both (default "
                           "if you select tests by path, -k or -m)")
@@ -66,6 +72,12 @@ def lane_of(config):
     selects = (config.args_source == pytest.Config.ArgsSource.ARGS or config.option.keyword
                or config.option.markexpr != "not slow")
     return config.option.lane or ("all" if selects else "first")
+
+
+def in_tenth(test, commit):
+    """Every test is in exactly one tenth, so that about ten commits run each."""
+    by_hand = test.removeprefix("tests/").startswith(BY_HAND)
+    return not by_hand and crc32(test.encode()) % 10 == crc32(commit.encode()) % 10
 
 
 def pytest_xdist_auto_num_workers(config):
@@ -92,6 +104,8 @@ def pytest_collection_modifyitems(config, items):
     if (lane := lane_of(config)) != "all":
         items[:] = lanes.pop(lane)
         config.hook.pytest_deselected(items=lanes.popitem()[1])
+    if commit := config.option.tenth:
+        items[:] = [item for item in items if in_tenth(item.nodeid, commit)]
     items.sort(key=lambda item: place(item.path, LONGEST))
 
 

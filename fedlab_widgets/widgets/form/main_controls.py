@@ -9,7 +9,7 @@ from ...core.errors import BadInput
 from ...core.language import numerals, translate, translate_label
 from ...core.spec.part import Part, catalogue
 from ...experiments.experiment import Experiment
-from ...experiments.labels import method_group_label, method_label
+from ...experiments.labels import method_group_label, method_label, part_description, part_paper
 from ...experiments.paths import value_at
 from ...experiments.remedies import remedies
 from ...parts.schedule.samplers import Fixed, Full, InTurn, Poisson
@@ -213,6 +213,14 @@ def entry_of(key: str, value: str) -> type[Part] | Recipe | None:
     if key == "fairness":
         return offered().get(value)
     return catalogue(PRIVATE_ELSEWHERE.get(value, key) if key == "privatise" else key).get(value)
+
+
+def about_part(key: str, control: Control) -> str:
+    """What the part in a menu does, and its paper; "" if it names none."""
+    cls = entry_of(key, control.value)
+    if not isinstance(cls, type) or not (paper := part_paper(cls)):
+        return ""
+    return f"{control.text}: {part_description(cls)} Source: {paper}"
 
 
 def control_at(e: Experiment, path: str) -> str:

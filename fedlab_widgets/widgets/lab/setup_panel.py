@@ -19,7 +19,7 @@ from ...core.spec.part import WATCHERS
 from ...core.threads import one_thread
 from ...experiments.experiment import Experiment
 from ..form.form import Form
-from ..form.main_controls import CONTROLS, Control, controls, menus
+from ..form.main_controls import CONTROLS, Control, about_part, controls, menus
 from ..form.partition_preview import Preview
 from ..form.quick_starts import QuickStart, demonstration
 from ..kit import field_texts
@@ -148,6 +148,10 @@ class SetupPanel(anywidget.AnyWidget):
 
             self.choices.clients, waiting = clients or None, self.choices.waiting()
             shown["method"] = shown["method"]._replace(help=about(e.name))
+            for key in ("aggregate", "fairness", "privatise", "attack", "encode"):
+                if source := about_part(key, shown[key]):
+                    general = f"{translate(CONTROLS[key][0])}: {self.help[key]}"
+                    shown[key] = shown[key]._replace(help=f"{source}\n\n{general}")
         return {key: control._asdict() | {"label": control.label or translate(CONTROLS[key][0])}
                 | ({"path": ""} if self._is_fixed(control.path) else {})
                 | ({"value": waiting[key], "waits": True} if key in waiting else {}) for key, control in shown.items()}

@@ -18,4 +18,4 @@ def test_every_module_has_the_repair():
             importlib.import_module(".".join(path.relative_to(ROOT.parent).with_suffix("").parts))
     ours = [cls for cls in anywidget.AnyWidget.__subclasses__() if cls.__module__.startswith("fedlab_widgets.")]
     assert len(ours) >= 12
-    assert {cls.__name__ for cls in ours if "initialize: hearLate" not in cls._esm} <= {"Menu"}
+    assert all("initialize: hearLate" in cls._esm for cls in ours)

@@ -32,8 +32,7 @@ def test_the_settings_of_a_typical_study(screen):
 def test_a_conflict_replaces_nothing_until_it_is_resolved(screen, order):
     s, values = screen(DIGITS), {"aggregate": "median", "privatise": "gaussian"}
     first = s.set(**{order[0]: values[order[0]]})
-    s.send(op="visit", key=order[1])
-    assert s.lab.setup.notes[order[1]][values[order[1]]].startswith("conflicts with ")
+    assert s.marks(order[1])[values[order[1]]].startswith("conflicts with ")
     assert s.set(**{order[1]: values[order[1]]}) == first and s.notice["kind"] == "conflict"
     assert s.press("Cancel") == first and not s.lab.form.problem and s.shows(order[1]) != values[order[1]]
 
@@ -115,7 +114,7 @@ def test_the_strip_follows_the_slider(screen):
     s.set(partition="iid", clients=300)
     assert s.strip["ids"] == [*range(0, 300, 3)] and "100 of 300" in s.strip["summary"]
     s.set(clients=50_000)
-    assert s.strip == {} and "50000" in s.lab._problem.value
+    assert s.strip == {} and s.notice["kind"] == "conflict" and "50000" in s.notice["reason"]
 
 
 def test_clicks_exclude_a_client_then_make_it_malicious(screen):

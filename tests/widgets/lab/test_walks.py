@@ -56,4 +56,4 @@ def test_a_walk_ends_in_a_run(screen, seed):
     if s.lab.experiment.rounds > 3:   # a method may bring hundreds
         s.set(rounds=1)
         resolve(s, draw, walked)
-    assert s.start().status == "done", walked
+    assert s.start().status == "finished", walked
