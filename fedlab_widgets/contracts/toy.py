@@ -1,10 +1,11 @@
-"""A tiny world around one part: 220 rows, two groups, ten clients, a logistic net, four rounds."""
+"""A small experiment around one part: 220 samples, two groups, ten clients, a logistic model, four rounds."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import cached_property, lru_cache
+from typing import Any
 
 import numpy as np
 import torch
@@ -32,26 +33,23 @@ from ..parts.task.base import Task
 
 ROWS, CLIENTS, ROUNDS, WARM = 220, 10, 4, 2
 CARD = "cuda:0" if torch.cuda.is_available() else None   # what the contracts of a GPU are held to on
-BASE = {"name": "contract", "rounds": ROUNDS, "seed": 3}
+BASE: dict[str, Any] = {"name": "contract", "rounds": ROUNDS, "seed": 3}
 
 
 class Excerpt(Task):
-    """The first rows of another task, so that a contract on MNIST takes no minute.
-
-    load: at most 176 rows [176, ...] to learn from and 44 to test on. Raises what the task raises. Source: none.
-    """
+    """The first 176 training and 44 test samples of another task, so that checking it is quick."""
 
     name = "excerpt"
 
     of: slot(Task) = Field(..., description="the task that provides the samples")
 
-    def load(self):
+    def load(self) -> Data:
         data = _loaded(self.of)
         cut = {k: v[:176] for k, v in vars(data).items() if k in ("x", "y", "group")}
         cut |= {k: v[:44] for k, v in vars(data).items() if k.startswith("test_")}
         return replace(data, **cut, client=None)
 
-    def loss(self, outputs, y):
+    def loss(self, outputs: torch.Tensor, y: torch.Tensor) -> torch.Tensor:
         return self.of.loss(outputs, y)
 
 
@@ -71,7 +69,7 @@ def _rows(shape: tuple[int, ...]) -> Arrays:
 
 @lru_cache(maxsize=1)
 def table() -> Arrays:
-    """Five columns, two labels, two groups, and who holds each row."""
+    """Five features, two labels, two groups, and each sample's client."""
     return _rows((5,))
 
 
@@ -110,7 +108,7 @@ def beside(part: Part) -> dict:
 
 
 # How a part of each slot is put into an experiment, and where its fields are found in it.
-PLACES: dict[str, tuple[str, Callable[[Part], dict]]] = {
+PLACES: dict[str, tuple[str, Callable[[Any], dict]]] = {
     "task": ("task.of", lambda p: {"task": Excerpt(of=p)}),
     "net": ("net", _net),
     "partition": ("partition", lambda p: {"partition": p, "task": images()}),   # some turn them
@@ -152,10 +150,10 @@ class Case:
     def _fields(self) -> dict:
         return _rest() | beside(self.part) | self.place(self.part)
 
-    def experiment(self, **changes) -> Experiment:
+    def experiment(self, **changes: Any) -> Experiment:
         return Experiment(**(BASE | self._fields | changes))
 
-    def plan(self, device: str = "cpu", **changes) -> Plan:
+    def plan(self, device: str = "cpu", **changes: Any) -> Plan:
         return plan_of(self.experiment(**changes), device)
 
     @cached_property
@@ -163,7 +161,7 @@ class Case:
         """The state after two rounds, in float32: memories and personal rows have something in them."""
         return warm(self.experiment())
 
-    def other(self, **fields) -> Case:
+    def other(self, **fields: Any) -> Case:
         """The same part with other fields."""
         return Case(type(self.part)(**({n: getattr(self.part, n) for n in type(self.part).model_fields} | fields)))
 

@@ -16,6 +16,7 @@ from ..legacy import LegacyPersonalise
 
 if TYPE_CHECKING:
     from ...core.round_state import RoundContext
+    from ...engine.plan import Plan
     from ..local.base import Local
 
 
@@ -49,8 +50,8 @@ class Personalise(LegacyPersonalise):
         """
 
 
-def needs_model_of_all(part: Personalise, plan) -> Iterator[str]:
-    """Where layers stay at home nothing is trained together that clients could use, or be held against."""
+def needs_model_of_all(part: Personalise, plan: Plan) -> Iterator[str]:
+    """The problem if some layers stay local, so that there is no complete global model to personalise."""
     if plan.world.sent.width < plan.world.layout.real.width:
         e = plan.experiment
         yield Problem(f"personalise = {part.name} needs a complete global model, but distribute = {e.distribute.name} "
@@ -65,7 +66,7 @@ class KeepsModel(Personalise):
     returns its new entries after local training.
     """
 
-    def problems_with_data(self, plan) -> Iterator[str]:
+    def problems_with_data(self, plan: Plan) -> Iterator[str]:
         return needs_model_of_all(self, plan)
 
     def init(self, world: World) -> Memory:
