@@ -56,7 +56,7 @@ def idle_clients_change_nothing(cls: type[Part]) -> str | None:
     if isinstance(some, str) or isinstance(alone, str):
         return None if isinstance(some, str) and isinstance(alone, str) else f"one is refused: {some} {alone}"
     ids = torch.arange(5)
-    if getattr(case.part, "public_rows", 0):   # its public rows are drawn from those of all clients
+    if any(getattr(case.part, name, 0) for name in ("public_rows", "common_rows")):   # drawn from all clients' samples
         return None
     return difference(*((state.model, None if state.own is None else state.own.gather(ids))
                         for state, _ in (some, alone)))

@@ -65,8 +65,8 @@ def exceeded(rule: Any, plan: Plan) -> Iterator[Problem]:
         changes = [{".f": best}]
     if best >= attackers - 1e-9:
         fix = f"set f to {best}"
-    yield Problem(f"{rule.name} with f = {rule.f} tolerates at most f Byzantine clients per round, but {attackers:g} "
-                  f"of {updates:g} are expected to be malicious, so it may fail", fix, "attack.liars", changes)
+    yield Problem(f"{rule.name} with f = {rule.f} may fail, since {attackers:g} of {updates:g} clients per round are "
+                  "expected to be malicious", fix, "attack.liars", changes)
 
 
 def half(rule: Any, plan: Plan) -> Iterator[str]:

@@ -57,7 +57,7 @@ class MatchFeatures(ExtraLoss):
 
     def batch(self, world: World, w: Tensor, x: Tensor, y: Tensor, share: Tensor, start: Tensor,
               mine: Memory) -> Tensor:
-        there = mine.shared["rows"].expand(len(x), *mine.shared["rows"].shape)
+        there = mine.shared["rows"].expand(len(x), -1, *x.shape[2:])   # asynchronous clients have a copy each
         tensors = {name: t.detach().requires_grad_() for name, t in world.layout.views(w).items()}
         with torch.enable_grad():
             apart = discrepancy(features(world, tensors, x), features(world, tensors, there), share)

@@ -34,7 +34,9 @@ class Prototypes(fl.Correct):
 
     @torch.enable_grad()
     def step_gradient(self, g: Tensor, step: fl.LocalStep) -> Tensor:
-        weights, target = step.weights.detach().requires_grad_(), step.state.shared["prototypes"][step.y]
+        weights, known = step.weights.detach().requires_grad_(), step.state.shared["prototypes"]
+        known = known.expand(len(weights), -1, -1)   # asynchronous clients each have those that they last received
+        target = known.gather(1, step.y[..., None].expand(-1, -1, known.shape[-1]))
         errors = (fl.hidden_features(step.world, weights, step.x) - target[..., :-1]).square().mean(-1)
         return g + torch.autograd.grad(self.mu * (errors * target[..., -1] * step.share).sum(), weights)[0]
 

@@ -13,7 +13,6 @@ class Update(Encode):
     Source: McMahan et al., AISTATS 2017.
     """
 
-    in_menu = "first"
     label = "Uncompressed"
     tag = "everything"
     lossless = True

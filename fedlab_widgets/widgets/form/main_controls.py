@@ -16,7 +16,7 @@ from ...parts.schedule.samplers import Fixed, Full, InTurn, Poisson
 from ..kit import field_texts
 from ..kit.controls import Scale, members, scale_of
 from ..kit.explain import page
-from .form_state import FormState
+from .form_state import USUAL, FormState
 from .quick_starts import STARTS
 from .user_code import menu_key
 
@@ -73,7 +73,7 @@ def controls(e: Experiment, clients: int | None) -> dict[str, Control]:
                             " + ".join(field_texts.title(part) for part in mitigations) or field_texts.title(None)),
         "privatise": _menu("privatise", private), "epsilon": _epsilon(private_at, private),
         "attack": _menu("attack", e.attack), "epochs": _epochs(e.local),
-        "encode": Control("menu", "", text="–") if e.encode.name in PRIVATE_ELSEWHERE else _menu("encode", e.encode),
+        "encode": _compression(e.encode),
         "malicious": Control("number", _percent(share), "attack.liars", unit="%")} | _built_in_privacy(e, private)
 
 
@@ -96,6 +96,13 @@ def privacy_part(e: Experiment) -> tuple[str, Part | None]:
 
 def _menu(path: str, part: Part | None) -> Control:
     return Control("menu", menu_key(part) if part else "", path, field_texts.title(part))
+
+
+def _compression(codec: Part) -> Control:
+    """Read-only while the codec is a privacy mechanism."""
+    if codec.name in PRIVATE_ELSEWHERE:
+        return Control("menu", "", text="–")
+    return _menu("encode", None if codec == USUAL.encode else codec)
 
 
 def _epochs(local: Part) -> Control:
@@ -185,7 +192,8 @@ def menus(host: FormState) -> dict[str, list[Entry]]:
         "partition": [*_entries(host, "partition")],
         "method": [(name, translate_label(method_label(name)), groups[name]) for name in names],
         "aggregate": [*_entries(host, "aggregate")],
-        "encode": [entry for entry in _entries(host, "encode") if entry[0] not in PRIVATE_ELSEWHERE],
+        "encode": [none, *(entry for entry in _entries(host, "encode")
+                           if entry[0] not in (*PRIVATE_ELSEWHERE, USUAL.encode.name))],
         "fairness": [none, *((name, field_texts.title(cls), group) for whom, group in between.items()
                              for name, cls in offered().items() if cls.fair_between == whom)],
         "privatise": [none, *_entries(host, "privatise"),

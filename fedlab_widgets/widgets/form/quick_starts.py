@@ -32,6 +32,12 @@ class QuickStart:
     experiment: Experiment
     reference: Experiment | None = None   # a baseline with settings of its own; `baseline` is then its label
 
+    def describes(self, e: Experiment) -> bool:
+        """Whether `point` is still about an experiment. An example invites changes; a scenario states a result."""
+        if self.reference is not None:
+            return e == self.experiment
+        return (e.name, e.task) == (self.experiment.name, self.experiment.task)
+
 
 def demonstration(entry: Entry) -> QuickStart | None:
     """The scenario of a part or recipe as an example that the lab can run; None if it has none."""

@@ -112,7 +112,8 @@ class Lab(Panels):
         self.form = Form((begin or Experiment()).changed(**fixed) if fixed else begin, tuple(show or ()), fixed,
                          search=False)
         self.bar, self.board, self.names = RunBar(self._pressed, device), Board(), Names()
-        self.setup = SetupPanel(self.form, self.bar.devices, self._open_at, editable=not self.lesson)
+        self.setup = SetupPanel(self.form, self.bar.devices, self._open_at, editable=not self.lesson,
+                                demonstrate=self._run_example)
         self.examples = ExamplesMenu(self._run_example)
         self.more = w.Button(description=translate("All settings"), icon="sliders", layout=w.Layout(width="auto"),
                              tooltip=translate("Every setting, in the order of a round")).add_class("fl-opens")
@@ -285,16 +286,18 @@ class Lab(Panels):
             with speaking(self.language):
                 self._point.value = f"<p>{escape(translate(example.point))}</p>"
             if example.baseline:
-                self._training.start(self.experiment, example.baseline, self._launch)
+                self._training.start(self.experiment, example.baseline, self._launch, example.reference)
             else:   # a published setting may take long, and the settings show the expected time
                 self.settings(True)
 
     @said
     def _pressed(self, name: str) -> None:
         if name in ("start", "step") and not self.busy:
+            if self.setup.shows_conflict:
+                self.runner.error = BadInput(self.setup.state["notice"].get("reason", self.form.problem))   # for `wait`
+                raise BadInput("Nothing was started. Resolve the conflict first.")
             if self.form.problem:   # what the screen shows is not what would run
-                raise BadInput("Nothing was started. " + ("Resolve the conflict first." if self.setup.shows_conflict
-                                                          else self.form.problem))
+                raise BadInput(f"Nothing was started. {self.form.problem}")
             try:
                 self.form.current()
             except BadInput as error:
@@ -347,7 +350,7 @@ class Lab(Panels):
     def _edited(self, _: object = None) -> None:
         """Another experiment is in the form: what was said of the one before is taken back."""
         e, example = self.experiment, self._example
-        if example is not None and (e.name, e.task) != (example.experiment.name, example.experiment.task):
+        if example is not None and not example.describes(e):
             self._example, self._point.value = None, ""
         self.say_problem("" if self._problem_is_shown else self.form.problem)
         with speaking(self.language):
@@ -364,7 +367,8 @@ class Lab(Panels):
                 preview = Preview.of(e)
             except Exception as error:   # noqa: BLE001   a user's partition may raise anything
                 problem = str(error) if isinstance(error, ValueError) else f"{type(error).__name__}: {error}"
-                self.say_problem(problem)
+                if not self.setup.shows_conflict:
+                    self.say_problem(problem)
         self._label_empty_board(e, preview)
         if "table" in vars(self) and preview is None:
             self.table.refuse(problem)

@@ -93,13 +93,19 @@ class BaselineFirst:
         """The baseline of the current run, if it has one."""
         return self._reference if self._compared == self.runner.runs else None
 
-    def start(self, e: Experiment, key: str, launch: Callable[[Experiment, bool], object]) -> None:
-        """Start `e`, after the baseline `key` unless that is empty. `launch(experiment, paced)` starts one run."""
-        baseline = baseline_of(e, key) if key else None
+    def start(self, e: Experiment, key: str, launch: Callable[[Experiment, bool], object],
+              baseline: Experiment | None = None) -> None:
+        """Start `e`, after the baseline `key` unless that is empty. `launch(experiment, paced)` starts one run.
+
+        If `baseline` is given, it is trained instead, and `key` is its label.
+        """
+        label = key
+        if baseline is None and key:
+            label, baseline = BASELINES[key].label, baseline_of(e, key)
         if baseline is None:
             launch(e, True)
             return
-        label, baseline = BASELINES[key].label, cut(baseline)
+        baseline = cut(baseline)
 
         def compare(events: list[Event]) -> None:
             self._reference, self._compared = Reference(label, baseline, events), self.runner.runs + 1
