@@ -1,27 +1,133 @@
-"""The scenarios of featured parts and recipes."""
+"""The scenarios of featured parts and recipes.
 
+Their settings were chosen on seed 0. The slow tests confirm them on seeds that took no part in that choice.
+"""
+
+from contextlib import suppress
+from copy import deepcopy
+from functools import cache
+
+import numpy as np
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.events import Evaluated, RoundEnded
 from fedlab_widgets.core.spec.part import parts_in
 from fedlab_widgets.experiments.recipes import BOOK, Recipe
 from fedlab_widgets.experiments.scenarios import experiments_of, featured, scenario_of
+from fedlab_widgets.widgets.form.main_controls import controls
 
+SEEDS = (1, 2, 3)
+FRESH_SEEDS = dict.fromkeys(("backdoor", "qffl", "term"), (4, 5, 6))   # revised after they had been run on SEEDS
+SIMILAR = 0.02   # two points of accuracy
+LEARNING_RATES = (0.01, 0.03, 0.1, 0.3, 1.0, 3.0)
 each_entry = pytest.mark.parametrize("entry", featured(), ids=lambda entry: entry.name)
 
 
+@cache
+def final_metrics(experiment):
+    metrics = {"bytes_up": 0}
+    for event in fl.stream(experiment):
+        if isinstance(event, RoundEnded):
+            metrics["bytes_up"] += event.bytes_up
+        elif isinstance(event, Evaluated):
+            metrics |= event.metrics
+    return metrics
+
+
+def over_seeds(experiment, column, seeds=SEEDS):
+    return np.array([final_metrics(experiment.changed(seed=seed))[column] for seed in seeds])
+
+
+@pytest.mark.long
 @each_entry
-def test_a_scenario_can_run_and_only_its_first_run_has_the_entry(entry):
+def test_a_scenario_can_run_and_compares_its_entry_on_the_same_data(entry):
     run, baseline = experiments_of(entry)
     assert run.problems() == baseline.problems() == []
     assert run.name != baseline.name and run != baseline.changed(name=run.name)
+    for setting in ("task", "partition", "net", "rounds", "seed"):
+        assert getattr(run, setting) == getattr(baseline, setting)
     if isinstance(entry, Recipe):
         assert run.name == entry.name
     else:
-        assert entry in map(type, parts_in(run)) and entry not in map(type, parts_in(baseline))
+        assert entry in {type(part) for part in set(parts_in(run)) - set(parts_in(baseline))}
+    assert entry.name in [run.encode.name, *(control.value for control in controls(run, None).values())]
 
 
 def test_an_entry_without_a_scenario_has_no_experiments():
     assert scenario_of(BOOK["fedavg"]) is scenario_of(fl.Mean) is None
     with pytest.raises(fl.BadInput):
         experiments_of(fl.Mean)
+
+
+def test_a_users_part_is_featured_and_its_settings_are_not_modified():
+    shared = {"task": "digits", "partition": {"part": "iid", "clients": 4}}
+    before = deepcopy(shared)
+
+    @fl.part
+    class Midpoint(fl.Median):
+        scenario = fl.Scenario("Look.", "Mean", shared, changes={"partition.clients": 5}, baseline={"local.lr": 0.3})
+
+    run, baseline = experiments_of(Midpoint)
+    assert Midpoint in featured() and shared == before
+    assert (run.aggregate, run.partition.clients, run.local.lr) == (Midpoint(), 5, fl.SGD().lr)
+    assert (baseline.aggregate, baseline.partition.clients, baseline.local.lr) == (fl.Mean(), 4, 0.3)
+    assert Midpoint().model_dump() == {"part": "midpoint"}
+
+
+@pytest.mark.filterwarnings("ignore:Field name")
+def test_a_scenario_is_not_inherited_and_a_field_may_have_its_name():
+    @fl.part
+    class Child(fl.Median):
+        pass
+
+    @fl.part
+    class WithField(fl.Median):
+        scenario: str = "hospital"
+
+    assert scenario_of(Child) is scenario_of(WithField) is None
+    assert WithField().scenario == "hospital"
+    experiment = fl.Experiment(aggregate=WithField(scenario="bank"))
+    assert fl.Experiment.from_json(experiment.to_json()).aggregate.scenario == "bank"
+
+
+@pytest.mark.long
+def test_users_classes_that_take_built_in_names_change_no_scenario():
+    entries = featured()
+    before = [experiments_of(entry) for entry in entries]
+    for cls in {type(part) for pair in before for experiment in pair for part in parts_in(experiment)}:
+        fl.part(type(cls.__name__, (cls,), {"__module__": __name__, "catalogue_name": cls.name}))
+    assert [experiments_of(entry) for entry in entries] == before
+
+
+@pytest.mark.slow
+@each_entry
+def test_the_effect_holds_on_every_seed_and_exceeds_the_spread(entry):
+    seeds = FRESH_SEEDS.get(entry.name, SEEDS)
+    for column, direction in scenario_of(entry).expect.items():
+        run, baseline = (over_seeds(experiment, column, seeds) for experiment in experiments_of(entry))
+        print(f"{entry.name}: {column} {direction}, {run.round(3)} against {baseline.round(3)}")
+        if direction == "similar":
+            assert abs(run - baseline).max() <= SIMILAR
+        else:
+            effect = run - baseline if direction == "higher" else baseline - run
+            assert effect.min() > 0 and effect.mean() > max(run.std(ddof=1), baseline.std(ddof=1))
+
+
+@pytest.mark.slow
+def test_fedprox_owes_its_gain_to_partial_work_as_its_sentence_says():
+    run, _ = experiments_of(BOOK["fedprox"])
+    without_term = run.changed(**{"local.correct": ()})
+    assert abs(over_seeds(run, "accuracy") - over_seeds(without_term, "accuracy")).max() <= SIMILAR
+
+
+@pytest.mark.slow
+@each_entry
+def test_no_other_learning_rate_is_clearly_better_for_the_baseline(entry):
+    baseline = experiments_of(entry)[1]
+    column = next((name for name in ("mean_client", "worst_client") if name in scenario_of(entry).expect), "accuracy")
+    scores = {}
+    for lr in LEARNING_RATES:
+        with suppress(FloatingPointError):   # diverged
+            scores[lr] = final_metrics(baseline.changed(**{"local.lr": lr}))[column]
+    assert scores[baseline.local.lr] >= max(scores.values()) - 0.005, scores

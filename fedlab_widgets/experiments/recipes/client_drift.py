@@ -14,6 +14,7 @@ from ...parts.net.mlp import MLP
 from ...parts.partition.shards import Shards
 from ...parts.schedule.lockstep import Lockstep
 from ...parts.schedule.samplers import Fixed
+from ...parts.shared_scenarios import DIGITS, client_drift, unequal_clients
 from ...parts.task.benchmarks.shipped import Digits
 from .book import group
 
@@ -24,18 +25,24 @@ enter(
     "Li et al., Federated Optimization in Heterogeneous Networks, MLSys 2020 (arXiv 1812.06127)",
     label="FedProx", differences="A fixed number of local steps replaces the inexact solver's tolerance.",
     local=SGD(correct=(Proximal(mu=0.01),)),
+    scenario=Scenario(
+        "Most clients are stragglers. FedAvg drops their updates, while FedProx uses their partial work: this, not "
+        "the proximal term, raises the accuracy.",
+        "FedAvg (drops stragglers)", changes={"local.stragglers": 0.9}, baseline={"schedule.dropout": 0.9},
+        shared=DIGITS | {"partition": {"part": "fl.labels_per_client", "clients": 20}, "local.epochs": 5,
+                         "local.lr": 0.3}),
 )
 
 enter(
     "scaffold", "FedAvg with control variates against client drift. Doubles upload and download.",
     "Karimireddy et al., SCAFFOLD: Stochastic Controlled Averaging for Federated Learning, ICML 2020",
     label="SCAFFOLD", differences="None known; control variates are updated by option II.",
-    scenario=Scenario("Each client holds about one digit, so local models drift apart: SCAFFOLD reaches a higher "
-                      "accuracy for twice the communication.", "FedAvg",
-                      {"task": "digits", "partition": {"part": "shards", "shards": 1}, "local.epochs": 5,
-                       "local.lr": 0.3, "rounds": 20}),
     local=SGD(correct=(ControlVariate(),)),
     aggregate=Mean(weights="uniform"),
+    scenario=client_drift(
+        "Each client holds one digit, and few participate per round. SCAFFOLD corrects the drift and reaches a "
+        "higher accuracy than FedAvg, for more communication.",
+        changes={"local.lr": 0.1}, expect={"accuracy": "higher", "bytes_up": "higher"}),
 )
 
 enter(
@@ -44,6 +51,10 @@ enter(
     label="FedDyn", differences="Clients take SGD steps instead of minimising their objective exactly.",
     local=SGD(correct=(DynamicRegulariser(alpha=0.1),)),
     aggregate=Mean(weights="uniform"),
+    scenario=client_drift(
+        "Each client holds one digit, and few participate per round. FedDyn reaches a higher accuracy than FedAvg "
+        "with the same communication.",
+        changes={"local.lr": 0.3}, expect={"accuracy": "higher", "bytes_up": "similar"}),
 )
 
 enter(
@@ -52,6 +63,9 @@ enter(
     "(arXiv 2007.07481)",
     label="FedNova", differences="None known for plain SGD. With a proximal term, earlier steps are not discounted.",
     local=SGD(correct=(NormaliseSteps(),)),
+    scenario=unequal_clients(
+        "Large clients take many more local steps and dominate FedAvg. FedNova normalises the updates and reaches a "
+        "higher accuracy.", changes={"local.lr": 0.03}),
 )
 
 enter(

@@ -3,6 +3,7 @@
 From starts of their own they lose the scale of their weights at the first mixing, unless it is put back.
 """
 
+from ...core.spec.scenario import Scenario
 from ...parts.aggregate.gossip import Gossip
 from ...parts.aggregate.sybil_wall import SybilWall
 from ...parts.attack.sybils import Sybils
@@ -19,6 +20,7 @@ from ...parts.partition.permuted_labels import PermutedLabels
 from ...parts.partition.reuse import Reuse
 from ...parts.schedule.come_and_go import ComeAndGo
 from ...parts.schedule.modest import Modest
+from ...parts.shared_scenarios import DIGITS
 from ...parts.task.benchmarks.shipped import Digits
 from ...parts.topology.attack_edges import AttackEdges
 from ...parts.topology.learned_links import LearnedLinks
@@ -51,6 +53,11 @@ enter(
     label="Gossip (D-PSGD)",
     differences="Clients train for an epoch and then mix, where D-PSGD does both side by side.",
     distribute=OwnModels(begin="common"), aggregate=Gossip(topology=LINKS), **COMMON,
+    scenario=Scenario(
+        "There is no server. Clients that average their models with a few neighbours reach a higher accuracy than "
+        "clients that train alone.",
+        "Local training only", baseline={"distribute": {"part": "fl.keep_layers", "layers": ["*"]}},
+        shared=DIGITS | {"partition.clients": 16, "net": "fl.mlp", "local.batch": 16, "local.lr": 0.3}),
 )
 
 enter(

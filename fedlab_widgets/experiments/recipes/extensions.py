@@ -1,5 +1,7 @@
 """Methods whose parts use only the public extension API; each joins its group of the menu."""
 
+from typing import Any
+
 from ...parts.correct.prototypes import Prototypes
 from ...parts.correct.sharpness_aware import SharpnessAware
 from ...parts.distribute.keep_layers import KeepLayers
@@ -10,7 +12,8 @@ from ...parts.server.extrapolation import Extrapolation
 from ...parts.task.benchmarks.shipped import Digits
 from .book import enter
 
-NON_IID = {"task": Digits(), "net": MLP(hidden=(64,)), "partition": Dirichlet(clients=20, alpha=0.1, min_rows=10)}
+NON_IID: dict[str, Any] = {"task": Digits(), "net": MLP(hidden=(64,)),
+                           "partition": Dirichlet(clients=20, alpha=0.1, min_rows=10)}
 
 enter(
     "fedsam", "Clients train with sharpness-aware minimisation, which seeks flat minima. Each step takes two "

@@ -2,6 +2,7 @@
 turned ones.
 """
 
+from ...core.spec.scenario import Scenario
 from ...parts.aggregate.collaborators import Collaborators
 from ...parts.aggregate.functional_similarity import FunctionalSimilarity
 from ...parts.aggregate.mean import Mean
@@ -30,6 +31,7 @@ from ...parts.partition.rotated import Rotated
 from ...parts.personalise.fine_tune import FineTune
 from ...parts.personalise.mixture import Mixture
 from ...parts.personalise.own_model import OwnModel
+from ...parts.shared_scenarios import DIGITS
 from ...parts.task.benchmarks.opposed_communities import OpposedCommunities
 from ...parts.task.benchmarks.shipped import Digits, Mnist
 from .book import SAME, group
@@ -71,6 +73,11 @@ enter(
     "Li et al., Ditto: Fair and Robust Federated Learning Through Personalization, ICML 2021 (arXiv 2012.04221)",
     label="Ditto", differences=SAME,
     personalise=OwnModel(mu=0.1), **COMMON,
+    scenario=Scenario(
+        "Two groups of clients label the same digits differently, so no global model suits both. Compare the accuracy "
+        "on the clients' own data.",
+        "FedAvg", expect={"mean_client": "higher"},
+        shared=DIGITS | {"partition": "fl.permuted_labels", "local.epochs": 2, "local.batch": 16, "local.lr": 0.3}),
 )
 
 enter(

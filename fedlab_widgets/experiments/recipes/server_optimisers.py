@@ -2,6 +2,7 @@
 
 from ...parts.server.adaptive import Adaptive
 from ...parts.server.momentum import Momentum
+from ...parts.shared_scenarios import unequal_clients
 from .book import SAME, group
 
 enter = group("server optimisers", "when plain averaging converges slowly: the server uses momentum or adaptive steps")
@@ -12,6 +13,9 @@ enter(
     "2019 (arXiv 1909.06335)",
     label="FedAvgM", differences="The default is heavy-ball momentum; set server.nesterov for Nesterov's.",
     server=Momentum(beta=0.9),
+    scenario=unequal_clients(
+        "FedAvg converges slowly on these heterogeneous clients. With server momentum, the accuracy is higher after "
+        "the same number of rounds.", changes={"local.lr": 0.3}),
 )
 
 enter(
@@ -19,6 +23,9 @@ enter(
     "Reddi et al., Adaptive Federated Optimization, ICLR 2021 (arXiv 2003.00295)",
     label="FedAdam", differences=SAME,
     server=Adaptive(lr=0.01),
+    scenario=unequal_clients(
+        "FedAvg converges slowly on these heterogeneous clients. With Adam at the server, the accuracy is higher "
+        "after the same number of rounds.", changes={"local.lr": 0.03, "server.lr": 0.1}),
 )
 
 enter(

@@ -4,6 +4,7 @@ import torch
 from pydantic import Field
 
 from ...core.spec.part import part
+from ..shared_scenarios import SIGN_FLIPPING, defence
 from . import byzantine_tolerance, row_math
 from .base import Aggregate
 
@@ -27,6 +28,10 @@ class Bulyan(Aggregate):
     heeds_weights: ClassVar = False
     room: ClassVar = (4, 3)
     smooth: ClassVar = False   # of two rows with one score, rounding says which is chosen
+    scenario = defence(
+        "Attackers send reversed, enlarged updates, and the mean learns nothing. Bulyan selects updates and then "
+        "trims them, so its accuracy rises.",
+        shared=SIGN_FLIPPING | {"partition.clients": 15}, changes={"aggregate.f": 3}, baseline={"local.lr": 0.03})
 
     f: int = Field(1, ge=0, le=100_000, description="number of Byzantine clients tolerated per round")
 

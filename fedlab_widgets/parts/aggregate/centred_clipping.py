@@ -3,6 +3,7 @@ from pydantic import Field
 
 from ...core.spec.part import part
 from ...core.types import Memory
+from ..shared_scenarios import defence
 from . import byzantine_tolerance, row_math
 from .base import Aggregate
 
@@ -26,6 +27,9 @@ class CentredClipping(Aggregate):
     tag = "robust to liars"
     heeds_lengths = True
     heeds_weights = False
+    scenario = defence(
+        "Attackers send reversed, enlarged updates, and the mean learns nothing. Clipping limits each client's "
+        "influence, so the accuracy rises.")
 
     tau: float | None = Field(None, gt=0, le=1e9,
                               description="clipping radius; if empty, the median distance from the current aggregate")

@@ -4,6 +4,7 @@ from pydantic import Field
 
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
+from ..shared_scenarios import SIGN_FLIPPING, defence
 from . import row_math
 from .base import Aggregate
 
@@ -27,6 +28,9 @@ class FLTrust(Aggregate):
     heeds_lengths: ClassVar = True
     heeds_weights: ClassVar = False
     by_client: ClassVar = True
+    scenario = defence(
+        "Most clients are malicious, and the mean learns nothing. FLTrust follows one trusted client, so its accuracy "
+        "rises.", shared=SIGN_FLIPPING | {"attack.liars": (4, 5, 6, 7, 8, 9)})
 
     trusted: int = Field(0, ge=0, description="ID of the trusted client whose update is the reference")
 

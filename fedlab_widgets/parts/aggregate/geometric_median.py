@@ -1,6 +1,7 @@
 from pydantic import Field
 
 from ...core.spec.part import part
+from ..shared_scenarios import defence
 from . import byzantine_tolerance, row_math
 from .base import Aggregate
 
@@ -21,6 +22,9 @@ class GeometricMedian(Aggregate):
     """
 
     tag = "robust to liars"
+    scenario = defence(
+        "Attackers send reversed, enlarged updates, and the mean learns nothing. The geometric median stays near the "
+        "honest majority, so its accuracy rises.")
 
     nu: float = Field(1e-6, gt=0, le=1e3,
                       description="smoothing constant: lower bound on distances in the Weiszfeld weights")

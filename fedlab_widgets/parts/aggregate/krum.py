@@ -4,6 +4,7 @@ from pydantic import Field
 
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
+from ..shared_scenarios import defence
 from . import byzantine_tolerance, row_math
 from .base import Aggregate
 
@@ -27,6 +28,9 @@ class Krum(Aggregate):
     heeds_weights: ClassVar = False
     room: ClassVar = (2, 3)
     smooth: ClassVar = False   # of two rows with one score, rounding says which stays
+    scenario = defence(
+        "Attackers send reversed, enlarged updates, and the mean learns nothing. Krum keeps the update closest to its "
+        "neighbours, so its accuracy rises.")
 
     f: int = Field(2, ge=0, le=100_000, description="number of Byzantine clients tolerated per round")
     select: int = Field(1, ge=1, le=100_000,

@@ -1,5 +1,6 @@
 from ...core.spec.part import part
 from ...core.types import Kind
+from ..shared_scenarios import defence
 from . import row_math
 from .base import Aggregate
 
@@ -19,6 +20,9 @@ class Median(Aggregate):
     tag = "robust to liars"
     heeds_weights = False
     takes = frozenset({Kind.VALUES, Kind.RANKS})
+    scenario = defence(
+        "Attackers send reversed, enlarged updates, and the mean learns nothing. The median ignores extreme values, "
+        "so its accuracy rises.")
 
     def finish(self, total, weights, expected):
         found = row_math.gathered(total)

@@ -4,6 +4,7 @@ from pydantic import Field
 
 from ...core.spec.part import part
 from ...core.types import Kind
+from ..shared_scenarios import defence
 from . import byzantine_tolerance, row_math
 from .base import Aggregate
 
@@ -25,6 +26,9 @@ class TrimmedMean(Aggregate):
     heeds_weights: ClassVar = False
     takes: ClassVar = frozenset({Kind.VALUES, Kind.RANKS})
     room: ClassVar = (2, 1)
+    scenario = defence(
+        "Attackers send reversed, enlarged updates, and the mean learns nothing. The trimmed mean drops each "
+        "coordinate's extremes, so its accuracy rises.")
 
     f: int = Field(2, ge=0, le=100_000,
                    description="number of Byzantine clients tolerated per round, and of values trimmed at each end")

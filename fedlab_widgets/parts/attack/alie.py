@@ -4,6 +4,7 @@ from pydantic import Field
 
 from ...core.spec.part import part
 from ..aggregate.byzantine_tolerance import coming
+from ..shared_scenarios import attack_on_median
 from .colluding import Colluding, deviation
 
 WEAK = 0.3   # deviations from the mean that no rule need fear
@@ -26,6 +27,9 @@ class ALIE(Colluding):
     """
 
     label = "ALIE"
+    scenario = attack_on_median(
+        "The attackers all shift their updates a little in the same direction. This biases even the median, and the "
+        "accuracy is lower.")
 
     z: float | None = Field(1.5, gt=0, le=1000,
                             description="shift in standard deviations; if empty, derived from the numbers of honest "

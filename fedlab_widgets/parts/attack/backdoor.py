@@ -11,6 +11,7 @@ from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import State
+from ..shared_scenarios import DIGITS, attack_on_mean
 from .base import Attack
 from .victims import BATCH, TEST_ACCURACY, honest_models
 
@@ -33,6 +34,12 @@ class Backdoor(Attack):
 
     needs_classes = True
     access: ClassVar[str] = "own row"
+    scenario = attack_on_mean(
+        "Images with the trigger get the attackers' label: the attack success rate soars, while the test accuracy "
+        "reveals little.",
+        shared=DIGITS | {"local.lr": 1.0, "rounds": 30}, changes={"attack.factor": 2.0},
+        baseline={"attack": {"part": "fl.backdoor", "liars": 0.0}},   # measures the success rate without attackers
+        expect={"attack_success": "higher", "accuracy": "similar"})
 
     target: int = Field(0, ge=0, le=100_000, description="index of the label that the trigger should produce")
     share: float = Field(

@@ -4,6 +4,7 @@ from pydantic import Field
 
 from ...core.random import seeds
 from ...core.spec.part import part
+from ..shared_scenarios import attack_on_mean
 from .base import Attack
 
 
@@ -19,6 +20,9 @@ class GaussianNoise(Attack):
     """
 
     access: ClassVar[str] = "own row"
+    scenario = attack_on_mean(
+        "The mean passes the attackers' noise on to the model, which lowers the accuracy.",
+        changes={"attack.std": 3.0})
 
     std: float = Field(1.0, gt=0, le=1e6, description="standard deviation of the noise per coordinate")
     how: Literal["replace", "add"] = Field("replace", description="replace the update with noise, or add noise to it")

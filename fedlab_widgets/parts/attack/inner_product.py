@@ -1,6 +1,7 @@
 from pydantic import Field
 
 from ...core.spec.part import part
+from ..shared_scenarios import attack_on_median
 from .colluding import Colluding
 
 
@@ -19,6 +20,9 @@ class InnerProduct(Colluding):
     """
 
     label = "Inner product manipulation"
+    scenario = attack_on_median(
+        "The attackers send the reversed mean of the honest updates. On non-IID clients, even the median loses much "
+        "of its accuracy.")
 
     epsilon: float = Field(5.0, gt=0, le=1e6,
                            description="norm of the poisoned update, relative to that of the honest mean")

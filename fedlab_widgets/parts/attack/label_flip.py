@@ -3,6 +3,7 @@ from typing import ClassVar
 import torch
 
 from ...core.spec.part import part
+from ..shared_scenarios import attack_on_mean
 from .base import Attack
 
 
@@ -20,6 +21,9 @@ class LabelFlip(Attack):
     label = "Label flipping"
     needs_classes = True
     access: ClassVar[str] = "own data"
+    scenario = attack_on_mean(
+        "A large minority of the clients train on wrong labels, which lowers the accuracy.",
+        changes={"attack.liars": 0.4})
 
     def poison(self, x, y, bad, keys, labels):
         return x, torch.where(bad[:, None], labels - 1 - y, y)

@@ -6,6 +6,7 @@ from pydantic import Field
 from ...core.spec.part import part
 from ..aggregate.byzantine_tolerance import coming
 from ..aggregate.mean import Mean
+from ..shared_scenarios import attack_on_mean
 from .base import Attack
 
 
@@ -22,6 +23,9 @@ class SignFlip(Attack):
 
     label = "Sign flipping"
     access: ClassVar[str] = "own row"
+    scenario = attack_on_mean(
+        "A few reversed, enlarged updates outweigh the honest ones in the mean, and the accuracy collapses.",
+        changes={"attack.scale": 5.0})
 
     scale: float = Field(1.0, gt=0, le=1000, description="factor by which the negated update is scaled")
 

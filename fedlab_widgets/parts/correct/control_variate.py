@@ -6,6 +6,7 @@ from ...core.spec.problem import Problem
 from ...core.stages import Point, Stage
 from ...core.types import Block, Memory, Table
 from ..aggregate.mean import Mean
+from ..no_effect import single_client, single_step
 from .base import Correct
 
 
@@ -74,6 +75,11 @@ class ControlVariate(Correct):
 
     def fold(self, world, value, memory, share):
         return Memory(memory.own, {"c": memory.shared["c"] + share * value["control"]})
+
+    def remarks(self, plan):
+        yield from single_client(self, plan)
+        if plan.participation.rate == 1 and plan.experiment.encode.name == "update":   # they then cancel in the mean
+            yield from single_step(self, plan)
 
     def phrase(self):
         return (f"control variates{' weighted like the updates' * self.weighted} (SCAFFOLD, Karimireddy et al., ICML "

@@ -3,6 +3,7 @@ import torch
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import Block, Kind
+from ..no_effect import local_steps, no_effect
 from .base import Correct
 from .dynamic_regulariser import DynamicRegulariser
 
@@ -53,6 +54,11 @@ class NormaliseSteps(Correct):
         if e.privatise is not None:
             yield Problem("local.correct = NormaliseSteps sends a normalisation factor with the update, and privatise "
                           f"= {e.privatise.name} would clip and noise both together", "remove one of them", "privatise")
+
+    def remarks(self, plan):
+        if len(local_steps(plan).unique()) == 1 and not dict(plan.experiment.local).get("stragglers"):
+            yield no_effect(self, "when all clients take the same number of local steps",
+                            "train by epochs on clients of different sizes, or set local.stragglers")
 
     def phrase(self):
         return "updates normalised by the number of local steps (FedNova, Wang et al., NeurIPS 2020)"

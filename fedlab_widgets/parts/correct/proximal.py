@@ -1,6 +1,7 @@
 from pydantic import Field
 
 from ...core.spec.part import part
+from ..no_effect import single_step, switched_off
 from .base import Correct
 
 
@@ -25,6 +26,10 @@ class Proximal(Correct):
     def affine(self, world, start, mine):
         row = start if start.stride(0) else start[:1]   # one row where all start alike
         return self.mu, (-self.mu * row).expand_as(start)
+
+    def remarks(self, plan):
+        yield from switched_off(self, "mu")
+        yield from single_step(self, plan)
 
     def phrase(self):
         return f"a proximal term, mu = {self.mu:g} (FedProx, Li et al., MLSys 2020)"

@@ -5,6 +5,7 @@ from pydantic import Field
 
 from ...core.spec.part import part
 from ...core.types import VALUES
+from ..shared_scenarios import compression
 from .base import Encode
 
 TYPES = {"float16": torch.float16, "bfloat16": torch.bfloat16}
@@ -26,6 +27,8 @@ class Float16(Encode):
 
     label = "Half precision"
     tag = "fewer bits"
+    scenario = compression(
+        "Clients send their updates in half precision: the upload shrinks, and the accuracy stays about the same.")
 
     takes, smooth = VALUES, False   # a rounding error may round the other way
 

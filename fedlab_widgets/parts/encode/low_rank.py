@@ -4,6 +4,8 @@ from pydantic import Field
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.types import VALUES, Memory, Table
+from ..no_effect import no_saving
+from ..shared_scenarios import compression
 from .base import Encode
 from .error_feedback import kept, residual
 
@@ -26,6 +28,8 @@ class LowRank(Encode):
 
     label = "Low rank (PowerSGD)"
     tag = "low rank"
+    scenario = compression(
+        "Clients send two thin factors of each matrix: the upload shrinks, and the accuracy stays about the same.")
 
     takes, smooth = VALUES, False   # where a matrix has a lower rank, rounding chooses the other directions
 
@@ -87,6 +91,9 @@ class LowRank(Encode):
             left, right, rest = left + n * self.rank, right + m * self.rank, rest + first - done
             done = first + n * m
         return torch.cat([*rows, arrays["rest"][:, rest:]], 1)
+
+    def remarks(self, plan):
+        return no_saving(self, plan, "rank")
 
     def phrase(self):
         return (f"the updates of weight matrices were sent as rank-{self.rank} factorisations"

@@ -4,6 +4,7 @@ from pydantic import Field
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.types import VALUES
+from ..shared_scenarios import compression
 from .base import Encode
 from .bit_packing import bytes_for, packed, unpacked
 
@@ -25,6 +26,8 @@ class Quantise(Encode):
 
     label = "Quantisation (QSGD)"
     tag = "fewer bits"
+    scenario = compression(
+        "Clients round their updates to a few levels: the upload shrinks, and the accuracy stays about the same.")
 
     takes, smooth = VALUES, False   # a rounding error may reach another level
 

@@ -4,6 +4,8 @@ from pydantic import Field
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.types import VALUES, Memory
+from ..no_effect import no_saving
+from ..shared_scenarios import compression
 from .base import Encode
 from .error_feedback import kept, residual
 
@@ -24,6 +26,9 @@ class RandomMask(Encode):
 
     tag = "fewer entries"
     takes = VALUES
+    scenario = compression(
+        "Clients send a random subset of their coordinates: the upload shrinks, and the accuracy stays about the "
+        "same.")
 
     fraction: float = Field(0.1, gt=0, le=1, description="fraction of the coordinates that are sent")
     feedback: bool = Field(
@@ -60,6 +65,9 @@ class RandomMask(Encode):
     def _places(self, seed, rows):
         width = rows.shape[1]
         return seeds.permutations(seed, width)[:, :self.kept(width)].to(rows.device)
+
+    def remarks(self, plan):
+        return no_saving(self, plan, "fraction")
 
     def phrase(self):
         return (f"a random {100 * self.fraction:g}% of each update's coordinates were sent"

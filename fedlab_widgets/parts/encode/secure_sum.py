@@ -11,12 +11,14 @@ from ...core.messages import Message
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
+from ...core.spec.scenario import Scenario
 from ...core.stages import Stage
 from ...core.text import listed
 from ...core.types import VALUES, Memory, Space
 from ..contributions import side_messages
 from ..local.base import Local
 from ..privatise.base import Privatise
+from ..shared_scenarios import DIGITS
 from . import secure_aggregation
 from .base import Encode
 
@@ -44,6 +46,11 @@ class SecureSum(Encode):
     tag = "hidden"
     takes = VALUES
     sums = True
+    scenario = Scenario(
+        "From a single update, the server reconstructs a client's image. From the sum it gets nothing recognisable, "
+        "and the accuracy stays the same.",
+        "No privacy", expect={"rebuilt_psnr": "lower", "accuracy": "similar"},
+        shared=DIGITS | {"local.steps": 1, "local.batch": 1, "probe": "fl.gradient_inversion"})
 
     bits: Literal[16, 32] = Field(32, description="bits per transmitted value")
     fraction: int | None = Field(

@@ -3,6 +3,7 @@ from pydantic import Field
 
 from ...core.spec.part import part
 from ...core.types import VALUES, Memory
+from ..shared_scenarios import compression
 from .base import Encode
 from .bit_packing import bytes_for, packed, unpacked
 from .error_feedback import kept, residual
@@ -25,6 +26,9 @@ class Sign(Encode):
 
     label = "Sign (signSGD)"
     tag = "fewer bits"
+    scenario = compression(
+        "Clients send one bit per coordinate, with error feedback: the upload shrinks, and the accuracy stays about "
+        "the same.")
 
     takes, smooth = VALUES, False   # near zero a rounding error turns the sign
 

@@ -7,6 +7,7 @@ from torch import Tensor
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.types import VALUES, Memory, Space
+from ..shared_scenarios import compression
 from .base import Encode
 
 PLACES = (1, 3, 9, 27, 81)   # five digits of base 3 fill a byte
@@ -31,6 +32,8 @@ class Ternary(Encode):
     tag: ClassVar = "fewer bits"
     takes: ClassVar = VALUES
     smooth: ClassVar = False   # a rounding error may turn a zero into a one
+    scenario = compression(
+        "Clients send one of three values per coordinate: the upload shrinks, and the accuracy stays about the same.")
 
     clip: float | None = Field(
         None, gt=0, le=1000,

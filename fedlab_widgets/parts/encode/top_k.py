@@ -6,6 +6,8 @@ from torch import Tensor
 from ...core.kernels import kernel
 from ...core.spec.part import part
 from ...core.types import VALUES, Memory, Table
+from ..no_effect import no_saving
+from ..shared_scenarios import compression
 from .base import Encode
 
 
@@ -25,6 +27,8 @@ class TopK(Encode):
 
     label = "Top-k"
     tag = "fewer entries"
+    scenario = compression(
+        "Clients send only their largest coordinates: the upload shrinks, and the accuracy stays about the same.")
 
     takes, smooth = VALUES, False   # of two entries of one size, rounding says which goes
 
@@ -66,6 +70,9 @@ class TopK(Encode):
     def decode(self, arrays, space):
         rows = arrays["values"].new_zeros(len(arrays["values"]), space.width)
         return rows.scatter_(1, arrays["places"].long(), arrays["values"])
+
+    def remarks(self, plan):
+        return no_saving(self, plan, "fraction")
 
     def phrase(self):
         return (f"the largest {100 * self.fraction:g}% of each update's coordinates were sent"

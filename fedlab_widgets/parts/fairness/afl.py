@@ -1,3 +1,6 @@
+from collections.abc import Iterator
+from typing import Any
+
 import torch
 from pydantic import Field
 from torch import Tensor
@@ -5,6 +8,8 @@ from torch import Tensor
 from ...core.spec.part import part
 from ...core.types import Memory, Table
 from ...core.world import World
+from ..no_effect import single_client, switched_off
+from ..shared_scenarios import client_fairness
 from .client_loss import ClientLoss
 from .simplex import onto_simplex
 
@@ -25,6 +30,10 @@ class AFL(ClientLoss):
 
     label = "AFL"
     when = "to optimise for the worst client when the same clients participate repeatedly"
+    scenario = client_fairness(
+        "A few clients hold only high earners and are served badly. AFL raises the worst client's accuracy, and "
+        "lowers the test accuracy.", changes={"local.lr": 0.03},
+        expect={"worst_client": "higher", "accuracy": "lower"})
 
     rate: float = Field(0.1, ge=0, le=10, description="learning rate of the client weights")
 
@@ -36,6 +45,10 @@ class AFL(ClientLoss):
         due = onto_simplex((before + self.rate * losses).masked_fill(shares == 0, -1e300), float(before.sum()))
         factor = torch.where(shares > 0, due / shares, mine.own["factor"][:, 0])
         return due, Memory({"factor": factor[:, None]})
+
+    def remarks(self, plan: Any) -> Iterator[str]:
+        yield from switched_off(self, "rate")
+        yield from single_client(self, plan)
 
     def phrase(self) -> str:
         return ("the client weights were updated by projected gradient ascent on the client losses, with learning rate "

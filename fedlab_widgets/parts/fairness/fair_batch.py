@@ -11,6 +11,8 @@ from ...core.messages import Message
 from ...core.spec.part import part
 from ...core.types import Memory, Reply
 from ...core.world import World
+from ..no_effect import switched_off
+from ..shared_scenarios import group_fairness
 from .base import Fairness, message_kinds
 from .group_losses import good_label, group_losses, problems_with_groups
 
@@ -38,6 +40,9 @@ class FairBatch(Fairness):
     label = "FedFB"
     needs_classes = True
     when = "for demographic parity across all clients, however groups are distributed"
+    scenario = group_fairness(
+        "FedFB adapts the sample weights in every round: the gap between women and men narrows, at about the same "
+        "accuracy.")
 
     step: float = Field(0.3, ge=0, le=100, description="learning rate of the sample weights")
 
@@ -75,6 +80,9 @@ class FairBatch(Fairness):
     def rows(self, world: World, y: Tensor, group: Tensor, told: Tensor) -> Tensor:
         counts = told.expand(*group.shape[:-1], -1).gather(-1, group)
         return torch.where(y == good_label(world), 2 - counts, counts)
+
+    def remarks(self, plan: Plan) -> Iterator[str]:
+        return switched_off(self, "step")
 
     def phrase(self) -> str:
         return ("samples were weighted by group and label, and the server updated these weights with step size "

@@ -16,6 +16,7 @@ from ...core.stages import Stage
 from ...core.types import Cohort, Memory, Reply, State, View
 from ...core.world import World
 from ...disparity.private_tables import LEAST, MOST
+from ..shared_scenarios import group_fairness
 from .base import Fairness, message_kinds
 from .forward_pass import looks
 from .group_losses import good_label, problems_with_groups
@@ -59,6 +60,9 @@ class FairThresholds(Fairness):
     needs_classes = True
     when = "when the model is already trained and the group is known at prediction time"
     decides: ClassVar = True
+    scenario = group_fairness(
+        "Watch the last round: a threshold per group narrows the gap between women and men, and costs some accuracy.",
+        expect={"parity_gap": "lower", "accuracy": "lower"})
 
     scope: Literal["global", "local", "both"] = Field("global",
                                                       description="which gap is closed: the global one, each client's, "

@@ -10,6 +10,7 @@ from ...core.messages import Message
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import Memory, Reply, Table
+from ..no_effect import single_client, switched_off
 from .base import Fairness, message_kinds
 from .forward_pass import by_group, looks
 
@@ -96,6 +97,10 @@ class FairWeights(Fairness):
 
         (gap, right), (own, own_right) = read(everybody), read(tables)
         return (gap - own).abs().where((gap - own).isfinite(), (right - own_right).abs()).nan_to_num(0.0)
+
+    def remarks(self, plan):
+        yield from switched_off(self, "beta")
+        yield from single_client(self, plan)
 
     def phrase(self):
         return (f"clients whose {self.gap} gap was closer to the global one received more aggregation weight, with "

@@ -4,6 +4,8 @@ from pydantic import Field
 
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
+from ..no_effect import switched_off, unmixed_groups
+from ..shared_scenarios import group_fairness
 from .base import Fairness
 
 
@@ -22,6 +24,9 @@ class ParityPenalty(Fairness):
 
     needs_classes = True
     when = "for demographic parity within each client"
+    scenario = group_fairness(
+        "The penalty narrows the gap between women and men in predicted high incomes, and costs some accuracy.",
+        expect={"parity_gap": "lower", "accuracy": "lower"})
 
     weight: float = Field(2.0, ge=0, le=1000, description="weight of the squared gap relative to the loss in nats")
 
@@ -42,6 +47,10 @@ class ParityPenalty(Fairness):
             total = total + ((a - b).square() * both).sum(1) / 2
             pairs = pairs + both[:, 0]
         return self.weight * total / pairs.clamp(min=1)
+
+    def remarks(self, plan):
+        yield from switched_off(self, "weight")
+        yield from unmixed_groups(self, plan)
 
     def phrase(self):
         return (f"clients added {self.weight:g} times the squared gap between the mean predictions of their groups to "

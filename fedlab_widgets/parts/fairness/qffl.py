@@ -10,6 +10,8 @@ from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.stages import Order, Point, Stage
 from ...core.types import Memory
+from ..no_effect import switched_off
+from ..shared_scenarios import client_fairness
 from .client_loss import ClientLoss
 
 if TYPE_CHECKING:
@@ -35,6 +37,9 @@ class QFFL(ClientLoss):
 
     label = "q-FFL"
     when = "to trade mean accuracy for more uniform accuracy across clients"
+    scenario = client_fairness(
+        "A few clients hold only high earners and are served badly. q-FFL raises the worst client's accuracy.",
+        changes={"fairness.0.q": 3.0})
 
     q: float = Field(1.0, ge=0, le=20,
                      description="exponent of the loss: 0 is plain averaging, and larger values give more uniform "
@@ -59,6 +64,9 @@ class QFFL(ClientLoss):
     def damping(self, losses: Tensor) -> Tensor:
         """The coefficient [C] of each client's squared update norm in the estimate of the Lipschitz constant."""
         return self.q / losses.double().cpu().clamp(min=1e-10)
+
+    def remarks(self, plan: Any) -> Iterator[str]:
+        return switched_off(self, "q")
 
     def phrase(self) -> str:
         return (f"clients were weighted by their loss to the power of {self.q:g}, and the server step was divided by "

@@ -9,6 +9,8 @@ from pydantic import Field
 from ...core.messages import Message
 from ...core.spec.part import part
 from ...core.types import Reply
+from ..no_effect import no_effect, unmixed_groups
+from ..shared_scenarios import group_fairness
 from .base import Fairness, message_kinds
 
 if TYPE_CHECKING:
@@ -31,6 +33,8 @@ class Reweigh(Fairness):
     label = "Reweighing"
     needs_classes = True
     when = "when some combinations of group and label are under-represented"
+    scenario = group_fairness(
+        "Reweighing narrows the gap between women and men in predicted high incomes, at about the same accuracy.")
 
     scope: Literal["global", "local"] = Field("global",
                                               description="whether proportions are computed over all clients or within "
@@ -69,6 +73,13 @@ class Reweigh(Fairness):
     def rows(self, world, y, group, told):
         cell = group * len(world.data.labels) + y
         return told.expand(*cell.shape[:-1], -1).gather(-1, cell)
+
+    def remarks(self, plan):
+        if len(plan.world.shards.group.unique()) < 2:
+            yield no_effect(self, f"on task = {plan.world.task.name}, which has no groups to compare",
+                            "set a sensitive attribute in the task, or remove this part")
+        elif self.stays:
+            yield from unmixed_groups(self, plan)
 
     def phrase(self):
         return ("samples were weighted by P(group) P(label) / P(group, label), using the proportions of "

@@ -12,6 +12,8 @@ from ...core.spec.problem import Problem
 from ...core.text import listed
 from ...core.types import Reply
 from ...disparity.pid_gradient import steer
+from ..no_effect import switched_off
+from ..shared_scenarios import group_fairness
 from .base import Fairness, message_kinds
 from .forward_pass import by_group, looks
 
@@ -44,6 +46,9 @@ class Steer(Fairness):
     label = "PID steering"
     needs_classes = True
     when = "when the fairness panel shows which kind of disparity dominates"
+    scenario = group_fairness(
+        "Penalising the three parts of the disparity narrows the gap between women and men, and costs some accuracy.",
+        changes={"local.lr": 0.1}, expect={"parity_gap": "lower", "accuracy": "lower"})
 
     unique: float = Field(1.0, ge=0, le=1000, description="weight of unique disparity relative to the loss")
     redundant: float = Field(1.0, ge=0, le=1000, description="weight of redundant disparity")
@@ -91,6 +96,9 @@ class Steer(Fairness):
             off = (mine[..., None] * p).sum(1) / n.clamp(min=1e-12)[:, None] - told[:, z]
             total = total + n * off.square().sum(1)
         return self.hold / 2 * total
+
+    def remarks(self, plan):
+        return switched_off(self, "unique", "redundant", "masked")
 
     def phrase(self):
         knobs = [f"{knob:g} times the {name} disparity" for name, knob in

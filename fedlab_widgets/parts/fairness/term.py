@@ -1,8 +1,13 @@
+from collections.abc import Iterator
+from typing import Any
+
 from pydantic import Field
 from torch import Tensor
 
 from ...core.spec.part import part
 from ...core.types import Memory
+from ..no_effect import single_client, switched_off
+from ..shared_scenarios import client_fairness
 from .client_loss import ClientLoss
 
 
@@ -22,12 +27,19 @@ class TERM(ClientLoss):
 
     label = "TERM"
     when = "to prioritise the clients with the highest loss; it is simple and stateless"
+    scenario = client_fairness(
+        "A few clients hold only high earners and are served badly. TERM raises the worst client's accuracy.",
+        changes={"fairness.0.t": 5.0, "local.lr": 0.03})
 
     t: float = Field(1.0, ge=0, le=100,
                      description="tilt: 0 minimises the mean loss, and larger values emphasise the highest losses")
 
     def due(self, losses: Tensor, shares: Tensor, mine: Memory) -> tuple[Tensor, Memory]:
         return (self.t * losses + shares.log()).softmax(0), mine   # in logarithms: e^(t F) itself may overflow
+
+    def remarks(self, plan: Any) -> Iterator[str]:
+        yield from switched_off(self, "t")
+        yield from single_client(self, plan)
 
     def phrase(self) -> str:
         return f"each client's aggregation weight was multiplied by e^({self.t:g} loss) (TERM, Li et al., ICLR 2021)"

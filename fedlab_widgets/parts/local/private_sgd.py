@@ -15,10 +15,12 @@ from ...core.random import seeds
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
+from ...core.spec.scenario import Scenario
 from ...core.types import Block, Interrupted, Space, Trained
 from ..fairness.base import sends_statistics
 from ..privatise.clipping import OUTSIDE
 from ..privatise.worst_client import noise_for_worst, worst_epsilon
+from ..shared_scenarios import DIGITS
 from ..task.preprocessing import pooled_statistics
 from .base import POLL, Local
 from .class_weights import KeepClassWeights
@@ -51,6 +53,11 @@ class PrivateSGD(Local):
     label = "DP-SGD"
     when = "when every sample must be protected, including from the server"
     alternatives = (("epochs", "steps"), ("noise_multiplier", "epsilon"))
+    scenario = Scenario(
+        "Each client clips and perturbs its gradients to hide single samples. The model still learns, but privacy "
+        "costs accuracy.",
+        "No privacy", shared=DIGITS | {"partition.clients": 5, "local.epochs": 2, "rounds": 10},
+        changes={"local.epsilon": 3.0, "local.lr": 0.3}, baseline={"local.lr": 1.0}, expect={"accuracy": "lower"})
 
     lr: float = Field(0.1, gt=0, le=100, description="learning rate")
     epochs: int | None = Field(1, ge=1, le=1000, description="expected local epochs per round")

@@ -17,6 +17,15 @@ def cut(rows: Tensor, length: float | Tensor, norm: int = 2) -> Tensor:
     return rows * (length / rows.norm(norm, dim=1, keepdim=True).clamp(min=1e-30)).clamp(max=1)
 
 
+def rounded(value: float, digits: int) -> str:
+    """A number to so many significant digits, without an exponent.
+
+    >>> rounded(263.0, 2), rounded(1.14, 2), rounded(12345.0, 3)
+    ('260', '1.1', '12,300')
+    """
+    return f"{float(f'{value:.{digits}g}'):,.15g}"
+
+
 def central_ledger(part, sampling, clients: int, rounds: int) -> Ledger:
     """What a part that adds Gaussian noise to the sum tells the accountant, by its fields noise_multiplier or epsilon,
     and delta. Raises BadInput for targets that no noise can reach."""
@@ -45,7 +54,7 @@ def central_notes(ledger, clients: int, width: int, expected: float, draw: float
     yield from weak_settings(ledger, clients)
     length = draw * ledger.noise_multiplier * width**0.5 / max(expected, 1e-9)
     if length > 1:
-        yield (f"the noise on the averaged update is about {length:.2g} times the clipping norm, with {expected:.3g} "
-               "clients expected per round: it may dominate a single round; over many rounds the updates accumulate "
-               "while the noise partly cancels, and more clients per round help")
+        yield (f"the noise on the averaged update is about {rounded(length, 2)} times the clipping norm, with "
+               f"{rounded(expected, 3)} clients expected per round: it may dominate a single round; over many rounds "
+               "the updates accumulate while the noise partly cancels, and more clients per round help")
     yield OUTSIDE

@@ -15,6 +15,7 @@ from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import part
 from ...core.spec.problem import PrivacyProblem, Problem
 from ...core.stages import Stage
+from ..shared_scenarios import PRIVATE, client_privacy
 from .accountant import FixedSampling, PoissonSampling, suggested_delta
 from .base import Privatise
 from .clipping import OUTSIDE, cut, weak_settings
@@ -47,6 +48,11 @@ class DiscreteGaussian(Privatise):
     tag = "at the clients"
     alternatives = (("noise_multiplier", "epsilon"),)
     covers = "what the sums and the released models reveal about any one client and all its samples"
+    scenario = client_privacy(
+        "Under secure aggregation, each client adds only a share of the noise. At the same ε, the accuracy is far "
+        "above that of local DP.",
+        baseline_label="Local DP", changes={"encode": "fl.secure_sum", **PRIVATE},
+        baseline={"privatise": "fl.local_noise", "local.lr": 3.0, **PRIVATE})
 
     clip: float = Field(1.0, gt=0, le=1e6, description="clipping norm: the maximum L2 norm of a client's update")
     noise_multiplier: float | None = Field(1.0, ge=0, le=1e4,

@@ -2,6 +2,7 @@ from pydantic import Field
 
 from ...core.random import seeds
 from ...core.spec.part import part
+from ..shared_scenarios import client_privacy
 from .base import Privatise
 from .clipping import central_ledger, central_notes, cut
 
@@ -23,6 +24,9 @@ class Gaussian(Privatise):
     label = "Central DP"
     tag = "at the server"
     alternatives = (("noise_multiplier", "epsilon"),)
+    scenario = client_privacy(
+        "The server clips the updates and adds noise to hide each client. The model still learns, but privacy costs "
+        "accuracy.", baseline_label="No privacy", baseline={"local.lr": 3.0}, expect={"accuracy": "lower"})
 
     clip: float = Field(1.0, gt=0, le=1e6, description="clipping norm: the maximum L2 norm of a client's update")
     noise_multiplier: float | None = Field(1.0, ge=0, le=1e4,

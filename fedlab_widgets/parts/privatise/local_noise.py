@@ -6,9 +6,10 @@ from pydantic import Field
 from ...core.errors import BadInput
 from ...core.random import seeds
 from ...core.spec.part import part
+from ..shared_scenarios import PRIVATE, client_privacy
 from .accountant import relation_text, suggested_delta
 from .base import Privatise, client_stage
-from .clipping import OUTSIDE, cut, weak_settings
+from .clipping import OUTSIDE, cut, rounded, weak_settings
 from .local_ledger import LocalLedger, local_multiplier_for
 
 
@@ -33,6 +34,10 @@ class LocalNoise(Privatise):
     alternatives = (("noise_multiplier", "epsilon"),)
     central = False
     covers = "what the server learns about any one client that sends an update in every round"
+    scenario = client_privacy(
+        "Without a trusted server, each client adds all the noise itself. At the same ε, the accuracy is far below "
+        "that of central DP.",
+        baseline_label="Central DP", baseline={"privatise": "fl.gaussian", **PRIVATE}, expect={"accuracy": "lower"})
 
     mechanism: Literal["gaussian", "laplace"] = Field("gaussian",
                                                       description="noise distribution, which also determines the norm "
@@ -63,8 +68,8 @@ class LocalNoise(Privatise):
         yield from weak_settings(ledger, clients)
         length = ledger.noise_multiplier * (width**0.5 if self.mechanism == "gaussian" else width)
         if length > 1:
-            yield (f"the noise in each update is about {length:.2g} times the clipping norm; the mean of m equally "
-                   "weighted updates has 1 / sqrt(m) of it")
+            yield (f"the noise in each update is about {rounded(length, 2)} times the clipping norm; the mean of m "
+                   "equally weighted updates has 1 / sqrt(m) of it")
         yield OUTSIDE
 
     def stages(self, e):

@@ -15,6 +15,7 @@ from ...core.spec.problem import Problem
 from ...core.text import listed
 from ...core.types import Cohort, Memory, State, View
 from ...core.world import World
+from ..no_effect import no_effect
 from .address_books import PING
 from .base import Schedule
 from .majority_group import GROUP, majority_group
@@ -138,6 +139,9 @@ class Election(Schedule):
             yield Problem(f"schedule.{error}", paths="schedule.size schedule.quotas")
 
     def remarks(self, plan: Plan) -> Iterator[str]:
+        if self.size >= plan.world.clients:
+            yield no_effect(self, f"with size = {self.size}, which elects every client",
+                            "lower schedule.size, or use more clients", {".size": (plan.world.clients + 1) // 2})
         if len(majority_group(plan.world).unique()) == 1:
             yield ("schedule = election: all clients belong to one group, so bias and quotas have no effect; to study "
                    "them, partition the samples by group (partition = by_group)")

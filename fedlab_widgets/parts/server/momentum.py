@@ -3,6 +3,7 @@ from pydantic import Field
 
 from ...core.spec.part import part
 from ...core.types import Memory
+from ..no_effect import switched_off
 from .base import Server
 
 
@@ -34,6 +35,10 @@ class Momentum(Server):
         u = self.beta * memory.shared["u"] + d
         way = d + self.beta * u if self.nesterov else u
         return state.model + self.lr * world.sent.put(way), Memory(shared={"u": u})
+
+    def remarks(self, plan):
+        if self.lr == 1:
+            yield from switched_off(self, "beta")
 
     def phrase(self):
         return (f"applied the result with {'Nesterov ' * self.nesterov}momentum {self.beta:g} (FedAvgM, Hsu, Qi & "
