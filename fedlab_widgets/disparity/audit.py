@@ -15,6 +15,7 @@ from ..core.errors import BadInput
 from ..core.identifiers import alike, clean, identifiers
 from ..core.watched import finished, watched
 from .audit_labels import labels_of
+from .criteria import RATES
 from .names import capital, people
 from .pid import MOST_GROUPS, Disparity
 from .predictions import Predictions
@@ -53,7 +54,7 @@ class Audit(Predictions):
 
     @property
     def disparity(self) -> Disparity:
-        """The decomposition of `table` in bits; see `fl.decompose`."""
+        """The decomposition in bits under the audit's criterion; for demographic parity, `fl.decompose(table)`."""
         return self.decomposition
 
     @cached_property
@@ -73,7 +74,7 @@ class Audit(Predictions):
         shown = worst_first(r.clients, MOST_LINES)
         left = len(r.clients) - len(shown)
         pair = f"{people(r.gap.first.group)} − {people(r.gap.second.group)}"
-        lines = [*r.sentences, "", f"{capital(r.place)}: {pair} in points (95% CI); selection rates"]
+        lines = [*r.sentences, "", f"{capital(r.place)}: {pair} in points (95% CI); {RATES[r.among]}s"]
         for c in shown:
             rates = ", ".join(f"{people(p.group)} {p.positives:,} of {p.n:,} ({percent(p.rate)})" for p in c.rates)
             gap = "one group only" if c.gap is None else (f"{signed(c.gap.points)} ({signed(c.gap.low)} to "
@@ -129,14 +130,13 @@ class Audit(Predictions):
 
         if name != "hull":
             raise BadInput(f'figure = {name!r} is not available for an audit; the only figure is "hull"')
-        return Figure("hull", hull_figure(self), hull_data(self))
+        return Figure("hull", hull_figure(self.under("parity")), hull_data(self.under("parity")))
 
     def save(self, path: str | Path) -> Path:
         """Write a printable two-page report that suppresses every count of fewer than ten people.
 
         It contains the findings, selection rates by group and client, the decomposition, the ROC hull, fairness
-        criteria and
-        limitations.
+        criteria and limitations. Its rates by client and its decomposition are always for demographic parity.
 
         Args:
             path: A file ending in .html or .pdf, which is replaced if it exists. PDF needs a local Chrome or Chromium.
@@ -149,7 +149,7 @@ class Audit(Predictions):
         """
         from .audit_summary import save
 
-        return save(self, path)
+        return save(self.under("parity"), path)
 
     def __repr__(self) -> str:
         return (f"<Audit of {self.counts.sum():,} predictions, {len(self.clients):,} clients, "
@@ -162,7 +162,7 @@ class Audit(Predictions):
 
 
 def audit(frame: pd.DataFrame, *, prediction, group, client, outcome=None, favourable=None, bins=None,
-          source: str = "") -> Audit:
+          source: str = "", criterion: str = "parity") -> Audit:
     """Audit a model's predictions for group fairness, overall and by client. The data never leave this process.
 
     Predictions and outcomes are matched even if they are spelled differently (1, "1.0", "Yes"). Rows in which either is
@@ -179,13 +179,16 @@ def audit(frame: pd.DataFrame, *, prediction, group, client, outcome=None, favou
         bins: For a numeric group column, the number of quantile bins or the bin edges. For several columns, `{column:
             bins}`.
         source: The name of the data file, for the printable report.
+        criterion: The fairness criterion of the gaps and the decomposition: "parity" (demographic parity),
+            "opportunity" (equal opportunity) or "odds" (equalised odds). The last two need `outcome`. With outcomes,
+            the report always states the true and false positive rates. `Audit.under` switches the criterion.
 
     Returns:
         An `Audit`, which displays the report in a notebook.
 
     Raises:
         BadInput: For missing columns or values, predictions that do not match the outcomes, fewer than two or more than
-            ten groups, values outside the bins, or an unknown favourable label.
+            ten groups, values outside the bins, an unknown favourable label, or a criterion that does not apply.
 
     Example:
         >>> import pandas as pd
@@ -235,7 +238,7 @@ def audit(frame: pd.DataFrame, *, prediction, group, client, outcome=None, favou
     attributes = frame.loc[:, [name not in (prediction, truth) for name in frame.columns]].copy()
     attributes[client] = pd.Categorical.from_codes(client_codes, _names(clients))   # numbers too are names here
     return Audit(counts, groups, names, good, _names(clients), columns=called, source=source, notes=tuple(notes),
-                 attributes=attributes, errors=p != (good if outcome is None else y))
+                 attributes=attributes, errors=p != (good if outcome is None else y), criterion=criterion)
 
 
 def _groups(frame: pd.DataFrame, group, bins) -> tuple[np.ndarray, tuple[str, ...]]:

@@ -23,6 +23,7 @@ import numpy as np
 from ..core.errors import BadInput
 from ..core.version import __version__
 from ..drawing.figure import PATIENCE, _font, write_files
+from ..drawing.short_names import shortened
 from .reading import MEANS, Reading, bits, in_data, larger, percent, signed
 from .roc_hull import one_against_rest
 from .roc_hull_figure import headline, sentence
@@ -176,10 +177,10 @@ def _clients_table(r: Reading, groups, yes, n) -> tuple[str, bool]:
             rate = (percent(yes[c, g] / n[c, g]) if not no_rate[c] else
                     HIDDEN if no_n[c] else _bound(given, refused, int(n[c, g])))
             cells[c][g] = rate + ("" if no_n[c] else f"<small>of {n[c, g]:,}</small>")
-    rows = "".join(f"<tr><th scope=row>{safe(short(name, 30))}" + "".join(f"<td>{cell}" for cell in row)
-                   for name, row in zip(names, cells, strict=True))
+    rows = "".join(f"<tr><th scope=row>{safe(name)}" + "".join(f"<td>{cell}" for cell in row)
+                   for name, row in zip(shortened(names, 30), cells, strict=True))
     total = "".join(f"<td>{_rate(k, m)}<small>of {m:,}</small>" for k, m in zip(yes.sum(0), n.sum(0), strict=True))
-    head = "".join(f"<th scope=col>{safe(short(g))}" for g in groups)
+    head = "".join(f"<th scope=col>{safe(g)}" for g in shortened(groups, 24))
     note = (f"<p class=note>Under, over, {HIDDEN}: the cell has fewer than {LEAST} people, or fewer than {LEAST} with "
             "one of the predictions, or it would allow such a count to be derived. The reason is not disclosed.</p>")
     return (f"<table class={'many' if len(groups) > 4 else 'few'}><caption>Selection rate of “{safe(r.answer)}” by "
@@ -202,6 +203,10 @@ def _words(audit, whole, groups, fewer, open_) -> str:
         said.remove(in_data(audit.reading))
     if fewer:
         said[-1] = said[-1].split(" (")[0].rstrip(".") + "."   # who was not counted, and why, are small numbers
+    if audit.truth_known and whole.min() >= LEAST and not fewer:
+        said[0] = audit.reading.verdict
+    elif audit.reading.verdict != said[0] and whole.min() >= LEAST:   # without the clients' small counts
+        said[0] += " But error rates differ between the groups, overall or within clients; see Fairness criteria."
     return listed(said)
 
 
@@ -218,9 +223,9 @@ def _criteria(whole, groups, good) -> str:
     names = {"rate": "selection rate", "tpr": "true positive rate",
              "fpr": "false positive rate", "ppv": "precision"}
     head = "".join(f"<th scope=col>{name}" for name in names.values())
-    rows = "".join(f"<tr><th scope=row>{safe(short(g))}" + "".join(
+    rows = "".join(f"<tr><th scope=row>{safe(g)}" + "".join(
         f"<td>{HIDDEN if math.isnan(rates[r][i]) else percent(rates[r][i])}" for r in names) for i, g in
-        enumerate(groups))
+        enumerate(shortened(groups, 24)))
     lines = []
     for name, which, what, when in CRITERIA:
         found = [d for d in (_largest(rates[r], groups) for r in which) if d]
@@ -244,10 +249,6 @@ def safe(text) -> str:
     return html.escape(str(text))
 
 
-def short(name: str, most: int = 24) -> str:
-    return name if len(name) <= most else name[:most - 1] + "…"
-
-
 def listed(lines) -> str:
     return f"<ul>{''.join(f'<li>{safe(line)}' for line in lines)}</ul>"
 
@@ -263,7 +264,7 @@ def hull_svg(audit, grain: int) -> str:
         pair = np.stack([np.delete(table, z, 0).sum(0), table[z]])
         names = (groups[some[0]], groups[z]) if len(found) == 1 else ("all others", groups[z])
         said = sentence(told)
-        head = headline(told, pair) if len(found) == 1 else f"{short(groups[z])}: {bits(told.unique)} bits"
+        head = headline(told, pair) if len(found) == 1 else f"{shortened(groups, 24)[z]}: {bits(told.unique)} bits"
         drawn.append(f"<figure>{_square(told, pair.sum((1, 2)), names, grain)}<p><b>{safe(head)}.</b> "
                      f"{safe(said) if len(found) < 4 else ''}</p></figure>")
     if len(found) == 1:
@@ -297,7 +298,7 @@ def _square(told, totals, names, grain) -> str:
     shade = f"<polygon points='{ring}' fill='#b5d3e8'/>" if told.added else ""
     dots = "".join(f"<circle cx='{p[0]}' cy='{p[1]}' r='1.8' fill='#d55e00'/>" for p in
                    (at(v).split(",") for v in told.clients[1:] if len(told.clients) < 40))
-    across, up = (safe(short(n)) for n in names)
+    across, up = map(safe, shortened(names, 24))
     return ("<svg viewBox='0 0 200 206' role=img aria-label='ROC curves of prediction and client, and their "
             "hull'><path d='M18 180L194 4' stroke='#575757' "
             f"stroke-width='.6'/>{shade}{line(told.hull, '#a5a5a5', 4)}"

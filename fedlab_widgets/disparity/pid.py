@@ -4,11 +4,15 @@ A federated model can treat groups alike over everybody and still not at any one
 round. Measure both, G = I(Z; Yhat) over everybody and L = I(Z; Yhat | S) inside the clients, in bits: zero
 means that predictions tell nothing about the group. They share one part and have one part each:
 
-    unique      in G and in L: predictions follow the group and clients have nothing to do with it
-    redundant   in G only: predictions follow the client, and clients hold different groups
-    masked      in L only: clients are unfair in different directions, which cancels over everybody
+    unique      in G and in L: what predictions reveal about the group and the client does not
+    redundant   in G only: what both the predictions and the client reveal about it
+    masked      in L only: what predictions reveal only to someone who knows the client
 
                   G = unique + redundant          L = unique + masked
+
+The parts do not tell which way the clients' gaps point. Opposite gaps are masked disparity. But the same gap at every
+client is unique only while clients have similar group mixes: once the client reveals the group well enough, that gap
+counts as redundant plus masked.
 
 Tables are [Z, Yhat, S] throughout: Z groups, Yhat (Y in code) predictions, S clients; B is a batch of tables.
 
@@ -20,12 +24,12 @@ and quote none of its numbers. Ours, derived here: the closed form for two group
 """
 
 import math
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 import numpy as np
 
-from .pid_solver import atoms_any, atoms_binary, parts_from
+from .pid_solver import ATOMS, atoms_any, atoms_binary, parts_from
 
 __all__ = ["Band", "Disparity", "atoms_binary", "band", "chance", "decompose"]
 
@@ -37,6 +41,14 @@ AT_ONCE = 100_000    # cells of the shuffled tables that are solved together: a 
 LONG = 1000          # cells beyond which people are dealt draw by draw, all clients at once
 
 
+class Strata(tuple):
+    """Count tables [Z, Yhat, S], one for each true label that a fairness criterion conditions on.
+
+    The functions here take it in place of one table. Every value is then conditional on the label: the mean over the
+    tables, weighted by their sizes. This is exact for the unique part too, whose minimisation separates by label.
+    """
+
+
 @dataclass(frozen=True)
 class Disparity:
     """Global and local disparity and their components in bits, as `decompose` returns them.
@@ -45,9 +57,8 @@ class Disparity:
     Uni(Z:S|Yhat), the information about the group that only the client reveals. `gap` bounds the solver's error in each
     component; it is 0.0 for up to two groups, where a closed form is used.
 
-    `corrected` and `band` are computed on first access, and `band` takes a while. Both are None if `decompose` was
-    given
-    probabilities, because the sample size is then unknown.
+    `corrected`, `band` and `interval` are computed on first access; the last two take a while. All are None if
+    `decompose` was given probabilities, because the sample size is then unknown.
     """
 
     unique: float
@@ -57,17 +68,32 @@ class Disparity:
     global_disparity: float
     local_disparity: float
     gap: float = 0.0
-    counts: np.ndarray | None = field(default=None, repr=False, compare=False)
+    counts: np.ndarray | Strata | None = field(default=None, repr=False, compare=False)
 
     @cached_property
     def corrected(self) -> "Disparity | None":
         """The same values, corrected for small-sample bias."""
+        if isinstance(self.counts, Strata):
+            return _mean([decompose(table).corrected for table in self.counts], self.counts)
         return None if self.counts is None else _corrected(self)
 
     @cached_property
     def band(self):
-        """The null range of each value: where it would lie by chance if the predictions were fair."""
-        return None if self.counts is None else band(self.counts)
+        """The 95% null range of each value, {name: (low, high)}. For the parts it is the one that all reports use."""
+        if self.counts is None:
+            return None
+        bands = {shuffle: band(self.counts, shuffle=shuffle) for shuffle in SHUFFLES}
+        sums = {"global_disparity": "everybody", "local_disparity": "client", "client_unique": "people"}
+        found = furthest(bands.get)
+        found.update({name: bands[shuffle][name] for name, shuffle in sums.items()})
+        return found
+
+    @cached_property
+    def interval(self) -> dict[str, tuple[float, float]] | None:
+        """The 95% confidence interval of each part, {name: (low, high)}; NaN if clients are too small for one."""
+        from .intervals import confidence_intervals  # it imports this module
+
+        return None if self.counts is None else confidence_intervals(self, self.band)
 
 
 class Band(dict):
@@ -114,12 +140,20 @@ def decompose(counts):
         >>> decompose([[[0.5, 0.0], [0.0, 0.0]], [[0.0, 0.0], [0.0, 0.5]]]).redundant
         1.0
     """
+    if isinstance(counts, Strata):
+        return replace(_mean([decompose(table) for table in counts], counts), counts=counts)
     counts = _checked(counts)
     atoms, gap = atoms_any((counts / counts.sum())[None])
     atoms, gap = {name: float(bits[0]) for name, bits in atoms.items()}, float(gap[0])
     if counts.dtype.kind == "f":
         return Disparity(**atoms, gap=gap)
     return Disparity(**atoms, gap=gap, counts=counts)
+
+
+def _mean(each: list, strata: Strata) -> Disparity:
+    sizes = [table.sum() for table in strata]
+    return Disparity(*(float(np.average([getattr(one, name) for one in each], weights=sizes))
+                       for name in (*ATOMS, "gap")))
 
 
 def band(counts, draws=200, seed=0, level=0.95, shuffle="client"):
@@ -151,19 +185,27 @@ def band(counts, draws=200, seed=0, level=0.95, shuffle="client"):
 
 def _band(counts, draws, seed, level, shuffle):
     """`band` in steps: yields the share that is done."""
-    counts = _checked(counts)
-    if counts.dtype.kind == "f":
+    strata = counts if isinstance(counts, Strata) else [_checked(counts)]
+    n = sum(table.sum() for table in strata)
+    if strata[0].dtype.kind == "f":
         raise ValueError("counts contains floats, but a null range depends on the sample size; pass integers")
-    if counts.sum() >= 10**9:
-        raise ValueError(f"counts sums to {counts.sum()}; a null range requires fewer than 10**9 samples; use a "
-                         "subsample")
-    draws = drawn(draws, level, shuffle, counts.shape)
-    tables = dealt(counts, shuffle, draws, np.random.default_rng(seed))
-    at_once, found = max(1, AT_ONCE // counts.size), []
+    if n >= 10**9:
+        raise ValueError(f"counts sums to {n}; a null range requires fewer than 10**9 samples; use a subsample")
+    draws, rng = drawn(draws, level, shuffle, strata[0].shape), np.random.default_rng(seed)
+    return _limits((yield from solved([dealt(table, shuffle, draws, rng) for table in strata])), level)
+
+
+def solved(strata):
+    """{atom: [B]} of count tables [B, Z, Y, S], one batch for each stratum; yields the share that is done."""
+    draws, n = len(strata[0]), sum(tables[0].sum() for tables in strata)
+    at_once, found = max(1, AT_ONCE // strata[0][0].size), {name: np.zeros(draws) for name in ATOMS}
     for start in range(0, draws, at_once):
-        found.append(atoms_any(tables[start:start + at_once] / counts.sum())[0])
+        for tables in strata:
+            size = tables[0].sum()
+            for name, bits in atoms_any(tables[start:start + at_once] / size)[0].items():
+                found[name][start:start + at_once] += size / n * bits
         yield min(1.0, (start + at_once) / draws)
-    return _limits({name: np.concatenate([each[name] for each in found]) for name in found[0]}, level)
+    return found
 
 
 def last(steps):

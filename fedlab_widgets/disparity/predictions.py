@@ -11,7 +11,7 @@ from collections import OrderedDict
 from collections.abc import Generator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Self
 
 import numpy as np
 import torch
@@ -21,7 +21,9 @@ from ..core.errors import BadInput
 from ..core.random import seeds
 from ..core.threads import one_thread
 from . import pid, private_tables
-from .pid import MOST_GROUPS, Disparity, decompose
+from .criteria import CRITERIA, comparable, criterion_key
+from .intervals import Ranges, confidence_intervals
+from .pid import MOST_GROUPS, Disparity, Strata, decompose
 from .private_tables import Private, Released
 from .roc_hull import Hull, one_against_rest
 
@@ -46,9 +48,11 @@ class Predictions:
         private: How the run released its tables, if it added noise.
         band: The null ranges that the run recorded, {component: (low, high)} in bits.
         columns: The original column names by role (outcome, prediction, group, client), which reports use.
+        criterion: What `decomposition` and `reading` measure: "parity", "opportunity" or "odds"; see `under`.
 
     Raises:
-        BadInput: If the counts are invalid or do not match the names, or `favourable` is not a label.
+        BadInput: If the counts are invalid or do not match the names, `favourable` is not a label, or the criterion
+            is not one of `criteria`.
 
     Example:
         >>> told = Predictions([[[[40, 10], [0, 0]], [[20, 30], [0, 0]]]], ("A", "B"), ("no", "yes"), favourable=1)
@@ -65,6 +69,7 @@ class Predictions:
     private: Private | None = None
     band: Mapping[str, tuple[float, float]] | None = None
     columns: Mapping[str, str] = field(default_factory=dict)
+    criterion: str = field(default="parity", kw_only=True)
 
     def __post_init__(self) -> None:
         counts, groups, labels = np.asarray(self.counts), tuple(map(str, self.groups)), tuple(map(str, self.labels))
@@ -84,6 +89,40 @@ class Predictions:
         counts = _fixed(counts.astype(np.int64))
         for name, value in (("counts", counts), ("groups", groups), ("labels", labels), ("clients", clients)):
             object.__setattr__(self, name, value)
+        object.__setattr__(self, "criterion", criterion_key(self.criterion))
+        if self.criterion != "parity" and self.criterion not in self.criteria:
+            raise BadInput(f"criterion = {self.criterion!r} needs true labels (outcome=), counts without privacy "
+                           f"noise, and {' and '.join(CRITERIA[self.criterion].among)} in at least two groups")
+
+    @cached_property
+    def criteria(self) -> tuple[str, ...]:
+        """The criteria that these counts support. Privately released tables do not contain the true labels."""
+        if self.private or not self.truth_known:
+            return ("parity",)
+        return tuple(key for key, criterion in CRITERIA.items() if key == "parity"
+                     or len(comparable(self.counts, self.favourable, key)) == len(criterion.among))
+
+    def under(self, criterion: str) -> Self:
+        """The same predictions, judged by another fairness criterion.
+
+        Args:
+            criterion: "parity" compares all samples, "opportunity" the actual positives, and "odds" the actual
+                positives and the actual negatives, each weighted by its share of the samples.
+
+        Returns:
+            An object of the same class. Example: `run.predictions().under("opportunity").decomposition.masked`.
+
+        Raises:
+            BadInput: If the criterion is not one of `criteria`.
+        """
+        key = criterion_key(criterion)
+        if key != self.criterion and key not in self._under:
+            self._under[key] = replace(self, criterion=key, band=None)
+        return self._under.get(key, self)
+
+    @cached_property
+    def _under(self) -> dict[str, Self]:
+        return {}
 
     @property
     def truth_known(self) -> bool:
@@ -118,6 +157,14 @@ class Predictions:
     # --- where the disparity comes from -------------------------------------------------------------------------------
 
     @cached_property
+    def compared(self) -> np.ndarray | Strata:
+        """The counts [group, prediction, client] that the criterion compares: `joint`, or one table per subset."""
+        if self.criterion == "parity":
+            return self.joint
+        tables = comparable(self.counts, self.favourable, self.criterion)
+        return Strata(tables[among].sum(2).transpose(1, 2, 0) for among in CRITERIA[self.criterion].among)
+
+    @cached_property
     def released(self) -> Released | None:
         """The noisy tables that a private decomposition is computed from. Raises BadInput if noise emptied them."""
         try:
@@ -127,15 +174,17 @@ class Predictions:
 
     @cached_property
     def decomposition(self) -> Disparity:
-        """The decomposition of `joint`, or of its noisy release. Raises BadInput with fewer than two groups."""
+        """The decomposition of `compared`, or of its noisy release. Raises BadInput with fewer than two groups."""
         if (self.joint.sum((1, 2)) > 0).sum() < 2:
             raise BadInput("counts must have samples in at least two groups; there is nothing to compare")
-        return decompose(self.joint if self.released is None else self.released.probabilities)
+        return decompose(self.compared if self.released is None else self.released.probabilities)
 
     @cached_property
     def global_disparity(self) -> float:
         """The global disparity in bits. It is computed from sums over clients, so it is identical for every partition.
         """
+        if isinstance(self.compared, Strata):
+            return decompose(Strata(table.sum(2, keepdims=True) for table in self.compared)).global_disparity
         seen = self.joint if self.released is None else self.released.probabilities
         return decompose(seen.sum(2, keepdims=True)).global_disparity
 
@@ -156,8 +205,12 @@ class Predictions:
             return private_tables.chance(self.released, draws)
         tables = pid.drawn(draws, 0.95, "client", self.joint.shape)
         if tables not in self._chances:
-            self._chances[tables] = yield from pid.chance_in_steps(self.joint, tables)
+            self._chances[tables] = yield from pid.chance_in_steps(self.compared, tables)
         return self._chances[tables]
+
+    def intervals(self, draws: int = 200) -> Ranges:
+        """The 95% confidence interval {component: (low, high)} in bits; NaN for noisy tables and very small clients."""
+        return confidence_intervals(self.decomposition, self.chance(draws), draws)
 
     @cached_property
     def _chances(self) -> dict[int, Mapping[str, tuple[float, float]]]:

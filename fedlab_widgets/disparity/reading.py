@@ -18,7 +18,10 @@ from statistics import NormalDist
 import numpy as np
 
 from ..core.errors import BadInput
+from ..core.language import speaking
 from ..core.text import listed
+from .criteria import CRITERIA, RATES, comparable
+from .explanation import explain
 from .names import answer, capital, many, people, short, spoken
 from .pid import Disparity
 from .predictions import ATOMS, Predictions
@@ -100,6 +103,7 @@ class Atom:
 
     `low` to `high` is the band of `Predictions.chance`, of a run the one in its record: `high` is what chance reaches.
     NaN where it has not been drawn. Of noisy tables `corrected` is NaN, and noise widens the band.
+    `interval` is the 95% confidence interval of the part; NaN where there is none.
     """
 
     name: str
@@ -107,6 +111,7 @@ class Atom:
     corrected: float
     low: float
     high: float
+    interval: tuple[float, float] = (math.nan, math.nan)
 
     @property
     def known(self) -> bool:
@@ -120,6 +125,15 @@ class Atom:
 
 
 @dataclass(frozen=True)
+class ErrorGap:
+    """The gap `among` actual positives or negatives, and the number of clients at which it is significant."""
+
+    among: str
+    gap: Gap
+    places: int
+
+
+@dataclass(frozen=True)
 class Reading:
     """What a table of counts says. Gaps are in percentage points, disparities in bits, accuracy is 0 to 1.
 
@@ -127,6 +141,8 @@ class Reading:
     `gap` is the largest over the pairs of groups, larger rate first; `data_gap` the same pair and order in the labels.
     `global_disparity` is read from the whole-number sums over clients, so that who holds whom cannot move its last bit.
     private: how noisy tables were released, where parts and disparities are read from those; all else is of the counts.
+    Rates and gaps are of the samples `among`: all (""), or the subset in which the `criterion` has its largest gap.
+    `errors` has the gaps in the true and false positive rate that these are not.
     """
 
     groups: tuple[str, ...]
@@ -144,6 +160,9 @@ class Reading:
     held_out: bool = False
     private: Private | None = None
     columns: Mapping[str, str] = field(default_factory=dict)
+    criterion: str = "parity"
+    among: str = ""
+    errors: tuple[ErrorGap, ...] = ()
 
     @property
     def answer(self) -> str:
@@ -209,12 +228,35 @@ class Reading:
     @property
     def rows(self) -> str:
         """Whose rows the figures are of: "the 6,508 held-out rows", "these 300 rows"."""
+        if self.among:
+            return f"the {sum(rate.n for rate in self.rates):,} {self.among}"
         return f"the {self.n:,} validation samples" if self.held_out else f"these {self.n:,} rows"
+
+    @property
+    def verdict(self) -> str:
+        """The headline. Unequal error rates are part of it where the headline alone would understate them."""
+        worse = [each for each in self.errors if each.gap.clear and each.gap.least > self.gap.points
+                 or not self.gap.clear and (each.gap.clear or each.places)]
+        return " ".join([headline(self), *(f"But {error_rates(self, each)}" for each in worse[:1])])
+
+    @property
+    def explanation(self) -> str:
+        """What the parts mean and which kind of mitigation can help; empty until the null ranges are known."""
+        with speaking("en"):   # like the rest of the report
+            return explain(self).text if self.atoms[0].known else ""
 
     @property
     def sentences(self) -> tuple[str, ...]:
         """The reading in words, the message first; the last one is about what it takes."""
-        return (*self.message, *([WHOSE] if self.held_out else []), *self.in_bits, *self.spent, TABLES)
+        whose = [WHOSE] if self.held_out else []
+        meaning = [f"{CRITERIA[self.criterion].name}: {self.explanation}"] if self.explanation else []
+        return (self.verdict, *self.details, *whose, *self.in_bits, *meaning, *self.spent, TABLES)
+
+    @property
+    def details(self) -> tuple[str, ...]:
+        """The `message` after its headline, and the error rates that the verdict leaves out."""
+        errors = (error_rates(self, each) for each in self.errors)
+        return (*self.message[1:], *(capital(line) for line in errors if line not in self.verdict))
 
     @property
     def spent(self) -> tuple[str, ...]:
@@ -227,7 +269,7 @@ class Reading:
         many = len(self.groups) > 2
         pair = (f"The furthest apart of {math.comb(len(self.groups), 2)} pairs of groups is shown; its interval is for "
                 "that pair alone, and the largest of several differences tends to be too large.")
-        data = [in_data(self)] if self.truth_known else []
+        data = [in_data(self)] if self.truth_known and not self.among else []
         return headline(self), rates(self), *data, *([pair] if many else []), capital(directions(self)) + "."
 
     @cached_property
@@ -246,17 +288,33 @@ def read(predictions: Predictions, draws: int = 200) -> Reading:
     ('B', 40.0, 21.0, 55.2)
     """
     p, found, reached = predictions, predictions.decomposition, predictions.chance(draws)
-    good, whole, people = p.favourable, p.counts.sum(0), p.counts.sum((0, 2, 3))
+    good, everybody, intervals = p.favourable, p.counts.sum(0), p.intervals(draws)
+    among, counts = next(iter(comparable(p.counts, good, p.criterion).items()))
+    whole, people = counts.sum(0), counts.sum((0, 2, 3))
+    others = comparable(p.counts, good, "odds") if p.truth_known else {}
     first, second = _pair(whole[:, :, good].sum(1), people)
-    rows, given = p.counts.sum((2, 3)), p.counts[:, :, :, good].sum(2)
+    rows, given = counts.sum((2, 3)), counts[:, :, :, good].sum(2)
     of = [_rates(p.groups, n, k) for n, k in zip(rows, given, strict=True)]
     overall, real = (_rates(p.groups, people, k.sum(1)) for k in (whole[:, :, good], whole[:, good]))
     return Reading(
-        p.groups, p.labels[good], int(whole.sum()), float(np.einsum("gll->", whole) / whole.sum()),
+        p.groups, p.labels[good], int(np.sum(p.compared)), float(np.einsum("gll->", everybody) / everybody.sum()),
         gap(overall[first], overall[second]), gap(real[first], real[second]), overall, real,
         tuple(Client(i, r, gap(r[first], r[second])) for i, r in zip(p.clients, of, strict=True)),
-        tuple(Atom(a, getattr(found, a), getattr(found.corrected, a, math.nan), *reached[a]) for a in ATOMS),
-        p.global_disparity, found, p.held_out, p.private, p.columns)
+        tuple(Atom(a, getattr(found, a), getattr(found.corrected, a, math.nan), *reached[a], intervals[a])
+              for a in ATOMS),
+        p.global_disparity, found, p.held_out, p.private, p.columns, p.criterion, among,
+        tuple(_error_gap(name, table, p.groups, good) for name, table in others.items() if name != among))
+
+
+def _error_gap(among: str, counts: np.ndarray, groups: Sequence[str], good: int) -> ErrorGap:
+    """The pair of groups furthest apart in a subset. Its tests allow for the number of pairs and clients."""
+    n, given = counts.sum((2, 3)), counts[:, :, :, good].sum(2)
+    pair, pairs = _pair(given.sum(0), n.sum(0)), math.comb(np.count_nonzero(n.sum(0)), 2)
+    z = NormalDist().inv_cdf(1 - 0.025 / (2 * pairs * len(n)))
+    pooled, *each = ([Rate(groups[g], int(total[g]), int(k[g])) for g in pair]
+                     for total, k in zip((n.sum(0), *n), (given.sum(0), *given), strict=True))
+    places = sum(bool((found := gap(*rates, z)) and found.clear) for rates in each)
+    return ErrorGap(among, gap(*pooled, NormalDist().inv_cdf(1 - 0.025 / pairs)), places if len(n) > 1 else 0)
 
 
 def gap(first: Rate, second: Rate, z: float = Z) -> Gap | None:
@@ -333,7 +391,20 @@ def headline(r: Reading) -> str:
     size = f"{gap.points:.1f} points less often than" if signed(gap.points) != "0.0" else "as often as"
     ends = " to ".join(signed(end).removeprefix("+") for end in (gap.low, gap.high))
     chance = "" if gap.clear else ", which could be chance"
-    return f"{capital(who)} get “{r.answer}” {size} {others} (95% CI {ends}){chance}{_where(r)}."
+    subject = f"Among {r.among}, {who}" if r.among else capital(who)
+    return f"{subject} get “{r.answer}” {size} {others} (95% CI {ends}){chance}{_where(r)}."
+
+
+def error_rates(r: Reading, found: ErrorGap) -> str:
+    """Both groups' true or false positive rates, and the places at which they differ even if the pooled ones do not."""
+    a, b = found.gap.first, found.gap.second
+    local = f"; it differs significantly at {found.places:,} of {r.places(len(r.clients))}" if found.places else ""
+    rates = (f"{percent(a.rate)} for {people(a.group)} and {percent(b.rate)} for {people(b.group)} "
+             f"({signed(found.gap.points)} points, {span(found.gap)})")
+    if found.places and not found.gap.clear:
+        return (f"the {RATES[found.among]} differs significantly at {found.places:,} of {r.places(len(r.clients))}, "
+                f"although overall it is {rates}.")
+    return f"the {RATES[found.among]} is {rates}{local}."
 
 
 def _where(r: Reading) -> str:
@@ -392,11 +463,15 @@ def directions(r: Reading) -> str:
 def part(r: Reading, atom: Atom) -> str:
     """One part in bits against its band; where it is above, what it is and, from the gaps, what it does not settle."""
     name = f"{atom.name.capitalize()}: {bits(atom.bits)} bits"
+    if atom.name == "unique" and atom.bits < 1e-9 and r.atoms[0].above:
+        return f"{name}; the client reveals the group at least as well as the predictions do."
     if not atom.known:
         return f"{name}; its null range has not been computed yet."
     if not atom.above:
         reach = f" ({r.reaches} {bits(atom.high)})" if atom.high > 1e-9 else ""
         return f"{name}, which could be chance with n = {r.n:,}{reach}."
+    if not math.isnan(atom.interval[1]):
+        name += f" (95% CI {atom.interval[0]:.4f} to {atom.interval[1]:.4f})"
     text = f"{name}, {r.reaches} {bits(atom.high)}: {MEANS[atom.name]}."
     if atom.name == "unique" or len(r.clients) < 2:
         return text

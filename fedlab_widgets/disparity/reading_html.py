@@ -11,6 +11,7 @@ import itertools
 import math
 from collections.abc import Sequence
 
+from .criteria import CRITERIA, RATES
 from .names import capital, many, people
 from .reading import METHOD, TABLES, WHOSE, Atom, Gap, Rate, Reading, bits, percent, signed, span, worst_first
 
@@ -46,12 +47,12 @@ var(--line);background:none;color:inherit;vertical-align:middle;white-space:nowr
 def page(reading: Reading, scale: float | None = None) -> str:
     """What `fairness.html` returns."""
     return STYLE + framed(lead(reading), headline(reading), by_client(reading), overall(reading), parts(reading, scale),
-                          said(reading, reading.message[1:]))
+                          said(reading, reading.details))
 
 
 def lead(r: Reading) -> str:
     """What is found, in a sentence."""
-    return f"<p class=lead>{_safe(r.message[0])}</p>"
+    return f"<p class=lead>{_safe(r.verdict)}</p>"
 
 
 def finding(r: Reading) -> str:
@@ -60,19 +61,23 @@ def finding(r: Reading) -> str:
 
 
 def standing(reading: Reading) -> str:
-    """What no split can move: the gap, how often the model is right, and the table over everybody."""
+    """What no split can move: the gap, and how often the model is right."""
     where = "on validation samples" if reading.held_out else "in these rows"
     figures = [(f"accuracy {where}", _safe(percent(reading.accuracy)))] if reading.truth_known else []
     if not reading.private:   # noise on another split is other noise, and moves it
         figures.append(("global disparity", f"{reading.global_disparity:.4f} bits"))
     each = "".join(f"<span>{name} <b>{value}</b></span>" for name, value in figures)
-    return STYLE + framed(f"{headline(reading)}<p class=figures>{each}</p>{overall(reading)}")
+    return STYLE + framed(f"{headline(reading)}<p class=figures>{each}</p>")
 
 
 def moving(reading: Reading, scale: float | None = None) -> str:
-    """What a split moves: parts and sentences, and beside them the clients. Needs the style of `standing`."""
-    return framed(f"<div class=pair><div>{parts(reading, scale)}{said(reading, reading.message)}</div>"
-                  f"<div>{by_client(reading)}</div></div>")
+    """What a split moves: the parts with their meaning, and beside them the clients. Needs the style of `standing`."""
+    return framed(f"<div class=pair><div>{parts(reading, scale)}</div><div>{by_client(reading)}</div></div>")
+
+
+def details(reading: Reading) -> str:
+    """The overall rates and the report in sentences. Needs the style of `standing`."""
+    return framed(overall(reading), said(reading, (reading.verdict, *reading.details)))
 
 
 def framed(*pieces: str) -> str:
@@ -92,14 +97,15 @@ def headline(r: Reading) -> str:
     whose = f"<small>{WHOSE}</small>" if r.held_out else ""
     whose += f"<small>{UNPROTECTED}</small>" if r.private else ""
     more, less = r.gap.first, r.gap.second
-    what = _safe(f"percentage points: {percent(more.rate)} of {people(more.group)} get “{r.answer}”, against "
+    among = f"among {r.among}, " if r.among else ""
+    what = _safe(f"percentage points: {among}{percent(more.rate)} of {people(more.group)} get “{r.answer}”, against "
                  f"{percent(less.rate)} of {people(less.group)}")
-    rows = f"n = {r.n:,}{' validation samples' if r.held_out else ''}"
+    rows = f"n = {sum(rate.n for rate in r.rates):,}{' validation samples' if r.held_out else ''}"
     if min(r.gap.first.n, r.gap.second.n) < HANDFUL:
         return (f"<p><b>{signed(r.gap.low)} to {signed(r.gap.high)}</b> {what}<small>95% CI ({METHOD}); {rows}: too "
                 f"few for a point estimate</small>{whose}</p>")
-    return (f"<p><span class=big>{signed(r.gap.points)}</span> {what}<small>Demographic parity difference, "
-            f"{span(r.gap)} ({METHOD}); {rows}</small>{whose}</p>")
+    return (f"<p><span class=big>{signed(r.gap.points)}</span> {what}<small>{CRITERIA[r.criterion].name} "
+            f"difference, {span(r.gap)} ({METHOD}); {rows}</small>{whose}</p>")
 
 
 def _safe(text) -> str:
@@ -109,12 +115,12 @@ def _safe(text) -> str:
 def overall(r: Reading) -> str:
     """All groups: predicted, and in the data, by the name of the truth where it is another."""
     truth = "in the data" if r.truth == r.answer else _safe(r.truth)
-    known = r.truth_known
+    known = r.truth_known and not r.among
     rows = "".join(f"<tr><th scope=row>{_safe(people(p.group))}<td>{p.n:,}{_share(p)}{_share(d) * known}"
                    for p, d in zip(r.rates, r.data_rates, strict=True))
     ends = _ends(r.gap) + _ends(r.data_gap) * known
     last = f"<tr><th scope=row>{_minus(r.gap)}<td>{ends}"
-    return ("<div class=wide tabindex=0 role=group aria-label='Overall'><table><caption>Overall selection rate of "
+    return (f"<div class=wide tabindex=0 role=group aria-label='Overall'><table><caption>Overall {RATES[r.among]} of "
             f"“{_safe(r.answer)}”</caption><thead><tr><th scope=col>group<th scope=col>n<th "
             f"scope=col>predicted{f'<th scope=col>{truth}' * known}</thead><tbody>{rows}{last}</table></div>")
 
@@ -145,7 +151,8 @@ def by_client(r: Reading, named: bool = False) -> str:
     axis += "".join(f"<text x={x} y=11 text-anchor={a}>{t}</text>" for x, a, t in
                     ((0, "start", f"−{wide}"), (46, "middle", 0), (92, "end", f"+{wide}"))) + "</svg>"
     return ("<div class=wide tabindex=0 role=group "
-            f"aria-label='{_safe(capital(many(r.place)))}'><table><caption>Selection rate of “{_safe(r.answer)}” by "
+            f"aria-label='{_safe(capital(many(r.place)))}'><table><caption>{capital(RATES[r.among])} of "
+            f"“{_safe(r.answer)}” by "
             f"{_safe(r.place)}{more}{f'<small>{UNPROTECTED}</small>' if r.private else ''}</caption><thead><tr><th "
             f"scope=col>{_safe(r.place)}<th scope=col>{_minus(r.gap)}<small>points, 95% CI</small><th "
             f"scope=col>{axis}{head}</thead><tbody>{rows}</table></div>")
@@ -189,6 +196,7 @@ def parts(r: Reading, scale: float | None) -> str:
                _bracket("local", r.disparity.local_disparity, edge[1], edge[3], 121)]
     told = ", ".join(f"{a.name} {bits(a.bits)} bits"
                      + ("" if r.private else f" ({bits(a.corrected)} after bias correction)")
+                     + ("" if math.isnan(a.interval[1]) else ", 95% CI {:.4f} to {:.4f}".format(*a.interval))
                      + (f", {r.reaches} {bits(a.high)}" if a.known else "")
                      for a in r.atoms)
     explain = "null range with noise" if r.private else "null range"
@@ -197,26 +205,30 @@ def parts(r: Reading, scale: float | None) -> str:
         spent = f"<p class=figures><span>epsilon spent on tables <b>{r.private.spent:.3g}</b></span></p>"
         account = f"<p><small>{' '.join(map(_safe, r.spent))}</small></p>"
     whole = sum(-a.n / r.n * math.log2(a.n / r.n) for a in r.rates if a.n)
-    return ("<p><b>Global and local disparity</b><small>0 bits: predictions reveal nothing about the group; "
-            f"{whole:.2f} bits: they reveal it fully. Hatched: the {explain}. "
-            f"Dashed outline: could be chance.</small></p>{spent}"
+    most = "" if r.among else f"; {whole:.2f} bits: they reveal it fully"
+    bars = "" if math.isnan(r.atoms[0].interval[1]) else " Bars: 95% CI."
+    return (f"<p><b>Global and local disparity</b><small>0 bits: predictions reveal nothing about the group{most}. "
+            f"Hatched: the {explain}.{bars} Dashed outline: could be chance.</small></p>{spent}"
             f"<div class=wide tabindex=0 role=group aria-label='Disparity decomposition'>"
             f"<svg class=atoms viewBox='0 0 500 204' role=img aria-label='{told}'><defs>{defs}</defs>"
-            f"{''.join(shapes)}</svg></div>{account}")
+            f"{''.join(shapes)}</svg></div><p>{_safe(r.explanation)}</p>{account}")
 
 
 def _strip(atom: Atom, full: float, uid: str, middle: float, y: float) -> str:
     """A part's name and value, its band hatched, its value as a mark; a line leads to its place in the stack."""
     known = (atom.low, atom.high) if atom.known else (0, 0)
     at = [206 + 262 * b / full for b in (*known, atom.bits)]
+    low, high = (206 + 262 * min(end / full, 1.1) for end in atom.interval)
+    bar = "" if math.isnan(atom.interval[1]) else (
+        f"<path d='M{low:.1f} {y + 8}H{high:.1f}' stroke='var(--ink)' stroke-width=2 />")
     mark = f"url(#{uid}{atom.name})" if atom.above else "var(--ground)"
     note = "" if atom.above else " · could be chance" if atom.known else " · null range pending"
     value = bits(atom.bits).replace("below ", "&lt; ")   # the longest line must fit: 294 of the picture's units
     return (f"<path d='M174 {middle:.1f}L198 {y}' stroke='var(--line)' fill='none'/><text x=206 y={y - 8}><tspan "
             f"font-weight=600>{atom.name}</tspan> {value} bits{note}</text><path d='M206 {y + 8}H468' "
             f"stroke='var(--line)'/><rect x={at[0]:.1f} y={y + 1} width={max(at[1] - at[0], 1.5):.1f} height=14 "
-            f"fill='url(#{uid}band)' stroke='var(--ink)' stroke-opacity='.5'/><circle cx={at[2]:.1f} cy={y + 8} r=6 "
-            f"fill='{mark}' stroke='var(--ink)'/>")
+            f"fill='url(#{uid}band)' stroke='var(--ink)' stroke-opacity='.5'/>{bar}<circle cx={at[2]:.1f} "
+            f"cy={y + 8} r=5 fill='{mark}' stroke='var(--ink)'/>")
 
 
 def _bracket(name: str, value: float, low: float, high: float, x: float) -> str:

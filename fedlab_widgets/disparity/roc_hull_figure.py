@@ -14,7 +14,7 @@ import plotly.graph_objects as go
 from plotly.subplots import make_subplots
 
 from ..core.errors import BadInput
-from ..drawing.axes import _axis, plain
+from ..drawing.axes import _axis, plain_names
 from ..drawing.figure import INCHES, PIXELS
 from ..drawing.theme import BLUE, CARD, INK, SOFT, VERMILLION
 from .pid import Disparity, band, decompose
@@ -42,7 +42,7 @@ def hull_figure(given: Predictions) -> go.Figure:
     at a corner. All of it is read from the true counts, private or not.
     Raises BadInput with fewer than two groups that somebody is in.
     """
-    table, groups = given.joint, [plain(name) for name in given.groups]   # plotly reads tags
+    table, groups = given.joint, plain_names(given.groups)   # plotly reads tags
     try:
         found = given.hulls
     except ValueError as error:
@@ -55,7 +55,7 @@ def hull_figure(given: Predictions) -> go.Figure:
     for i, (z, told) in enumerate(found.items()):
         pair = np.stack([np.delete(table, z, 0).sum(0), table[z]])
         other = groups[some[0]] if len(found) == 1 else "all others"
-        clients, labels = ([plain(name) for name in names]
+        clients, labels = (plain_names(names)
                            for names in (given.clients, given.labels))
         _square(fig, i // across + 1, i % across + 1, told, pair, (other, groups[z]), clients, labels, i == 0,
                 len(found) > 1, reach)

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from html import escape
 
 import plotly.graph_objects as go
 
+from .short_names import shortened
 from .theme import CARD, GRID, INK, SOFT
 
 
@@ -20,10 +22,12 @@ def plain(name: object, most: int = 60) -> str:
     >>> plain("Universitätsklinikum Schleswig-Holstein, Campus Kiel", 24), plain("<b>")
     ('Universitäts…Campus Kiel', '&lt;b&gt;')
     """
-    text = " ".join(str(name).splitlines())
-    if len(text) > most:
-        text = f"{text[:most // 2].rstrip()}…{text[-(most - 1) // 2:].lstrip()}"
-    return literal(text)
+    return plain_names([name], most)[0]
+
+
+def plain_names(names: Iterable[object], most: int = 60) -> list[str]:
+    """`plain` for names that appear together, which stay distinct."""
+    return [literal(name) for name in shortened(names, most)]
 
 
 def literal(text: str) -> str:

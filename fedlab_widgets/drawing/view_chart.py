@@ -25,6 +25,7 @@ from .chart import (
     style,
 )
 from .numbers import number
+from .short_names import shortened
 from .view_text import Reading, brief, curve, extremes, frame, over_rounds, samples, short, some, without_itself
 
 FEW = 8   # of more lines, only the extremes are coloured and named
@@ -102,9 +103,9 @@ def _graph(recorded: Sequence[Reading]) -> Chart:
         Segments([(at[i], at[j]) for i, j in view.links], opacity=0.55 if len(view.links) <= 120 else 0.22),
         Points([x for x, _ in at], [y for _, y in at], size=size, values=values,
                tips=[f"{kind} {name}: {number(v)}".strip() for name, v in zip(names, values, strict=False)])]
-    for (x, y), name in list(zip(at, names, strict=False))[:n - every + 1:every]:
+    for (x, y), name in list(zip(at, shortened(names, 8), strict=False))[:n - every + 1:every]:
         away = 0 if inside else size / 2 + 8
-        marks.append(Label((x, y), _cut(name, 8), "middle" if inside or abs(x) < 0.3 else "start" if x > 0 else "end",
+        marks.append(Label((x, y), name, "middle" if inside or abs(x) < 0.3 else "start" if x > 0 else "end",
                            (away * x, away * y)))
     return Chart(Axis((-1.6, 1.6), ticks=()), Axis((-1.27, 1.27), ticks=()), marks, equal=True,
                  shades=Shades.of(values, BEHIND_TEXT if inside else 1))
@@ -143,7 +144,7 @@ def _images(recorded: Sequence[Reading]) -> Chart:
     return Chart(Axis((0, max(len(shown), 3) * wide), "Round",
                       [((j + 0.5) * wide - 0.5, str(round)) for j, (round, _) in enumerate(shown)]),
                  Axis((len(view.labels) * high, 0), "",
-                      [((i + 0.5) * high - 0.5, _cut(name, 16)) for i, name in enumerate(view.labels)]),
+                      [((i + 0.5) * high - 0.5, name) for i, name in enumerate(shortened(view.labels, 16))]),
                  marks, equal=True)
 
 
@@ -192,8 +193,5 @@ CHARTS: dict[str, Callable[[Sequence[Reading]], Chart]] = {
 
 
 def _ticks(names: Sequence[str], most: int = 16) -> list[Tick]:
-    return [(i, _cut(names[i], 10)) for i in range(0, len(names), math.ceil(len(names) / most))]
-
-
-def _cut(name: str, most: int) -> str:
-    return name if len(name) <= most else name[:most - 1] + "…"
+    every = range(0, len(names), math.ceil(len(names) / most))
+    return list(zip(every, shortened((names[i] for i in every), 10), strict=True))

@@ -136,7 +136,7 @@ def card(page, name):
 
 
 def pick(page, name, plot) -> None:
-    card(page, name).locator("select").select_option(plot)
+    card(page, name).locator(".flb-pick").select_option(plot)
     page.locator(f"[data-plot={plot}]").wait_for()
 
 
@@ -162,6 +162,8 @@ def test_the_middle_card_has_the_decomposition_and_the_signed_gap(page):
     until(page, n=10)
     read = card(page, "disparity").locator(".flb-read")
     assert read.inner_text().startswith("Round 10: redundant 0.0019, unique 0.0075, masked 0.0010 bits.")
+    faded = card(page, "disparity").locator(".uplot").get_attribute("data-faded")
+    assert faded == "redundant masked", "redundant is within its null range in round 1, masked in every round"
     pick(page, "disparity", "gap")
     assert read.inner_text() == "Round 10: Female − Male: +15.6 points (+13.6 to +17.6)."
     kernel(page, "begin('None', groups=['all']); grow(1, 6, groups=False); end()")

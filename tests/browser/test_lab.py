@@ -120,6 +120,6 @@ def headline(panel) -> str:
 
 
 def atoms(panel) -> dict[str, float]:
-    text = panel.inner_text()
-    return {name: float(re.search(rf"{name.title()}: ([\d.]+) bits", text)[1])
+    text = panel.locator("svg.atoms").get_attribute("aria-label").replace("below ", "")
+    return {name: float(re.search(rf"{name} ([\d.]+) bits", text)[1])
             for name in ("redundant", "unique", "masked")}

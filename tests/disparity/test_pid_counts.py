@@ -104,8 +104,8 @@ def test_band_is_repeatable_lazy_and_says_its_draws(oracle_keys):
     counts = fair(0, clients=5)
     found = decompose(counts)
     assert "band" not in vars(found)
-    assert found.band == band(counts) and found.band is found.band
-    assert found.band != band(counts, seed=1)
+    assert chance(counts).items() <= found.band.items() and found.band is found.band
+    assert band(counts) == band(counts) != band(counts, seed=1)
     assert set(found.band) == set(oracle_keys) and found.band.draws == 200 and found.band.level == 0.95
     large = band(np.random.default_rng(0).poisson(9, (3, 2, 60)), draws=200)
     assert large.draws == 55 and all(lo <= hi for lo, hi in large.values())

@@ -271,7 +271,8 @@ def test_no_verdict_and_no_cause_over_generated_tables(counts):
     assert redundant + unique == pytest.approx(r.global_disparity, abs=1e-7)
     assert unique + masked == pytest.approx(r.disparity.local_disparity, abs=1e-9)
     named = [re.search(rf"^{a.name.capitalize()}: .*could be chance", text(r), re.M) for a in r.atoms]
-    assert [bool(m) for m in named] == [not a.above for a in r.atoms]
+    assert [bool(m) for m in named] == [
+        not a.above and not (a.name == "unique" and a.bits < 1e-9 and r.atoms[0].above) for a in r.atoms]
     ways = [c.direction for c in r.clients]
     assert bool(re.search(r"get it more often at [\d,]+ clients?, ", text(r))) == (1 in ways and -1 in ways)
 
@@ -289,7 +290,7 @@ def test_the_picture_is_tables_and_one_labelled_image():
 
 def test_the_first_sentence_leads_and_is_said_once():
     r = told(*IID)
-    pages = fairness.html(r), reading_html.moving(r)
+    pages = fairness.html(r), reading_html.details(r)
     assert [page.count("10.0 points less often than men") for page in pages] == [1, 1]
 
 

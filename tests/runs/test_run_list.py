@@ -31,11 +31,23 @@ def written(folder, name, by=None, **changes):
 
 def test_names_say_what_differs_and_nothing_else():
     liars = {"attack": fl.SignFlip(liars=(1, 7))}
-    assert names([spec(**liars), spec(**liars, aggregate=fl.Median())]) == ["mean", "median"]
+    assert names([spec(**liars), spec(**liars, aggregate=fl.Median())]) == ["Mean", "Median"]
     assert names([spec(**liars), spec(**liars, aggregate=fl.Median()), spec()]) == [
-        "mean, 2 malicious clients", "median, 2 malicious clients", "no attack"]
-    assert names([spec(), spec()]) == ["fedavg", "fedavg"]
+        "Mean, 2 malicious clients", "Median, 2 malicious clients", "no attack"]
+    assert names([spec(), spec()]) == ["IID", "IID"]
     assert names([spec(**{"local.lr": 0.5}), spec(**{"local.lr": 0.05})]) == ["learning rate 0.5", "learning rate 0.05"]
+
+
+def test_a_run_is_named_by_what_was_chosen_and_not_by_what_that_forced():
+    plain = fl.Experiment()
+    private = plain.changed(privatise=fl.Gaussian(epsilon=3.0), **{"partition.clients": 500},
+                            aggregate=fl.Mean(weights="uniform", denominator="expected"))
+    usual, dp, uniform = (settings(json.loads(e.to_json())) for e in (
+        plain, private, plain.changed(**{"aggregate.weights": "uniform"})))
+    assert names([dp]) == ["Central DP, ε 3, 500 clients"] and names([usual]) == ["FedAvg"]
+    assert names([usual, dp]) == ["FedAvg", "Central DP, ε 3, 500 clients"]
+    assert names([usual, dp, uniform])[1:] == ["Central DP, ε 3, 500 clients", "weights uniform"]
+    assert names([dp | {"name": "mine"}]) == ["mine"]
 
 
 def test_different_runs_have_different_names():
@@ -44,13 +56,13 @@ def test_different_runs_have_different_names():
              for attack in (None, fl.SignFlip(liars=(1,)), fl.SignFlip(liars=(2,)), fl.LabelFlip(liars=0.2))]
     found = names(every)
     assert len(set(found)) == len(every) == 48
-    assert found[0] == "mean, no attack, 10 rounds, seed 0"
+    assert found[0] == "Mean, no attack, 10 rounds, seed 0"
 
 
 def test_recipes_go_by_their_names():
     recipes = [settings(json.loads(fl.recipe(name).to_json())) for name in ("fedavg", "scaffold", "krum")]
-    assert names([*recipes, recipes[1] | {"rounds": 5}]) == ["fedavg", "scaffold, 30 rounds", "krum",
-                                                             "scaffold, 5 rounds"]
+    assert names([*recipes, recipes[1] | {"rounds": 5}]) == ["FedAvg", "SCAFFOLD, 30 rounds", "Krum",
+                                                             "SCAFFOLD, 5 rounds"]
 
 
 def test_what_differs_goes_by_the_paths_of_changed():
@@ -98,7 +110,7 @@ def test_newest_first_at_any_depth_without_links(tmp_path):
     (tmp_path / "link").symlink_to(tmp_path / "sweep")
     assert [run.path.relative_to(tmp_path).as_posix()[:10] for run in find(tmp_path)] == [
         "sweep/2025", "2024-01-01", "2023-01-01"]
-    assert titles(find(tmp_path)) == ["fedavg (3)", "fedavg (2)", "fedavg"]
+    assert titles(find(tmp_path)) == ["IID (3)", "IID (2)", "IID"]
 
 
 def test_a_file_is_read_again_only_when_it_has_changed(tmp_path, monkeypatch):
@@ -143,7 +155,7 @@ def test_words_are_kept_and_checked(tmp_path, refused):
     assert run.about == About("Ada", "first try", {"Who loses?": "client 3"})
     assert titles(find(tmp_path)) == ["first try"]
     run.tell(title="")
-    assert titles(find(tmp_path)) == ["fedavg"]
+    assert titles(find(tmp_path)) == ["IID"]
     refused(lambda: run.tell(by=3), "by = 3", "200 characters")
     refused(lambda: run.tell(answers=["client 3"]), "by question")
     (folder.path / "about.json").write_text("{", "utf-8")

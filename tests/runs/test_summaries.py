@@ -82,7 +82,7 @@ def test_a_model_that_does_not_beat_the_majority_class(accuracy, than):
 def test_without_groups_clients_are_compared():
     found = by_client((190, 200), (190, 200), (100, 200))
     assert found[:3] == ("Accuracy by client", "50.0% to 95.0%", "worst: client 2")
-    assert found.text.startswith("Accuracy is 50.0% for client 2 (n = 200) and 95.0% for the others. That is unlikely")
+    assert "95.0% (n = 200" in found.text
 
 
 @pytest.mark.parametrize(("clients", "samples", "rate"), [(50, 7, 0.8), (50, 7, 0.95), (10, 36, 0.9), (2, 100, 0.8)])
@@ -90,21 +90,20 @@ def test_iid_clients_are_said_to_differ_at_most_at_the_stated_rate(clients, samp
     rng, runs, findings = np.random.default_rng(7), 400, 0
     for _ in range(runs):
         sizes = rng.integers(samples // 2, 3 * samples // 2 + 1, clients)
-        findings += "unlikely to be chance" in by_client(*zip(rng.binomial(sizes, rate), sizes, strict=True)).text
+        findings += "p ≤" in by_client(*zip(rng.binomial(sizes, rate), sizes, strict=True)).text
     assert findings <= 0.05 * runs
 
 
 def test_a_client_that_is_truly_worse_is_found_among_fifty():
     rng = np.random.default_rng(7)
-    found = sum("for client 49 " in by_client(*((k, 12) for k in (*rng.binomial(12, 0.8, 49), rng.binomial(12, 0.2))))
-                .text for _ in range(200))
-    assert found > 0.6 * 200
+    found = [by_client(*((k, 12) for k in (*rng.binomial(12, 0.8, 49), rng.binomial(12, 0.2)))) for _ in range(200)]
+    assert sum(each.note == "worst: client 49" and "p ≤" in each.text for each in found) > 0.6 * 200
 
 
 def test_the_lowest_of_the_significant_clients_is_named():
-    assert "for client 2 " in by_client((850, 1000), (370, 600), (15, 30)).text
+    assert "(n = 30," in by_client((850, 1000), (370, 600), (15, 30)).text
     found = by_client((950, 1000), (140, 200), (1, 2))
-    assert found.note == "worst: client 2" and "for client 1 " in found.text
+    assert found.note == "worst: client 2" and "n = 2," in found.text and "client 1 (70.0%)" in found.text
 
 
 def test_the_p_value_is_fishers_times_the_number_of_clients():

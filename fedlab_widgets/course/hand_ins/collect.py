@@ -70,7 +70,7 @@ class Collected:
         Raises:
             BadInput: For an unknown metric, or if no run has both metrics.
         """
-        from ...drawing.axes import _axis, _blank, plain
+        from ...drawing.axes import _axis, _blank, plain, plain_names
         from ...drawing.figure import Figure
         from ...drawing.theme import BLUE, INK
         from ...runs.figures.names_apart import names_apart
@@ -85,9 +85,10 @@ class Collected:
             raise BadInput(f"no run here has both {x} and {y}; choose other metrics, or wait until a run has finished")
         fig, last = _blank("", axes[y]), points.groupby("who", sort=True).last()
         places = zip(*(_places(last[name], points[name], name) for name in (x, y)), strict=True)
-        names = names_apart(dict(zip((plain(who, 24) for who in last.index), places, strict=True)))
+        short = dict(zip(last.index, plain_names(last.index, 24), strict=True))
+        names = names_apart(dict(zip(short.values(), places, strict=True)))
         for who, runs in points.groupby("who", sort=True):
-            name, side = names[plain(who, 24)] if len(points) <= NAMED else ("", "top left")
+            name, side = names[short[who]] if len(points) <= NAMED else ("", "top left")
             fig.add_scatter(
                 x=runs[x], y=runs[y], text=[*[""] * (len(runs) - 1), name], mode="lines+markers+text",
                 customdata=[f"{plain(who)}: {plain(run)}" for run in runs.name], opacity=0.8, showlegend=False,

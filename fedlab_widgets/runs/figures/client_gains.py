@@ -6,7 +6,7 @@ import numpy as np
 import pandas as pd
 
 from ...core.errors import BadInput
-from ...drawing.axes import _blank, plain
+from ...drawing.axes import _blank, plain, plain_names
 from ...drawing.figure import Figure, keys
 from ...drawing.theme import BLUE, CARD, INK, SOFT, VERMILLION
 from ...parts.distribute.base import Distribute
@@ -87,7 +87,7 @@ def gains(run, against=None) -> Figure:
                            text=(f"{rows:+d}" if rows else "±0").replace("-", "−") + f" of {n:,}")
     low = min(shown.shared.min(), shown.own.min())
     fig.update_xaxes(title_text=_words(table, len(shown)), tickformat=".0%", range=[max(low - 0.05, -0.03), 1.03])
-    fig.update_yaxes(tickvals=list(at), ticktext=[plain(name, TICK) for name in shown.client], showgrid=False,
+    fig.update_yaxes(tickvals=list(at), ticktext=plain_names(shown.client, TICK), showgrid=False,
                      range=[len(shown) - 0.4, -0.6])
     fig.update_layout(hovermode="closest", margin_r=84, plot_bgcolor=CARD, showlegend=True)
     height = 19 * len(shown) + 148

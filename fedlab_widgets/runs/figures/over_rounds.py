@@ -122,7 +122,8 @@ def disparity(run: Run, x: str = "rounds") -> Plot:
     floor, chance = [0.0] * len(rounds.x), []
     for rank, atom in enumerate(ATOMS):
         (colour, edge), top = LOOKS[atom], _added(floor, columns[atom])
-        marks.append(Band(rounds.x, floor, top, edge, name=atom, colour=colour, opacity=0.4, rank=-rank))
+        opacity = 0.1 if last_of(columns[atom]) <= last_of(columns[f"chance, {atom}"]) else 0.4   # could be chance
+        marks.append(Band(rounds.x, floor, top, edge, name=atom, colour=colour, opacity=opacity, rank=-rank))
         chance.append(Points(rounds.x, _added(floor, columns[f"chance, {atom}"]), "line-ew", 8, colour=colour))
         floor = top
     if math.isfinite(last_of(chance[-1].y)):

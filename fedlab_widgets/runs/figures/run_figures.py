@@ -10,7 +10,7 @@ import pandas as pd
 from ...core.errors import BadInput
 from ...disparity import reading
 from ...disparity.reading import Client
-from ...drawing.axes import _axis, _blank, _legend, plain
+from ...drawing.axes import _axis, _blank, _legend, plain, plain_names
 from ...drawing.figure import Figure, keys
 from ...drawing.plotly_figure import plotly_figure
 from ...drawing.theme import CARD, COLOURS, INK, PATTERNS, SOFT
@@ -66,7 +66,7 @@ def partition(run, _):
     if "name" in run.clients:
         every = range(0, len(table), math.ceil(len(table) / 20))
         fig.update_xaxes(tickvals=list(every), tickangle=None,
-                         ticktext=[plain(run.clients["name"].iloc[i], TICK) for i in every])
+                         ticktext=plain_names(run.clients["name"].iloc[list(every)], TICK))
     for i, (kind, columns) in enumerate(kinds.items()):
         for j, column in enumerate(columns):
             fig.add_bar(x=table["client"], y=table[column], yaxis=f"y{i + 1}",
@@ -94,7 +94,7 @@ def clients(run, _):
         table[f"predicted {told.favourable}, {group}"] = [c.rates[g].positives for c in shown]
     for column in ("points", "low", "high"):
         table[column] = [getattr(gap, column) if gap else math.nan for gap in gaps]
-    first, second, good = (plain(n, TICK) for n in (told.gap.first.group, told.gap.second.group, told.favourable))
+    first, second, good = plain_names((told.gap.first.group, told.gap.second.group, told.favourable), TICK)
     fig = _blank("", _some(MOST_ROWS, len(told.clients)))
     fig.add_vline(x=0, line={"color": SOFT, "width": 1.5})
     rows = list(range(len(shown)))
@@ -109,7 +109,7 @@ def clients(run, _):
     alone = [i for i in rows if gaps[i] is None]
     fig.add_scatter(x=[0] * len(alone), y=alone, mode="text", text=["one group only"] * len(alone), showlegend=False,
                     textposition="middle right", hoverinfo="skip")
-    fig.update_yaxes(tickvals=rows, ticktext=[plain(name, TICK) for name in table["client"]], showgrid=False,
+    fig.update_yaxes(tickvals=rows, ticktext=plain_names(table["client"], TICK), showgrid=False,
                      range=[len(shown) - 0.4, -0.6])
     fig.update_xaxes(title_text=f"{first} − {second}, percentage points<br>(selection rate of “{good}”)")
     fig.update_layout(height=19 * len(shown) + 110, hovermode="closest")

@@ -16,6 +16,7 @@ from typing import Any
 from ...core.spec.part import catalogue
 from ...core.spec.saved_spec import CUSTOM_PARTS
 from ...experiments.experiment import Experiment
+from ...experiments.labels import method_label, part_label
 from ...experiments.supplied import SUPPLIED
 
 Settings = Mapping[str, Any]   # dotted path -> a value that JSON knows; of a part its name, and its fields below that
@@ -23,9 +24,12 @@ Settings = Mapping[str, Any]   # dotted path -> a value that JSON knows; of a pa
 FIRST = ("name", "aggregate", "attack.liars", "attack", "privatise", "encode", "local", "partition")   # in a name
 NO_NUMBERS = ("evaluate", "schema", CUSTOM_PARTS)   # readings change nothing that is read
 OWN_SETTINGS = {name: fields for (_, name), fields in SUPPLIED.items()}
-CALLED = {"lr": "learning "
-                "rate", "noise_multiplier": "noise", "lam": "lambda", "privatise": "privacy", "encode": "codec",
-          "net": "model", "task": "data"}
+CALLED = {"lr": "learning rate", "noise_multiplier": "noise", "lam": "lambda", "privatise": "privacy",
+          "encode": "codec", "net": "model", "task": "data", "epsilon": "ε"}
+# What the lab's first screen sets. These name a run that has no name of its own and no other run to differ from.
+CHOICES = ("name", "aggregate", "attack.liars", "attack", "privatise", "privatise.epsilon", "encode", "fairness",
+           "partition", "partition.clients", "rounds")
+FORCED = (("aggregate.weights", "uniform"), ("aggregate.denominator", "expected"))
 
 
 def settings(spec: Mapping[str, Any]) -> dict[str, Any]:
@@ -87,7 +91,7 @@ def _key(value: Any) -> Any:
 
 
 def names(runs: Sequence[Settings], apart: Iterable[str] = ()) -> list[str]:
-    """A name for each run that says what it is among the others: "median, 5 rounds" beside "mean, 9 rounds".
+    """A name for each run that says what it is among the others: "Median, 5 rounds" beside "Mean, 9 rounds".
 
     Of the settings that differ a name has those that are not as usual, and those without which it would be another
     run's name: a mean is told where there is a median and all else is the same. `apart`: settings that are told
@@ -95,9 +99,15 @@ def names(runs: Sequence[Settings], apart: Iterable[str] = ()) -> list[str]:
 
     >>> one = {"name": "fedavg", "aggregate": "mean", "attack.liars": (0, 1), "attack": "sign_flip"}
     >>> names([one, one | {"aggregate": "median"}, {"name": "fedavg", "aggregate": "mean", "attack.liars": None}])
-    ['mean, 2 malicious clients', 'median, 2 malicious clients', 'no attack']
+    ['Mean, 2 malicious clients', 'Median, 2 malicious clients', 'no attack']
     """
-    paths = sorted((p for p in differing(runs) if p.split(".")[0] not in apart), key=_rank)
+    runs = [_chosen(run) for run in runs]
+    paths = [path for path in differing(runs) if path.split(".")[0] not in apart]
+    if not paths:
+        paths = [path for path in CHOICES if any(path in run and _is_recipe(run.get("name")) for run in runs)]
+    elif "privatise" in paths and "privatise.epsilon" not in paths:
+        paths.append("privatise.epsilon")
+    paths.sort(key=_rank)
     rows = [tuple(_key(run.get(path, "")) for path in paths) for run in runs]
     twins: list[set[str]] = [set() for _ in runs]
     for i, path in enumerate(paths):
@@ -117,8 +127,25 @@ def names(runs: Sequence[Settings], apart: Iterable[str] = ()) -> list[str]:
         told = [said[path][_key(run[path])] for path in paths
                 if path in run and (path in twin or _key(run[path]) != usual.get(path, ""))
                 and not _other_is_given(run, path)]
-        found.append(", ".join(told) or str(run.get("name", "run")))
+        found.append(", ".join(told) or method_label(str(run.get("name", "run"))))
     return found
+
+
+def run_name(e: Experiment) -> str:
+    """What the user chose for an experiment, as the name of its run.
+
+    >>> run_name(Experiment().changed(**{"partition.clients": 500, "aggregate": "median"}))
+    'Median, 500 clients'
+    """
+    return names([settings(json.loads(e.to_json()))])[0]
+
+
+def _chosen(run: Settings) -> Settings:
+    """The settings without those that central DP forces on the mean."""
+    mechanism = catalogue("privatise").get(str(run.get("privatise")))
+    if mechanism is None or not mechanism.central:
+        return run
+    return {path: value for path, value in run.items() if (path, value) not in FORCED}
 
 
 def _other_is_given(run: Settings, path: str) -> bool:
@@ -126,7 +153,7 @@ def _other_is_given(run: Settings, path: str) -> bool:
 
     >>> names([{"privatise": "gaussian", "privatise.epsilon": epsilon, "privatise.noise_multiplier": noise}
     ...        for epsilon, noise in ((3, None), (None, 2))])
-    ['epsilon 3', 'noise 2']
+    ['ε 3', 'noise 2']
     """
     owner, _, field = path.rpartition(".")
     return run[path] is None and any(field in pair for shelf in catalogue().values() if run.get(owner) in shelf
@@ -149,6 +176,12 @@ def numbered(names: Sequence[Any]) -> list[int]:
 
 def _rank(path: str) -> int:
     return next((i for i, first in enumerate(FIRST) if path == first or path.startswith(f"{first}.")), len(FIRST))
+
+
+def _is_recipe(name: Any) -> bool:
+    from ...experiments.recipes import BOOK
+
+    return str(name) in BOOK
 
 
 @lru_cache(maxsize=128)
@@ -195,7 +228,13 @@ def _short(path: str, value: Any) -> str:
     if isinstance(value, bool):
         return called(path) if value else f"not {called(path)}"
     if path in ("rounds", "partition.clients"):
-        return f"{value:,} {called(path)}"
+        return f"{value:,} {called(path).removesuffix('s') if value == 1 else called(path)}"
+    if path == "name":
+        return method_label(str(value))
+    parts = catalogue().get(next(step for step in reversed(path.split(".")) if not step.isdigit()), {})
+    chosen = value if isinstance(value, tuple) else (value,)
+    if all(isinstance(name, str) and name in parts for name in chosen):
+        return " + ".join(part_label(parts[name]) for name in chosen)
     first = value[0] if isinstance(value, tuple) else value
     named = isinstance(first, str) and ("." not in path or any(first in shelf for shelf in catalogue().values())
                                         or isinstance(value, tuple))

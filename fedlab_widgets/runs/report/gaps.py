@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 import numpy as np
 
+from ...disparity.criteria import comparable
 from ...disparity.reading import Gap, Rate, gap
 
 LEVEL = 0.05   # the rate of false findings that intervals and tests allow
@@ -54,6 +55,18 @@ def signed_gap(table: np.ndarray, groups: Sequence[str], favourable: int | None)
     if len(groups) == 2 and found.gap.first.group == groups[0]:
         return gap(found.gap.second, found.gap.first)
     return found.gap
+
+
+def criterion_gap(table: np.ndarray, groups: Sequence[str], favourable: int | None,
+                  criterion: str) -> tuple[str, Gap | None]:
+    """The subset of samples in which a criterion has its largest gap, and `signed_gap` in it."""
+    if favourable is None or criterion == "parity":
+        return "", signed_gap(table, groups, favourable)
+    subsets = comparable(table, favourable, criterion)
+    among = next(iter(subsets), "")
+    found = signed_gap(subsets[among], groups, favourable) if subsets else None
+    pairs = math.comb(np.count_nonzero(table.sum((0, 2, 3))), 2)
+    return among, found and gap(found.first, found.second, simultaneous_z(pairs * len(subsets)))
 
 
 def simultaneous_z(comparisons: int) -> float:

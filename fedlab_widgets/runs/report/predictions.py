@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from ...core.errors import BadInput
-from ...core.events import Evaluated, Started
+from ...core.events import Evaluated, Event, Started
 from ...disparity.predictions import ATOMS, Predictions
 from ...disparity.private_tables import Private, reading_of
 from ...engine.build_world import rows_of
@@ -19,12 +19,18 @@ from ...parts.task.base import Task
 from ...parts.task.benchmarks.shipped import Adult
 
 if TYPE_CHECKING:
+    from ...experiments.experiment import Experiment
     from ..run import Run
 
 
 def of_run(run: Run) -> Predictions:
     """What `Run.predictions` returns."""
-    start, last = next((e for e in run.events if isinstance(e, Started)), None), _last(run)
+    return of_events(run.experiment, run.events, str(run.path))
+
+
+def of_events(experiment: Experiment, events: Sequence[Event], name: str = "the run") -> Predictions:
+    """The predictions of the last evaluation among the events of a run. Errors call the run `name`."""
+    start, last = next((e for e in events if isinstance(e, Started)), None), _last(events)
     if start is not None and start.kind != "classification":
         raise BadInput(f"Selection rates and the disparity decomposition need a classification task, and this task's "
                        f"kind is {start.kind}. See run.groups and run.clients for {start.metric} by group and client.")
@@ -32,16 +38,16 @@ def of_run(run: Run) -> Predictions:
         raise BadInput("Groups are compared on clients' validation samples, and this run has none. Set the task's "
                        "validation share above 0, or use fewer clients.")
     if start is None or last is None:
-        raise BadInput(f"{run.path} has no prediction counts (no round was evaluated, or the table was too large to "
+        raise BadInput(f"{name} has no prediction counts (no round was evaluated, or the table was too large to "
                        "record); resume it, or reduce evaluate.clients")
-    favourable = favourable_of(run.experiment.task, start.groups)
+    favourable = favourable_of(experiment.task, start.groups)
     if len(start.groups) < 2 or favourable is None:
-        raise BadInput(f"the task of {run.path} has no groups or no favourable label to compare; choose task=adult, or "
+        raise BadInput(f"the task of {name} has no groups or no favourable label to compare; choose task=adult, or "
                        "give from_arrays a group (from_file: sensitive) and two labels")
     names = {c["client"]: c.get("name") or c["client"] for c in start.clients}   # as the data call them, where they do
     clients = [names.get(i, i) for i in last.clients or ()]
     return Predictions(_table(last), start.groups, start.labels, favourable, clients,
-                       held_out=True, private=private_of(run), band=_band(run, last.round))
+                       held_out=True, private=_private(experiment, last), band=_band(events, last.round))
 
 
 def favourable_of(task: Task, groups: Sequence[str]) -> int | None:
@@ -65,20 +71,23 @@ def _table(event: Evaluated) -> np.ndarray:
 
 def private_of(run: Run) -> Private | None:
     """How a run released the tables of its last reading; None where it read its counts without noise."""
-    e, last = run.experiment, _last(run)
+    return _private(run.experiment, _last(run.events))
+
+
+def _private(e: Experiment, last: Evaluated | None) -> Private | None:
     part = next((part for part in reversed(e.evaluate.readings) if isinstance(part, Decomposition)), None)
     if part is None or part.epsilon is None or last is None:
         return None
     return Private(part.epsilon, part.delta, e.seed, last.round, reading_of(last.round, e.evaluate.every))
 
 
-def _last(run: Run) -> Evaluated | None:
-    return next((e for e in reversed(run.events) if isinstance(e, Evaluated) and e.counts is not None), None)
+def _last(events: Sequence[Event]) -> Evaluated | None:
+    return next((e for e in reversed(events) if isinstance(e, Evaluated) and e.counts is not None), None)
 
 
-def _band(run: Run, round: int) -> dict[str, tuple[float, float]] | None:
+def _band(events: Sequence[Event], round: int) -> dict[str, tuple[float, float]] | None:
     """What chance reached after a round; None where that was not recorded: it comes later than the counts."""
-    found = {name: value for e in run.events if isinstance(e, Evaluated) and e.round == round
+    found = {name: value for e in events if isinstance(e, Evaluated) and e.round == round
              for name, value in e.metrics.items() if value is not None}
     band = {atom: (found.get(f"{atom}_lo", math.nan), found.get(f"{atom}_hi", math.nan)) for atom in ATOMS}
     return None if any(math.isnan(end) for ends in band.values() for end in ends) else band

@@ -68,7 +68,7 @@ class Effect:
         """What lies across and what lies up."""
         if self.whom == "clients":
             return translate("Mean client accuracy (%)"), translate("Worst client accuracy (%)")
-        return translate("Gap between groups (points)"), translate("Accuracy (%)")
+        return translate("Parity gap (points)"), translate("Accuracy (%)")
 
     @property
     def keys(self) -> tuple[str, str, str, str]:

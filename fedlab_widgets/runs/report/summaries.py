@@ -11,9 +11,10 @@ import numpy as np
 from ...core.data.headline import Headline
 from ...core.events import Evaluated, Event, Started
 from ...core.language import numerals, translate
+from ...disparity.criteria import CRITERIA, RATES
 from ...disparity.reading import Gap, Rate, signed, wilson
 from ...experiments.experiment import Experiment
-from .gaps import lagging_client, signed_gap
+from .gaps import criterion_gap, lagging_client
 from .headline_metric import ON_TEST_SET, formatted, headline_of, last_evaluation
 from .predictions import favourable_of
 from .primary_metric import PrimaryMetric, client_values, group_values
@@ -93,7 +94,7 @@ def _against_majority(headline: Headline, accuracy: float, start: Started, last:
     return note, _joined(caveat, few)
 
 
-def disparity_summary(experiment: Experiment, events: Sequence[Event]) -> Summary:
+def disparity_summary(experiment: Experiment, events: Sequence[Event], criterion: str = "parity") -> Summary:
     """The signed gap between groups with its interval or, without groups, the spread across clients.
 
     It is empty for a method whose result is not a predictor, where the plot shows the method's own view.
@@ -112,8 +113,9 @@ def disparity_summary(experiment: Experiment, events: Sequence[Event]) -> Summar
     table = _counts(last)
     if len(start.groups) > 1 and table is not None:
         favourable = favourable_of(experiment.task, start.groups)
-        if gap := signed_gap(table, start.groups, favourable):
-            return _group_gap(gap, start, favourable, int((table.sum((0, 2, 3)) > 0).sum()))
+        subset, gap = criterion_gap(table, start.groups, favourable, criterion)
+        if gap:
+            return _group_gap(gap, start, favourable, int((table.sum((0, 2, 3)) > 0).sum()), criterion, subset)
     if (parity := last.metrics.get("parity_gap")) is not None and math.isfinite(parity):
         return Summary(translate("Parity gap"), translate("{points} points", points=numerals(f"{100 * parity:.1f}")),
                        translate("unsigned"), translate("The table of counts is too large to record, so the gap has "
@@ -124,17 +126,20 @@ def disparity_summary(experiment: Experiment, events: Sequence[Event]) -> Summar
     return _clients(start, last, metric)
 
 
-def _group_gap(gap: Gap, start: Started, favourable: int | None, among: int) -> Summary:
+def _group_gap(gap: Gap, start: Started, favourable: int | None, among: int, criterion: str, subset: str) -> Summary:
     points, low, high = (numerals(signed(value)) for value in (gap.points, gap.low, gap.high))
     rates = {"first": gap.first.group, "second": gap.second.group, "a": 100 * gap.first.rate,
              "b": 100 * gap.second.rate}
     what = (translate("Accuracy is {a:.1f}% for {first} and {b:.1f}% for {second}.", **rates) if favourable is None else
             translate("“{label}” is predicted for {a:.1f}% of {first} and {b:.1f}% of {second}.",
                       label=start.labels[favourable], **rates))
+    if subset:
+        what = translate("{rate}: {first} {a:.1f}%, {second} {b:.1f}%.", **rates,
+                         rate=translate(RATES[subset].capitalize()))
     pair = translate("These are the furthest apart of {n:,} groups; the interval allows for all pairs.",
                      n=among) if among > 2 else ""
     chance = "" if gap.clear else translate("With {n:,} samples, this could be chance.", n=gap.first.n + gap.second.n)
-    return Summary(translate("Accuracy gap") if favourable is None else translate("Parity gap"),
+    return Summary(translate("Accuracy gap") if favourable is None else translate(CRITERIA[criterion].gap),
                    translate("{points} points", points=points),
                    translate("{first} − {second}, 95% CI {low} to {high}", low=low, high=high, **rates),
                    _joined(what, pair, chance))
@@ -160,11 +165,14 @@ def _clients(start: Started, last: Evaluated, metric: PrimaryMetric) -> Summary:
         return summary._replace(text=translate("No client is significantly behind the others (5% level, adjusted for "
                                                "{n:,} clients).", n=len(values)))
     i, p = found
+    p, worst = max(math.ceil(1000 * p), 1) / 1000, min(values, key=values.__getitem__)
+    if names[i] != worst:
+        return summary._replace(text=translate(
+            "With n = {n:,}, that could be chance. But {name} ({own:.1f}%) is significantly behind (p ≤ {p:.3f}).",
+            name=names[i], own=100 * correct[i] / samples[i], n=int(samples[names.index(worst)]), p=p))
     return summary._replace(text=translate(
-        "Accuracy is {own:.1f}% for {name} (n = {n:,}) and {others:.1f}% for the others. That is unlikely to be chance "
-        "(p ≤ {p:.3f}, adjusted for {clients:,} clients).", name=names[i], own=100 * correct[i] / samples[i],
-        n=int(samples[i]), others=100 * (correct.sum() - correct[i]) / (samples.sum() - samples[i]),
-        p=max(math.ceil(1000 * p), 1) / 1000, clients=len(values)))
+        "That is significantly behind the others' {others:.1f}% (n = {n:,}, adjusted p ≤ {p:.3f}).", n=int(samples[i]),
+        others=100 * (correct.sum() - correct[i]) / (samples.sum() - samples[i]), p=p))
 
 
 def _spread(label: str, values: dict[str, float], metric: PrimaryMetric) -> Summary:

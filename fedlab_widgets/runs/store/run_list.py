@@ -239,7 +239,7 @@ def list_runs(folder: str | Path = "runs") -> pd.DataFrame:
         >>> for i, rule in enumerate([fl.Mean(), fl.Median()]):
         ...     _ = fl.run(quick.changed(aggregate=rule), out=f"{place}/{i}", progress=False)
         >>> sorted(list_runs(place).name)
-        ['mean', 'median']
+        ['Mean', 'Median']
     """
     import pandas as pd
 

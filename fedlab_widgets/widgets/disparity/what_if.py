@@ -11,6 +11,7 @@ import ipywidgets as w
 from IPython.display import HTML, display
 
 from ...disparity import reading, reading_html
+from ...disparity.criteria import CRITERIA
 from ...disparity.predictions import Predictions
 from ...disparity.private_tables import Private
 from ...parts.partition.by_group import ByGroup
@@ -22,6 +23,7 @@ from ..kit.controls import Scale, Slider
 from ..kit.explain import explained
 from ..kit.field_texts import spelled
 from ..kit.ipywidgets_7 import show
+from ..kit.pages import Folded
 from ..kit.style import Names
 
 PINNED = "The model did not change. Nobody's prediction changed."
@@ -38,8 +40,8 @@ HELP = {AS_IS: "the partition as it was evaluated",
 TERM = {BY_GROUP: "skew", MASKED: "masked", LABELS: "dirichlet alpha"}
 DRAWS = 200      # tables that the band of the clients as they were is made from: the one in a run's record
 FEW_DRAWS = 20   # tables a band is made from with three groups or more: each one is an optimisation, 2 ms and more
-FEW_SAID = (f" With three or more groups the null range uses {FEW_DRAWS} permutations here and up to {DRAWS} in a "
-            "run's history, so the two differ slightly.")
+FEW_SAID = (f" With three or more groups the null range uses {FEW_DRAWS} permutations for a new "
+            f"partition, and up to {DRAWS} for the original one.")
 REST = 0.3       # seconds without a move after which these are drawn, and the picture that stays in the notebook
 # A page shows the panel or the picture of it; one without a kernel would else say that it found no model.
 STILL = """<style>.jp-OutputArea:has(.fl-what-if) .fl-what-if-still,
@@ -82,6 +84,7 @@ class WhatIf(w.VBox):
 
     Use `WhatIf.of(run)` to create it from a run, an audit or a canonical example. The attributes `reading` and
     `partition` hold the fairness report and the partition that are shown, and `frozen` the original predictions.
+    `criterion` is the switch between demographic parity, equal opportunity and equalised odds.
 
     Args:
         counts: Prediction counts, shape [client, group, label, prediction], or a `Predictions` object, which also
@@ -117,12 +120,20 @@ class WhatIf(w.VBox):
         self._still = None   # where the picture stands, beneath the panel
         self._pinned = f"<p role=note class=fl-pinned>{PINNED}</p>{OWN * own}"
         self._many = len(self.frozen.groups) > 2
+        if self._many:
+            self._draws = FEW_DRAWS
         known, binary = self.frozen.truth_known, len(self.frozen.labels) == len(self.frozen.groups) == 2
         splits = [AS_IS, ALIKE, BY_GROUP, *[MASKED] * (known and binary), *[LABELS] * known]
         self.choice = w.ToggleButtons(options=[(NAMES[split], split) for split in splits], description="Partition",
                                       tooltips=[HELP[split] for split in splits],
                                       style={"button_width": "auto", "description_width": "initial"},
                                       layout={"width": "auto"})
+        self.criterion = w.ToggleButtons(options=[(CRITERIA[key].name, key) for key in self.frozen.criteria],
+                                         value=self.frozen.criterion, description="Criterion", layout={"width": "auto"},
+                                         style={"button_width": "auto", "description_width": "initial"})
+        self.criterion.layout.display = None if len(self.frozen.criteria) > 1 else "none"
+        self.details = w.HTML()
+        self.report = w.VBox([self.details])
         self._strengths = _strengths(len(self.frozen.groups))
         self.strength = w.VBox(layout={"min_height": "36px"})
         self.standing, self.hint, self.view = w.HTML(), w.HTML(), w.HTML(layout={"width": "auto"})
@@ -133,17 +144,20 @@ class WhatIf(w.VBox):
         Thread(target=lambda: import_module("scipy.special"), daemon=True).start()   # Dirichlet needs it: 0.1 s
         self._scale = self._widest()
         self.choice.observe(self._chosen, "value")
+        self.criterion.observe(self._judged, "value")
         for strength in self._strengths.values():
             strength.box.observe(self._moved, "value")
         self.train.on_click(self._train)
         super().__init__([
             _heading("Group fairness", "fairness report", "demographic parity difference", "confidence interval",
                      "demographic parity", "hidden attribute"),
-            self.standing, _heading("What if the partition were different?", "what-if analysis"),
+            explained(self.criterion, "demographic parity", "equal opportunity", "equalised odds"), self.standing,
+            _heading("What if the partition were different?", "what-if analysis"),
             w.HTML(self._pinned), explained(self.choice, "split"),
             self.hint, self.strength, train,
             _heading("Disparity decomposition", "disparity decomposition", "redundant", "unique", "masked",
-                     "global disparity", "local disparity", "bits", "null range"), self.view, Names()])
+                     "global disparity", "local disparity", "bits", "null range"), self.view,
+            Folded("Full report", self.report), Names()])
         self.add_class("fl-what-if")
         self._chosen()
         self.standing.value = reading_html.standing(self.reading)
@@ -172,38 +186,46 @@ class WhatIf(w.VBox):
     @property
     def _shown(self) -> Predictions:
         """The same people, held as is chosen."""
-        return self.frozen if self.choice.value == AS_IS else self.frozen.split(self.partition, self.seed)
+        judged = self.frozen.under(self.criterion.value)
+        return judged if self.choice.value == AS_IS else judged.split(self.partition, self.seed)
+
+    def _judged(self, _=None):
+        self._scale = self._widest()
+        self._moved()
+        self.standing.value = reading_html.standing(self.reading)
 
     def _chosen(self, _=None):
         kind = self.choice.value
         held = self._strengths.get(kind)
         self.strength.children = [explained(held, TERM[kind], name=held.box.description)] if held else []
         said = "." if kind == AS_IS else f"; {ANEW}."
-        said += FEW_SAID * (self._many and not self._shown.band)
+        said += FEW_SAID * (self._many and kind != AS_IS)
         self.hint.value = f"<p class=fl-hint>{NAMES[kind]}: {HELP[kind]}{said}</p>"
         self.train.disabled = kind == AS_IS
+        self.strength.layout.display = None if held else "none"
         self._moved()
 
     def _moved(self, _=None):
         """Show the parts; bands that take long, and the picture in the notebook, wait until the slider rests."""
-        draws = FEW_DRAWS if self._many else DRAWS if self.choice.value == AS_IS else self._draws
         try:
             loop = asyncio.get_running_loop()
         except RuntimeError:   # nobody could call back
-            return self._show(draws)
+            return self._show()
         if self._timer:
             self._timer.cancel()
         self._timer = loop.call_later(REST, self._rested)
-        self._show(0 if self._many else draws)
+        self._show(ranges=not self._many)
 
     def _rested(self):
         if self._many:
-            self._show(FEW_DRAWS)
+            self._show()
         if self._still is not None:
             self._still.update(HTML(self.picture()))
 
-    def _show(self, draws: int):
-        self.reading = reading.read(self._shown, draws)
+    def _show(self, ranges: bool = True):
+        draws = DRAWS if self.choice.value == AS_IS else self._draws   # the original has the reports' null range
+        self.reading = reading.read(self._shown, draws if ranges else 0)
+        self.details.value = reading_html.details(self.reading)
         self.view.value = reading_html.moving(self.reading, self._scale)
 
     def picture(self) -> str:
@@ -212,12 +234,12 @@ class WhatIf(w.VBox):
         split = NAMES[self.choice.value] + (f", {held.box.description} = {spelled(held.value)}" if held else "")
         return (f"{STILL}{split}</b><br>Run the cell to change the partition.</figcaption>"
                 f"{reading_html.standing(self.reading)}{self._pinned}"
-                f"{reading_html.moving(self.reading, self._scale)}</figure>")
+                f"{reading_html.moving(self.reading, self._scale)}{reading_html.details(self.reading)}</figure>")
 
     def _ipython_display_(self) -> None:
         """The panel, and beneath it the picture that a notebook shows when nobody runs it."""
         if self._many:
-            self._show(FEW_DRAWS)
+            self._show()
         show(self)
         self._still = display(HTML(self.picture()), display_id=True)
 
@@ -232,7 +254,7 @@ class WhatIf(w.VBox):
             ends.append(self.frozen.split(Masked(clients=max(n, 2), lam=1.0), self.seed))
         if len(self.frozen.groups) == 2:
             ends.append(self.frozen.split(ByGroup(clients=n, skew=0.9), self.seed))
-        found = (end.decomposition for end in ends)
+        found = (end.under(self.criterion.value).decomposition for end in ends)
         return max(d.unique + d.redundant + d.masked for d in found)
 
 

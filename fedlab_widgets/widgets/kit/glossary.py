@@ -147,7 +147,7 @@ GLOSSARY: dict[str, Word] = {
         "Raise the group skew from 0.5: redundant disparity grows."),
     "masked disparity": Word(
         "Masked disparity shows only when prediction and client are considered together. It counts only locally.",
-        "One client favours women and another men, so the overall rates are equal.",
+        "It arises when clients favour opposite groups, but also when all favour men and differ in their group mix.",
         "Choose the partition Masked disparity with λ near 1."),
     "bits": Word(
         "Disparity is measured as mutual information, in bits. One bit is the information in a fair coin flip.",
@@ -156,7 +156,7 @@ GLOSSARY: dict[str, Word] = {
     "null range": Word(
         "The null range covers the values that chance alone produces with this many samples. It comes from permuting "
         "the groups and, for redundant and masked disparity, the clients.",
-        "A value inside the null range could be chance. That does not prove fairness.",
+        "A part inside its null range is drawn faded: it could be chance. That does not prove fairness.",
         "Use fewer samples or more clients: the range widens."),
     "hidden attribute": Word(
         "A hidden sensitive attribute is not an input of the model, but other features can still reveal it.",

@@ -16,15 +16,16 @@ import math
 import struct
 import threading
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 import anywidget
 import numpy as np
 import traitlets
 
 from ...core.data.headline import Headline
+from ...core.events import Event
 from ...core.language import for_the_page, language, speaking, translate
 from ...drawing.theme import ATOMS, LINES
 from ...runs.report.primary_metric import PrimaryMetric
@@ -35,7 +36,9 @@ BITS = (*ATOMS, "global_disparity", "local_disparity")
 # "accuracy" and "client_accuracy" carry the primary metric, whichever it is: saved notebooks use these keys.
 FIELDS = ("round", "accuracy", "mean_client", "worst_client", "best_client", "loss", "train_loss", "headline", "beside",
           "apart", "apart_lo", "apart_hi", *BITS, *(f"{name}_{end}" for name in BITS for end in ("lo", "hi")),
-          "bytes_up", "bytes_down", "seconds", "epsilon", "time")
+          "bytes_up", "bytes_down", "seconds", "epsilon", "time",
+          *(f"{name}_{end}" for name in ATOMS for end in ("from", "to")))   # confidence intervals; lo and hi are null
+JUDGED = dict.fromkeys([name for name in FIELDS if name.startswith(("apart", *BITS))], math.nan)   # by a criterion
 COLUMNS = (*FIELDS, "worst_at")          # the place of the worst client in the list, for runs without client lines
 PER_ROUND = [COLUMNS.index(name) for name in ("bytes_up", "bytes_down", "seconds")]   # the page adds these up
 NAMED = 1000              # clients whose name, size and groups the page is told
@@ -43,11 +46,21 @@ GHOST_ROWS = 300
 SNAPSHOT = 95_000         # bytes; saved notebooks stay small
 REFRESH = 5.0             # seconds between snapshots
 ASKED = {"convergence": ("convergence", "primary metric", "worst client"), "loss": ("convergence",),
-         "gap": ("demographic parity", "confidence interval"), "clients": ("worst client",),
+         "gap": ("demographic parity", "equal opportunity", "equalised odds", "confidence interval"),
+         "clients": ("worst client",),
          "disparity": ("disparity decomposition", "unique", "redundant", "masked", "bits", "band"),
          "communication": ("communication", "codec"), "kinds": ("communication",),
          "epsilon": ("epsilon", "delta")}   # what each plot's title opens
 LIVE = ("starting", "preparing", "running", "stopping")     # in any other state the snapshot is renewed at once
+
+
+class Advice(NamedTuple):
+    """The sentence under the plots, and the label, tooltip and changes of its button, if it has one."""
+
+    text: str = ""
+    action: str = ""
+    about: str = ""
+    changes: dict[str, Any] | None = None
 
 
 @dataclass
@@ -69,6 +82,12 @@ class _Shown:
     headline: Headline | None = None
     rows: dict[int, dict] = field(default_factory=dict)
     packed: dict[int, np.ndarray] = field(default_factory=dict)
+    cause: str = ""
+    events: list[Event] = field(default_factory=list)   # its start and evaluations, for the other criteria
+    criterion: str = "parity"
+    criteria: list[tuple[str, str, str]] = field(default_factory=list)
+    judged: dict[str, dict[int, dict]] = field(default_factory=dict)   # by criterion and round; replaces `rows`
+    advice: dict[str, Advice] = field(default_factory=dict)
 
     @property
     def lines(self) -> int:
@@ -90,12 +109,13 @@ class _Shown:
         return {"number": self.number, "title": self.title, "rounds": self.rounds, "majority": majority,
                 "groups": self.groups, "about": self.about, "decomposes": self.decomposes,
                 "predicts": self.lead.predicts, "view": self.lead.view,
+                "criterion": self.criterion, "criteria": self.criteria,
                 "curves": [{"field": name, "label": translate(each.label), "percent": each.scale == "percent"}
                            for name, each in self.curves().items()],
                 "metric": None if self.metric.is_class_accuracy else {
                     "label": self.metric.title, "percent": self.metric.in_percent, "kind": self.metric.kind,
                     "direction": self.metric.direction},
-                "says": self.says, "baseline": self.baseline, "count": len(self.clients),
+                "says": self.says, "baseline": self.baseline, "cause": self.cause, "count": len(self.clients),
                 "lines": self.lines if lines is None else lines,
                 "ids": [int(c.get("client", i)) for i, c in enumerate(self.clients[:self.lines])],
                 "clients": [_client(c, i) for i, c in enumerate(self.clients[:named])]}
@@ -109,6 +129,9 @@ class _Shown:
         """Made once for a row: a full answer after 10 000 rounds must not hold the run up."""
         if number not in self.packed:
             row, out = self.rows[number], np.full(len(COLUMNS) + self.lines, np.nan, np.float32)
+            if self.criterion != "parity":
+                row = row | JUDGED
+            row = row | self.judged.get(self.criterion, {}).get(number, {})
             out[:len(FIELDS)] = [row.get(name, math.nan) for name in FIELDS]
             each = row.get("client_accuracy")
             if each is not None and not np.isnan(each).all():
@@ -128,6 +151,7 @@ class Board(anywidget.AnyWidget):
     told = traitlets.Dict().tag(sync=True)             # what the title of each plot opens
     views = traitlets.List().tag(sync=True)            # the method's own views: key, title, about, html
     sentences = traitlets.Dict().tag(sync=True)        # what the page says, in another language than English
+    criterion = traitlets.Unicode("parity")            # the fairness criterion that the user has chosen
 
     def __init__(self, **traits: Any) -> None:
         super().__init__(**traits)
@@ -138,6 +162,7 @@ class Board(anywidget.AnyWidget):
         self._anew = False                             # the next flush says everything
         self._status: dict = {"state": "idle", "text": "", "done": 0.0, "left": None, "headlines": [], "privacy": "",
                               "old": "", "kinds": []}
+        self.on_advice: Callable[[dict[str, Any]], object] | None = None   # runs the experiment with these changes
         self._language = language()
         self._said = True
         self._saved_at, self._stale = -math.inf, False
@@ -155,7 +180,7 @@ class Board(anywidget.AnyWidget):
 
     def begin(self, title: str, clients: list[dict], rounds: int, majority: float, groups: list[str], *,
               about: str = "", says: str | None = "", baseline: str = "", decomposes: bool = True, made: Any = None,
-              metric: PrimaryMetric = PrimaryMetric(), headline: Headline | None = None) -> None:
+              metric: PrimaryMetric = PrimaryMetric(), headline: Headline | None = None, cause: str = "") -> None:
         """Start showing a new run. The one shown before, if it had rows, stays as the grey ghost.
 
         Args:
@@ -171,13 +196,14 @@ class Board(anywidget.AnyWidget):
             made: The experiment, for `before` and `shown`.
             metric: The task's primary metric.
             headline: The metric of the convergence plot; by default the primary metric.
+            cause: A sentence on what the difference from the ghost is due to, where that could be mistaken.
         """
         with self._lock:
             if self._run.rows:
                 self._ghost = self._run
             self._run = _Shown(self._run.number + 1, str(title), [dict(c) for c in clients], int(rounds),
                                _number(majority), list(map(str, groups)), str(about), says, baseline, decomposes, made,
-                               metric, headline)
+                               metric, headline, cause=cause)
             self._fresh.clear()
             self._anew = True
 
@@ -232,6 +258,40 @@ class Board(anywidget.AnyWidget):
             self._run.packed.pop(number, None)
             self._fresh.add(number)
 
+    def keep(self, event: Event) -> None:
+        """Keep the start or an evaluation with the run that is shown."""
+        self._run.events.append(event)
+
+    def runs(self) -> list[_Shown]:
+        """The run that is shown, and its ghost if it has one."""
+        with self._lock:
+            return [self._run, *filter(None, [self._ghost])]
+
+    def judge_by(self, criterion: str, offered: list[tuple[str, str, str]]) -> None:
+        """Show the disparity of both runs under a criterion. offered: each one's key, name and gap's name."""
+        with self._lock:
+            if offered != self._run.criteria:
+                self._run.criteria, self._anew = offered, True
+            for run in self.runs():
+                if run.criterion != criterion:
+                    run.criterion, self._anew = criterion, True
+                    run.packed.clear()
+
+    def add_judged(self, run: _Shown, criterion: str, number: int, values: Mapping[str, float]) -> None:
+        """Add values that hold under one criterion to a round of one of `runs`."""
+        with self._lock:
+            run.judged.setdefault(criterion, {}).setdefault(number, {}).update(values)
+            run.packed.pop(number, None)
+            if run is self._run:
+                self._fresh.add(number)
+            else:
+                self._anew = True
+
+    def _advice(self, state: str) -> Advice:
+        """The advice is of a run's last round, so none is shown while it trains or is paused."""
+        advice = self._run.advice.get(self._run.criterion) if state not in (*LIVE, "paused") else None
+        return advice or Advice()
+
     def say(self, state: str, text: str, done: float = 0.0, left: float | None = None,
             headlines: Iterable[Sequence[str]] = (), old: str = "", rounds: int = 0, privacy: str = "",
             kinds: Iterable[tuple[str, str, int]] = ()) -> None:
@@ -242,11 +302,15 @@ class Board(anywidget.AnyWidget):
         (direction, kind of message, bytes).
         """
         left = None if left is None or not math.isfinite(left) else round(float(left), 1)
+        status: dict[str, Any]
         status = {"state": str(state), "text": str(text), "done": round(min(max(_number(done), 0.0), 1.0), 4)
                   if math.isfinite(_number(done)) else 0.0, "left": left,
                   "headlines": [[*each] for each in headlines], "privacy": privacy, "old": old,
                   "kinds": [[*each] for each in kinds], "rounds": int(rounds)}
         with self._lock:
+            advice = self._advice(state)
+            if advice.text:
+                status["advice"] = [advice.text, advice.action if self.on_advice and not old else "", advice.about]
             self._said = self._said and status == self._status
             self._status = status
 
@@ -282,9 +346,16 @@ class Board(anywidget.AnyWidget):
 
     def _asked(self, _widget, content, _buffers) -> None:
         self.answered.set()
-        if isinstance(content, dict) and content.get("op") == "sync":
+        op = content.get("op") if isinstance(content, dict) else None
+        if op == "sync":
             with self._lock, speaking(self._language):
                 self._send_full()
+        elif op == "criterion" and content.get("value") in [key for key, *_ in self._run.criteria]:
+            self.criterion = content["value"]
+        elif op == "advice" and not self._status["old"]:   # else the advice is for other settings
+            changes = self._advice(self._status["state"]).changes
+            if changes and self.on_advice:
+                self.on_advice(changes)
 
     def _send_rows(self) -> None:
         rows = self._run.pack(sorted(self._fresh), self._run.lines)

@@ -9,9 +9,11 @@ from typing import Any
 import numpy as np
 
 from ...core.activity import Loop
+from ...core.errors import BadInput
 from ...core.events import Evaluated, Event, RoundEnded, Started, Stopped, Warned
-from ...core.language import numerals, translate
+from ...core.language import numerals, translate, translate_label
 from ...experiments.experiment import Experiment
+from ...experiments.labels import method_label
 from ...experiments.paths import differences, value_at
 from ...experiments.supplied import hidden_fields, is_supplied
 from ...parts.evaluate.decomposition import Decomposition
@@ -38,8 +40,10 @@ def show(board: Board, event: Event, e: Experiment, baseline: str = "", start: S
         metric = PrimaryMetric.of([event])
         board.begin(e.name, event.clients, max(event.rounds, e.rounds),   # the run may have been extended since
                     metric.baseline, event.groups, about=data(e), says="" if baseline else compared(board.before(), e),
-                    baseline=baseline, made=e, metric=metric, headline=headline_of(e, [event]),
+                    baseline=baseline, cause=_cause(board.before(), e), made=e, metric=metric,
+                    headline=headline_of(e, [event]),
                     decomposes=any(isinstance(part, Decomposition) for part in e.evaluate.readings))
+        board.keep(event)
     elif isinstance(event, RoundEnded):
         board.add({"round": event.round, "bytes_up": event.bytes_up, "bytes_down": event.bytes_down,
                    "seconds": event.seconds if event.simulated is None else event.simulated,
@@ -57,6 +61,16 @@ def show(board: Board, event: Event, e: Experiment, baseline: str = "", start: S
             row["apart"] = (groups[board.groups[1]] - groups[board.groups[0]] if len(board.groups) == 2 else
                             max(groups.values()) - min(groups.values()))
         board.add(row)
+        board.keep(event)
+
+
+def _cause(former: Experiment | None, e: Experiment) -> str:
+    """Beside a reconstruction, a loss of accuracy would be taken for the effect of the attack."""
+    if former is None or former.probe == e.probe or not any(probe.curious for probe in e.probe):
+        return ""
+    if former.local == e.local:
+        return translate("The server's attack only observes, and does not change the model.")
+    return translate("The runs differ in local training; the server's attack only observes.")
 
 
 def _apart(counts: np.ndarray, groups: Sequence[str], e: Experiment) -> dict[str, float]:
@@ -112,33 +126,59 @@ def data(e: Experiment) -> str:
 
 
 def compared(former: Experiment | None, e: Experiment) -> str | None:
-    """How an experiment differs from the former one, in words: empty on other data, None if more than `NAMED`
-    settings differ.
+    """How an experiment differs from the former one, in words: empty on other data, None if the user changed more
+    than `NAMED` settings. What a choice brought with it does not count.
 
     >>> from fedlab_widgets import Experiment, Median
     >>> compared(Experiment(), Experiment(aggregate=Median(), rounds=20))
     'Aggregator: Mean → Median; Rounds: 30 → 20'
     """
-    says, objects = [], set()
-    alike = former is not None and data(former) == data(e)
-    for name in type(e).model_fields if alike else ():
-        for path, new in differences(getattr(former, name), getattr(e, name), name):
-            if path == "name":   # the title says it
-                continue
-            old, (holder, field) = value_at(former, path), _holder(e, path)
+    if former is None or data(former) != data(e):
+        return ""
+    says = {}
+    for name in type(e).model_fields:
+        for path, _ in differences(getattr(former, name), getattr(e, name), name):
+            holder, field = _holder(e, path)
             if field in hidden_fields(holder):   # the user's object is compared as a whole
                 path = path.rpartition(".")[0]
-                if path in objects:
-                    continue
-                objects.add(path)
-                old, new, (holder, field) = value_at(former, path), value_at(e, path), _holder(e, path)
-            called = field_texts.label(holder, field)
-            before, now = numerals(field_texts.brief(old)), numerals(field_texts.brief(new))
-            if is_supplied(new) and before == now:
-                says.append(translate("{name} was changed", name=now))
-            else:
-                says.append(f"{called}: {before} → {now}")
-    return "; ".join(says) if len(says) <= NAMED else None
+            if path != "name":   # the title says it
+                says[path] = _change(former, e, path)
+    chosen = [path for path in says if not _follows(former, e, path)] or list(says)
+    if len(chosen) > NAMED and former.name != e.name and (brought := _of_method(former, e, chosen)):
+        methods = (translate_label(method_label(each.name)) for each in (former, e))
+        says["name"] = f"{translate('Method')}: {' → '.join(methods)}"
+        chosen = ["name", *(path for path in chosen if path not in brought)]
+    return "; ".join(says[path] for path in chosen) if len(chosen) <= NAMED else None
+
+
+def _change(former: Experiment, e: Experiment, path: str) -> str:
+    before, now = (numerals(field_texts.brief(value_at(each, path))) for each in (former, e))
+    if is_supplied(value_at(e, path)) and before == now:
+        return translate("{name} was changed", name=now)
+    return f"{field_texts.label(*_holder(e, path))}: {before} → {now}"
+
+
+def _follows(former: Experiment, e: Experiment, path: str) -> bool:
+    """Whether a field of the aggregator changed because another choice, in one of the two runs, requires its value."""
+    if not path.startswith("aggregate."):
+        return False
+    try:
+        e.changed(**{path: value_at(former, path)})
+        former.changed(**{path: value_at(e, path)})
+    except BadInput:
+        return True
+    return False
+
+
+def _of_method(former: Experiment, e: Experiment, paths: Sequence[str]) -> list[str]:
+    """The settings that came with a choice of method. Other clients or rounds stay differences of their own."""
+    from ...experiments.recipes import BOOK  # a lab opens without importing the recipes
+
+    if former.name not in BOOK or e.name not in BOOK:
+        return []
+    slots = {slot for slot in type(e).model_fields if slot not in ("partition", "rounds", "attack", "seed")
+             and all(getattr(each, slot) == getattr(BOOK[each.name].experiment, slot) for each in (former, e))}
+    return [path for path in paths if path.partition(".")[0] in slots]
 
 
 def _holder(e: Experiment, path: str) -> tuple[type, str]:

@@ -7,12 +7,13 @@ from functools import partial
 from html import escape
 
 import ipywidgets as w
+import traitlets
 
 from ...core.errors import BadInput
 from ...core.threads import aside
 from ...disparity.reading import withheld
-from ...experiments.labels import method_label
 from ...parts.task.base import Task
+from ...runs.report.differences import run_name
 from ...runs.report.headline import by_group
 from ...runs.run import Run
 from ...runs.sample_errors import slices_in_steps
@@ -29,16 +30,19 @@ class GroupsPage(w.VBox):
     """`show(run)` reads a run that has ended. on_train: called with the partition of "Train on this split"."""
 
     children: Sequence[w.Widget]
+    criterion = traitlets.Unicode("parity")   # kept from run to run
 
     def __init__(self, on_train: Callable[[object], None]):
         self.on_train = on_train
         self.told: Run | None = None
         self.slices: SliceFinder | None = None
+        self._panel: WhatIf | None = None
         super().__init__([w.HTML("<p>Start a run to see its fairness report.</p>")])
 
     def show(self, run: Run) -> None:
         """Read the run's last counts; where there is nothing to compare, say why."""
         self.told, old, self.children = run, self.children, []
+        self._panel = None
         close_all(old)
         self.slices = SliceFinder(partial(slices_in_steps, run))
         try:
@@ -48,9 +52,18 @@ class GroupsPage(w.VBox):
                              self.slices]
             return
         revealed = w.HTML()
-        about = f"Run “{method_label(run.experiment.name)}” on {brief(run.experiment.task)}."
-        self.children = [w.HTML(f"<p>{escape(about)}</p>"), revealed, panel, self.slices, *pictures(run)]
+        about = f"Run “{run_name(run.experiment)}” on {brief(run.experiment.task)}."
+        self._panel = panel
+        self._follow()
+        panel.criterion.observe(lambda change: self.set_trait("criterion", change.new), "value")
+        panel.report.children = (*panel.report.children, revealed)
+        self.children = [w.HTML(f"<p>{escape(about)}</p>"), panel, self.slices, *pictures(run)]
         aside(self._reveal, run.experiment.task, revealed)
+
+    @traitlets.observe("criterion")
+    def _follow(self, _: object = None) -> None:
+        if self._panel is not None and self.criterion in self._panel.frozen.criteria:
+            self._panel.criterion.value = self.criterion
 
     def _reveal(self, task: Task, line: w.HTML) -> None:
         """How well the other columns tell the attribute that the model was not given: a second of work."""

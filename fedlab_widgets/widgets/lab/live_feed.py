@@ -15,6 +15,7 @@ from ..runs.baselines import BaselineFirst
 from ..runs.runner import AT_WORK, Phase
 from . import board_feed
 from .board import Board
+from .fairness_feed import FairnessFeed
 from .method_views import MethodViews
 
 
@@ -33,7 +34,8 @@ class LiveFeed:
                  flush_panels: Callable[[bool], bool], turned: Callable[[Phase, bool], None]) -> None:
         self.board, self.training = board, training
         self._hear, self._flush_panels, self._turned = hear, flush_panels, turned
-        self.views = MethodViews(board)
+        self.views, self._fairness = MethodViews(board), FairnessFeed(board)
+        self._criterion = "parity"   # of the headlines
         self.seen = 0   # events of the current run that have been drawn
         self._shown: tuple[int, Phase] | None = None   # the runner's number of that run, and its phase
         self._start: Started | None = None
@@ -69,7 +71,9 @@ class LiveFeed:
                 self._turned(phase, False)   # first: whoever sees a run in progress may press Pause
             if changed and phase is Phase.FAILED and not events:
                 board_feed.blank(self.board, made)
-            self._summarise(events[:count], fresh, made, changed)
+                self.views.clear()
+            before, self._criterion = self._criterion, self._fairness.flush(ended=phase not in AT_WORK)
+            self._summarise(events[:count], fresh, made, changed or before != self._criterion)
             old = "" if phase in AT_WORK else board_feed.outdated(self.board.shown(), cut(settings))
             board_feed.say(self.board, events, phase, made.rounds if events else settings.rounds,
                            runner.seconds_a_round, self._headlines, old, runner.under_way, self._notes,
@@ -99,7 +103,7 @@ class LiveFeed:
 
     def _summarise(self, events: Sequence[Event], fresh: Sequence[Event], made: Experiment, changed: bool) -> None:
         if changed or any(isinstance(event, (Started, Evaluated)) for event in fresh):
-            self._headlines = convergence_summary(made, events), disparity_summary(made, events)
+            self._headlines = convergence_summary(made, events), disparity_summary(made, events, self._criterion)
         rounds = sorted({event.round for event in fresh if isinstance(event, (RoundEnded, Evaluated)) and event.round})
         if rounds or len(events) == len(fresh):
             notes = against_full_tuning(events), board_feed.show_privacy(self.board, made, events, rounds)

@@ -11,6 +11,8 @@ from ...core.events import Event, Started
 from ...experiments.experiment import Experiment
 from ...experiments.remedies import remedies
 from ...runs.report.headline import made_by
+from ..runs.runner import Phase
+from .board_feed import data
 
 NAMES = ("server_view", "made", "border", "remedy_view")   # cached properties of the lab, the most specific first
 
@@ -26,8 +28,19 @@ class RunViews:
         arrange: Puts `made()` into that box.
     """
 
-    def __init__(self, lab: object, screen: w.Box, arrange: Callable[[], None]) -> None:
+    def __init__(self, lab: Any, screen: w.Box, arrange: Callable[[], None]) -> None:
         self._lab, self._screen, self._arrange = lab, screen, arrange
+        self._showing = False   # whether the panels hold something of a run
+        self._link: w.link | None = None   # between the criteria of the board and of the Fairness page
+        if not lab.lesson and not any(path.startswith("fairness") for path in lab.form.host.fixed):
+            lab.board.on_advice = lab._try
+        lab.form.observe(self._edited, "experiment")
+
+    def _edited(self, _: object) -> None:
+        """The mitigation's panel does not name its data, so it is hidden while the settings have other data."""
+        panel = vars(self._lab).get("remedy_view")
+        if panel is not None and panel.told is not None:
+            panel.layout.display = None if data(panel.told.experiment) == data(self._lab.experiment) else "none"
 
     def made(self) -> list[Any]:
         """The panels that exist."""
@@ -39,15 +52,22 @@ class RunViews:
                       any("points" in client for client in event.clients), remedies(e))
             panels = [getattr(self._lab, name) for name, wanted in zip(NAMES, needed, strict=True) if wanted]
             self._stage(panels[0] if any(needed[:3]) and len(event.groups) < 2 else None)
+            self._showing = True
             self._arrange()
         for panel in self.made():
             panel.hear(event)
 
     def flush(self) -> None:
+        lab = self._lab
+        if self._showing and lab.runner.phase is Phase.FAILED and not lab.runner.events:   # the plots were cleared
+            self.clear()
+        if self._link is None and "groups" in vars(lab):
+            self._link = w.link((lab.board, "criterion"), (lab.groups, "criterion"))
         for panel in self.made():
             panel.flush()
 
     def clear(self) -> None:
+        self._showing = False
         self._stage(None)
         for panel in self.made():
             panel.clear()

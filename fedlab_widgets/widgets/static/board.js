@@ -5,7 +5,7 @@ const axes = () => ({
   rounds: { unit: translate("round"), entry: translate("by round") }, mb: { unit: "MB", entry: translate("by MB") },
   seconds: { unit: "s", entry: translate("by seconds") }, time: { unit: translate("time"), entry: translate("by virtual time") } });
 
-function cards(st, env, model) {
+function cards(st, env, model, criterion) {
   const [metric, losses, parts, gap, clients, bytes, kinds, epsilon] = [convergence, loss, decomposition, groupGap,
     clientSpread, communication, messageKinds, privacyBudget].map((plot) => plot(st, env));
   const offered = (...plots) => plots.filter((plot) => plot.offered());
@@ -29,7 +29,7 @@ function cards(st, env, model) {
   return [
     { key: "convergence", title: translate("Convergence"), plots: () => offered(metric, losses),
       headline: () => headline(0, st.run.curves[0].label) },
-    { key: "disparity", title: translate("Disparity decomposition"), plots: middle,
+    { key: "disparity", title: translate("Disparity decomposition"), plots: middle, control: criterion,
       headline: () => headline(1, parts.offered() ? translate("Parity gap") : st.metricName()) },
     { key: "communication", title: translate("Communication"), plots: () => offered(bytes, kinds, epsilon), headline: traffic }];
 }
@@ -44,10 +44,35 @@ function comparison(st, v) {
   };
   const curve = st.sharedCurve(), by = curve && change(curve.field), apart = change("apart");
   if (!known(by)) return "";
+  // A negative gap that grows would read as an improvement, so both values are given.
+  const now = v.now.apart[lastKnown(v.now.apart)], was = now - apart;
+  const moved = st.hasClasses() && Math.min(was, now) < 0 ? `${signed(100 * was, 1)} → ${points(now)}` : gapText(st, apart);
   const changes = [`${curve.label} ${curve.percent ? points(by) : (by > 0 ? "+" : "") + significant(by)}`,
-    ...(known(apart) ? [translate("gap between groups {change}", { change: gapText(st, apart) })] : [])].join(", ");
-  return st.run.baseline ? translate("{changes} against the baseline ({baseline}).", { changes, baseline: st.run.baseline })
+    ...(known(apart) ? [translate("gap between groups {change}", { change: moved })] : [])].join(", ");
+  const said = st.run.baseline ? translate("{changes} against the baseline ({baseline}).", { changes, baseline: st.run.baseline })
     : translate("{changes} against the previous run ({says}).", { changes, says: st.run.says || translate("same settings") });
+  return st.run.cause ? `${said} ${st.run.cause}` : said;
+}
+
+// The switch between fairness criteria, and the sentence on what the decomposition means with its button.
+function makeFairness(model) {
+  const name = translate("Fairness criterion"), criterion = tag("select", { class: "flb-criterion", "aria-label": name, title: name });
+  const text = tag("p"), button = tag("button", { type: "button" }), node = tag("div", { class: "flb-advice" }, text, button);
+  criterion.addEventListener("change", () => model.send({ op: "criterion", value: criterion.value }));
+  button.addEventListener("click", () => model.send({ op: "advice" }));
+  let shown = "";
+  function draw({ run: { criteria = [], criterion: chosen }, say: { advice = ["", "", ""] } }) {
+    if (shown !== (shown = JSON.stringify([criteria, chosen]))) {
+      criterion.replaceChildren(...criteria.map(([value, label, gap]) => tag("optgroup", { label }, tag("option", { value }, gap))));
+      criterion.value = chosen;
+    }
+    criterion.hidden = criteria.length < 2;
+    put(text, advice[0]);
+    put(button, advice[1]);
+    Object.assign(button, { title: advice[2], hidden: !advice[1] });
+    node.hidden = !advice[0];
+  }
+  return { criterion, node, draw };
 }
 
 function makeHead(env) {
@@ -84,7 +109,8 @@ function render({ model, el }) {
   const st = makeStore(), root = tag("section", { class: "flb", "aria-label": translate("Live results") });
   const env = { axis: "rounds", expanded: "", view: viewOf(st, "rounds"), colours: null, at: null, who: -1,
     group: `flb-sync-${++serial}`, redraw: schedule, help: (plot) => model.get("told")[plot.key] || plot.about };
-  const head = makeHead(env), all = cards(st, env, model).map((card) => makeCard(card, st, env));
+  const head = makeHead(env), fairness = makeFairness(model);
+  const all = cards(st, env, model, fairness.criterion).map((card) => makeCard(card, st, env));
   const lost = tag("p", { class: "flb-lost", role: "alert", hidden: "" }), against = tag("p", { class: "flb-against" });
   let frame = 0, draws = 0, pointing = 0;
 
@@ -103,6 +129,7 @@ function render({ model, el }) {
     env.view = viewOf(st, env.axis);
     head.draw(st, env.view);
     root.classList.toggle("flb-old", Boolean(st.say.old));
+    fairness.draw(st);
     all.forEach((card) => card.draw());
     put(against, comparison(st, env.view));
     Object.assign(root.dataset, { state: st.say.state, gaps: st.gaps, seq: st.seq ?? -1, run: st.run.number,
@@ -116,7 +143,7 @@ function render({ model, el }) {
     schedule();
   }
 
-  root.append(head.node, tag("div", { class: "flb-grid" }, ...all.map((card) => card.node)), lost, against);
+  root.append(head.node, tag("div", { class: "flb-grid" }, ...all.map((card) => card.node)), lost, against, fairness.node);
   el.append(root);
   try { st.snapshot(model.get("snapshot")); } catch { /* an old or cut snapshot: wait for the kernel */ }
   recolour();

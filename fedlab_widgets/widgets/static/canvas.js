@@ -72,13 +72,13 @@ function words(g, text, x, y, colour, plate, align = "left") {
   g.restore();
 }
 
-function area(u, g, xs, low, high, colour) {
+function area(u, g, xs, low, high, colour, alpha = 0.22) {
   const at = xs.map((_, i) => i).filter((i) => known(low[i]) && known(high[i]));
   g.beginPath();
   for (const i of at) g.lineTo(u.valToPos(xs[i], "x", true), u.valToPos(high[i], "y", true));
   for (const i of at.reverse()) g.lineTo(u.valToPos(xs[i], "x", true), u.valToPos(low[i], "y", true));
   g.fillStyle = colour;
-  g.globalAlpha = 0.22;
+  g.globalAlpha = alpha;
   g.fill();
   g.globalAlpha = 1;
 }
@@ -89,8 +89,8 @@ const fontOf = (r) => `500 ${11 * zoom * r}px system-ui, sans-serif`;
 function swatch(colour, width, dash, pattern = "") {
   const paint = `var(--flb-${colour})`;
   const mark = pattern
-    ? `<rect x="1" y="1" width="14" height="9" fill="${paint}" fill-opacity="${pattern === "full" ? 0.8 : 0.3}"
-        stroke="${paint}" ${pattern === "dots" ? 'stroke-dasharray="2 2"' : ""}/>`
+    ? `<rect x="1" y="1" width="14" height="9" fill="${paint}" fill-opacity="${{ full: 0.8, faded: 0.12 }[pattern] ?? 0.3}"
+        stroke="${pattern === "faded" ? "none" : paint}" ${pattern === "dots" ? 'stroke-dasharray="2 2"' : ""}/>`
       + (pattern === "rise" ? `<path d="M1 10l8-9M7 10l8-9" stroke="${paint}"/>` : "")
     : `<path d="M0 5.5H16" stroke="${paint}" stroke-width="${width}" stroke-dasharray="${dash}"/>`;
   const box = document.createElement("span");

@@ -1,4 +1,5 @@
 // One card of the board: a title, a headline, and one of its plots with a legend and, when expanded, a table.
+//   card.control, if any, stands beside the headline
 //   card.key, card.title, card.headline() -> [label, value, note, text], card.plots() -> those offered, the default first
 // A plot with `html` needs no canvas; one with `about` is a method's own view, and replaces the headline.
 
@@ -9,7 +10,8 @@ function makeCard(card, st, env) {
   const expand = tag("button", { type: "button", class: "flb-expand", "aria-controls": `${id}-t` });
   const label = tag("span"), value = tag("strong"), note = tag("p", { class: "flb-note" }), text = tag("p", { class: "flb-about" });
   const read = tag("p", { class: "flb-read", id: `${id}-r` });
-  const summary = tag("div", { class: "flb-summary" }, tag("p", { class: "flb-value" }, label, " ", value), note, text, read);
+  const summary = tag("div", { class: "flb-summary" }, ...(card.control ? [card.control] : []),
+    tag("p", { class: "flb-value" }, label, " ", value), note, text, read);
   const box = tag("div", { class: "flb-canvas", tabindex: "0", role: "group", "aria-roledescription": translate("plot"),
     "aria-describedby": `${id}-r` });
   const own = tag("div", { class: "flb-own", tabindex: "0", role: "group" }), legend = tag("ul", { class: "flb-legend" });

@@ -102,28 +102,35 @@ function decomposition(st, env) {
   const p = () => env.colours, TINT = { redundant: "orange", unique: "blue", masked: "purple" };
   const floors = (v) => ({ redundant: v.now.low.map(() => 0), unique: v.now.low, masked: v.now.mid });
 
-  // Where each part would end if it were as large as chance alone makes it.
-  function chance(v) {
-    const base = floors(v);
-    const end = (a) => (hi, i) => (known(hi) && known(base[a][i]) ? base[a][i] + hi : null);
-    return Object.fromEntries(ATOMS.map((a) => [a, v.now[`${a}_hi`].map(end(a))]));
+  // Whether a part could be chance in each round. Null ranges exist for some rounds only; the next one applies.
+  function byChance(v, a) {
+    const ends = v.now[`${a}_hi`], within = [];
+    for (let i = v.now.n - 1, end = ends[lastKnown(ends)]; i >= 0; i--) {
+      end = ends[i] ?? end;
+      within[i] = known(end) && known(v.now[a][i]) && v.now[a][i] <= end;
+    }
+    return within;
   }
+  const faded = (v) => ATOMS.filter((a) => byChance(v, a).some((within, i) => within && v.now[a][i] > 0));
   function over(u) {
-    const v = env.view, r = dpr(), g = u.ctx, tops = chance(v);
+    const v = env.view, r = dpr(), g = u.ctx, tops = { redundant: v.now.low, unique: v.now.mid, masked: v.now.top };
+    const at = v.now.x.map((_, i) => i).filter((i) => known(v.now.top[i]));
+    const midway = (k, other) => u.valToPos((v.now.x[at[k]] + v.now.x[at[other] ?? at[k]]) / 2, "x", true);
+    for (const a of faded(v)) {
+      const within = byChance(v, a);
+      g.save();
+      g.beginPath();
+      at.forEach((i, k) => within[i] && g.rect(midway(k, k - 1), u.bbox.top, midway(k, k + 1) - midway(k, k - 1), u.bbox.height));
+      g.clip();
+      area(u, g, v.now.x, floors(v)[a], tops[a], p().card, 0.78);
+      line(u, g, v.now.x, tops[a], p().card, 2, [2, 2]);
+      g.restore();
+    }
     inside(u, () => {
       line(u, g, v.ghost.x, v.ghost.top, p().card, 3, []);   // a light path keeps the grey line clear of patterns
       ghostLine(u, g, env, v.ghost.top);
-      for (const a of ATOMS) {
-        v.now.x.forEach((x, i) => {
-          if (!known(tops[a][i])) return;
-          const px = u.valToPos(x, "x", true), py = u.valToPos(tops[a][i], "y", true);
-          g.fillStyle = p().card;
-          g.fillRect(px - 5 * r, py - 1.75 * r, 10 * r, 3.5 * r);
-          g.fillStyle = p().fg;
-          g.fillRect(px - 4 * r, py - 0.75 * r, 8 * r, 1.5 * r);
-        });
-      }
     });
+    u.root.dataset.faded = faded(v).join(" ");
     const i = env.at !== null && known(v.now.top[env.at]) ? env.at : lastKnown(v.now.top);
     if (i >= 0) brackets(u, g, r * zoom, v, i);
   }
@@ -148,9 +155,11 @@ function decomposition(st, env) {
     }
   }
   function withinChance(v, i) {
-    const within = ATOMS.filter((a) => known(v.now[`${a}_hi`][i]) && v.now[a][i] <= v.now[`${a}_hi`][i]);
+    const within = ATOMS.filter((a) => v.now[a][i] > 0 && byChance(v, a)[i]);
     return within.length ? ` ${translate("Within the null range: {names}.", { names: translated(...within).join(", ") })}` : "";
   }
+  const withInterval = (v, a, i) => bits(v.now[a][i]) + (known(v.now[`${a}_to`][i]) && v.now[`${a}_to`][i] > 0
+    ? ` (${translate("{low} to {high}", { low: plain(v.now[`${a}_from`][i], 3), high: plain(v.now[`${a}_to`][i], 3) })})` : "");
   return {
     key: "disparity", name: translate("Parts"), title: translate("Disparity decomposition"), over, gutter: 44,
     offered: () => st.run.predicts && st.hasClasses() && (st.run.groups.length > 1 || !st.run.title && !st.run.groups.length)
@@ -159,16 +168,16 @@ function decomposition(st, env) {
     series: () => [...ATOMS].reverse().map((a, i) => ({ stroke: () => p()[TINT[a]], width: 1.3,
       fill: i === 2 ? () => p().hatch.redundant : undefined })),
     bands: () => [{ series: [1, 2], fill: () => p().hatch.masked }, { series: [2, 3], fill: () => p().hatch.unique }],
-    range: () => fromZero([env.view.now.top, env.view.ghost.top, ...Object.values(chance(env.view))], 0.04),
+    range: () => fromZero([env.view.now.top, env.view.ghost.top], 0.04),
     ticks: compact, unit: translate("bits"),
     legend: () => [[translate("unique"), "blue", 0, "", "full"], [translate("redundant"), "orange", 0, "", "rise"],
       [translate("masked"), "purple", 0, "", "dots"],
-      ...(recorded(env.view.now.unique_hi) ? [[translate("null range"), "fg", 1.5, "0 4 8 4"]] : []),
+      ...(faded(env.view).length ? [[translate("faded: could be chance"), "soft", 0, "", "faded"]] : []),
       ...ghostKey(st, env.view.ghost.top)],
     read: (v, i) => (!known(v.now.top[i]) ? notEvaluated()
-      : `${ATOMS.map((a) => `${translate(a)} ${bits(v.now[a][i])}`).join(", ")} ${translate("bits")}.${withinChance(v, i)}`),
+      : `${ATOMS.map((a) => `${translate(a)} ${withInterval(v, a, i)}`).join(", ")} ${translate("bits")}.${withinChance(v, i)}`),
     head: () => translated(...ATOMS, "global", "local", "null range"),
-    cells: (v, i) => [...ATOMS.map((a) => bits(v.now[a][i])), bits(v.now.mid[i]),
+    cells: (v, i) => [...ATOMS.map((a) => withInterval(v, a, i)), bits(v.now.mid[i]),
       bits(known(v.now.top[i]) ? v.now.top[i] - v.now.low[i] : null), ATOMS.map((a) => bits(v.now[`${a}_hi`][i])).join(", ")],
   };
 }
@@ -217,12 +226,13 @@ function clientSpread(st, env) {
     series: () => [...Array.from({ length: st.run.lines }, (_, i) => ({ stroke: () => p()[TINTS[i % TINTS.length]], width: 1,
       alpha: 0.6, dash: DASHES[Math.floor(i / TINTS.length) % 3] })), { stroke: () => p().fg, width: 2 }],
     data: (v) => [...v.now.clients, v.now.mean_client],
-    range: () => padded([...summary(env.view), env.view.ghost.worst_client], st.inPercent()),
+    range: () => padded([...summary(env.view), env.view.ghost.worst_client, env.view.ghost.mean_client], st.inPercent()),
     ticks: (v) => (st.inPercent() ? percentTick(v) : compact(v)),
     under: (u) => inside(u, (g) => {
       const { now, ghost } = env.view;
       if (banded()) area(u, g, now.x, now.worst_client, now.best_client, p().sky);
-      ghostLine(u, g, env, ghost.worst_client);
+      ghostLine(u, g, env, ghost.mean_client);
+      line(u, g, ghost.x, ghost.worst_client, p().vermillion, 1.3, [3, 3]);
     }),
     over: (u) => inside(u, (g) => {
       const { now } = env.view;
@@ -238,7 +248,8 @@ function clientSpread(st, env) {
       return nearest < 8 ? far.indexOf(nearest) : -1;
     },
     legend: () => [[translate("mean"), "fg", 2, ""], [translate("clients"), "sky", banded() ? 8 : 1, ""],
-      [translate("worst client"), "vermillion", 2, ""], ...ghostKey(st, env.view.ghost.worst_client)],
+      [translate("worst client"), "vermillion", 2, ""], ...ghostKey(st, env.view.ghost.mean_client).flatMap(([name, ...look]) => [
+        [`${name}: ${translate("mean")}`, ...look], [translate("its worst client"), "vermillion", 1.5, "3 2"]])],
     read: (v, i) => (!known(v.now.mean_client[i]) ? notEvaluated() : [
       `${translate("mean")} ${st.score(v.now.mean_client[i])}`,
       `${translate("worst client")} ${st.score(v.now.worst_client[i])}${known(v.now.worst_at[i]) ? ` (${st.clientWords(v.now.worst_at[i])})` : ""}`,

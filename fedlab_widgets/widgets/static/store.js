@@ -173,7 +173,7 @@ function viewOf(st, axis) {
   for (const c of [now, ghost]) {
     for (const name of ["accuracy", "mean_client", "worst_client", "best_client", "epsilon", "worst_at", "headline",
       "beside", "loss", "train_loss",
-      "apart", "apart_lo", "apart_hi", ...ATOMS, ...ATOMS.map((a) => `${a}_hi`)]) {
+      "apart", "apart_lo", "apart_hi", ...ATOMS, ...ATOMS.flatMap((a) => [`${a}_hi`, `${a}_from`, `${a}_to`])]) {
       c[name] = st.columns.length ? c.col(name) : [];
     }
     c.low = c.redundant;                                           // the upper edges of the three atoms

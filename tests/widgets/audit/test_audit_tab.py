@@ -63,7 +63,8 @@ def test_decisions_are_compared_without_a_truth(tab):
     """15 of 40 women and 30 of 40 men were granted it; whether that was right is said nowhere."""
     tab.chooser.show(TABLE.drop(columns="repaid"), "decisions.csv")
     tab.read()
-    page = " ".join(re.sub("<[^>]+>", " ", part.value) for part in (tab.panel.standing, tab.panel.view))
+    page = " ".join(re.sub("<[^>]+>", " ", part.value)
+                    for part in (tab.panel.standing, tab.panel.view, tab.panel.details))
     assert tab.panel.reading.gap.points == pytest.approx(37.5) and "75.0%" in page
     assert not re.search("accuracy|in the data|outcome", page, re.IGNORECASE)
     assert "only selection rates are compared" in text(tab.status)

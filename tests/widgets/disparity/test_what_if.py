@@ -162,14 +162,23 @@ def test_a_method_that_keeps_layers_at_home_says_whose_answers_move(tmp_path):
     assert said(fl.KeepLayers()) and not said(fl.Broadcast())
 
 
-def test_what_stands_still_is_on_top_and_words_come_before_bits():
+def test_what_stands_still_is_on_top_and_the_report_is_folded():
     panel = WhatIf(counts(), **NAMES)
     order = [panel.children.index(c) for c in (panel.standing, panel.strength, shown(panel), panel.view)]
-    assert order == sorted(order) and panel.standing.value.count("<table") == 1
-    page = panel.view.value
-    places = [page.index(s) for s in ("<svg class=atoms", "Summary", "get it more often",
-                                      "Decomposition", "Redundant:", "Plain secure aggregation", "” by client")]
-    assert places == sorted(places) and "percentage points:" not in page.split("Summary")[0]
+    assert order == sorted(order) and "<table" not in panel.standing.value and panel.report not in panel.children
+    assert all(piece in panel.view.value for piece in ("<svg class=atoms", panel.reading.explanation, "” by client"))
+    places = [panel.details.value.index(s) for s in ("Summary", "get it more often", "Decomposition", "Redundant:")]
+    assert places == sorted(places) and "Summary" not in panel.view.value
+
+
+def test_the_criterion_holds_for_every_partition():
+    panel = WhatIf(counts(), **NAMES)
+    panel.criterion.value = "opportunity"
+    positives, standing = panel.frozen.counts[:, :, 1].sum(), panel.standing.value
+    for _, split in panel.choice.options:
+        panel.choice.value = split
+        assert (panel.reading.criterion, panel.reading.n) == ("opportunity", positives)
+    assert "Equal opportunity" in standing == panel.standing.value
 
 
 def test_all_splits_are_drawn_on_one_scale():

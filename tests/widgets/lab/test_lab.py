@@ -50,7 +50,7 @@ def test_start_draws_and_ends_with_the_groups(lab):
     lab.pages.chosen = "Fairness"
     assert "Run “quick” on Adult" in lab.groups.children[0].value
     assert "WhatIf" in map(_kind, lab.groups.children)
-    until(lambda: "Sex is not given to the model" in lab.groups.children[1].value)
+    until(lambda: "Sex is not given to the model" in lab.groups.children[1].report.children[-1].value)
     assert not lab.bar.buttons["start"].disabled and lab.bar.buttons["stop"].disabled
 
 

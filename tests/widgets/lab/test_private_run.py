@@ -44,7 +44,7 @@ def test_the_panel_shows_what_the_record_holds(lab):
 
 @pytest.mark.long
 def test_another_split_is_released_with_the_same_noise_and_moves_no_rate(lab):
-    what_if = lab.groups.children[2]
+    what_if = lab.groups.children[1]
     before = what_if.reading
     what_if.choice.value = "by group"
     assert what_if.reading.private == before.private and what_if.reading.gap == before.gap

@@ -44,7 +44,7 @@ def folder(tmp_path, half, whole):
 
 def test_runs_are_there_newest_first(folder, whole):
     page = Page(folder)
-    assert page.column("name") == ["median", "mean (2)", "mean"]
+    assert page.column("name") == ["Median", "Mean (2)", "Mean"]
     assert page.column("state")[1:] == ["done", "stopped"] and page.column("when")[2] == "1 Jan 2024, 10:00"
     assert page.column("accuracy")[:2] == ["–", f"{whole.history.accuracy.iloc[-1]:.1%}"]
     assert not page.table["opens"] and page.widget.comparison == ""
@@ -90,12 +90,12 @@ def test_what_was_set_otherwise(folder):
 def test_a_new_name_and_none(folder):
     page = Page(folder)
     assert not page.send("rename", key="2024-01-02T10-00-00-b", title="<b>best</b>")
-    assert page.column("name") == ["median", "<b>best</b>", "mean"]
+    assert page.column("name") == ["Median", "<b>best</b>", "Mean"]
     page.send("tick", key="2024-01-02T10-00-00-b", on=True)
     page.send("tick", key="2024-01-01T10-00-00-a", on=True)
     assert "<b>best" not in page.widget.comparison and "&lt;b&gt;best" in page.widget.comparison
     page.send("rename", key="2024-01-02T10-00-00-b", title=" ")
-    assert page.column("name") == ["median", "mean (2)", "mean"]
+    assert page.column("name") == ["Median", "Mean (2)", "Mean"]
 
 
 def test_only_what_is_ticked_is_deleted(folder):
@@ -116,7 +116,7 @@ def test_only_what_is_ticked_is_deleted(folder):
 def test_a_run_that_goes_on_stays(folder):
     page = Page(folder)
     page.send("tick", key="2024-01-03T10-00-00-c", on=True)
-    assert page.send("delete") == "“median” is still running. Stop it first."
+    assert page.send("delete") == "“Median” is still running. Stop it first."
     assert len(list(folder.iterdir())) == 3
 
 

@@ -1,0 +1,130 @@
+"""The disparity plot under the chosen criterion, its confidence intervals, and the sentence and button beneath it.
+
+All of it is derived from the counts in a run's events, so it works for stored runs and adds nothing to training.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Sequence
+from typing import Any
+
+import numpy as np
+
+from ...core.errors import BadInput
+from ...core.events import Evaluated
+from ...core.language import language, speaking, translate
+from ...core.threads import aside, ending
+from ...disparity.criteria import CRITERIA
+from ...disparity.explanation import explain
+from ...disparity.predictions import Predictions
+from ...experiments.experiment import Experiment
+from ...runs.report.gaps import criterion_gap
+from ...runs.report.predictions import of_events
+from .board import BITS, Advice, Board, _Shown
+
+PATIENCE = 0.5   # seconds that a flush waits for the result: two groups take milliseconds, ten take many seconds
+
+
+class FairnessFeed:
+    """Computes on a thread what the board's runs still lack. `flush` is for one thread."""
+
+    def __init__(self, board: Board) -> None:
+        self.board = board
+        self.criteria: Sequence[str] = ()   # those that the run on the board supports
+        self._known: tuple = ()
+        self._asked: tuple = ()
+        self._thread: threading.Thread | None = None
+
+    def flush(self, ended: bool) -> str:
+        """Bring the board up to date, and return the criterion that it shows. Advice is for a run that has `ended`."""
+        runs = self.board.runs()
+        now = runs[0]
+        if self._known != (known := (now.number, len(now.events) > 1)):   # the first evaluation tells
+            found = _predictions(now) if now.decomposes else None
+            self._known, self.criteria = known, found.criteria if found else ()
+        criterion = self.board.criterion if self.board.criterion in self.criteria else "parity"
+        self.board.judge_by(criterion, [(key, translate(CRITERIA[key].name), translate(CRITERIA[key].gap))
+                                        for key in self.criteria])
+        asked = criterion, now.number, len(now.events), ended
+        needed = self.criteria and (ended or criterion != "parity") and asked != self._asked
+        if needed and not (self._thread and self._thread.is_alive()):
+            self._asked, self._thread = asked, aside(self._compute, runs, criterion, ended, language())
+            self._thread.join(PATIENCE)
+        return criterion
+
+    def _compute(self, runs: Sequence[_Shown], criterion: str, ended: bool, spoken: str) -> None:
+        now = runs[0]
+        for run in runs if criterion != "parity" else ():
+            first = _predictions(run)
+            if first is None or criterion not in first.criteria:
+                continue
+            for event in [event for event in reversed(run.events) if isinstance(event, Evaluated) and event.counts]:
+                if ending() or self.board.criterion != criterion or self.board.runs()[0] is not now:
+                    self._asked = ()
+                    return
+                if event.round not in run.judged.get(criterion, ()):
+                    counts = np.array(event.counts).reshape(event.shape or -1)
+                    self.board.add_judged(run, criterion, event.round, _values(first.under(criterion), counts))
+        # During training, null ranges follow the schedule of the recorded ones.
+        ranged = [event.round for event in now.events if isinstance(event, Evaluated)
+                  and (_has_counts(event) if ended else "unique_hi" in event.metrics)]
+        if not ranged or (not ended and "unique_hi" in now.judged.get(criterion, {}).get(max(ranged), ())):
+            return
+        found = _predictions(now, max(ranged))
+        if found is None or (found.private and not found.band):
+            return
+        found = found.under(criterion)
+        row = {f"{name}_hi": ends[1] for name, ends in found.chance().items()}
+        if ended:
+            for atom in found.reading.atoms:
+                row[f"{atom.name}_from"], row[f"{atom.name}_to"] = atom.interval
+            with speaking(spoken):
+                now.advice[criterion] = advice(found, now.made)
+        self.board.add_judged(now, criterion, max(ranged), row)
+
+
+def advice(found: Predictions, e: Experiment) -> Advice:
+    """What the decomposition means and, where one is known to help, the mitigation that the button applies.
+
+    Group thresholds are the only built-in mitigation that closes either gap at either scope. They need two groups and
+    two classes, do not target equalised odds, and send statistics that a private run's guarantee would not cover.
+    """
+    from ...parts.fairness.fair_thresholds import FairThresholds
+
+    text, scope = explain(found.reading)
+    binary = len(found.groups) == len(found.labels) == 2
+    if not scope or not binary or found.criterion == "odds" or e.is_private:
+        return Advice(text)
+    part = FairThresholds.model_validate({"scope": scope, "gap": found.criterion})
+    changes: dict[str, Any] = {"fairness": (*(other for other in e.fairness if not other.decides), part)}
+    try:
+        if e.changed(**changes) == e:
+            return Advice(text)
+    except BadInput:   # the method does not allow it
+        return Advice(text)
+    action = translate("Try group thresholds") if scope == "global" else translate("Try thresholds per client")
+    return Advice(text, action, translate("Train again, and choose a threshold for each group after the last round. "
+                                          "This can cost accuracy and widen the other criteria's gaps."), changes)
+
+
+def _has_counts(event: object) -> bool:
+    return isinstance(event, Evaluated) and event.counts is not None
+
+
+def _predictions(run: _Shown, round: int | None = None) -> Predictions | None:
+    """The counts of a round, by default the last; None if there are no groups to compare."""
+    events = [event for event in run.events if not isinstance(event, Evaluated) or round in (None, event.round)]
+    try:
+        found = of_events(run.made, events) if any(map(_has_counts, events)) else None
+        return found if found and found.decomposition else None
+    except BadInput:
+        return None
+
+
+def _values(like: Predictions, counts: np.ndarray) -> dict[str, float]:
+    """A row of the board for other counts of the same samples."""
+    parts = like.with_counts(counts).decomposition
+    _, gap = criterion_gap(counts, like.groups, like.favourable, like.criterion)
+    ends = {"apart": gap.points / 100, "apart_lo": gap.low / 100, "apart_hi": gap.high / 100} if gap else {}
+    return {name: getattr(parts, name) for name in BITS} | ends
