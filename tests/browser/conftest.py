@@ -33,6 +33,20 @@ RUN = """async code => {
                        if (m.header.msg_type === 'error') out += m.content.traceback.join('\\n'); };
     const r = await f.done; if (r.content.status !== 'ok') throw new Error(out); return out; }"""
 
+# Resolves when nothing fades and no output has moved for five frames; the widgets draw on animation frames.
+SETTLED = """async () => {
+    const boxes = () => JSON.stringify([...document.querySelectorAll('.jp-OutputArea, .jp-OutputArea :is(div, canvas)')]
+        .map(e => e.getBoundingClientRect()));
+    const fading = () => document.querySelector('#jupyterlab-splash') || document.getAnimations().some(
+        a => a.playState === 'running' && a.effect.getComputedTiming().endTime < Infinity);
+    for (let last, still = 0, end = Date.now() + 60000; still < 5; ) {
+        if (Date.now() > end) throw new Error('the page did not settle');
+        await new Promise(requestAnimationFrame);
+        const now = boxes();
+        still = now === last && !fading() ? still + 1 : 0;
+        last = now;
+    } }"""
+
 
 def free_port() -> int:
     with socket.socket() as s:
@@ -175,6 +189,17 @@ class Page:
     def kernel(self, code: str) -> str:
         """Run code in the notebook's kernel, as another cell would; what it printed. Raises what it raised."""
         return self.page.evaluate(RUN, code)
+
+    def until_in_kernel(self, condition: str, seconds: float = 120) -> None:
+        """Wait until a Python expression is true in the kernel, which is free to hear the page between two looks."""
+        end = time.monotonic() + seconds
+        while self.kernel(f"print(bool({condition}))").strip() != "True":
+            assert time.monotonic() < end, f"never true: {condition}"
+            time.sleep(0.1)
+
+    def settle(self) -> None:
+        """Wait until a change of the theme or of the window's size has taken effect."""
+        self.page.evaluate(SETTLED)
 
     def restart_kernel(self) -> None:
         self.page.evaluate("() => window.jupyterapp.shell.currentWidget.sessionContext.session.kernel.restart()")

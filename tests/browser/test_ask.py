@@ -95,8 +95,7 @@ def test_questions_in_a_notebook(notebook, questions):
     page.shot("ask-right")
     page.command("apputils:change-theme", theme="JupyterLab Dark")
     page.page.wait_for_function("document.body.dataset.jpThemeLight === 'false'")
-    page.page.locator("#jupyterlab-splash").wait_for(state="detached")
-    page.page.wait_for_timeout(700)   # colours fade into each other
+    page.settle()
     page.shot("ask-dark")
     assert hard_to_use(page) == []
     kept = json.loads((questions / "answers.json").read_text(encoding="utf-8"))["questions"]

@@ -58,7 +58,7 @@ def theme(page, name: str) -> None:
     page.command("apputils:change-theme", theme=name)
     light = "false" if "Dark" in name else "true"
     page.page.wait_for_function("v => document.body.getAttribute('data-jp-theme-light') === v", arg=light)
-    page.page.wait_for_timeout(700)   # colours fade into each other
+    page.settle()
 
 
 def serious(page, where: str) -> list[str]:
@@ -118,7 +118,7 @@ def test_nothing_is_cut_off(page, width, sidebar):
     if not sidebar:
         page.page.evaluate("() => window.jupyterapp.shell.collapseLeft()")
     page.page.set_viewport_size({"width": width, "height": 3000})
-    page.page.wait_for_timeout(1000)
+    page.settle()
     found = {name: page.page.evaluate(OUT) for name in pages(page)}
     page.shot(f"axe-{width}{'-sidebar' * sidebar}")
     assert {where: what for where, what in found.items() if what} == {}

@@ -114,9 +114,8 @@ def theme(page, name: str) -> None:
 def shoot(page, name: str) -> None:
     folder = os.environ.get("FEDLAB_SHOTS")
     if folder:
-        page.wait_for_timeout(700)
         Path(folder).mkdir(parents=True, exist_ok=True)
-        page.locator(".flb").first.screenshot(path=f"{folder}/{name}.png")
+        page.locator(".flb").first.screenshot(path=f"{folder}/{name}.png", animations="disabled")
 
 
 def button(page, name):
@@ -263,12 +262,12 @@ def test_dark_live_axis_hover_and_table(page):
     until(page, theme="light")
 
 
-def test_narrow_page_does_not_overflow(page):
+def test_narrow_page_does_not_overflow(page, shared):
     page.set_viewport_size({"width": 480, "height": 2200})
     kernel(page, "begin('Adult, 8 clients'); grow(1, 30); end();"
                  "begin('Adult, with a long title that has to wrap somewhere'); grow(1, 14, up=0.01)")
     until(page, n=14)
-    page.wait_for_timeout(500)
+    shared.settle()
     wide = page.evaluate("""() => { const end = document.querySelector('.flb').getBoundingClientRect().right + 1;
         return [...document.querySelectorAll('.flb *:not(.flb-sr)')]
             .filter(e => e.getBoundingClientRect().right > end).map(e => e.className || e.tagName); }""")
@@ -312,7 +311,7 @@ def test_plain_keys_do_not_reach_jupyterlab(page):
         for keys in ("b", "a", "dd", "x"):                         # one by one: together they would cancel out
             for key in keys:
                 page.keyboard.press(key)
-            page.wait_for_timeout(200)
+            page.wait_for_timeout(200)   # nothing is to happen
             assert page.evaluate(cells) == before and page.locator(".flb").count() == 1, keys
 
 

@@ -32,6 +32,9 @@ def _noted(row):
     _add(row)
 lab.board.add = _noted"""
 
+IDLE = """not (lab.busy or lab._feed.behind or any(each.name.startswith("fedlab") and each.name != "fedlab board"
+                                                  for each in __import__("threading").enumerate()))"""
+
 
 class Wire:
     """What goes over the page's web sockets."""
@@ -76,28 +79,28 @@ def test_budgets(notebook, server):
     page.wait_for("b.dataset.seq >= 0")
     add("cell run -> board visible", 1000 * (time.monotonic() - began), "ms", 1500)
     page.page.evaluate(WATCH)
-    page.page.wait_for_timeout(4000)   # the forecast, which trains a little, has ended
+    page.until_in_kernel(IDLE)   # the warm-up, which trains a little, has ended
     idle = page.page.evaluate(ASK, 20)
     page.kernel(EMITTED)
 
     cold = first_point(page, 1)
     asked = page.page.evaluate(ASK, 25)
     watched = time.monotonic()
-    page.page.wait_for_timeout(2000)   # while nobody else talks over the socket
+    page.page.wait_for_timeout(2000)   # the period measured, while nobody else talks over the socket
     messages, kilobytes = wire.since(watched, time.monotonic())
     state(page, "done")
     lags = [page.page.evaluate("() => window.seen")[key] - at
             for key, at in json.loads(page.kernel("print(json.dumps(emitted))")).items()
             if key in page.page.evaluate("() => window.seen")]
     page.output("Saved picture of the last run").wait_for(state="attached", timeout=60_000)
-    page.page.wait_for_timeout(6000)
+    page.until_in_kernel(IDLE)
     warm = []
     for run in range(2, 7):
         warm.append(first_point(page, run))
-        page.page.wait_for_timeout(700)
+        page.wait_for("+b.dataset.n >= 3")
         pressed = page.page.evaluate(PRESS, "Stop")
         stopped = state(page, "stopped") - pressed
-        page.page.wait_for_timeout(3000)
+        page.until_in_kernel(IDLE)
     page.page.evaluate(PRESS, "Start")
     page.wait_for("b.dataset.run === '7' && +b.dataset.n >= 3", 60)
     pressed = page.page.evaluate(PRESS, "Pause")
@@ -105,7 +108,8 @@ def test_budgets(notebook, server):
     page.page.evaluate(PRESS, "Resume")
     page.kernel("lab.runner.seconds_a_round = 0")
     state(page, "done")
-    page.page.wait_for_timeout(3000)
+    page.until_in_kernel(IDLE)
+    page.wait_for(f"b.dataset.seq == {page.kernel('print(lab.board._seq)')}")
     gaps, seq = page.data()["gaps"], int(page.data()["seq"])
     page.save()
 

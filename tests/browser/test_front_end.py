@@ -75,7 +75,7 @@ def test_nothing_is_said_while_the_kernel_is_busy_nor_when_the_page_answers(note
                              "print('cells have ended')"])
     page.page.evaluate(f"() => {{ window.alarm = false; setInterval(() => {{ window.alarm ||= {SEEN}; }}, 50); }}")
     page.output("cells have ended").wait_for(timeout=120_000)
-    page.page.wait_for_timeout(7000)
+    page.page.wait_for_timeout(7000)   # longer than the watch's patience; nothing is to happen
     assert page.page.evaluate("() => window.alarm") is False
     page.wait_for("b.dataset.seq >= 0")
 

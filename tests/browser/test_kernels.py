@@ -43,7 +43,7 @@ def test_the_lab_on(version, other_server, tmp_path):
     page.button("Pause").click()
     page.wait_for("b.dataset.state === 'paused'", 30)
     held = page.points()
-    time.sleep(1)
+    time.sleep(1)   # nothing is to happen
     assert page.points() == held
     page.button("Resume").click()
     page.wait_for(f"+b.dataset.n > {held}")
@@ -59,10 +59,11 @@ def test_the_lab_on(version, other_server, tmp_path):
 
 
 def busy(page, code: str) -> float:
-    """From pressing Pause, one second into a busy cell of four, to its effect on the screen, ms; goes on again."""
-    page.page.evaluate("code => { window.busy = window.jupyterapp.shell.currentWidget.sessionContext.session.kernel"
-                       ".requestExecute({code}).done; }", code)
-    page.page.wait_for_timeout(1000)
+    """From pressing Pause, as a busy cell of four seconds begins, to its effect on the screen, ms; goes on again."""
+    page.page.evaluate("""code => new Promise(begun => {
+        const cell = window.jupyterapp.shell.currentWidget.sessionContext.session.kernel.requestExecute({code});
+        cell.onIOPub = m => { if (m.header.msg_type === 'execute_input') begun(); };
+        window.busy = cell.done; })""", code)
     before, began = page.points(), time.monotonic()
     page.page.evaluate(CLICK, "Pause")
     page.wait_for("b.dataset.state === 'paused'", 30)

@@ -47,7 +47,7 @@ def test_pause_holds_and_stop_ends(notebook):
     page.shot("pause-pressed")
     page.wait_for("b.dataset.state === 'paused'", 30)
     held = page.points()
-    time.sleep(1.5)
+    time.sleep(1.5)   # longer than a round, in which nothing is to happen
     assert page.points() == held
     page.button("Resume").click()
     page.wait_for(f"+b.dataset.n > {held}")

@@ -219,7 +219,7 @@ def test_a_panel_alone_leaves_a_picture_that_only_a_page_without_it_shows(notebo
     nothing_else(page)
     for theme in ("JupyterLab Dark", "JupyterLab Light"):
         page.command("apputils:change-theme", theme=theme)
-        page.page.wait_for_timeout(500)
+        page.settle()
         still.scroll_into_view_if_needed()
         page.shot(f"panel-picture-{theme.split()[1].lower()}")
         ink, ground = still.locator(".fl-fair").first.evaluate(

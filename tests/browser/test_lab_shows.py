@@ -42,7 +42,7 @@ def test_words_on_the_canvas_can_be_read_in_both_themes(notebook):
     for theme in ("JupyterLab Dark", "JupyterLab Light"):
         page.command("apputils:change-theme", theme=theme)
         page.wait_for(f"b.dataset.theme === '{theme.split()[1].lower()}'", 30)
-        page.page.wait_for_timeout(500)
+        page.settle()
         seen[theme] = page.page.evaluate(CONTRAST)
         page.shot(f"theme-{theme.split()[1].lower()}")
     print(seen)

@@ -18,7 +18,7 @@ def test_what_a_model_makes_is_shown(notebook):
         for look, width in (("Dark", 760), ("Light", 1366)):
             shown.command("apputils:change-theme", theme=f"JupyterLab {look}")
             page.set_viewport_size({"width": width, "height": 768})
-            page.wait_for_timeout(2500)
+            shown.settle()
             made.scroll_into_view_if_needed()
             first, own = page.locator(".flb-plot").first.bounding_box(), made.bounding_box()
             assert first["y"] + first["height"] <= own["y"] + 1 or first["x"] + first["width"] <= own["x"]
