@@ -47,8 +47,8 @@ class SecureSum(Encode):
     takes = VALUES
     sums = True
     scenario = Scenario(
-        "From a single update, the server reconstructs a client's image. From the sum it gets nothing recognisable, "
-        "and the accuracy stays the same.",
+        "From the sum, the server reconstructs nothing recognisable, at the same accuracy. Untick secure aggregation "
+        "to see what a single update reveals.",
         "No privacy", expect={"rebuilt_psnr": "lower", "accuracy": "similar"},
         shared=DIGITS | {"local.steps": 1, "local.batch": 1, "probe": "fl.gradient_inversion"})
 
