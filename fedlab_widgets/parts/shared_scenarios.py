@@ -35,9 +35,9 @@ group_fairness = partial(
     Scenario, baseline_label="No mitigation", shared={"local.steps": 20, "local.lr": 0.3, "rounds": 20},
     expect={"parity_gap": "lower", "accuracy": "similar"})
 client_fairness = partial(
-    Scenario, baseline_label="No mitigation", expect={"worst_client": "higher"},
-    shared={"partition": {"part": "fl.shards", "shards": 1}, "local.steps": 5, "local.batch": 64, "local.lr": 1.0,
-            "rounds": 20})
+    Scenario, baseline_label="No mitigation", baseline={"local.lr": 1.0}, expect={"worst_client": "higher"},
+    shared={"partition": {"part": "fl.shards", "shards": 1}, "net": "fl.logistic", "local.steps": 1,
+            "local.batch": 128, "local.lr": 0.3, "rounds": 40})
 
 PRIVATE = {"privatise.epsilon": 3.0, "privatise.clip": 0.3}
 client_privacy = partial(

@@ -18,7 +18,8 @@ from fedlab_widgets.experiments.scenarios import experiments_of, featured, scena
 from fedlab_widgets.widgets.form.main_controls import controls
 
 SEEDS = (1, 2, 3)
-FRESH_SEEDS = dict.fromkeys(("backdoor", "qffl", "term"), (4, 5, 6))   # revised after they had been run on SEEDS
+# Scenarios that were revised after they had been run on other seeds.
+FRESH_SEEDS = {"backdoor": (4, 5, 6)} | dict.fromkeys(("afl", "qffl", "term"), (7, 8, 9))
 SIMILAR = 0.02   # two points of accuracy
 LEARNING_RATES = (0.01, 0.03, 0.1, 0.3, 1.0, 3.0)
 each_entry = pytest.mark.parametrize("entry", featured(), ids=lambda entry: entry.name)
@@ -126,8 +127,11 @@ def test_fedprox_owes_its_gain_to_partial_work_as_its_sentence_says():
 def test_no_other_learning_rate_is_clearly_better_for_the_baseline(entry):
     baseline = experiments_of(entry)[1]
     column = next((name for name in ("mean_client", "worst_client") if name in scenario_of(entry).expect), "accuracy")
+    # At a high learning rate, the worst client alternates between a good and a bad round.
+    ends = [baseline.rounds - 1, baseline.rounds] if column == "worst_client" else [baseline.rounds]
     scores = {}
     for lr in LEARNING_RATES:
         with suppress(FloatingPointError):   # diverged
-            scores[lr] = final_metrics(baseline.changed(**{"local.lr": lr}))[column]
+            scores[lr] = np.mean([final_metrics(baseline.changed(rounds=end, **{"local.lr": lr}))[column]
+                                  for end in ends])
     assert scores[baseline.local.lr] >= max(scores.values()) - 0.005, scores

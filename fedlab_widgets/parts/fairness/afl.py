@@ -31,9 +31,8 @@ class AFL(ClientLoss):
     label = "AFL"
     when = "to optimise for the worst client when the same clients participate repeatedly"
     scenario = client_fairness(
-        "A few clients hold only high earners and are served badly. AFL raises the worst client's accuracy, and "
-        "lowers the test accuracy.", changes={"local.lr": 0.03},
-        expect={"worst_client": "higher", "accuracy": "lower"})
+        "The mean neglects clients that hold only high earners. AFL raises the worst client's accuracy: choose "
+        "“Clients” in the middle plot to compare.")
 
     rate: float = Field(0.1, ge=0, le=10, description="learning rate of the client weights")
 

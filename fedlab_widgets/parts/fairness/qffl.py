@@ -38,8 +38,8 @@ class QFFL(ClientLoss):
     label = "q-FFL"
     when = "to trade mean accuracy for more uniform accuracy across clients"
     scenario = client_fairness(
-        "A few clients hold only high earners and are served badly. q-FFL raises the worst client's accuracy.",
-        changes={"fairness.0.q": 3.0})
+        "The mean neglects clients that hold only high earners. q-FFL raises the worst client's accuracy: choose "
+        "“Clients” in the middle plot to compare.", changes={"fairness.0.q": 5.0})
 
     q: float = Field(1.0, ge=0, le=20,
                      description="exponent of the loss: 0 is plain averaging, and larger values give more uniform "

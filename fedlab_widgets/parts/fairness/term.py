@@ -28,8 +28,8 @@ class TERM(ClientLoss):
     label = "TERM"
     when = "to prioritise the clients with the highest loss; it is simple and stateless"
     scenario = client_fairness(
-        "A few clients hold only high earners and are served badly. TERM raises the worst client's accuracy.",
-        changes={"fairness.0.t": 5.0, "local.lr": 0.03})
+        "The mean neglects clients that hold only high earners. TERM raises the worst client's accuracy: choose "
+        "“Clients” in the middle plot to compare.", changes={"fairness.0.t": 5.0})
 
     t: float = Field(1.0, ge=0, le=100,
                      description="tilt: 0 minimises the mean loss, and larger values emphasise the highest losses")
