@@ -26,7 +26,7 @@ from ..core.text import size
 from ..core.user_code.file_digest import file_fingerprints
 from ..core.user_code.fingerprint import code_fingerprint
 from ..core.user_code.module_copy import move, set_training
-from ..core.user_code.user_objects import class_fingerprints, is_custom_class, runs_user_code
+from ..core.user_code.user_objects import class_fingerprints, implements, is_custom_class, runs_user_code
 from ..core.world import REVISION, World, seed_of
 from ..experiments.experiment import Experiment
 from ..parts.net.base import Net
@@ -122,13 +122,13 @@ def _partitioned(task: Task, partition: Partition, seed: int, dtype: torch.dtype
 
 @lru_cache(maxsize=4)
 def _world(task: Task, net: Net, partition: Partition, seed: int, precision: str, place: torch.device,
-           common_rows: int, validation: float | None, code: Hashable) -> World:
+           common_rows: int, validation: float | None, code: Hashable, warm: bool) -> World:
     mixed = precision == "bf16-mixed"
     dtype = torch.float32 if mixed else getattr(torch, precision)
     data, few, common, shards = _partitioned(task, partition, seed, dtype, place, net.public_rows, common_rows,
                                              validation, code)
     with caused_by("net task"):
-        module = build(net, few, seed)
+        module = build(net, few, seed, warm=warm)
     move(module, place, dtype)
     layout = Layout.of(set_training(module))
     for_weights(net, layout, dtype, place)
@@ -137,14 +137,17 @@ def _world(task: Task, net: Net, partition: Partition, seed: int, precision: str
                         shared_random=runs_user_code(task)), runs_user_code(net))
 
 
-def world_of(experiment: Experiment, device: torch.device, revision: int = REVISION) -> World:
-    """The world of an experiment. Recent data splits and built-in models are cached; a user's model is built anew."""
+def world_of(experiment: Experiment, device: torch.device, revision: int = REVISION, warm: bool = True) -> World:
+    """The world of an experiment. Recent data splits and built-in models are cached; a user's model is built anew.
+
+    Without `warm`, the model's pretraining is skipped: such a world is for checks, not for a run.
+    """
     e = experiment
     make = _world.__wrapped__ if runs_user_code(e.net) else _world
     code = (*class_fingerprints(e.task, e.partition).values(), *file_fingerprints(e.task, e.net).values())
     with _LOADING:
         world = make(e.task, e.net, e.partition, e.seed, e.precision, torch.device(device), e.local.common_rows,
-                     e.evaluate.validation, code)
+                     e.evaluate.validation, code, warm or not implements(e.net, "warm"))
     patterns = e.distribute.kept(world.layout)
     world = with_head(world) if HEAD in patterns else world
     world = with_activation(world) if runs_user_code(e.net) else world
@@ -184,7 +187,7 @@ def initialising(net: Net, seed: int, which: int = 0) -> AbstractContextManager[
     return seeded(int(seeds.bits(seeds.keys(seed, "initial weights", 0, which), 1)), shared=runs_user_code(net))
 
 
-def build(net: Net, data: Data, seed: int, which: int = 0) -> nn.Module:
+def build(net: Net, data: Data, seed: int, which: int = 0, warm: bool = True) -> nn.Module:
     """The module with initial weights that depend on the seed and `which` alone."""
     with initialising(net, seed, which):
         module = net.build(data.x.shape[1:], data.outputs)
@@ -192,7 +195,8 @@ def build(net: Net, data: Data, seed: int, which: int = 0) -> nn.Module:
             raise BadInput(f"net = {net.name} built a {type(module).__name__}, not a torch.nn.Module; return a module")
         if any(map(is_lazy, (*module.parameters(), *module.buffers()))):
             _materialise(module, data)
-        net.warm(module, data)
+        if warm:
+            net.warm(module, data)
     for name, weight in module.named_parameters():
         if weight.is_complex():
             raise BadInput(f"net has the complex parameter {name}, and updates are real vectors; store it with "

@@ -177,10 +177,11 @@ def prepare(experiment: Experiment, world: World, stored: bool = False) -> Plan:
     return replace(plan, notes=(*notes, *(remark for part in parts_in(e) for remark in part.remarks(plan))))
 
 
-def examined(e: Experiment, device: str | None = None, memory: bool = True) -> tuple[list[Problem], Plan | None]:
+def examined(e: Experiment, device: str | None = None, memory: bool = True, warm: bool = True
+             ) -> tuple[list[Problem], Plan | None]:
     """All problems of an experiment whose parts need not fit together, and its plan if there are none.
 
-    `memory` says whether to check that a run fits into the memory of `device`.
+    `memory` says whether to check that a run fits into the memory of `device`, and `warm` whether to pretrain.
     """
     from . import memory_check  # these import this module
     from .build_world import pick_device, world_of
@@ -191,7 +192,7 @@ def examined(e: Experiment, device: str | None = None, memory: bool = True) -> t
     def with_data() -> Iterator[str]:
         nonlocal plan
         with one_thread():
-            plan = prepare(e, world_of(e, pick_device(device)))
+            plan = prepare(e, world_of(e, pick_device(device), warm=warm))
         if memory:
             memory_check.for_run(plan, fitting(plan.world)[0].settled(plan.world))
         return iter(())

@@ -134,7 +134,7 @@ def _named(runs: Mapping[str, Run] | Iterable[Run]) -> dict[str, Run]:
         raise BadInput(f"runs = {runs!r:.60} must be a list or dictionary of runs, as fl.run and fl.open_run return")
     if isinstance(runs, Mapping):
         return {str(name): run for name, run in runs.items()}
-    by_settings = names([settings(run.experiment.model_dump(mode="json")) for run in given])
+    by_settings = names([settings(run.experiment.model_dump(mode="json")) for run in given], labels=False)
     called = [run.about.title or name for run, name in zip(given, by_settings, strict=True)]
     return {f"{name} ({i + 1})" if called.count(name) > 1 else name: run
             for i, (name, run) in enumerate(zip(called, given, strict=True))}

@@ -48,6 +48,7 @@ def test_a_run_is_named_by_what_was_chosen_and_not_by_what_that_forced():
     assert names([usual, dp]) == ["FedAvg", "Central DP, ε 3, 500 clients"]
     assert names([usual, dp, uniform])[1:] == ["Central DP, ε 3, 500 clients", "weights uniform"]
     assert names([dp | {"name": "mine"}]) == ["mine"]
+    assert names([usual, usual | {"aggregate": "median"}], labels=False) == ["mean", "median"]   # keys of programs
 
 
 def test_different_runs_have_different_names():

@@ -153,7 +153,7 @@ def _runs(found: HandIns, root: Path) -> pd.DataFrame:
         return pd.DataFrame(columns=["who", "name", "when", *AXES])
     newest = sorted(((who, run) for (who, _), run in distinct.items()), key=lambda one: one[1].began, reverse=True)
     people, runs = zip(*sorted(newest, key=lambda one: one[0].lower()), strict=True)
-    called = titles(runs, people=people)
+    called = titles(runs, people=people, labels=False)
     rows = [{"who": who, "name": name, **row(run)} for who, name, run in zip(people, called, runs, strict=True)]
     frame = pd.DataFrame(rows).drop(columns="by")
     more = {path: [run.settings.get(path) for run in runs] for path in differing([run.settings for run in runs])

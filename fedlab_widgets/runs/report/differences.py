@@ -25,7 +25,7 @@ FIRST = ("name", "aggregate", "attack.liars", "attack", "privatise", "encode", "
 NO_NUMBERS = ("evaluate", "schema", CUSTOM_PARTS)   # readings change nothing that is read
 OWN_SETTINGS = {name: fields for (_, name), fields in SUPPLIED.items()}
 CALLED = {"lr": "learning rate", "noise_multiplier": "noise", "lam": "lambda", "privatise": "privacy",
-          "encode": "codec", "net": "model", "task": "data", "epsilon": "ε"}
+          "encode": "codec", "net": "model", "task": "data"}
 # What the lab's first screen sets. These name a run that has no name of its own and no other run to differ from.
 CHOICES = ("name", "aggregate", "attack.liars", "attack", "privatise", "privatise.epsilon", "encode", "fairness",
            "partition", "partition.clients", "rounds")
@@ -90,22 +90,22 @@ def _key(value: Any) -> Any:
     return value if isinstance(value, (str, int, float, type(None))) else json.dumps(value)   # lists within lists
 
 
-def names(runs: Sequence[Settings], apart: Iterable[str] = ()) -> list[str]:
+def names(runs: Sequence[Settings], apart: Iterable[str] = (), labels: bool = True) -> list[str]:
     """A name for each run that says what it is among the others: "Median, 5 rounds" beside "Mean, 9 rounds".
 
     Of the settings that differ a name has those that are not as usual, and those without which it would be another
     run's name: a mean is told where there is a median and all else is the same. `apart`: settings that are told
-    elsewhere.
+    elsewhere. `labels`: in the words of the lab's menus; otherwise by catalogue names, which programs use as keys.
 
     >>> one = {"name": "fedavg", "aggregate": "mean", "attack.liars": (0, 1), "attack": "sign_flip"}
     >>> names([one, one | {"aggregate": "median"}, {"name": "fedavg", "aggregate": "mean", "attack.liars": None}])
     ['Mean, 2 malicious clients', 'Median, 2 malicious clients', 'no attack']
     """
-    runs = [_chosen(run) for run in runs]
+    runs = [_chosen(run) for run in runs] if labels else runs
     paths = [path for path in differing(runs) if path.split(".")[0] not in apart]
-    if not paths:
+    if labels and not paths:
         paths = [path for path in CHOICES if any(path in run and _is_recipe(run.get("name")) for run in runs)]
-    elif "privatise" in paths and "privatise.epsilon" not in paths:
+    elif labels and "privatise" in paths and "privatise.epsilon" not in paths:
         paths.append("privatise.epsilon")
     paths.sort(key=_rank)
     rows = [tuple(_key(run.get(path, "")) for path in paths) for run in runs]
@@ -120,14 +120,15 @@ def names(runs: Sequence[Settings], apart: Iterable[str] = ()) -> list[str]:
             if len({rows[number][i] for number in some}) > 1:
                 for number in some:
                     twins[number].add(path)
-    said = {path: worded(path, [run[path] for run in runs if path in run]) for path in paths}
+    said = {path: worded(path, [run[path] for run in runs if path in run], labels) for path in paths}
     found = []
     for run, twin in zip(runs, twins, strict=True):
         usual = _usual(str(run.get("name")))
         told = [said[path][_key(run[path])] for path in paths
                 if path in run and (path in twin or _key(run[path]) != usual.get(path, ""))
                 and not _other_is_given(run, path)]
-        found.append(", ".join(told) or method_label(str(run.get("name", "run"))))
+        name = str(run.get("name", "run"))
+        found.append(", ".join(told) or (method_label(name) if labels else name))
     return found
 
 
@@ -204,16 +205,31 @@ def called(path: str) -> str:
     return CALLED.get(last, last.replace("_", " "))
 
 
-def worded(path: str, values: Iterable[Any]) -> dict[Any, str]:
+def worded(path: str, values: Iterable[Any], labels: bool = False) -> dict[Any, str]:
     """Each value of a setting in a few words that tell it from the others.
 
     >>> worded("attack.liars", [(0, 1), 0.2, None])
     {'[0, 1]': '2 malicious clients', 0.2: '20% malicious clients', None: 'no attack'}
     """
     values = {_key(value): value for value in values}
-    short = {key: _short(path, value) for key, value in values.items()}
+    short = {key: labels and _label(path, value) or _short(path, value) for key, value in values.items()}
     twice = Counter(short.values())
     return {key: text if twice[text] == 1 else f"{called(path)} {plain(values[key])}" for key, text in short.items()}
+
+
+def _label(path: str, value: Any) -> str:
+    """A value as the lab's menus word it; "" where they add nothing to `_short`."""
+    field = next(step for step in reversed(path.split(".")) if not step.isdigit())
+    if path == "name":
+        return method_label(str(value))
+    if field == "epsilon" and value is not None:
+        return f"ε {plain(value)}"
+    if path in ("rounds", "partition.clients") and value == 1:
+        return f"1 {field.removesuffix('s')}"
+    parts, chosen = catalogue().get(field, {}), value if isinstance(value, tuple) else (value,)
+    if all(isinstance(name, str) and name in parts for name in chosen):
+        return " + ".join(part_label(parts[name]) for name in chosen)
+    return ""
 
 
 def _short(path: str, value: Any) -> str:
@@ -228,13 +244,7 @@ def _short(path: str, value: Any) -> str:
     if isinstance(value, bool):
         return called(path) if value else f"not {called(path)}"
     if path in ("rounds", "partition.clients"):
-        return f"{value:,} {called(path).removesuffix('s') if value == 1 else called(path)}"
-    if path == "name":
-        return method_label(str(value))
-    parts = catalogue().get(next(step for step in reversed(path.split(".")) if not step.isdigit()), {})
-    chosen = value if isinstance(value, tuple) else (value,)
-    if all(isinstance(name, str) and name in parts for name in chosen):
-        return " + ".join(part_label(parts[name]) for name in chosen)
+        return f"{value:,} {called(path)}"
     first = value[0] if isinstance(value, tuple) else value
     named = isinstance(first, str) and ("." not in path or any(first in shelf for shelf in catalogue().values())
                                         or isinstance(value, tuple))

@@ -205,13 +205,15 @@ def _read(path: Path, how: Callable[[bytes], Any]) -> Any:
         return None
 
 
-def titles(runs: Sequence[Listed], apart: Sequence[str] = (), people: Sequence[str] = ()) -> list[str]:
+def titles(runs: Sequence[Listed], apart: Sequence[str] = (), people: Sequence[str] = (),
+           labels: bool = True) -> list[str]:
     """What each run is called, of runs from the newest on: as its person says, or by what it differs in from the
     others.
 
-    apart: settings that stand beside the name. people: whose each run is, where that does.
+    apart: settings that stand beside the name. people: whose each run is, where that does. labels: as in
+    `differences.names`.
     """
-    by_settings = names([run.settings for run in runs], apart)
+    by_settings = names([run.settings for run in runs], apart, labels)
     called = [run.about.title or name for run, name in zip(runs, by_settings, strict=True)]
     beside = [tuple(run.settings.get(path) for path in apart) for run in runs]
     times = numbered([*zip(called, beside, people or called, strict=True)])
@@ -239,14 +241,14 @@ def list_runs(folder: str | Path = "runs") -> pd.DataFrame:
         >>> for i, rule in enumerate([fl.Mean(), fl.Median()]):
         ...     _ = fl.run(quick.changed(aggregate=rule), out=f"{place}/{i}", progress=False)
         >>> sorted(list_runs(place).name)
-        ['Mean', 'Median']
+        ['mean', 'median']
     """
     import pandas as pd
 
     runs = find(folder)
     columns = dict.fromkeys([*COLUMNS, *(run.end.metric.name for run in runs)])
     frame = pd.DataFrame([row(run) for run in runs], columns=[*columns])
-    frame["name"] = titles(runs, apart=("task",))
+    frame["name"] = titles(runs, apart=("task",), labels=False)
     apart = [path for path in differing([run.settings for run in runs]) if path != "task"]
     more = {path: [run.settings.get(path) for run in runs] for path in apart if path not in frame}
     return pd.concat([frame, pd.DataFrame(more, index=frame.index)], axis=1)

@@ -10,7 +10,7 @@ import torch
 from ...core.errors import BadInput
 from ...core.spec.part import parts_in, paths_in
 from ...core.spec.problem import Problem
-from ...core.user_code.user_objects import runs_user_code
+from ...core.user_code.user_objects import implements, runs_user_code
 from ...engine.plan import examined
 from ...experiments.experiment import Experiment
 from ...experiments.paths import value_at
@@ -89,8 +89,8 @@ class Checks:
 
 
 def is_light(e: Experiment) -> bool:
-    """Whether it may be checked unasked: no user's code runs and no pretrained model is loaded."""
-    return not (e.net.pretrained or runs_user_code(*parts_in(e)))
+    """Whether it may be checked unasked: no user's code runs and no model is pretrained or loaded."""
+    return not (e.net.pretrained or _pretrains(e) or runs_user_code(*parts_in(e)))
 
 
 def awaits_download(e: Experiment) -> bool:
@@ -99,20 +99,33 @@ def awaits_download(e: Experiment) -> bool:
 
 
 def verdict_of(e: Experiment) -> Verdict:
-    """Check an experiment as Start would, but on the CPU, so that no GPU is opened before a run."""
+    """Check an experiment as Start would, but on the CPU, so that no GPU is opened before a run.
+
+    Calibrating the noise and pretraining the model can take seconds, and few problems depend on them. They are done
+    only to confirm a problem that may.
+    """
     low, high = ORDINARY_EPSILON
     targets = [path for path, part in paths_in(e)
                if "noise_multiplier" in type(part).model_fields and low <= (dict(part).get("epsilon") or 0) <= high]
+    quick = _examine(e, {f"{path}.noise_multiplier": 1.0 for path in targets}, warm=False)
+    paths = [at for problem in quick.problems for at in problem.paths or ["net"]]
+    if any(at.startswith(f"{path}.") for at in paths for path in targets) or "net" in paths and _pretrains(e):
+        return _examine(e, {}, warm=True)
+    return quick._replace(warnings=tuple(found for found in quick.warnings if not {*found.paths} & {*targets}))
+
+
+def _pretrains(e: Experiment) -> bool:
+    return implements(e.net, "warm")
+
+
+def _examine(e: Experiment, changes: dict[str, Any], warm: bool) -> Verdict:
     try:
-        # Calibrating the noise takes up to a second, and few problems depend on it.
-        quick = e.changed(**{f"{path}.noise_multiplier": 1.0 for path in targets}) if targets else e
-        problems, plan = examined(quick, "cpu", memory=not torch.cuda.is_available())
-        if any(at.startswith(f"{path}.") for problem in problems for at in problem.paths for path in targets):
-            problems, plan = examined(e, "cpu", memory=False)
+        memory = is_light(e) and not torch.cuda.is_available()
+        problems, plan = examined(e.changed(**changes) if changes else e, "cpu", memory, warm)
         if plan is None:
             return Verdict(tuple(problems))
         return Verdict((), tuple(Problem.of(remark, path) for path, part in paths_in(plan.experiment)
-                                 if path not in targets for remark in part.remarks(plan)))
+                                 for remark in part.remarks(plan)))
     except Exception as error:   # noqa: BLE001   a user's part may raise anything
         return Verdict((Problem(str(error) if isinstance(error, BadInput) else f"{type(error).__name__}: {error}"),))
 

@@ -43,15 +43,16 @@ def test_changing_the_other_choice_resolves_a_conflict(screen):
     assert s.set(aggregate="mean").privatise.epsilon == 5 and not s.lab.form.problem
 
 
+@pytest.mark.long
 def test_every_method_of_the_menu_equals_its_recipe(screen):
     s = screen()
     assert sorted(name for name, *_ in s.lab.setup.menus["method"]) == sorted(BOOK)
-    form = type(s.lab.form)()   # without a lab, which would load every dataset
-    for name in BOOK:
+    form = type(s.lab.form)()
+    for name in sorted(BOOK, key=lambda name: BOOK[name].experiment.task.name):
         form.show(fl.Experiment())
         form.before = None
-        MainChoices(form).set("method", name)
-        assert form.experiment == fl.recipe(name), name
+        (choices := MainChoices(form)).set("method", name)
+        assert form.experiment == fl.recipe(name) and not choices.blocked, name
         assert all(control.text for control in controls(form.experiment, 4).values() if control.kind == "menu"), name
 
 
@@ -64,6 +65,7 @@ def test_an_attack_recipe_brings_its_attack_and_a_defence_keeps_it(screen):
     assert attack == fl.LabelFlip(liars=0.3) == s.set(method="trimmed-mean").attack
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("key", CAN_CONFLICT)
 def test_every_entry_is_set_or_offers_a_way_out_and_can_be_taken_back(screen, key):
     s = screen()
@@ -165,6 +167,7 @@ def test_choices_that_need_more_input_open_all_settings(screen):
         assert s.set(**{key: value}) == DIGITS and s.lab.opened
 
 
+@pytest.mark.long
 def test_any_two_choices_leave_the_screen_true(screen):
     s, draw = screen(DIGITS), random.Random(1)
     entries = [(key, value) for key in CAN_CONFLICT for value, *_ in s.lab.setup.menus[key]]

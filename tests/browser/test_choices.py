@@ -1,0 +1,64 @@
+"""The first screen's menus in a browser: few entries at first, marks, ways out, and the button for a scenario."""
+
+import pytest
+
+pytestmark = pytest.mark.browser
+
+SHOWN = "menu => [...menu.options].filter((option) => !option.hidden).map((option) => option.textContent)"
+FITS = "() => document.querySelector('.flb-grid').getBoundingClientRect().bottom <= innerHeight"
+
+
+@pytest.fixture
+def lab(notebook):
+    page = notebook("menus", ["import fedlab_widgets as fl; lab = fl.Lab(); lab"], width=1366, height=768)
+    page.page.locator(".fls[aria-busy=false]").wait_for(timeout=120_000)
+    page.takes(0)
+    return page
+
+
+def menu(lab, name):
+    return lab.page.locator(".fls").get_by_role("combobox", name=name)
+
+
+def test_more_marks_a_way_out_and_a_scenario(lab):
+    partitions = menu(lab, "Partition")
+    few = partitions.evaluate(SHOWN)
+    assert len(few) <= 10 and few[-1] == "More…"
+    partitions.focus()
+    partitions.select_option(label="More…")
+    partitions.locator("option", has_text="Domains (conflicts with Adult)").wait_for(state="attached", timeout=60_000)
+    assert len(partitions.evaluate(SHOWN)) > len(few) and partitions.input_value() == "by_group"
+    lab.page.keyboard.press("Escape")
+
+    lab.set("Partition", "Domains")
+    lab.shot("conflict")
+    lab.page.locator(".fls-conflict").get_by_role("button", name="Use Digits").click()
+    lab.set("Aggregator", "Bulyan")
+    lab.set("Malicious", 30)
+    lab.shot("warning")
+    assert lab.kernel("print(lab.experiment.task.name, lab.experiment.aggregate.f)").split() == ["digits", "1"]
+    assert lab.page.evaluate(FITS)
+
+    lab.set("Method", "SCAFFOLD")
+    lab.button("Show me where this matters").click()
+    lab.wait_for("b.dataset.run == 2 && b.dataset.state === 'done'", 300)
+    lab.shot("scenario")
+    assert lab.page.locator(".fedlab-point p").count() == 1 and not lab.broken
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("key, name", [("method", "Method"), ("aggregate", "Aggregator"), ("fairness", "Fairness"),
+                                       ("privatise", "Privacy"), ("attack", "Attack"), ("encode", "Compression")])
+def test_every_scenario_runs_from_its_button(lab, key, name):
+    for value in lab.kernel(f"print(*lab.setup.featured[{key!r}][1:])").split():
+        lab.kernel("lab.form.show(fl.Experiment())")
+        menu(lab, name).select_option(value)
+        lab.page.locator(".fls[aria-busy=false]").wait_for(timeout=120_000)
+        before = int(lab.data().get("run") or 0)
+        lab.button("Show me where this matters").click()
+        lab.wait_for(f"b.dataset.run > {before} && b.dataset.state === 'done'", 300)
+        lab.kernel("await lab.wait(300)")
+        lab.wait_for(f"b.dataset.run == {lab.kernel('print(lab.runner.runs)')} && b.dataset.state === 'done'", 60)
+        lab.shot(f"scenario-{key}-{value}")
+        assert lab.kernel("print(lab.run.status, lab._training.reference is not None)").split() == ["finished", "True"]
+        assert lab.page.locator(".fedlab-point p").count() == 1 and not lab.broken, value
