@@ -9,6 +9,7 @@ from .core.spec.guarantee import Guarantee as Guarantee
 from .core.spec.part import catalogue as catalogue
 from .core.spec.part import part as part
 from .core.spec.problem import Problem as Problem
+from .core.spec.scenario import Scenario as Scenario
 from .core.types import Interrupted as Interrupted
 from .course.ask import ask as ask
 from .course.ask import student as student
