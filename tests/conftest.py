@@ -145,6 +145,31 @@ def catalogue_stays_as_it_was():
 # --- runs and their folders -----------------------------------------------------------------------------------------
 
 
+SMALL_LM = {"task.stride": 1000, "local.steps": 1}
+SHORTER = {"dp-fedavg": {"partition.clients": 200}, "fedpem": {"local.step": 8},   # else nothing is sent in two rounds
+           "diffusion-experts": {"local.steps": 2, "net.rows": 50, "net.steps": 1, "net.router_steps": 4},
+           "fedkseed-austen": SMALL_LM | {"net.steps": 2, "local.steps": 20}, "fedins": {"task": "digits"},
+           "mhr": {"net.of.steps": 5}, "scalearn": {"net.steps": 5}, "streaming-diloco": {"task.stride": 1000}}
+SHORTER |= dict.fromkeys(("austen", "data-parallel", "diloco"), SMALL_LM)
+SHORTER |= dict.fromkeys(("lora", "ffa-lora", "fedex-lora", "adapters", "prompt-tuning", "mos"),
+                         SMALL_LM | {"net.of.layers": 1, "evaluate.readings.1.length": 2})
+SHORTER |= dict.fromkeys(("offsite", "crash"),
+                         SMALL_LM | {"net.of.layers": 4, "net.kept": 1, "net.distil": 1, "net.rows": 20})
+SHORTER |= dict.fromkeys(("federated-mf", "graphhash", "g-rank"), {"task.min_visits": 15})
+
+
+@pytest.fixture(scope="session")
+def shortened():
+    """shortened(name, **changes) -> two rounds of a recipe, with less data, a smaller model or larger batches."""
+
+    def shorten(name, **changes):
+        e, local = fl.recipe(name), dict(fl.recipe(name).local)
+        few = {"local.batch": 512} if e.task.name == "adult" and local.get("epochs") and local.get("batch") else {}
+        return e.changed(**{"rounds": 2} | few | SHORTER.get(name, {}) | changes)
+
+    return shorten
+
+
 @pytest.fixture(scope="session")
 def six_rounds():
     """An experiment that takes no time."""

@@ -46,9 +46,8 @@ def played(e, device):
     return state.model.cpu(), said, readings(e, tables, state.round).metrics, seen
 
 
-def compare(name):
-    e = BOOK[name].experiment
-    e = e.changed(rounds=min(2, e.rounds), precision="float64")
+def compare(e):
+    e = e.changed(precision="float64")
     there, said, read, seen = played(e, DEVICE)
     here, heard, known, _ = played(e, "cpu")
     assert float((there - here).abs().max()) <= 1e-9, "the models differ"
@@ -61,8 +60,8 @@ def compare(name):
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", QUICK)
-def test_some_recipes(card, name):
-    seen = compare(name)
+def test_some_recipes(card, name, shortened):
+    seen = compare(shortened(name))
     assert not [found for found in seen if found[0] == "wait" and "sgd_loop" in found[2]], "a local step waits"
     assert not [found for found in seen if found[0] == "loose"], "an operator may add in any order"
 
@@ -78,8 +77,8 @@ def test_a_run_moves_to_the_card_and_back(whole, half, card, monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", sorted(BOOK.keys() - LATE))
-def test_every_recipe(card, name):
-    assert not [found for found in compare(name) if found[0] == "loose"]
+def test_every_recipe(card, name, shortened):
+    assert not [found for found in compare(shortened(name)) if found[0] == "loose"]
 
 
 @pytest.mark.long

@@ -76,21 +76,21 @@ def bits(e):
     return [state.model, used, torch.tensor(rounds)]
 
 
-def untrue(name):
+def untrue(name, shortened):
     """The settings of a recipe that its text names although no value of them that was tried changes the run."""
-    found = [path for path in _untrue(name, 4) if (name, path.split(" = ")[0]) not in NOT_HERE]
-    return found and [path for path in _untrue(name, 20) if path in found]   # some matter seldom
+    e = fl.recipe(name)
+    found = [path for path in _untrue(shortened(name, rounds=min(4, e.rounds))) if (name, path) not in NOT_HERE]
+    return found and _untrue(e.changed(rounds=min(20, e.rounds)), found)   # some matter seldom
 
 
-def _untrue(name, rounds):
-    e, found = fl.recipe(name), []
-    e = e.changed(rounds=min(rounds, e.rounds))
+def _untrue(e, only=()):
+    found = []
     if hasattr(e.aggregate, "patience"):
         e = e.changed(**{"aggregate.patience": 0})   # or few rounds would be too few
     text, here = clauses(e), bits(e)
     for path, value, field in settings(e):
         tried = 0
-        for other in others(value, field):
+        for other in others(value, field) if path in only or not only else ():
             try:
                 turned = e.changed(**{path: other})
                 if not says(text, clauses(turned)):
@@ -103,17 +103,17 @@ def _untrue(name, rounds):
                 break
         else:
             if tried:
-                found.append(f"{path} = {value}")
+                found.append(path)
     return found
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", ["fedbuff-trimmed-mean", "rffl"])
-def test_clauses_of_some_recipes(name):
-    assert not untrue(name)
+def test_clauses_of_some_recipes(name, shortened):
+    assert not untrue(name, shortened)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [name for name in BOOK if name not in ("offsite", "crash")])   # minutes a setting
-def test_clauses_of_every_recipe(name):
-    assert not untrue(name)
+def test_clauses_of_every_recipe(name, shortened):
+    assert not untrue(name, shortened)

@@ -20,21 +20,13 @@ from fedlab_widgets.runs.export import save_model
 
 pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
 
-SMALL_LM = {"task.stride": 1000, "local.steps": 1}
-SHORTER = {"dp-fedavg": {"partition.clients": 200}, "fedpem": {"local.step": 8}, "fedins": {"task": "digits"},
-           "diffusion-experts": {"local.steps": 2, "net.rows": 50, "net.steps": 1, "net.router_steps": 4},
-           "fedkseed-austen": SMALL_LM | {"net.steps": 2}, "mhr": {"net.of.steps": 5}, "scalearn": {"net.steps": 5},
-           "ditto": {"partition.clients": 3}, "dp-opt": {"task.households": 50, "privatise": None, "rounds": 4}}
-SHORTER |= dict.fromkeys(("austen", "data-parallel", "diloco"), SMALL_LM) | {"streaming-diloco": {"task.stride": 1000}}
-SHORTER |= dict.fromkeys(("lora", "adapters", "prompt-tuning", "mos"),
-                         SMALL_LM | {"net.of.layers": 1, "evaluate.readings.1.length": 2})
-SHORTER |= dict.fromkeys(("offsite", "crash"),
-                         SMALL_LM | {"net.of.layers": 4, "net.kept": 1, "net.distil": 1, "net.rows": 20})
+FEWER = {"ditto": {"partition.clients": 3}, "dp-opt": {"task.households": 50, "privatise": None, "rounds": 4}}
 ONE_OF_EACH_KIND = ("fair-thresholds", "ditto", "fedmd", "lora", "diffusion-experts", "dp-opt")
 
 
-def shortened(name):
-    return fl.recipe(name).changed(**{"rounds": 2, "seed": 3} | SHORTER.get(name, {}))
+@pytest.fixture
+def shortened(shortened):
+    return lambda name: shortened(name, seed=3, **FEWER.get(name, {}))
 
 
 def exported(folder):
@@ -82,7 +74,7 @@ def check_accuracy(run, tmp_path, column="accuracy", **how):
 
 @pytest.mark.parametrize("name", [pytest.param(name, marks=() if name in ONE_OF_EACH_KIND else pytest.mark.slow)
                                   for name in BOOK])
-def test_a_recipe_exports_what_it_evaluated(name, tmp_path):
+def test_a_recipe_exports_what_it_evaluated(name, tmp_path, shortened):
     check_accuracy(fl.run(shortened(name), tmp_path / "run"), tmp_path)
 
 
@@ -135,7 +127,7 @@ def test_combinations_that_no_recipe_has(name, base, tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("recipe", ["dp-opt", "lora", "prompt-tuning", "offsite"])
-def test_a_model_of_the_transformers_library(recipe, tmp_path):
+def test_a_model_of_the_transformers_library(recipe, tmp_path, shortened):
     hf, tokenizers = pytest.importorskip("transformers"), pytest.importorskip("tokenizers")
     learner, path = tokenizers.ByteLevelBPETokenizer(), str(tmp_path / "gpt2")
     learner.train_from_iterator(["she has a cough: tea\nhe has a fever: bed"] * 3, vocab_size=280, show_progress=False)
@@ -207,7 +199,7 @@ def test_a_model_other_than_the_reported_one_comes_with_a_warning(base, tmp_path
         fl.open_run(run.path).predict(x)
 
 
-def test_only_the_owner_gets_the_withheld_blocks(tmp_path):
+def test_only_the_owner_gets_the_withheld_blocks(tmp_path, shortened):
     run = fl.run(shortened("crash"), tmp_path / "run")
     model = run.model()
     secret = max(model.withheld[1 - model.order[0]].parameters(), key=torch.numel).detach().numpy().tobytes()
@@ -215,7 +207,7 @@ def test_only_the_owner_gets_the_withheld_blocks(tmp_path):
     assert secret in archive(check_accuracy(run, tmp_path, "plugged_in_accuracy", plugged_in=True))
 
 
-def test_an_export_holds_no_samples_paths_or_weights_of_others(base, tmp_path):
+def test_an_export_holds_no_samples_paths_or_weights_of_others(base, tmp_path, shortened):
     class Pooled(nn.Linear):
         def forward(self, x):
             return super().forward(x.mean(1))

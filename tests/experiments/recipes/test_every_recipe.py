@@ -15,16 +15,6 @@ from fedlab_widgets.runs.report.headline_metric import headline_of
 from fedlab_widgets.runs.report.summaries import convergence_summary, disparity_summary
 from fedlab_widgets.runs.session import ready
 
-FEW = {"dp-fedavg": {"partition.clients": 200}, "fedpem": {"local.step": 8},   # else nothing is sent in two rounds
-       "diffusion-experts": {"local.steps": 2, "net.rows": 50, "net.steps": 1, "net.router_steps": 4},
-       "fedkseed-austen": {"local.steps": 20, "task.stride": 1000}, "fedins": {"task": "digits"}}
-FEW |= dict.fromkeys(("lora", "ffa-lora", "fedex-lora", "adapters", "prompt-tuning", "mos"), {
-    "task.stride": 1000, "net.of.layers": 1, "local.steps": 1, "evaluate.readings.1.length": 2})
-FEW |= dict.fromkeys(("offsite", "crash"), {
-    "task.stride": 1000, "net.of.layers": 4, "net.kept": 1, "net.distil": 1, "net.rows": 20, "local.steps": 1})
-FEW |= {"mhr": {"net.of.steps": 5}, "scalearn": {"net.steps": 5}}
-FEW |= dict.fromkeys(("federated-mf", "graphhash", "g-rank"), {"task.min_visits": 15})
-
 # The headline of each recipe that test accuracy would misrepresent: (label, column of the history).
 HEADLINES = {name: headline for headline, names in {
     ("Personalised accuracy", "mean_client"): "local-only fedper fedrep fedbn ditto apfl fine-tuning ifca fed-pub rffl "
@@ -49,8 +39,8 @@ HEADLINES = {name: headline for headline, names in {
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", BOOK)
-def test_two_rounds_of_it(name, tmp_path):
-    e = fl.recipe(name).changed(rounds=2, **FEW.get(name, {}))
+def test_two_rounds_of_it(name, tmp_path, shortened):
+    e = shortened(name)
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")   # of privacy noise that is reproducible
         run = fl.run(e, out=tmp_path / "run", progress=False)

@@ -114,12 +114,11 @@ def test_what_a_tree_cannot_do_is_said_before_the_run(refused, some):
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
-@pytest.mark.parametrize("name", sorted(set(BOOK) - {"austen", "fedkseed-austen"}))   # whose rounds take minutes
-def test_every_method_learns_the_same_or_is_refused(name):
+@pytest.mark.parametrize("name", BOOK)
+def test_every_method_learns_the_same_or_is_refused(name, shortened):
     """Noise, masks and all: what is a sum stays that sum."""
-    few = {"dp-fedavg": {"partition.clients": 200}, "fedpem": {"local.step": 8}}.get(name, {})
-    e = fl.recipe(name).changed(rounds=1, network="instant", **few)
-    tree = fl.AggregatorTree(nodes=40, capacity=12, fan_in=3)
+    e = shortened(name, rounds=1, network="instant")
+    tree = fl.AggregatorTree(nodes=40, capacity=max(12, plan_of(e).world.clients // 40 + 1), fan_in=3)
     if e.aggregate.folds and e.schedule.in_step:
         models = [run(plan_of(e.changed(network=network)), 1)[0].model for network in (tree, "instant")]
         assert float((models[0] - models[1]).norm()) <= 1e-6 * float(models[1].norm())

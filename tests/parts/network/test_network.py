@@ -211,11 +211,10 @@ def test_a_line_without_a_rate_is_refused(refused, fields, words):
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
-@pytest.mark.parametrize("name", sorted(set(BOOK) - {"austen", "fedkseed-austen"}))   # whose rounds take minutes
-def test_every_method_has_its_seconds(name):
+@pytest.mark.parametrize("name", BOOK)
+def test_every_method_has_its_seconds(name, shortened):
     """A round of it; where all wait for each other the model is the one without a network."""
-    few = {"dp-fedavg": {"partition.clients": 200}, "fedpem": {"local.step": 8}}.get(name, {})
-    e = fl.recipe(name).changed(rounds=1, **few)
+    e = shortened(name, rounds=1)
     if not e.schedule.heeds_network:
         with pytest.raises(fl.BadInput, match="which the clock of schedule"):
             e.changed(network="access_lines")
