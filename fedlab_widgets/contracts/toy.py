@@ -41,7 +41,7 @@ class Excerpt(Task):
 
     name = "excerpt"
 
-    of: slot(Task) = Field(..., description="the task that provides the samples")
+    of: slot(Task) = Field(..., description="the task that provides the samples")   # type: ignore[valid-type]
 
     def load(self) -> Data:
         data = _loaded(self.of)
@@ -178,7 +178,7 @@ def warm(experiment: Experiment) -> State:
 
 def run(plan: Plan, rounds: int, state: State | None = None, executor: Executor | None = None) -> tuple[State, list]:
     """The state after some rounds of the real engine, and what it said."""
-    state, said = state or begin(plan), []
+    state, said = state or begin(plan), list[dict]()
     for after, events in each_round(plan, rounds, state, executor):
         state, said = after, [*said, *(event.fixed() for event in events)]
     return state, said

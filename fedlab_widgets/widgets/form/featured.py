@@ -29,11 +29,13 @@ def _is_featured(entry: Entry | None) -> bool:
 
 
 def subject(shown: dict[str, Control], last: str) -> Entry | None:
-    """The entry that the lab offers to demonstrate: that of the menu chosen `last`, else the first with a scenario."""
+    """The entry that the lab offers to demonstrate: that of the menu chosen `last`, else the first with a scenario,
+    else the first that is not featured."""
     entries = {key: entry_of(key, shown[key].value) for key in SUBJECTS}
     if (entry := entries.get(last)) and (scenario_of(entry) or not _is_featured(entry)):
         return entry
-    return next((entry for entry in entries.values() if entry and scenario_of(entry)), None)
+    chosen = [entry for entry in entries.values() if entry]
+    return next(filter(scenario_of, chosen), None) or next((entry for entry in chosen if not _is_featured(entry)), None)
 
 
 def recipe_for(entry: Entry, e: Experiment) -> Recipe | None:

@@ -47,7 +47,9 @@ function comparison(st, v) {
   // A negative gap that grows would read as an improvement, so both values are given.
   const now = v.now.apart[lastKnown(v.now.apart)], was = now - apart;
   const moved = st.hasClasses() && Math.min(was, now) < 0 ? `${signed(100 * was, 1)} → ${points(now)}` : gapText(st, apart);
+  const worst = st.run.baseline && curve.percent ? change("worst_client") : null;   // what client fairness is after
   const changes = [`${curve.label} ${curve.percent ? points(by) : (by > 0 ? "+" : "") + significant(by)}`,
+    ...(known(worst) && worst > Math.max(by, 0) + 0.05 ? [`${translate("worst client")} ${points(worst)}`] : []),
     ...(known(apart) ? [translate("gap between groups {change}", { change: moved })] : [])].join(", ");
   const said = st.run.baseline ? translate("{changes} against the baseline ({baseline}).", { changes, baseline: st.run.baseline })
     : translate("{changes} against the previous run ({says}).", { changes, says: st.run.says || translate("same settings") });
