@@ -11,7 +11,7 @@ OPTIONS = """s => [...s.options].map(o => ({text: o.textContent, off: o.disabled
 
 
 def test_menus_have_groups_and_say_what_cannot_be_chosen(notebook):
-    shown = notebook("menus", [CELL], height=2400)
+    shown = notebook("settings-menus", [CELL], height=2400)
     page = shown.page
     shown.button("All settings").click()
     page.locator(".fl-section", has_text=re.compile("^Aggregation")).click()
@@ -51,7 +51,7 @@ def test_menus_have_groups_and_say_what_cannot_be_chosen(notebook):
 
     page.evaluate("() => window.jupyterapp.shell.collapseLeft()")
     page.set_viewport_size({"width": 520, "height": 2400})
-    page.wait_for_timeout(500)
+    shown.settle()
     box, lab = menu.bounding_box(), page.locator(".fedlab-lab").bounding_box()
     assert box["width"] > 120 and box["x"] + box["width"] <= lab["x"] + lab["width"] + 1
     shown.shot("menus-narrow")

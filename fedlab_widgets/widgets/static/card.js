@@ -59,7 +59,7 @@ function makeCard(card, st, env) {
       scales: { x: { time: false, range: () => axisRange(st, env.view) }, y: { range: () => steady(plot.range()) } },
       axes: [{ ...axis, size: 17 * zoom, space: 36 * zoom, gap: 4,
         values: (_, ticks) => ticks.map((t) => (env.axis === "rounds" && (t % 1 || t < 2) ? "" : axisMb(t))) },
-      { ...axis, size: 44 * zoom, gap: 4, space: 24 * zoom, values: (_, ticks) => ticks.map(plot.ticks) }],
+      { ...axis, size: 44 * zoom, gap: 4, space: 24 * zoom, values: (_, ticks) => ticks.map(plot.ticks ?? compact) }],
       series: [{}, ...plot.series().map((s) => ({ spanGaps: true, points: { show: sparse() && s.width > 0 }, ...s,
         width: zoom * s.width }))],
       bands: plot.bands?.(),
