@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from ...experiments.experiment import Experiment
 from ...parts.aggregate.mean import Mean
@@ -21,6 +21,7 @@ from ...parts.task.benchmarks.points import Points
 from ...parts.task.benchmarks.shipped import Digits
 
 if TYPE_CHECKING:
+    from ...core.spec.scenario import Scenario
     from ...experiments.scenarios import Entry
 
 
@@ -39,12 +40,12 @@ class QuickStart:
         return (e.name, e.task) == (self.experiment.name, self.experiment.task)
 
 
-def demonstration(entry: Entry) -> QuickStart | None:
-    """The scenario of a part or recipe as an example that the lab can run; None if it has none."""
+def demonstration(entry: Entry) -> QuickStart:
+    """The scenario of a part or recipe as an example that the lab can run. Raises BadInput if it has none."""
     from ...experiments.scenarios import experiments_of, scenario_of  # imports the recipes
 
-    scenario = scenario_of(entry)
-    return scenario and QuickStart(entry.name, scenario.look, scenario.baseline_label, *experiments_of(entry))
+    runs, scenario = experiments_of(entry), cast("Scenario", scenario_of(entry))
+    return QuickStart(entry.name, scenario.look, scenario.baseline_label, *runs)
 
 
 STARTS = (

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from ...core.errors import BadInput
 from ...core.spec.part import parts_in
 from ...core.spec.problem import Problem
 from ...experiments.experiment import Experiment, Unchecked
@@ -41,7 +40,7 @@ def ways_out(wanted: Experiment, problems: Sequence[Problem], accept: Callable[[
     def attempt(start: Experiment, changes: dict[str, Any]) -> Experiment | None:
         try:
             new = start.changed(**changes)
-        except BadInput:
+        except Exception:   # noqa: BLE001   a user's validator may raise anything
             return None
         intact = new.name != wanted.name or all(type(getattr(new, name)) is type(getattr(wanted, name))
                                                 for name in _defining(wanted))
@@ -78,7 +77,7 @@ def unchecked(e: Experiment, changes: dict[str, Any]) -> Experiment | None:
     """The experiment with changes that need not fit together; None if a value is invalid on its own."""
     try:
         return e._changed(changes, Unchecked)
-    except BadInput:
+    except Exception:   # noqa: BLE001
         return None
 
 

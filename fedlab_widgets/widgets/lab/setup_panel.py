@@ -7,6 +7,7 @@ and the ID of the last message handled. Each "visit" marks a few more entries of
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
@@ -175,22 +176,26 @@ class SetupPanel(anywidget.AnyWidget):
 
     def _demonstration(self, e: Experiment) -> Action | None:
         """The button that shows where the current choice matters: its scenario, or else its recipe."""
-        if not (self.loaded and self.cells and self._demonstrate) or self.form.host.locked or self.form.host.fixed:
+        demonstrate = self._demonstrate
+        if not (self.loaded and self.cells and demonstrate) or self.form.host.locked or self.form.host.fixed:
             return None
+        from ...experiments.scenarios import scenario_of
         from ..form.featured import recipe_for, subject
 
         entry = subject(controls(e, None), self.choices.last)
-        if entry and (example := demonstration(entry)):
-            label = translate("Show me where this matters")
-            return None if example.experiment == e else (label, partial(self._demonstrate, example))
+        if entry and scenario_of(entry):
+            with suppress(BadInput):   # a user's scenario may be invalid, which the click reports
+                if demonstration(entry).experiment == e:
+                    return None
+            return translate("Show me where this matters"), lambda: self._replace(demonstrate, demonstration(entry))
         if entry and (recipe := recipe_for(entry, e)):
             return (translate("Open the recipe {name}", name=translate_label(recipe.label)),
-                    partial(self._replace, recipe.experiment))
+                    partial(self._replace, self.form.show, recipe.experiment))
         return None
 
-    def _replace(self, new: Experiment) -> None:
+    def _replace(self, load: Callable[[Any], None], new: Experiment | QuickStart) -> None:
         before = self.form.experiment
-        self.form.show(new)
+        load(new)
         self._tell("note", translate("All settings were replaced."), self._undo(before))
 
     def _undo(self, before: Experiment) -> Action:

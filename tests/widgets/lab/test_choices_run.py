@@ -144,8 +144,7 @@ def test_one_click_trains_a_scenario_beside_its_baseline(screen):
     s.send(op="act", label=s.notice["offer"])
     run, (wanted, baseline) = asyncio.run(s.lab.wait(120)), experiments_of(BOOK["scaffold"])
     assert run.experiment == wanted and s.lab._training.reference.experiment == baseline and s.lab._point.value
-    s.set(epochs=1)
-    assert not s.lab._point.value
+    assert s.press("Undo") == fl.recipe("scaffold") and not s.lab._point.value
 
 
 @pytest.mark.long
@@ -159,6 +158,19 @@ def test_every_scenario_is_offered_when_its_entry_is_chosen(screen, monkeypatch)
             s.send(op="act", label=s.notice["offer"])
             assert started[-1] == value
     assert set(started) == {entry.name for entry in featured()}
+
+
+def test_a_users_invalid_scenario_is_reported_on_the_click(screen):
+    @fl.part
+    class Mine(fl.Median):
+        """A median."""
+
+        scenario = fl.Scenario("Look.", "Mean", shared={"rounds": 0})
+
+    s = screen(DIGITS)
+    before = s.set(aggregate="mine")
+    s.send(op="act", label=s.notice["offer"])
+    assert s.notice["kind"] == "error" and s.lab.experiment == before and s.lab.runner.runs == 0
 
 
 def test_an_entry_without_a_scenario_offers_its_recipe(screen):
