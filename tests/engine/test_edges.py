@@ -77,7 +77,7 @@ def test_one_client(some, played, fields):
         trained = e.local.train(plan.world, state.model[None], cohort, state.memory["local"].of(cohort.ids),
                                 plan.world.keys("training", 1, cohort.ids), None, lambda: False)
     assert torch.allclose(steps[-1][1].model, trained.end[0], rtol=0, atol=1e-14)
-    assert any(isinstance(event, Warned) for event, _ in steps) == isinstance(e.aggregate, fl.Median)
+    assert any(isinstance(event, Warned) for event, _ in steps) == bool(fields)   # both are pointless with one client
 
 
 # Numbers that run away, and being told to stop.

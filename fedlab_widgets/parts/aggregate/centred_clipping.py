@@ -16,7 +16,7 @@ class CentredClipping(Aggregate):
     v) min(1, tau / |x_i - v|)` `steps` times, so one client moves v by at most tau / C per step. Requires an honest
     majority. Aggregation weights are ignored. State: v. Memory: two copies of the updates.
 
-    Warns if half or more of the clients are expected to be malicious.
+    Raises no errors of its own. Warns if half or more of the clients are expected to be malicious.
 
     Source: Karimireddy, He, Jaggi, Learning from History for Byzantine Robust Optimization, ICML 2021. Differs: there
     clients send momenta. The default radius, the median of the distances `|x_i - v|` in each step, is our addition,

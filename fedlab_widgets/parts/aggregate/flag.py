@@ -30,7 +30,7 @@ class Flag(Aggregate):
     It tolerates faulty clients with unrelated updates. It has no breakdown point: colluding clients share a direction,
     which the subspace keeps.
 
-    Warns if half or more of the clients are expected to be malicious.
+    Raises no errors of its own. Warns if half or more of the clients are expected to be malicious.
 
     Source: Almasi et al., Flag Aggregator: Scalable Distributed Training under Failures and Augmented Losses using
     Convex Optimization, ICLR 2024 (arXiv 2302.05865), without the pairwise regularisation term.

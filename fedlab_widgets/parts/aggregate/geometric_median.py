@@ -15,7 +15,7 @@ class GeometricMedian(Aggregate):
     the median distance. Iterations use only the C² pairwise distances, so their number hardly affects the cost.
     Requires an honest majority. Memory: two copies of the updates.
 
-    Warns if half or more of the clients are expected to be malicious.
+    Raises no errors of its own. Warns if half or more of the clients are expected to be malicious.
 
     Source: Pillutla et al., Robust Aggregation for Federated Learning, IEEE TSP 2022 (RFA), which stops after three or
     four steps.

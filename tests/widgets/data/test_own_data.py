@@ -207,7 +207,7 @@ def test_a_partition_that_the_rows_cannot_have_becomes_one_that_they_can(form):
     assert "these data have no client column, so the partition is now by group." in text(field.says).lower()
 
 
-@pytest.mark.parametrize("name, partition", [("adult", fl.ByGroup()), ("digits", fl.IID())])   # two groups, and one
+@pytest.mark.parametrize("name, partition", [("adult", fl.ByGroup()), ("digits", fl.Dirichlet())])   # 2 groups, and 1
 def test_another_data_set_takes_a_partition_that_it_can_have(form, name, partition):
     field, said = form.field("task"), f"no client column, so the partition is now {partition.name.replace('_', ' ')}."
     choose(form, "Your file…")
@@ -219,7 +219,7 @@ def test_another_data_set_takes_a_partition_that_it_can_have(form, name, partiti
     assert [(e.task.name, e.partition) for e in seen] == [(name, partition)] and form.problem == ""   # in one change
     form.field("rounds").control.value = 7
     assert said in text(field.says).lower()
-    form.show(form.experiment.changed(partition="dirichlet"))
+    form.show(form.experiment.changed(partition="iid"))
     assert said not in text(field.says).lower()
 
 
@@ -228,8 +228,8 @@ def test_a_partition_that_fits_stays_with_another_data_set(form):
     assert form.experiment.partition == fl.Dirichlet(clients=4) and "split" not in text(form.field("task").says)
     form.show(form.experiment.changed(partition=fl.Masked()))
     choose(form, "digits")
-    assert form.experiment.partition == fl.IID()
-    assert "do not support the partition masked disparity, so it is now iid" in text(form.field("task").says).lower()
+    assert form.experiment.partition == fl.Dirichlet()
+    assert "masked disparity, so it is now dirichlet" in text(form.field("task").says).lower()
 
 
 def test_a_quick_start_does_not_give_its_name_to_other_data(form):

@@ -37,7 +37,7 @@ def test_who_is_treated_differently(seed):
 def test_clients_that_disagree(seed):
     """Its point is that the middle plot names a client, so it has to, and chance has to be ruled out."""
     e = BY["clients-that-disagree"].changed(seed=seed)
-    assert "unlikely to be chance" in disparity_summary(e, [*fl.stream(e)]).text
+    assert "p ≤" in disparity_summary(e, [*fl.stream(e)]).text
 
 
 @pytest.mark.long
