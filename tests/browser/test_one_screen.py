@@ -17,7 +17,7 @@ OUT_OF_SIGHT = """() => {
         .filter(e => e.checkVisibility({visibilityProperty: true}));
     const panel = document.querySelector('.jp-WindowedPanel-outer').getBoundingClientRect();
     const start = find('.fedlab-run-bar button').filter(b => b.textContent.trim() === 'Start');
-    const needed = {settings: [14, find('.fls-field')], strip: [1, find('.fls-bars')], Start: [1, start],
+    const needed = {settings: [16, find('.fls-field')], strip: [1, find('.fls-bars')], Start: [1, start],
         round: [1, find('.flb-round')], headlines: [3, find('.flb-value')], plots: [3, find('.flb-plot')]}, out = {};
     for (const [name, [count, found]] of Object.entries(needed)) {
         if (found.length !== count) out[name] = `${found.length} instead of ${count}`;

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -25,6 +26,7 @@ from .base import Encode
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
 
+POISONED = 100.0   # the magnitude to leave room for under attack
 TYPES = {16: torch.int16, 32: torch.int32}
 
 
@@ -127,10 +129,19 @@ class SecureSum(Encode):
                           "unweighted one", "set aggregate.weights to 'uniform'", "local aggregate.weights")
 
     def remarks(self, plan: Any) -> Iterator[str]:
+        if len(plan.liars) and plan.experiment.privatise is None:   # nothing clips the attackers' updates
+            yield from self.overflow(plan, POISONED, "poisoned updates")
         also = [f"{m.content or m.kind} ({m.declared_by})" for m in side_messages(plan.experiment)]
         learns = ("the server learns only the sum of the updates" if not also else
                   f"secure aggregation hides the updates, but each client also reveals to the server {listed(also)}")
         yield f"{learns}; per-client metrics are known to the simulation, not to the server"
+
+    def overflow(self, plan: Any, magnitude: float, cause: str) -> Iterator[Problem]:
+        """Yield a warning if values of this magnitude from every client would overflow the sum."""
+        if (excess := magnitude / self.largest(len(plan.world.eligible))) > 1:
+            fraction = max(1, self.point - math.ceil(math.log2(excess)))
+            yield Problem(f"{cause} may overflow secure aggregation", f"set encode.fraction to {fraction}",
+                          "encode.fraction", [{"encode.fraction": fraction}])
 
     def phrase(self) -> str:
         return (f"updates were hidden by secure aggregation (masks modulo 2^{self.bits} with {self.neighbours} "

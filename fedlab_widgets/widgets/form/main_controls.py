@@ -249,5 +249,5 @@ def value_text(key: str, control: Control) -> str:
     if control.kind == "menu" or control.value is None:
         return control.text
     if key == "clients":
-        return translate("{n:,} clients", n=control.value)
+        return translate("{n:,} client", n=1) if control.value == 1 else translate("{n:,} clients", n=control.value)
     return f"{control.label or translate(CONTROLS[key][0])} {numerals(f'{control.value:g}')}{control.unit}"

@@ -105,8 +105,9 @@ def verdict_of(e: Experiment) -> Verdict:
     only to confirm a problem that may.
     """
     low, high = ORDINARY_EPSILON
-    targets = [path for path, part in paths_in(e)
-               if "noise_multiplier" in type(part).model_fields and low <= (dict(part).get("epsilon") or 0) <= high]
+    local = e.privatise if e.privatise and not e.privatise.central else None   # its calibration is quick
+    targets = [path for path, part in paths_in(e) if "noise_multiplier" in dict(part) and part is not local
+               and low <= (dict(part).get("epsilon") or 0) <= high]
     quick = _examine(e, {f"{path}.noise_multiplier": 1.0 for path in targets}, warm=False)
     paths = [at for problem in quick.problems for at in problem.paths or ["net"]]
     if any(at.startswith(f"{path}.") for at in paths for path in targets) or "net" in paths and _pretrains(e):

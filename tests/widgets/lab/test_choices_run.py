@@ -114,6 +114,19 @@ def test_data_without_groups_get_a_partition_with_an_effect(screen, task):
     assert s.set(task=task).partition == fl.Dirichlet(clients=8) and s.notice["actions"] == ["Undo"]
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("mechanism", ["gaussian", "laplace"])
+def test_secure_aggregation_makes_room_for_local_noise(screen, mechanism):
+    s = screen(DIGITS.changed(privatise=fl.LocalNoise(epsilon=0.2, mechanism=mechanism), encode="secure_sum"))
+    assert s.set(clients=100).encode.fraction < 20 and s.start().status == "finished"
+
+
+@pytest.mark.long
+def test_secure_aggregation_makes_room_for_attackers(screen):
+    s = screen(DIGITS.changed(encode="secure_sum", partition=fl.IID(clients=300)))
+    assert s.set(malicious=30).encode.fraction == 16 and s.set(malicious=0).encode.fraction is None
+
+
 def test_epochs_and_compression(screen):
     s = screen(DIGITS.changed(local=fl.SGD(steps=5)))
     assert s.shows("epochs") is None
