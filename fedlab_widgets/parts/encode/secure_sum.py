@@ -129,7 +129,8 @@ class SecureSum(Encode):
                           "unweighted one", "set aggregate.weights to 'uniform'", "local aggregate.weights")
 
     def remarks(self, plan: Any) -> Iterator[str]:
-        if len(plan.liars) and plan.experiment.privatise is None:   # nothing clips the attackers' updates
+        privatise = plan.experiment.privatise
+        if len(plan.liars) and not (privatise and privatise.central):   # nothing clips the attackers' updates
             yield from self.overflow(plan, POISONED, "poisoned updates")
         also = [f"{m.content or m.kind} ({m.declared_by})" for m in side_messages(plan.experiment)]
         learns = ("the server learns only the sum of the updates" if not also else
