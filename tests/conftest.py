@@ -156,6 +156,7 @@ SHORTER |= dict.fromkeys(("lora", "ffa-lora", "fedex-lora", "adapters", "prompt-
 SHORTER |= dict.fromkeys(("offsite", "crash"),
                          SMALL_LM | {"net.of.layers": 4, "net.kept": 1, "net.distil": 1, "net.rows": 20})
 SHORTER |= dict.fromkeys(("federated-mf", "graphhash", "g-rank"), {"task.min_visits": 15})
+SHORTER |= {"fedcac-top-k": {"local.epochs": 1}}   # its masks are discontinuous, so longer runs differ between devices
 
 
 @pytest.fixture(scope="session")

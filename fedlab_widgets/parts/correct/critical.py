@@ -68,5 +68,5 @@ def most(sensitive: Tensor, k: int) -> Tensor:
     """
     if not k:
         return torch.zeros_like(sensitive)
-    last = sensitive.kthvalue(sensitive.shape[1] - k + 1, dim=1, keepdim=True).values
+    last = sensitive.topk(k, dim=1, sorted=False).values.amin(1, keepdim=True)   # CUDA has no deterministic kthvalue
     return ((sensitive >= last) & (last > TINY) | (sensitive > 0) & (last <= TINY)).to(sensitive)
