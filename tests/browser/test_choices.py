@@ -58,7 +58,8 @@ def test_every_scenario_runs_from_its_button(lab, key, name):
         lab.button("Show me where this matters").click()
         lab.wait_for(f"b.dataset.run > {before} && b.dataset.state === 'done'", 300)
         lab.kernel("await lab.wait(300)")
-        lab.wait_for(f"b.dataset.run == {lab.kernel('print(lab.runner.runs)')} && b.dataset.state === 'done'", 60)
+        number = lab.kernel("print(lab.board.runs()[0].number)")
+        lab.wait_for(f"b.dataset.run == {number} && b.dataset.state === 'done'", 60)
         lab.shot(f"scenario-{key}-{value}")
         assert lab.kernel("print(lab.run.status, lab._training.reference is not None)").split() == ["finished", "True"]
         assert lab.page.locator(".fedlab-point p").count() == 1 and not lab.broken, value

@@ -33,7 +33,7 @@ class Masked(nn.Module):
 def mask(scores: Tensor, keep: float) -> Tensor:
     """1 for the highest ceil(keep n) of n scores and for all that equal the last of them, else 0; for gradients it is
     the scores themselves (straight through)."""
-    least = scores.detach().flatten().kthvalue(scores.numel() - kept(keep, scores.numel()) + 1).values
+    least = scores.detach().flatten().topk(kept(keep, scores.numel()), sorted=False).values.min()
     return (scores >= least).to(scores) + (scores - scores.detach())   # which is zero, to the last bit
 
 
