@@ -141,7 +141,7 @@ def outcome(fields):
         text = str(refusal)
         assert "\n" not in text and 20 < len(text) < 700 and "Traceback" not in text, text
         return text
-    assert events[-1] == Stopped(1, "finished"), events[-1]
+    assert isinstance(events[-1], Stopped) and (events[-1].round, events[-1].reason) == (1, "finished"), events[-1]
     return "finished"
 
 

@@ -147,7 +147,8 @@ def _group_gap(gap: Gap, start: Started, favourable: int | None, among: int, cri
 
 def _clients(start: Started, last: Evaluated, metric: PrimaryMetric) -> Summary:
     about = {client["client"]: client for client in start.clients}
-    names = [translate("client {number}", number=about.get(i, {}).get("name") or i) for i in last.clients or about]
+    names = [translate("client {number}", number=str(about.get(i, {}).get("name") or i).removeprefix("Client "))
+             for i in last.clients or about]
     values = {name: value for name, value in zip(names, client_values(last) or (), strict=False)
               if math.isfinite(value)}
     label = translate("{metric} by client", metric=metric.title)

@@ -108,8 +108,10 @@ def _compression(codec: Part) -> Control:
 def _epochs(local: Part) -> Control:
     """Read-only for local training without epochs. If it counts steps, typing a number switches to epochs."""
     fields = dict(local)
-    steps = translate("{n:,} steps", n=fields["steps"]) if isinstance(fields.get("steps"), int) else "–"
-    return Control("number", fields.get("epochs"), "local.epochs" if "epochs" in fields else "", steps)
+    text = "–"
+    if isinstance(steps := fields.get("steps"), int):
+        text = translate("1 step") if steps == 1 else translate("{n:,} steps", n=steps)
+    return Control("number", fields.get("epochs"), "local.epochs" if "epochs" in fields else "", text)
 
 
 def _percent(share: float | None) -> float | None:
