@@ -175,7 +175,7 @@ def test_a_folder_without_a_model_and_one_larger_than_memory(tmp_path, monkeypat
 
 @pytest.mark.slow   # transformers takes seconds to import
 @pytest.mark.parametrize(("tokens", "context", "said"), [
-    (3, 4096, "no settings"), (2, 4096, "tokenizer of 3 does not fit"), (3, 64, "longer context")])
+    (3, 4096, "no settings"), (2, 4096, "its tokenizer has 3"), (3, 64, "longer context")])
 def test_a_bad_model_on_disk_is_a_sentence(tmp_path, tokens, context, said):
     transformers = pytest.importorskip("transformers")
     from tokenizers import Tokenizer, models
