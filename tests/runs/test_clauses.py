@@ -20,7 +20,12 @@ PARTS = ("partition", "net", "schedule", "distribute", "fairness", "local", "per
          "privatise", "aggregate", "server")
 
 NOT_HERE = {("pid-steered", "fairness.0.unique"),   # steered against, and in this split there is none
-            ("one-byte", "schedule.sampler.period"), ("one-byte", "schedule.sampler.early")}   # of 300 rounds
+            ("fedpem", "local.tau"),   # no value that is tried changes which prefixes are kept
+            ("fair-thresholds", "fairness.0.strength"),   # it moves thresholds, which are not weights
+            ("equitable-sampling", "aggregate.weights"),   # its clients are of one size
+            ("private-gsd", "aggregate.weights"), ("private-gsd-adaptive", "aggregate.weights"),   # likewise
+            ("one-byte", "schedule.sampler.period"), ("one-byte", "schedule.sampler.early"),   # of 300 rounds
+            ("modest", "schedule.there.early")}   # they leave after more rounds than are run here
 
 
 def clauses(e):
@@ -79,7 +84,8 @@ def bits(e):
 def untrue(name, shortened):
     """The settings of a recipe that its text names although no value of them that was tried changes the run."""
     e = fl.recipe(name)
-    found = [path for path in _untrue(shortened(name, rounds=min(4, e.rounds))) if (name, path) not in NOT_HERE]
+    short = e if name == "fedpem" else shortened(name, rounds=min(4, e.rounds))   # its rounds are its tree's levels
+    found = [path for path in _untrue(short) if (name, path) not in NOT_HERE]
     return found and _untrue(e.changed(rounds=min(20, e.rounds)), found)   # some matter seldom
 
 

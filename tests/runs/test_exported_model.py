@@ -73,7 +73,7 @@ def check_accuracy(run, tmp_path, column="accuracy", **how):
 
 
 @pytest.mark.parametrize("name", [pytest.param(name, marks=() if name in ONE_OF_EACH_KIND else pytest.mark.slow)
-                                  for name in BOOK])
+                                  for name in BOOK if BOOK[name].experiment.task.name != "web_visits"])   # these rank
 def test_a_recipe_exports_what_it_evaluated(name, tmp_path, shortened):
     check_accuracy(fl.run(shortened(name), tmp_path / "run"), tmp_path)
 
@@ -138,7 +138,7 @@ def test_a_model_of_the_transformers_library(recipe, tmp_path, shortened):
     for piece in (hf.GPT2LMHeadModel(config), tokenizer):
         piece.save_pretrained(path)
     changes = {"net.reader": path} if recipe == "dp-opt" else {
-        "net.of": fl.HuggingFace(path=path), "task.tokenizer": path, "task.context": 8}
+        "net.of": fl.HuggingFace(path=path), "task.tokenizer": path, "task.context": 8, "task.common_tokens": 255}
     folder = check_accuracy(fl.run(shortened(recipe).changed(**changes), tmp_path / "run"), tmp_path)
     assert not any(path.encode() in file.read_bytes() for file in folder.rglob("*.*"))
 

@@ -30,6 +30,8 @@ METHOD = ("partition", "schedule", "distribute", "fairness", "local", "personali
           "privatise", "aggregate", "server")
 
 FEW, MANY = 100, 500   # clients: noise that hides one of few drowns what the others say
+NOISE_AT_EPSILON_1 = 4.0   # roughly the noise multiplier of one round; calibrating it would delay the answer
+CLIENTS_PER_NOISE = 9      # per unit of the noise multiplier: with as few, a small model still learns
 DATA = ("task", "partition", "rounds")   # what a part brings that works on one kind of data only
 
 # The lines of the form, in the order of a round. "task.*" are the fields of the chosen part; what is named nowhere
@@ -129,14 +131,20 @@ class FormState:
     def advice(self, path: str) -> tuple[str, dict[str, Any]] | None:
         """What would make a choice work better, and the changes for it: central noise is shared by all clients.
 
-        Each client adds its own local noise, and no dataset here has enough clients for that to average out.
+        More clients are offered only where the data allow enough of them to help. That rules out local noise, and
+        mechanisms that need a schedule of their own.
         """
         e, clients = self.experiment, self.experiment.stated_clients
-        central = e.privatise is not None and e.privatise.central
-        if path != "privatise" or not central or not isinstance(clients, int) or clients >= FEW:
+        if path != "privatise" or e.privatise is None or not e.privatise.central:
+            return None
+        if not isinstance(clients, int) or clients >= FEW:
             return None
         many = min(MANY, len(rows_of(e.task).y) // 200 * 10)
-        return None if many <= clients else (
+        settings = dict(e.privatise)
+        epsilon = settings.get("epsilon")
+        noise = NOISE_AT_EPSILON_1 * e.rounds**0.5 / epsilon if epsilon else settings.get("noise_multiplier") or 0
+        helps = many > clients and 0 < noise * CLIENTS_PER_NOISE <= many and "schedule" not in e.privatise.example()
+        return None if not helps else (
             f"With {clients} clients the noise dominates the updates: use {many}", {"partition.clients": many})
 
     def _settle(self, new: Experiment | None, changes: dict[str, Any]) -> None:

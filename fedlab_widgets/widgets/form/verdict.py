@@ -11,6 +11,7 @@ from ...core.errors import BadInput
 from ...core.spec.part import parts_in, paths_in
 from ...core.spec.problem import Problem
 from ...core.user_code.user_objects import implements, runs_user_code
+from ...engine.build_world import rows_of
 from ...engine.plan import examined
 from ...experiments.experiment import Experiment
 from ...experiments.paths import value_at
@@ -47,7 +48,7 @@ class Checks:
         """That of the form's experiment. One that is not light is checked only by `follow`."""
         e = self.host.experiment
         if e is not self._checked[0]:
-            if self.host.locked or not is_light(e) or awaits_download(e):
+            if self.host.locked or not is_light(e) or lacks_data(e):
                 return Verdict()
             self._checked, self.cause = (e, verdict_of(e)), ""
         if not self._checked[1].problems:
@@ -61,7 +62,7 @@ class Checks:
         e = self.host.experiment
         if key == "method":
             self._followed.clear()
-        if not awaits_download(e):
+        if not lacks_data(e):
             new, verdict, applied = self.adjusted(e)
             self._followed |= {path: (_owner(new, path), value) for path, value in applied.items()}
             self._checked = new, verdict
@@ -96,6 +97,15 @@ def is_light(e: Experiment) -> bool:
 def awaits_download(e: Experiment) -> bool:
     """Whether its data have yet to be downloaded, which the lab offers under *All settings*."""
     return isinstance(e.task, Downloadable) and not e.task.available
+
+
+def lacks_data(e: Experiment) -> bool:
+    """Whether its data cannot be loaded, as before a path is given. That needs input, not another choice."""
+    try:
+        rows_of(e.task)
+    except Exception:   # noqa: BLE001   a user's task may raise anything; the lab shows it
+        return True
+    return False
 
 
 def verdict_of(e: Experiment) -> Verdict:

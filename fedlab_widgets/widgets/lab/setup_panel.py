@@ -119,7 +119,11 @@ class SetupPanel(anywidget.AnyWidget):
         """Whether the settings cannot run, which this panel shows with the ways out."""
         if not (self.loaded and self.cells):
             return False
-        return self._handling or self.choices.blocked   # a choice is checked, and reported here, once it is complete
+        if self._handling:   # a choice is checked, and reported here, once it is complete
+            from ..form.verdict import lacks_data
+
+            return not lacks_data(self.form.experiment)
+        return self.choices.blocked
 
     def close(self) -> None:
         WATCHERS.discard(self)
@@ -251,12 +255,12 @@ class SetupPanel(anywidget.AnyWidget):
             if self.devices.clustered:
                 self._reveal("device")
             return
-        from ..form.verdict import awaits_download
+        from ..form.verdict import lacks_data
 
         also, e = self.choices.set(key, value), self.form.experiment
         if key == "task" and e.task == before.task and value != e.task.name and not self.form.problem:
             self._reveal("task")   # it needs a file or a download
-        elif key == "method" and awaits_download(e):
+        elif key in ("task", "method") and lacks_data(e):
             self._reveal("task")
         conflict = self.choices.conflict()
         if conflict and not conflict.ways_out and not self.choices.conflicting and self.choices.can_cancel:

@@ -127,6 +127,12 @@ def test_secure_aggregation_makes_room_for_attackers(screen):
     assert s.set(malicious=30).encode.fraction == 16 and s.set(malicious=0).encode.fraction is None
 
 
+def test_data_that_need_a_path_ask_for_it_and_are_no_conflict(screen):
+    s = screen(DIGITS)
+    assert s.set(task="text_files").task.name == "text_files" and s.notice["kind"] != "conflict"
+    assert s.lab.opened and "task.path" in s.lab._problem.value
+
+
 def test_epochs_and_compression(screen):
     s = screen(DIGITS.changed(local=fl.SGD(steps=5)))
     assert s.shows("epochs") is None
@@ -194,11 +200,12 @@ def test_an_entry_without_a_scenario_offers_its_recipe(screen):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("task", ["adult", "digits"])
-@pytest.mark.parametrize("mechanism", ["gaussian", "adaptive_clip", "correlated_noise"])
-def test_the_advice_to_use_more_clients_helps(screen, tmp_path, task, mechanism):
+@pytest.mark.parametrize("task, choice", [
+    *((task, {"privatise": name}) for task in ("adult", "digits") for name in ("gaussian", "adaptive_clip")),
+    ("adult", {"epsilon": 0.5})])
+def test_the_advice_to_use_more_clients_helps(screen, tmp_path, task, choice):
     s = screen()
-    few = s.set(task=task, privatise=mechanism)
+    few = s.set(task=task, **choice)
     many = s.press(s.notice["actions"][1])
     before, after = ([fl.run(e.changed(seed=seed, **{"evaluate.every": 30}), tmp_path / f"{e.stated_clients}-{seed}",
                              progress=False).history.accuracy.iloc[-1] for seed in (1, 2, 3)] for e in (few, many))
@@ -206,7 +213,8 @@ def test_the_advice_to_use_more_clients_helps(screen, tmp_path, task, mechanism)
     assert min(after) > max(before)
 
 
-def test_more_clients_are_not_advised_for_local_noise(screen):
-    s = screen(DIGITS)
-    s.set(privatise="local_noise")
+@pytest.mark.parametrize("choice", [{"privatise": "local_noise"}, {"privatise": "correlated_noise"}, {"epsilon": 0.5}])
+def test_more_clients_are_not_advised_where_too_few_are_possible(screen, choice):
+    s = screen(DIGITS.changed(rounds=30))
+    s.set(**choice)
     assert not any("clients" in label for label in s.notice["actions"])
