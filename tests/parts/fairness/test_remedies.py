@@ -1,44 +1,36 @@
-"""Which remedy helps against which unfairness: every one of the book, on three splits of Adult."""
+"""The catalogue's table of group mitigations on three partitions of Adult is what the recipes give."""
+
+import re
+import tomllib
+from pathlib import Path
 
 import numpy as np
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.experiments.recipes.book import BOOK
 
-GROUPS = ("remedies against disparity", "fairness among clients")
-SPLITS = {"alike": fl.IID(clients=10), "by sex": fl.ByGroup(clients=10, skew=0.92), "masked": fl.Masked(clients=10)}
-COLUMNS = {"right": "accuracy", "worst client": "worst_client", "gap": "parity_gap", "unique": "unique",
-           "redundant": "redundant", "masked": "masked"}
-
-
-def parts(name):
-    """What a recipe changes in the slots that remedies stand in."""
-    usual, own = fl.Experiment(), BOOK[name].experiment
-    return {slot: new for slot in ("fairness", "aggregate") if (new := getattr(own, slot)) != getattr(usual, slot)}
-
-
-def read(name, split, seed):
-    """The last readings with a remedy's parts on a split of Adult; everything else is the same for all."""
-    e = fl.Experiment(name=name, partition=SPLITS[split], local=fl.SGD(lr=0.1, steps=20, batch=64), rounds=30,
-                      seed=seed, **parts(name))
-    last = fl.run(e, progress=False).history.iloc[-1]
-    return [last[column] for column in COLUMNS.values()]
+RESULTS = tomllib.loads((Path(__file__).parents[3] / "notebooks/docs/method_results.toml").read_text("utf-8"))["result"]
+TEXT = next(result["text"] for result in RESULTS if result.get("title") == "Group fairness on Adult")
+# By recipe: [accuracy, worst client, gap, disparity] for each partition.
+TABLE = {name: np.array([cell.split(", ") for cell in cells.split(" | ")], dtype=float).T
+         for name, cells in re.findall(r"^\| `(.+)` \| (.+) \|$", TEXT, re.MULTILINE)}
+# By the part of the disparity that each is designed to produce.
+PARTITIONS = {"unique": fl.IID(clients=10), "redundant": fl.ByGroup(clients=10, skew=0.92),
+              "masked": fl.Masked(clients=10)}
 
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
-@pytest.mark.parametrize("split", SPLITS)
-def test_which_remedy_for_which_unfairness(split, capsys, tmp_path, monkeypatch):
-    """Without a remedy the splits are what their names say; the table is for people."""
-    monkeypatch.chdir(tmp_path)
-    lines = [f"| {split} | " + " | ".join(COLUMNS) + " |"]
-    for name in ("fedavg", *(name for name, recipe in BOOK.items() if recipe.tag in GROUPS and parts(name))):
-        found = np.array([read(name, split, seed) for seed in range(5)])
-        lines.append(f"| `{name}` | " + " | ".join(f"{mean:.3f} ± {off:.3f}" for mean, off in
-                                                   zip(found.mean(0), found.std(0, ddof=1), strict=True)) + " |")
-        if name == "fedavg":
-            kinds = dict(zip(("alike", "by sex", "masked"), found.mean(0)[3:], strict=True))
-            assert max(kinds, key=kinds.get) == split
-    with capsys.disabled():
-        print("\n" + "\n".join(lines))
+@pytest.mark.parametrize("name", TABLE)
+@pytest.mark.parametrize("part", PARTITIONS)
+def test_the_published_means(name, part, tmp_path):
+    recipe = fl.recipe(name)
+    e = fl.Experiment(partition=PARTITIONS[part], local=fl.SGD(lr=0.1, steps=20, batch=64), fairness=recipe.fairness,
+                      aggregate=recipe.aggregate, evaluate=fl.Evaluation(every=30))
+    last = [fl.run(e.changed(seed=seed), tmp_path / str(seed), progress=False).history.iloc[-1] for seed in range(5)]
+    mean = {column: np.mean([row[column] for row in last])
+            for column in ("accuracy", "worst_client", "parity_gap", *PARTITIONS)}
+    *percent, bits = TABLE[name][[*PARTITIONS].index(part)]
+    assert [100 * mean[key] for key in ("accuracy", "worst_client", "parity_gap")] == pytest.approx(percent, abs=0.5)
+    assert mean[part] == pytest.approx(bits, abs=0.003)
+    assert name != "fedavg" or max(PARTITIONS, key=mean.get) == part
