@@ -55,10 +55,14 @@ LONGEST = ("notebooks", "browser", "contracts", *HEAVY)   # in this order
 # What a plain `pytest` runs besides the quick tests. Its budget is ten minutes on two cores.
 ESSENTIAL = ("runs/test_older_versions.py", "experiments/recipes/test_every_recipe.py", "browser/test_lab.py",
              "test_readme.py")
-# Slow tests that `--tenth` leaves out, by the beginning of their IDs: they time something, install other versions, or
-# take over five minutes.
-BY_HAND = ("speed/", "browser/test_budgets.py", "browser/test_board_page.py::test_emitted", "browser/test_kernels.py",
-           "browser/test_roles.py", "test_lowest_versions.py", "notebooks/test_notebooks.py::test_lessons_in_full")
+# Slow tests that `--tenth` leaves out, by a piece of their IDs.
+BY_HAND = (
+    "tests/speed/", "test_budgets.py", "test_emitted_to_visible",   # they time something
+    "test_kernels.py", "test_roles.py", "test_lowest_versions.py",   # they install other versions
+    # They take several minutes each.
+    "test_lessons_in_full", "adapters/test_reproductions.py", "capacity/test_reproductions.py", "test_a_hundred_kills",
+    "test_what_the_prompt_is_worth", "test_what_each_remedy_does", "test_all_compositions", "test_many_generated_specs",
+    "test_the_worst_served_client_gains", "test_the_claims_of_the_papers")
 
 
 def pytest_addoption(parser):
@@ -76,7 +80,7 @@ def lane_of(config):
 
 def in_tenth(test, commit):
     """Every test is in exactly one tenth, so that about ten commits run each."""
-    by_hand = test.removeprefix("tests/").startswith(BY_HAND)
+    by_hand = any(piece in test for piece in BY_HAND)
     return not by_hand and crc32(test.encode()) % 10 == crc32(commit.encode()) % 10
 
 
