@@ -109,6 +109,7 @@ def pytest_collection_modifyitems(config, items):
         items[:] = lanes.pop(lane)
         config.hook.pytest_deselected(items=lanes.popitem()[1])
     if commit := config.option.tenth:
+        config.hook.pytest_deselected(items=[item for item in items if not in_tenth(item.nodeid, commit)])
         items[:] = [item for item in items if in_tenth(item.nodeid, commit)]
     items.sort(key=lambda item: place(item.path, LONGEST))
 
