@@ -131,15 +131,17 @@ class SecureSum(Encode):
     def remarks(self, plan: Any) -> Iterator[str]:
         privatise = plan.experiment.privatise
         if len(plan.liars) and not (privatise and privatise.central):   # nothing clips the attackers' updates
-            yield from self.overflow(plan, POISONED, "poisoned updates")
+            yield from self._overflow(plan, POISONED, "poisoned updates")
+        if privatise:
+            yield from self._overflow(plan, privatise.largest_value(plan.ledger), "the local noise")
         also = [f"{m.content or m.kind} ({m.declared_by})" for m in side_messages(plan.experiment)]
         learns = ("the server learns only the sum of the updates" if not also else
                   f"secure aggregation hides the updates, but each client also reveals to the server {listed(also)}")
         yield f"{learns}; per-client metrics are known to the simulation, not to the server"
 
-    def overflow(self, plan: Any, magnitude: float, cause: str) -> Iterator[Problem]:
+    def _overflow(self, plan: Any, magnitude: float, cause: str) -> Iterator[Problem]:
         """Yield a warning if values of this magnitude from every client would overflow the sum."""
-        if (excess := magnitude / self.largest(len(plan.world.eligible))) > 1:
+        if magnitude and (excess := magnitude / self.largest(len(plan.world.eligible))) > 1:
             fraction = max(1, self.point - math.ceil(math.log2(excess)))
             yield Problem(f"{cause} may overflow secure aggregation", f"set encode.fraction to {fraction}",
                           "encode.fraction", [{"encode.fraction": fraction}])

@@ -77,6 +77,10 @@ class Privatise(LegacyPrivatise):
         """Yield warnings before the run, for updates of `width` coordinates and `expected` clients per round."""
         return ()
 
+    def largest_value(self, ledger: Ledger | None) -> float:
+        """Return a bound on the coordinates of an update after a client has added noise, or 0 if clients add none."""
+        return 0.0
+
     def noise(self, total: Tensor, ledger: Ledger | None, sensitivity: float, key: Tensor,
               mine: Memory) -> tuple[Tensor, Memory]:
         """Add noise to the sum `total` [D], calibrated to `sensitivity` times the clipping norm.

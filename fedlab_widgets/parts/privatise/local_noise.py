@@ -72,12 +72,9 @@ class LocalNoise(Privatise):
                    "equally weighted updates has 1 / sqrt(m) of it")
         yield OUTSIDE
 
-    def remarks(self, plan):
-        from ..encode.secure_sum import SecureSum
-
-        if isinstance(codec := plan.experiment.encode, SecureSum):
-            scales = 6 if self.mechanism == "gaussian" else 21   # exceeded with a probability of about 1e-9
-            yield from codec.overflow(plan, self.clip * (1 + scales * plan.ledger.noise_multiplier), "the local noise")
+    def largest_value(self, ledger):
+        scales = 6 if self.mechanism == "gaussian" else 21   # exceeded with a probability of about 1e-9
+        return self.clip * (1 + scales * ledger.noise_multiplier)
 
     def stages(self, e):
         yield client_stage(self)
