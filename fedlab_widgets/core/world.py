@@ -36,7 +36,8 @@ if TYPE_CHECKING:
 # Raised when a correction changes how clients train. A run records it, and resumes with the one that it began with.
 # 1: DP-SGD loads each sample alone and keeps class weights; fast paths are checked at the run's batch sizes; the
 # stages of every part run; per-client results must be delivered; hidden features see into a wrapping Sequential.
-REVISION = 1
+# 2: on a GPU, noise and the dropout masks of stacked clients come from the device's generator.
+REVISION = 2
 
 
 @dataclass(frozen=True)

@@ -84,8 +84,13 @@ def pick_device(name: str | None) -> torch.device:
         if why := hardware.trouble(f"cuda:{device.index or 0}"):
             raise BadInput(f"device = {name!r} cannot be used: {why}; or use device=cpu")
         return torch.device("cuda", device.index or 0)
+    if device.type == "mps":
+        if not torch.backends.mps.is_available():
+            raise BadInput(f"device = {name!r} is not available: torch {torch.__version__} sees no Apple GPU; use "
+                           "device=cpu")
+        return torch.device("mps", 0)
     if device.type != "cpu":
-        raise BadInput(f"device = {name!r} is not supported; use auto, cpu or cuda:0")
+        raise BadInput(f"device = {name!r} is not supported; use auto, cpu, cuda:0 or mps")
     return device
 
 

@@ -17,18 +17,14 @@ from torch import nn
 
 from ..core.activity import delegating
 from ..core.errors import BadInput
-from ..core.machine import free, processors
+from ..core.machine import processors
 from ..core.threads import idle_cores, stay_on_one_thread
 from ..core.types import Cohort, chunks_of
 from ..core.world import World
+from .chunk_size import default_chunk
 
 if TYPE_CHECKING:
     from .plan import Plan
-
-CACHE = 4 * 2**20   # bytes of client weights that are trained side by side: what stays in a core's cache …
-GPU_SHARE = 32      # … and on a GPU this part of its free memory: gradients and layers' outputs need more than weights
-MOST = 4096         # clients side by side: more would not make a GPU busier
-MOST_OF_TEXT = 5    # … and of nets that read tokens: their steps are long, so that ten clients keep two cores busy
 
 
 class PlaceLost(RuntimeError):
@@ -144,9 +140,7 @@ class Stacked(Executor):
         fuses = world.stack is not None or world.decoder is not None
         if self.way == "fused" and not fuses:
             raise BadInput(f"way = 'fused' does not support this model: {world.why}; omit it to use torch.vmap")
-        room = CACHE if world.device.type == "cpu" else free(world.device) // GPU_SHARE
-        most = MOST_OF_TEXT if world.device.type == "cpu" and world.reads_tokens else MOST
-        chunk = self.chunk or min(max(1, room // (world.layout.total * world.dtype.itemsize)), most)
+        chunk = self.chunk or default_chunk(world)
         return Stacked(chunk, self.way or ("fused" if fuses else "vmap"), _workers(self.workers, world))
 
     def path(self, plan):

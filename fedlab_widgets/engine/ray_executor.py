@@ -33,7 +33,8 @@ from ..core.user_code.module_copy import move
 from ..core.version import __version__
 from ..core.world import World
 from . import ray_connection
-from .executors import CACHE, Executor, OneByOne, PlaceLost, Stacked, fitting
+from .chunk_size import CACHE
+from .executors import Executor, OneByOne, PlaceLost, Stacked, fitting
 from .plan import Plan
 from .ray_payload import pack, unpack
 
