@@ -5,9 +5,10 @@ from __future__ import annotations
 import atexit
 import os
 import threading
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from typing import Any
 from weakref import WeakSet
 
@@ -18,6 +19,8 @@ _LOCK = threading.Lock()
 _ASIDE: WeakSet[threading.Thread] = WeakSet()
 _ENDING = threading.Event()
 _IDLE = threading.local()
+_USERS: Counter[str] = Counter()   # of each process-wide setting that is changed
+_UNDO: defaultdict[str, ExitStack] = defaultdict(ExitStack)
 _REPEATING: list[tuple[bool, bool, bool]] = []   # an entry for each who wants it: what was set before
 # Products on a GPU repeat only with this; cuBLAS reads it when it is loaded.
 os.environ.setdefault("CUBLAS_WORKSPACE_CONFIG", ":4096:8")
@@ -104,6 +107,45 @@ def float32_products(wanted: str = "") -> str:
         return "tf32" if matmul.fp32_precision == "tf32" else "ieee"
     matmul.allow_tf32 = wanted == "tf32" if wanted else matmul.allow_tf32
     return "tf32" if matmul.allow_tf32 else "ieee"
+
+
+@contextmanager
+def full_precision(device: torch.device | None = None) -> Iterator[None]:
+    """Switch TF32 off for matrix products and cuDNN. It does nothing if a `device` is given that is not a CUDA GPU."""
+    if device is not None and device.type != "cuda":
+        yield
+        return
+    backends: Any = torch.backends
+    owners = (backends.cuda.matmul, getattr(backends.cudnn, "conv", None), getattr(backends.cudnn, "rnn", None),
+              getattr(backends.mkldnn, "matmul", None))
+    switches: list[Any] = [owner for owner in owners if hasattr(owner, "fp32_precision")]   # since torch 2.9
+    with _process_wide("tf32") as undo:
+        for switch in switches:
+            undo.callback(setattr, switch, "fp32_precision", switch.fp32_precision)
+        # Reading the older switches raises unless they agree with the newer ones, and models do read them.
+        with suppress(RuntimeError):
+            undo.callback(torch.set_float32_matmul_precision, torch.get_float32_matmul_precision())
+            torch.set_float32_matmul_precision("highest")
+        with suppress(RuntimeError):
+            undo.callback(setattr, backends.cudnn, "allow_tf32", backends.cudnn.allow_tf32)
+            backends.cudnn.allow_tf32 = False
+        for switch in switches:
+            switch.fp32_precision = "ieee"
+        yield
+
+
+@contextmanager
+def _process_wide(setting: str) -> Iterator[ExitStack]:
+    """A stack for what restores a setting of the process. It unwinds when the last of several threads leaves."""
+    with _LOCK:
+        _USERS[setting] += 1
+    try:
+        yield _UNDO[setting]
+    finally:
+        with _LOCK:
+            _USERS[setting] -= 1
+            if not _USERS[setting]:
+                _UNDO[setting].close()
 
 
 @contextmanager
