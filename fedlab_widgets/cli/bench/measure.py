@@ -42,7 +42,7 @@ def compare(name: str, repeats: int = 5, executor: Executor | None = None, devic
         raise BadInput(f"repeats = {repeats!r} is not allowed: expected an integer from 1 to 1000")
     e = work(name, rounds=2 * repeats + 2)
     plan, settled = ready(e, executor, device)
-    state, ours, theirs, steps = begin(plan), [], [], set()
+    state, ours, theirs, agree = begin(plan), [], [], True
     loop = RawLoop(replace(plan.world, net=deepcopy(plan.world.net)), e.local) if raw else None
     with one_thread():
         for i in range(repeats + 1):
@@ -50,19 +50,18 @@ def compare(name: str, repeats: int = 5, executor: Executor | None = None, devic
             due = int(e.local.steps_of(cohort.sizes, plan.world.shards.largest).sum())
             if loop is not None:
                 before, took = loop.steps, loop.round(cohort)
-                steps.add(loop.steps - before)
+                agree &= loop.steps - before == due
                 theirs += [took] if i else []
             start = time.perf_counter()
             state, _ = run_round(plan, state, settled, lambda: False)
             ours += [time.perf_counter() - start] if i else []
-            steps.add(due)
         shares = _shares(plan, state, settled, repeats)
     found = {"work": name, "ms_round": 1000 * statistics.median(ours), "ms_least": 1000 * min(ours),
              "steps": due, "repeats": repeats, "peak_mb": _peak(), "path": settled.describe(),
              "device": str(plan.world.device), "shares": shares}
     if loop is not None:
         found |= {"ratio_raw": statistics.median(theirs) / statistics.median(ours), "ms_raw": 1000 * statistics.median(
-            theirs), "steps_agree": len(steps) == 1}
+            theirs), "steps_agree": agree}
     return found
 
 
