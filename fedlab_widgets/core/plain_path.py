@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
+from . import mixed_precision
 from .data.model_io import arguments, call, map_tensors
 from .types import Beside
 
@@ -30,7 +31,7 @@ def objective(world: World, model: nn.Module, x: Any, y: Tensor, share: Tensor |
         beside: Groups [1, B] and the server's message, if a fairness part adds a penalty.
     """
     if world.mixed:
-        with torch.autocast(world.device.type, torch.bfloat16, cache_enabled=False):
+        with mixed_precision.autocast(world):
             outputs = call(model, x)
         outputs = map_tensors(lambda t: t.to(world.dtype) if t.is_floating_point() else t, outputs)
     else:
@@ -50,7 +51,7 @@ def backward(world: World, model: nn.Module, x: Any, y: Tensor, share: Tensor | 
     losses = []
     for inputs, targets, weight in world.task.micro_batches(x, y) if share is None and beside is None else [(x, y, 1)]:
         total, loss = objective(world, model, inputs, targets, share, beside)
-        (total if weight == 1 else weight * total).backward()
+        mixed_precision.backward(world, total if weight == 1 else weight * total, model.parameters())
         losses.append(loss.detach() if weight == 1 else weight * loss.detach())
     return sum(losses[1:], losses[0])
 

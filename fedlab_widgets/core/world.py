@@ -14,7 +14,7 @@ from weakref import WeakKeyDictionary
 import torch
 from torch import Tensor, nn
 
-from . import plain_path
+from . import mixed_precision, plain_path
 from .data.client_data import Data, Shards
 from .data.lazy_inputs import LazyInputs
 from .fast.batched_mlp import Stack
@@ -59,7 +59,7 @@ class World:
     stack: Stack | None = None   # the net written out by hand, where it can be …
     why: str = ""                # … and why it cannot
     conv_net: ConvNet | None = None   # the same for nets of convolutions, where clients run one by one
-    mixed: bool = False          # whether products of training are in bfloat16 (torch.autocast); all else is in dtype
+    mixed: bool = False          # whether products of training are in `half` (torch.autocast); all else is in dtype
     fairness: tuple[Fairness, ...] = ()   # what else counts for clients besides the task's loss
     eligible: Sequence[int] = ()          # the ids that may ever take part, ascending: they are counted, not all
     traffic: Traffic | None = None        # of the network, as expected; None where nothing takes time
@@ -76,6 +76,7 @@ class World:
     traced: Traced | None = None          # on the plain path: explicit passes that replace the module's, and autograd
     channels_last: nn.Module | None = None   # on the plain path: `net`, if it may run in that memory format
     revision: int = REVISION
+    half: torch.dtype = torch.bfloat16
 
     def __post_init__(self) -> None:
         # Parts make worlds with another net or loss by `replace`, and a kernel would not notice.
@@ -98,6 +99,9 @@ class World:
     def seeded(self, purpose: str, round: int, index: int) -> AbstractContextManager[rng.Scope]:
         """A context in which the model and the dataset draw reproducible random numbers."""
         return rng.seeded(seed_of(self.keys(purpose, round, index)), self.device, self.shared_random)
+
+    autocast = mixed_precision.autocast
+    backward = mixed_precision.backward
 
     def as_plain(self, why: str) -> World:
         """The same world without any fast path."""
@@ -286,12 +290,12 @@ class World:
         if not self.stacks:
             tensors, x = {name: channels_last(t) for name, t in tensors.items()}, channels_last(x[0])[None]
         tensors = {name: t.detach().requires_grad_() for name, t in tensors.items()}
-        with torch.autocast(self.device.type, torch.bfloat16, self.mixed, cache_enabled=False):
+        with mixed_precision.autocast(self):
             outputs = self._nets(tensors, x) if self.stacks else self._one(tensors, x[0])[None]
         outputs = outputs.to(self.dtype)
         losses = (self.task.loss(outputs, y) * share).sum(1)
         whole = losses if beside is None else losses + self.penalty(y, share, beside, outputs)
-        found = torch.autograd.grad(whole.sum(), tuple(tensors.values()), materialize_grads=True)
+        found = mixed_precision.gradients(self, whole.sum(), tuple(tensors.values()))
         rows = (g.detach() if self.stacks else g.detach()[None] for g in found)   # torch 2.5 makes zeros that learn
         return dict(zip(tensors, rows, strict=True)), losses.detach()
 

@@ -18,6 +18,7 @@ from ..core.data.model_io import call, map_tensors
 from ..core.errors import BadInput
 from ..core.layout import HEAD, Layout
 from ..core.machine import free
+from ..core.mixed_precision import HALF
 from ..core.random import seeds
 from ..core.random.rng import Scope, seeded
 from ..core.spec.part import parts_in
@@ -128,7 +129,7 @@ def _partitioned(task: Task, partition: Partition, seed: int, dtype: torch.dtype
 @lru_cache(maxsize=4)
 def _world(task: Task, net: Net, partition: Partition, seed: int, precision: str, place: torch.device,
            common_rows: int, validation: float | None, code: Hashable, warm: bool) -> World:
-    mixed = precision == "bf16-mixed"
+    mixed = precision in HALF
     dtype = torch.float32 if mixed else getattr(torch, precision)
     data, few, common, shards = _partitioned(task, partition, seed, dtype, place, net.public_rows, common_rows,
                                              validation, code)
@@ -138,8 +139,8 @@ def _world(task: Task, net: Net, partition: Partition, seed: int, precision: str
     layout = Layout.of(set_training(module))
     for_weights(net, layout, dtype, place)
     return probed(World(task, module, data, few, shards, layout, layout.real, seed, 0, dtype, place, stacks=False,
-                        mixed=mixed, common=common if common_rows else None, plain=True,
-                        shared_random=runs_user_code(task)), runs_user_code(net))
+                        mixed=mixed, half=HALF.get(precision, torch.bfloat16), common=common if common_rows else None,
+                        plain=True, shared_random=runs_user_code(task)), runs_user_code(net))
 
 
 def world_of(experiment: Experiment, device: torch.device, revision: int = REVISION, warm: bool = True) -> World:

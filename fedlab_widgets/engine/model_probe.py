@@ -245,7 +245,7 @@ def _fast_paths(plain: World, custom: bool, learns: bool, layers: ConvNet | None
             return None
         stacked = padded
     if plain.mixed:
-        return replace(stacked, why="bfloat16 matrix products are left to PyTorch")
+        return replace(stacked, why="16-bit matrix products are left to PyTorch")
     stack, why = Stack.of(net, layout, task)
     if stack is None and layers is not None and (stack := as_stack(layers, layout)):
         why = ""

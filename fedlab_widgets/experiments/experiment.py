@@ -157,8 +157,8 @@ class Experiment(Spec):
     evaluate: Evaluation = Field(Evaluation(), description="when the model is evaluated, and early stopping")
     rounds: int = Field(30, ge=1, le=100_000, description="number of communication rounds")
     seed: int = Field(0, ge=0, le=2**53 - 1, description="random seed of the partition, initialisation and training")
-    precision: Literal["float32", "float64", "bf16-mixed"] = Field(
-        "float32", description="floating-point type; bf16-mixed trains in bfloat16 with float32 weights")
+    precision: Literal["float32", "float64", "bf16-mixed", "fp16-mixed"] = Field(
+        "float32", description="floating-point type; the mixed ones train in 16 bits with float32 weights")
 
     @model_validator(mode="before")
     @classmethod

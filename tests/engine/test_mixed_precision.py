@@ -1,7 +1,8 @@
-"""bf16-mixed: products of training in bfloat16, weights, sums and readings in float32."""
+"""Mixed precision: products of training in 16 bits; weights, sums and metrics in float32."""
 
 import pytest
 import torch
+from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.engine.build_world import pick_device, world_of
@@ -24,12 +25,28 @@ def test_factors_are_rounded_to_eight_bits():
     assert found == {"float32": -(1 + 2**-8) / 2, "bf16-mixed": -0.5}
 
 
+@pytest.mark.parametrize("plain", [False, True])
+@pytest.mark.parametrize("x, share", [(1.0, 2.0**-26), (1.0, 1.0), (2.0**10, 1.0), (2.0**15, 8.0)])
+def test_float16_gradients_neither_underflow_nor_overflow(x, share, plain):
+    """At zero weights the gradient is -share x / 2. float16 holds magnitudes from 2^-24 to just under 2^16."""
+    task = fl.from_arrays([[1.0]] * 10, [0, 1] * 5, name="one input")
+    world = world_of(fl.Experiment(task=task, net=fl.Logistic(), partition=fl.IID(clients=1), precision="fp16-mixed"),
+                     pick_device("cpu"))
+    world = world.as_plain("") if plain else world
+    g, _ = world.gradient(torch.zeros(1, world.layout.total), torch.tensor([[[x]]]), torch.tensor([[1]]),
+                          torch.tensor([[share]]))
+    assert g.dtype == torch.float32 and float(g[0, world.layout.offsets[0] + 1]) == -share * x / 2
+
+
 @pytest.mark.long
-@pytest.mark.parametrize("net", NETS)
-def test_a_run_stays_near_the_one_in_float32(net):
-    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=8), rounds=3, net=NETS[net])
+@pytest.mark.parametrize("half, changes", [
+    *(("bf16-mixed", {"net": net}) for net in NETS.values()), ("fp16-mixed", {"net": NETS["mlp"]}),
+    ("fp16-mixed", {"net": nn.Sequential(nn.Flatten(), nn.Linear(64, 16), nn.BatchNorm1d(16), nn.Linear(16, 10))}),
+    ("fp16-mixed", {"local": fl.PrivateSGD(steps=2), "net": NETS["logistic"]})], ids=lambda value: str(value)[:24])
+def test_a_run_stays_near_the_one_in_float32(half, changes):
+    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=8), rounds=3, **changes)
     ends = []
-    for precision in ("float32", "bf16-mixed"):
+    for precision in ("float32", half):
         run = fl.run(e.changed(precision=precision), progress=False)
         ends.append((run.model(), run.history["accuracy"].iloc[-1]))
     (full, right), (mixed, also) = ends

@@ -122,18 +122,18 @@ class PartialTraining(fl.Local):
                                         weight_decay=self.weight_decay)
             batches = fl.training_batches(world, int(cohort.ids[i]), keys[i], self.batch, epochs=self.epochs,
                                           steps=self.steps, tamper=tamper and partial(_as_client, tamper, i), stop=stop)
-            with torch.autocast(world.device.type, torch.bfloat16, world.mixed, cache_enabled=False):
-                each = self.fit(device, batches, partial(self._step, optimiser), cohort.round, keys[i],
+            with world.autocast():
+                each = self.fit(device, batches, partial(self._step, world, optimiser), cohort.round, keys[i],
                                 {name: rows[i] for name, rows in own.items()})
             ends.append(device.flattened())
             losses.append(torch.stack(each).to(start).mean() if each else start.new_zeros(()))
         return fl.TrainResult(torch.stack(ends), torch.stack(losses), own=own)
 
-    def _step(self, optimiser: torch.optim.Optimizer, loss: Tensor) -> Tensor:
+    def _step(self, world: fl.World, optimiser: torch.optim.Optimizer, loss: Tensor) -> Tensor:
         weights = optimiser.param_groups[0]["params"]
         optimiser.zero_grad()
         with torch.autocast(loss.device.type, enabled=False):
-            loss.backward()
+            world.backward(loss, weights)
             norm = torch.stack([weight.grad.norm() for weight in weights if weight.grad is not None]).norm()
             for weight in weights if self.clip is not None else ():
                 if weight.grad is not None:

@@ -8,6 +8,7 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
+from ...core import mixed_precision
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
@@ -107,11 +108,11 @@ class BagSGD(Local):
         """The gradient [C, P] and the mean loss [C] of bags that count `share` [C, m]; rows x [C, m k, ...]."""
         with torch.enable_grad():
             free = w.detach().requires_grad_()
-            with torch.autocast(world.device.type, torch.bfloat16, world.mixed, cache_enabled=False):
+            with mixed_precision.autocast(world):
                 outputs = world.forward(free, x)
             answers = outputs.to(world.dtype).softmax(-1).unflatten(1, (-1, self.bag))
             losses = (bag_loss(answers, known, self.rho) * share).sum(1)
-            return torch.autograd.grad(losses.sum(), free)[0], losses.detach()
+            return mixed_precision.gradients(world, losses.sum(), [free])[0], losses.detach()
 
     def misfits(self, e: Any) -> Iterator[str]:
         if not e.task.by_cross_entropy:
