@@ -1,0 +1,232 @@
+"""What makes a CPU build of torch accept the tensors and generators of the stand-in. It uses private interfaces."""
+
+import ctypes
+import platform
+import sys
+import weakref
+from contextlib import ExitStack, contextmanager
+from functools import cache
+from pathlib import Path
+from unittest import mock
+
+import torch
+from torch import Tensor
+
+from fedlab_widgets.core.random import thread_generator
+
+TORCH = "2.13"   # the offsets into C++ tables below were read from the headers of this version
+SLOTS = {"cuda": 1, "mps": 13, "privateuseone": 20}   # c10::DeviceType
+LIBRARIES = Path(torch.__file__).parent / "lib"
+_GENERATORS = weakref.WeakValueDictionary()
+
+
+def unsupported():
+    """Why the stand-in cannot work here, or ""."""
+    if torch.version.cuda or torch.version.hip:
+        return "the GPU stand-in needs a CPU build of torch"
+    if (sys.platform, platform.machine()) != ("linux", "x86_64"):
+        return "the GPU stand-in patches torch's libraries for Linux on x86-64"
+    if not torch.__version__.startswith(f"{TORCH}."):
+        return f"the GPU stand-in patches private interfaces of torch {TORCH}, not {torch.__version__}"
+    return ""
+
+
+class OnCard(Tensor):
+    """A tensor on the stand-in; `held` is the CPU tensor with its values."""
+
+    card = None   # the one that was entered last, so that results can be read after its block
+
+    @staticmethod
+    def __new__(cls, held, device, requires_grad=False):
+        self = Tensor._make_wrapper_subclass(cls, held.size(), strides=held.stride(), dtype=held.dtype, device=device,
+                                             storage_offset=held.storage_offset(), requires_grad=requires_grad)
+        self.held = held
+        return self
+
+    def __init__(self, *_):
+        pass
+
+    __torch_function__ = torch._C._disabled_torch_function_impl
+
+    @classmethod
+    def __torch_dispatch__(cls, func, kinds, args=(), kwargs=None):
+        return cls.card.call(func, args, kwargs or {})
+
+    def __repr__(self):
+        return f"OnCard({self.held!r}, {self.device})"
+
+    def __format__(self, spec):
+        return repr(self) if self.dim() else format(self.item(), spec)
+
+    def __matmul__(self, other):
+        """torch's own ends by changing a shape in place, which a wrapper cannot follow."""
+        return torch.mv(other.t(), self) if self.dim() == 1 and other.dim() == 2 else super().__matmul__(other)
+
+    def tolist(self):
+        return self.detach().cpu().tolist()
+
+    def numpy(self, force=False):
+        if force:
+            return self.detach().cpu().numpy()
+        raise TypeError(f"can't convert {self.device} device type tensor to numpy. Use Tensor.cpu() first.")
+
+    def __array__(self, *_, **__):
+        return self.numpy()
+
+    @property
+    def data(self):
+        return self.detach()
+
+    @data.setter
+    def data(self, value):
+        torch._C.TensorBase.data.__set__(self, value)
+        self.held = value.held
+
+    def __deepcopy__(self, memo):
+        copy = OnCard(self.detach().clone().held, self.device, self.requires_grad)
+        copy._is_param = getattr(self, "_is_param", False)
+        return memo.setdefault(id(self), copy)
+
+
+class DeviceGenerator(torch._C.Generator):
+    """A CPU generator that reports a GPU."""
+
+    device = None
+
+    def __new__(cls, device):
+        return super().__new__(cls)
+
+    def __init__(self, device):
+        self.device, self.is_default = device, False
+        _GENERATORS[self._cdata] = self
+
+    @classmethod
+    def default(cls, device):
+        generator = cls(device)
+        generator.is_default = True
+        return generator.manual_seed(0)
+
+    def manual_seed(self, seed):
+        """A GPU uses all 64 bits of a seed, and the CPU only the low 32."""
+        return super().manual_seed(seed if self.is_default else seed ^ (seed >> 32) * 0x9E3779B1 % 2**32)
+
+
+def known(generator):
+    """The `DeviceGenerator` behind a generator that the dispatcher has wrapped anew, or else the argument."""
+    return generator and _GENERATORS.get(generator._cdata, generator)
+
+
+class _AnyGenerator(type):
+    def __instancecheck__(cls, value):
+        return isinstance(value, torch._C.Generator)
+
+    def __call__(cls, device="cpu"):
+        device = torch.device(device)
+        return DeviceGenerator(device) if device.type == OnCard.card.kind else torch._C.Generator(device)
+
+
+@contextmanager
+def drawing_from(generator):
+    """Let the CPU's random operators continue the stream of `generator`, unless it is None."""
+    if generator is None:
+        yield
+        return
+    saved = torch.default_generator.get_state()
+    torch.default_generator.set_state(generator.get_state())
+    try:
+        with torch._C._ExcludeDispatchKeyGuard(thread_generator._key_set()):
+            yield
+    finally:
+        generator.set_state(torch.default_generator.get_state())
+        torch.default_generator.set_state(saved)
+
+
+class _Recurrent(torch.autograd.Function):
+    """A whole recurrent layer as one launch, as with cuDNN. Like cuDNN's, it has no rule for vmap."""
+
+    @staticmethod
+    def forward(ctx, function, states, options, *tensors):
+        OnCard.card.record("launches")
+        ctx.device = tensors[0].device
+        if any(t.device != ctx.device for t in tensors):
+            raise RuntimeError("Input, hidden and parameter tensors are not at the same device")
+        with torch.enable_grad(), drawing_from(OnCard.card.generators[ctx.device.index]):
+            ctx.held = x, *rest = [t.held.detach().requires_grad_() for t in tensors]
+            ctx.out = function(x, rest[:2] if states == 2 else rest[0], rest[states:], *options)
+        return tuple(OnCard(t.detach(), ctx.device) for t in ctx.out)
+
+    @staticmethod
+    def backward(ctx, *errors):
+        OnCard.card.record("launches")
+        gradients = torch.autograd.grad(ctx.out, ctx.held, [e.held for e in errors], retain_graph=True)
+        return None, None, None, *(OnCard(g, ctx.device) for g in gradients)
+
+
+def _recurrent(function):
+    def call(x, *rest):
+        if x.is_cpu:
+            return function(x, *rest)
+        packed = isinstance(rest[0], Tensor) and not rest[0].is_floating_point()
+        state, weights, *options = rest[packed:]
+        state = [state] if isinstance(state, Tensor) else state
+        tensors = [x, *state, *weights]
+        if torch.is_autocast_enabled(x.device.type):
+            tensors = [t.to(torch.get_autocast_dtype(x.device.type)) for t in tensors]
+        return _Recurrent.apply(lambda x, *others: function(x, *rest[:packed], *others), len(state), options, *tensors)
+
+    return call
+
+
+@cache
+def _device_guard(kind):
+    """Register a device guard that does nothing. It stays: torch consults it only for tensors of that kind."""
+    # The first backward pass would start a thread for each registered device, and autograd then refuses forks.
+    with torch.enable_grad():
+        torch.ones((), requires_grad=True).backward()
+
+    class Guard(torch._C._acc.DeviceGuard):
+        def type_(self):
+            return getattr(torch._C._autograd.DeviceType, kind.upper())
+
+    torch._C._acc.register_python_privateuseone_device_guard(guard := Guard())
+    guards = (ctypes.c_void_p * 21).in_dll(ctypes.CDLL(str(LIBRARIES / "libc10.so")),
+                                           "_ZN3c104impl26device_guard_impl_registryE")
+    guards[SLOTS[kind]], guards[SLOTS["privateuseone"]] = guards[SLOTS["privateuseone"]], None
+    return guard
+
+
+@cache
+def _hooks(kind):
+    """The address of the virtual table of torch's hooks for a device, and a copy that says that the device exists."""
+    symbol = {"cuda": "_ZN2at6detail12getCUDAHooksEv", "mps": "_ZN2at6detail11getMPSHooksEv"}[kind]
+    find = getattr(ctypes.CDLL(str(LIBRARIES / "libtorch_cpu.so")), symbol)
+    find.restype = pointer = ctypes.c_void_p
+    table = pointer.from_address(find())
+    methods = (pointer * 66).from_buffer_copy((pointer * 66).from_address(table.value - 16))   # from its header on
+    yes = ctypes.CFUNCTYPE(ctypes.c_bool)(lambda: True)
+    methods[2 + 2] = methods[2 + 4] = ctypes.cast(yes, pointer)   # isBuilt, hasPrimaryContext
+    return table, methods, yes
+
+
+@contextmanager
+def installed(card):
+    """Patch torch for `card` until the block ends."""
+    import torch._dynamo  # noqa: F401  (on import it inspects functions that are replaced here)
+    from torch.optim import optimizer
+    from torch.utils import _foreach_utils
+
+    OnCard.card = card
+    _device_guard(card.kind)
+    table, methods, _ = _hooks(card.kind)
+    with ExitStack() as stack:
+        stack.callback(setattr, table, "value", table.value)
+        table.value = ctypes.addressof(methods) + 16
+        stack.enter_context(mock.patch.multiple(
+            torch, Generator=_AnyGenerator("Generator", (), {}),
+            _has_compatible_shallow_copy_type=lambda a, b: a.device == b.device))
+        stack.enter_context(mock.patch.object(torch.backends.cudnn, "is_acceptable", lambda _: False))
+        stack.enter_context(mock.patch.multiple(torch._VF, lstm=_recurrent(torch.lstm), gru=_recurrent(torch.gru)))
+        for types in (optimizer._foreach_supported_types, _foreach_utils._foreach_supported_types):
+            types.append(OnCard)   # optimisers then use their multi-tensor kernels, as on a GPU
+            stack.callback(types.remove, OnCard)
+        yield
