@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 
@@ -12,8 +12,8 @@ from torch import Tensor, nn
 
 from ..core.errors import BadInput
 from ..core.layout import Columns, Layout
-from ..core.random import seeds
-from ..core.random.rng import seeded
+from ..core.random import noise, seeds
+from ..core.random.rng import Scope, seeded
 from ..core.round_state import Round
 from ..core.spec.part import Part, parts_in, paths_in
 from ..core.spec.problem import PrivacyProblem, Problem, collected, refuse
@@ -108,12 +108,17 @@ class Plan:
         weights = world.layout.flatten(model, world.dtype, world.device)[None]
         return float(score(world, weights, samples, [metric], round=0, confusion=False).values[metric.name][0])
 
-    def seeded(self, purpose: str, round: int, index: int, *parts: Part | None) -> AbstractContextManager:
-        """Return a context that seeds the global generators, if these parts, the model or the data may use them."""
+    @contextmanager
+    def seeded(self, purpose: str, round: int, index: int, *parts: Part | None) -> Iterator[Scope | None]:
+        """Draw the run's noise, and seed the global generators if these parts, the model or the data may use them."""
         world, custom = self.world, runs_user_code(*parts)
-        if not (custom or world.plain):
-            return nullcontext()
-        return seeded(seed_of(world.keys(purpose, round, index)), world.device, custom or world.shared_random)
+        with noise.for_revision(world.revision):
+            if not (custom or world.plain):
+                yield None
+                return
+            seed = seed_of(world.keys(purpose, round, index))
+            with seeded(seed, world.device, custom or world.shared_random) as scope:
+                yield scope
 
     def read_after(self, round: int) -> bool:
         """Return whether the model is evaluated after this round."""

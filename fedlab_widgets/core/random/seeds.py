@@ -162,6 +162,8 @@ def uniforms(keys: Tensor, n: int, dtype: torch.dtype = torch.float32) -> Tensor
 
 def normals(keys: Tensor, n: int, dtype: torch.dtype = torch.float32) -> Tensor:
     """Normal numbers (mean 0, variance 1): keys [..] to [.., n]. Box-Muller in float64, then cast."""
+    if keys.is_mps:   # which has no float64
+        return normals(keys.cpu(), n, dtype).to(keys.device)
     drawn = _compiled_draw("normals", keys, n, dtype)
     return _draw(keys, n, 2, dtype, _box_muller) if drawn is None else drawn
 

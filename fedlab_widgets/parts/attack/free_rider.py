@@ -2,7 +2,7 @@ from typing import ClassVar
 
 from pydantic import Field
 
-from ...core.random import seeds
+from ...core.random import noise
 from ...core.spec.part import part
 from ..shared_scenarios import DIGITS, attack_on_mean
 from .base import Attack
@@ -32,8 +32,8 @@ class FreeRider(Attack):
     def lie(self, rows, bad, keys, space=None):
         sent = rows.masked_fill(bad[:, None], 0)
         if self.size:
-            noise = seeds.normals(keys[bad], rows.shape[1], rows.dtype)
-            sent[bad] = self.size * noise / noise.norm(dim=1, keepdim=True)
+            drawn = noise.normals(keys[bad], rows.shape[1], rows)
+            sent[bad] = self.size * drawn / drawn.norm(dim=1, keepdim=True)
         return sent
 
     def phrase(self):

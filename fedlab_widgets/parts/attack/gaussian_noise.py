@@ -2,7 +2,7 @@ from typing import ClassVar, Literal
 
 from pydantic import Field
 
-from ...core.random import seeds
+from ...core.random import noise
 from ...core.spec.part import part
 from ..shared_scenarios import attack_on_mean
 from .base import Attack
@@ -28,8 +28,8 @@ class GaussianNoise(Attack):
     how: Literal["replace", "add"] = Field("replace", description="replace the update with noise, or add noise to it")
 
     def lie(self, rows, bad, keys, space=None):
-        noise, sent = self.std * seeds.normals(keys[bad], rows.shape[1], rows.dtype), rows.clone()
-        sent[bad] = noise + rows[bad] if self.how == "add" else noise
+        drawn, sent = self.std * noise.normals(keys[bad], rows.shape[1], rows), rows.clone()
+        sent[bad] = drawn + rows[bad] if self.how == "add" else drawn
         return sent
 
     def phrase(self):

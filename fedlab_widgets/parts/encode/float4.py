@@ -4,7 +4,7 @@ import torch
 from pydantic import Field
 from torch.nn.functional import pad
 
-from ...core.random import seeds
+from ...core.random import noise
 from ...core.spec.part import part
 from ...core.types import VALUES
 from .base import Encode
@@ -60,7 +60,7 @@ class Float4(Encode):
         sizes.clamp_(max=levels[-1])
         below = torch.bucketize(sizes, levels[1:-1], right=True)   # 0 to 6: the level below it, or at it
         place = (sizes - levels[below]) / (levels[below + 1] - levels[below])
-        draw = seeds.uniforms(keys, space.width).to(rows) if self.rounding == "random" else 0.5
+        draw = noise.uniforms(keys, space.width, rows) if self.rounding == "random" else 0.5
         codes = (below + (place > draw)).to(torch.uint8) | (rows < 0).to(torch.uint8) << 3
         pairs = pad(codes, (0, space.width % 2)).view(len(rows), -1, 2)
         return {"codes": pairs[..., 0] | pairs[..., 1] << 4, "scales": short, "largest": largest}, mine

@@ -1,7 +1,7 @@
 import torch
 from pydantic import Field
 
-from ...core.random import seeds
+from ...core.random import noise
 from ...core.spec.part import part
 from ...core.types import VALUES
 from ..shared_scenarios import compression
@@ -51,7 +51,7 @@ class Quantise(Encode):
         norms = [part.norm(dim=1) for block in space.split(rows).values() for part in block.split(self.bucket, 1)]
         norms = torch.stack(norms, 1)
         steps = self.levels / norms.clamp(min=torch.finfo(rows.dtype).tiny)
-        draw = seeds.uniforms(keys, space.width).to(rows)   # the same in every precision
+        draw = noise.uniforms(keys, space.width, rows)
         level = draw.addcmul_(rows.abs(), self._spread(steps, space)).to(torch.int32).clamp_(max=self.levels)
         return {"codes": packed(level | (rows < 0).int() << self.bits - 1, self.bits), "norms": norms}, mine
 

@@ -4,7 +4,7 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
-from ...core.random import seeds
+from ...core.random import noise
 from ...core.spec.part import part
 from ...core.types import VALUES, Memory, Space
 from ..shared_scenarios import compression
@@ -49,7 +49,7 @@ class Ternary(Encode):
             layers = [layer.clamp(-bound, bound) for layer, bound in zip(layers, bounds, strict=True)]
         scale = torch.stack([layer.abs().amax(1) for layer in layers], dim=1)
         size = torch.cat([*layers], dim=1).abs()
-        one = seeds.uniforms(keys, space.width).to(rows) * _spread(scale, space) < size
+        one = noise.uniforms(keys, space.width, rows) * _spread(scale, space) < size
         codes = torch.where(one, torch.where(rows < 0, 2, 1), 0)
         digits = torch.nn.functional.pad(codes, (0, -space.width % len(PLACES))).unflatten(1, (-1, len(PLACES)))
         return {"codes": (digits * digits.new_tensor(PLACES)).sum(2).to(torch.uint8), "scale": scale}, mine

@@ -5,7 +5,7 @@ from typing import Any
 import torch
 from pydantic import Field
 
-from ...core.random import seeds
+from ...core.random import noise, seeds
 from ...core.round_state import RoundContext
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
@@ -82,7 +82,7 @@ class AdaptiveClip(Privatise):
         z = ledger.noise_multiplier
         share = (1 - (z / (2 * self._spread(z, mine))) ** 2) ** -0.5 if z else 1.0   # z_u / z
         deviation = z * share * mine.shared["clip"] * sensitivity
-        return total + deviation * seeds.normals(key.to(total.device), len(total), total.dtype), mine
+        return total + deviation * noise.normals(key, len(total), total), mine
 
     def learn(self, counted, ledger, key, mine):
         z, blur = ledger.noise_multiplier, seeds.normals(key.to(counted.device), 1, counted.dtype)[0]

@@ -1,6 +1,6 @@
 from pydantic import Field
 
-from ...core.random import seeds
+from ...core.random import noise
 from ...core.spec.part import part
 from ..shared_scenarios import client_privacy
 from .base import Privatise
@@ -46,7 +46,7 @@ class Gaussian(Privatise):
 
     def noise(self, total, ledger, sensitivity, key, mine):
         deviation = ledger.noise_multiplier * self.clip * sensitivity
-        return total + deviation * seeds.normals(key.to(total.device), len(total), total.dtype), mine
+        return total + deviation * noise.normals(key, len(total), total), mine
 
     def phrase(self):
         return (

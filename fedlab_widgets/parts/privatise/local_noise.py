@@ -4,7 +4,7 @@ import torch
 from pydantic import Field
 
 from ...core.errors import BadInput
-from ...core.random import seeds
+from ...core.random import noise, seeds
 from ...core.spec.part import part
 from ..shared_scenarios import PRIVATE, client_privacy
 from .accountant import relation_text, suggested_delta
@@ -80,12 +80,12 @@ class LocalNoise(Privatise):
         yield client_stage(self)
 
     def client(self, rows, keys, ledger):
-        keys, z, D = keys.to(rows.device), ledger.noise_multiplier, rows.shape[1]
+        z, D = ledger.noise_multiplier, rows.shape[1]
         if self.mechanism == "gaussian":
-            return cut(rows, self.clip) + z * self.clip * seeds.normals(keys, D, rows.dtype)
-        size, side = seeds.uniforms(keys, 2 * D, torch.float64).split([D, D], dim=1)
-        noise = -torch.log1p(-size) * torch.where(side < 0.5, -1.0, 1.0)   # an exponential length to either side
-        return cut(rows, self.clip, 1) + z * self.clip * noise.to(rows.dtype)
+            return cut(rows, self.clip) + z * self.clip * noise.normals(keys, D, rows)
+        size, side = seeds.uniforms(keys.to(rows.device), 2 * D, torch.float64).split([D, D], dim=1)
+        laplace = -torch.log1p(-size) * torch.where(side < 0.5, -1.0, 1.0)   # an exponential length to either side
+        return cut(rows, self.clip, 1) + z * self.clip * laplace.to(rows)
 
     def phrase(self):
         return (

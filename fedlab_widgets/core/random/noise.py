@@ -1,0 +1,62 @@
+"""Noise that is used once and never drawn again elsewhere, from a GPU's own generator.
+
+The counter-based draws of `seeds` are the same on every device, but take about 150 kernel launches on a GPU. Here a
+draw takes one launch per key. It still depends on its key alone, but differs between devices. Whatever a server or a
+resumed run must draw again (directions, masks, rotations, correlated noise) has to come from `seeds`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+
+import torch
+from torch import Tensor
+
+from . import seeds
+
+SMALL = 4096   # numbers per key that the CPU draws in about the time of a launch
+_ENABLED = ContextVar("noise from the device's generator", default=False)
+
+
+@contextmanager
+def for_revision(revision: int) -> Iterator[None]:
+    """Draw as a run of this `World.revision` does. Outside such a block, the numbers are those of `seeds`."""
+    token = _ENABLED.set(revision >= 2)
+    try:
+        yield
+    finally:
+        _ENABLED.reset(token)
+
+
+def normals(keys: Tensor, n: int, like: Tensor) -> Tensor:
+    """Standard normal numbers [..., n] with the dtype and device of `like`. Keep the keys [...] on the CPU."""
+    if _applies(like):
+        return _draw(keys, n, like, seeds.normals, Tensor.normal_)
+    return seeds.normals(keys.to(like.device), n, like.dtype)
+
+
+def uniforms(keys: Tensor, n: int, like: Tensor) -> Tensor:
+    """Numbers in [0, 1), as for `normals`."""
+    if _applies(like):
+        return _draw(keys, n, like, seeds.uniforms, Tensor.uniform_)
+    return seeds.uniforms(keys, n).to(like)   # the same in every precision
+
+
+def _applies(like: Tensor) -> bool:
+    """Not in float64, in which devices are compared with each other."""
+    return not like.is_cpu and like.dtype == torch.float32 and _ENABLED.get()
+
+
+def _draw(keys: Tensor, n: int, like: Tensor, on_cpu: Callable[..., Tensor], fill: Callable[..., Tensor]) -> Tensor:
+    generator = None
+    if n > SMALL:
+        with suppress(RuntimeError):   # a backend without generators
+            generator = torch.Generator(like.device)
+    if generator is None:
+        return on_cpu(keys.cpu(), n).to(like.device, non_blocking=like.is_cuda)
+    out = like.new_empty(keys.numel(), n)
+    for row, key in zip(out, keys.flatten().tolist(), strict=True):
+        fill(row, generator=generator.manual_seed(key % 2**64))   # unlike the CPU's, a GPU's generator uses all 64 bits
+    return out.view(*keys.shape, n)

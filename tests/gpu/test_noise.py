@@ -1,0 +1,62 @@
+"""Noise from a GPU's own generator is cheap and depends on its key alone; everything else keeps its numbers."""
+
+import pytest
+import torch
+
+import fedlab_widgets as fl
+from fedlab_widgets.contracts import toy
+from fedlab_widgets.core.random import noise, seeds
+from fedlab_widgets.engine.build_world import world_of
+from fedlab_widgets.engine.plan import prepare
+
+pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
+KEYS, N = seeds.keys(3, "noise", 1, torch.arange(4)), 20_000
+DRAWS = [(noise.normals, seeds.normals), (noise.uniforms, seeds.uniforms)]
+
+
+@pytest.mark.parametrize("kind", ["cuda", "mps"])
+@pytest.mark.parametrize("draw, mean, variance", [(noise.normals, 0, 1), (noise.uniforms, 1 / 2, 1 / 12)])
+def test_a_draw_takes_one_launch_and_depends_on_its_key_alone(gpu, kind, draw, mean, variance):
+    with gpu(kind=kind) as card, noise.for_revision(2):
+        like, state = torch.empty(0, device=kind), card.generator.get_state()
+        together = draw(KEYS, N, like)
+        assert card.counts == {"launches": 4} and together.device == like.device
+        assert torch.equal(draw(KEYS[2], N, like), together[2])
+        assert torch.equal(draw(KEYS.flip(0).view(2, 2), N, like), together.flip(0).view(2, 2, N))
+        assert torch.equal(card.generator.get_state(), state)
+        related = draw(torch.tensor([1, 1 + 2**32, 1 + 2**62, 1 - 2**63]), N, like).cpu()
+    assert related.mean() == pytest.approx(mean, abs=0.02) and related.var() == pytest.approx(variance, rel=0.03)
+    assert (related.corrcoef() - torch.eye(4)).abs().max() < 0.04
+
+
+@pytest.mark.parametrize("draw, portable", DRAWS)
+@pytest.mark.parametrize("revision, device, dtype, n", [
+    (1, "cuda", torch.float32, N), (2, "cpu", torch.float32, N), (2, "cuda", torch.float64, N),
+    (2, "cuda", torch.float32, noise.SMALL)], ids=["older run", "cpu", "float64", "small"])
+def test_other_draws_are_the_same_on_every_device(gpu, draw, portable, revision, device, dtype, n):
+    with gpu() as card, noise.for_revision(revision):
+        found = draw(KEYS, n, torch.empty(0, dtype=dtype, device=device))
+        assert n == N or card.counts["launches"] == card.counts["waits"] == 0
+    assert (found.device.type, found.dtype) == (device, dtype)
+    torch.testing.assert_close(found.cpu(), portable(KEYS, n).to(dtype), atol=1e-6, rtol=0)
+
+
+@pytest.mark.parametrize("changes, operator", [
+    ({"privatise": fl.Gaussian(), "schedule": fl.Lockstep(sampler=fl.Poisson(q=0.8)),
+      "aggregate": fl.Mean(weights="uniform", denominator="expected")}, "normal_"),
+    ({"privatise": fl.LocalNoise(noise_multiplier=0.01)}, "normal_"),
+    ({"attack": fl.GaussianNoise(std=0.01)}, "normal_"), ({"encode": fl.Quantise()}, "uniform_")],
+    ids=["central", "local", "attack", "codec"])
+def test_runs_use_it_from_revision_2_in_any_chunks(gpu, some, tmp_path, changes, operator):
+    e = some(net=fl.MLP(hidden=(64,)), local=fl.SGD(steps=1), rounds=1, **changes)
+
+    def model(name, device, **options):
+        return fl.run(e, out=tmp_path / name, device=device, progress=False, **options).tensor("model")
+
+    with gpu() as card:
+        new = model("new", "cuda")
+        assert card.operators[operator] > 0
+        torch.testing.assert_close(model("chunked", "cuda", chunk=3), new)
+        old = toy.run(prepare(e, world_of(e, torch.device("cuda:0"), revision=1)), 1)[0].model.cpu()
+    assert not torch.allclose(new, old, atol=1e-4)
+    torch.testing.assert_close(old, model("cpu", "cpu"))
