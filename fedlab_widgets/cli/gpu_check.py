@@ -41,7 +41,8 @@ def played(experiment: Experiment, device: torch.device) -> tuple[torch.Tensor, 
     """The model after the last round, its accuracy, and the seconds of a round after the first."""
     with one_thread(), warnings.catch_warnings():
         warnings.simplefilter("ignore")
-        plan = prepare(experiment, world_of(experiment, device))
+        # From revision 2 on, a GPU draws other noise than the CPU.
+        plan = prepare(experiment, world_of(experiment, device, revision=1))
         state, executor, marks = begin(plan), fitting(plan.world)[0].settled(plan.world), []
         for _ in range(experiment.rounds):
             state, _events = run_round(plan, state, executor, never)
