@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 from weakref import WeakKeyDictionary
 
 import torch
@@ -77,6 +77,10 @@ class World:
     channels_last: nn.Module | None = None   # on the plain path: `net`, if it may run in that memory format
     revision: int = REVISION
     half: torch.dtype = torch.bfloat16
+    # On a GPU, a model on the plain path may still be trained by `fast.stacked_module`; `obstacle` says why it is not.
+    stacking: Literal["", "by default", "on request"] = ""
+    obstacle: str = ""
+    max_chunk: int | None = None          # on a GPU: the clients of a round, or as many as have room for their steps
 
     def __post_init__(self) -> None:
         # Parts make worlds with another net or loss by `replace`, and a kernel would not notice.
@@ -106,8 +110,8 @@ class World:
     def as_plain(self, why: str) -> World:
         """The same world without any fast path."""
         if self.plain:
-            return replace(self, traced=None, channels_last=None)
-        return replace(self, plain=True, stacks=False, stack=None, conv_net=None, decoder=None, why=why)
+            return replace(self, traced=None, channels_last=None, stacking="", obstacle=why)
+        return replace(self, plain=True, stacks=False, stack=None, conv_net=None, decoder=None, why=why, obstacle=why)
 
     @property
     def unoptimised(self) -> bool:

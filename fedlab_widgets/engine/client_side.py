@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 import torch
 from torch import Tensor
@@ -17,6 +17,7 @@ from ..core.user_code.user_errors import located
 from ..core.world import World
 from ..parts.fairness.base import message_kinds
 from ..parts.local.plain_loop import train_locally
+from ..parts.local.stacked_loop import Stackable
 from . import buffers, wire
 from .answers import client_answers
 
@@ -53,8 +54,9 @@ def _train_chunk(round: Round) -> ClientResults:
     e, world, ids = plan.experiment, plan.world, cohort.ids
     start, mine = round.run(Point.START, ModelState(buffers.start_models(plan, state, ids),
                                                     state.memory["local"].at_clients(ids)))
-    trained = train_locally(e.local, world, start, cohort, mine, world.keys("training", cohort.round, ids),
-                            plan.tamper(cohort), round.stop)
+    train = cast(Stackable, e.local).train_stacked if world.stacking else partial(train_locally, e.local)
+    trained = train(world, start, cohort, mine, world.keys("training", cohort.round, ids), plan.tamper(cohort),
+                    round.stop)
     round.start, round.trained = start, trained
     round.update("local", Memory(trained.own))
     blocks = dict(trained.extras)

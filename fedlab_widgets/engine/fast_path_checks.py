@@ -5,8 +5,10 @@ The fast paths pad a client's short batch with other samples, and stack clients 
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Collection
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 
 import torch
@@ -14,14 +16,29 @@ from torch import Tensor
 from torch.nn import functional as F
 from torch.overrides import TorchFunctionMode
 
+from ..core import plain_path
 from ..core.data.model_io import call
+from ..core.fast.stacked_module import SeededDropout, StackedModule
+from ..core.layout import named_tensors
 from ..core.random.rng import seeded
+from ..core.threads import full_precision
+from ..core.user_code.user_objects import implements, runs_user_code
 from ..core.world import World
-from .model_probe import BATCH, Trial, trial_batch, trial_size
+from ..experiments.experiment import Experiment
+from ..parts.correct.base import is_affine
+from ..parts.local.stacked_loop import Stackable, mask_generators
+from .chunk_size import max_chunk
+from .memory_check import values_per_sample
+from .model_probe import BATCH, HOOKS, LARGE, Trial, trial_batch, trial_size
 
 MOST_SIZES = 64
 LARGEST_TRIAL = 256   # samples whose gradients are compared; larger batches are compared by their outputs
 EXTREMES = (float("nan"), 1e6, -1e6)   # in one sample, these cross any threshold on a statistic of the batch
+STACKED_TRIAL = 16     # samples; BatchNorm over fewer amplifies rounding
+GRADIENT_SLACK = 100   # times the tolerance: in a deep model, rounding flips some ReLUs
+# Stacking saves kernel launches, and grouped convolutions can be slower than a loop. So a step that keeps a GPU busy by
+# itself is stacked only on request. ResNet-18 on 32 CIFAR images (11 M parameters, 47 M activations) is within both.
+MOST_PARAMETERS, MOST_ACTIVATIONS = 2**24, 2**26
 
 
 def checked(world: World, batches: Collection[Any], custom: bool) -> World:
@@ -34,11 +51,67 @@ def checked(world: World, batches: Collection[Any], custom: bool) -> World:
     """
     if world.plain or world.stack or world.conv_net or world.decoder:   # known layers treat each sample alone
         return world
-    with seeded(0, world.device, shared=custom), torch.enable_grad():
+    with seeded(0, world.device, shared=custom), torch.enable_grad(), full_precision(world.device):
         why = _unstackable_operation(world)
         if custom and not why and not _agrees_at(world, _sizes(world, batches)):
             why = "the model's result for a sample depends on the rest of its batch"
     return world.as_plain(why) if why else world
+
+
+def for_gpu(world: World, e: Experiment) -> World:
+    """The world with a limit on its chunk size and, if it is on the plain path, stacked where that is verified."""
+    if world.device.type == "cpu":
+        return world
+    batch = max(1, min(e.local.batch_of(world) or world.shards.largest, world.shards.largest))
+    activations = batch * values_per_sample(world)
+    if world.plain and world.revision >= 2:
+        with seeded(0, world.device), torch.enable_grad(), full_precision(world.device):
+            obstacle = world.obstacle or _unstackable_method(e) or _unstackable_operation(world)
+            if not obstacle and not _stacked_module_agrees(world, batch):
+                obstacle = "torch.vmap does not reproduce it on a trial batch"
+        if obstacle:
+            world = replace(world, obstacle=obstacle)
+        elif world.layout.total > MOST_PARAMETERS or activations > MOST_ACTIVATIONS:
+            world = replace(world, stacking="on request", obstacle=LARGE)
+        else:
+            world = replace(world, stacking="by default")
+    return replace(world, max_chunk=max_chunk(world, e, batch, activations))
+
+
+def _unstackable_method(e: Experiment) -> str:
+    if not isinstance(e.local, Stackable) or runs_user_code(e.local):
+        return f"local = {e.local.name} cannot stack such a model"
+    passes = [*(c for c in e.local.corrections if not is_affine(c)),
+              *(f for f in e.fairness if implements(f, "rows", "penalty"))]
+    return f"{passes[0].slot} = {passes[0].name} cannot stack such a model" if passes else ""
+
+
+def _stacked_module_agrees(world: World, batch: int) -> bool:
+    """Whether two stacked clients get the losses, buffers and gradients of plain PyTorch with the same masks."""
+    batching, exact, keys = world.task.batching, replace(world, mixed=False), torch.arange(2)
+    size = batching.fixed_size or batching.trial_size or min(max(batch, BATCH), STACKED_TRIAL)
+    with suppress(Exception), warnings.catch_warnings():
+        warnings.simplefilter("ignore")   # about operators that vmap runs in a loop
+        trial = Trial(exact, True, _spread(world, 2 * size).view(size, 2).T)
+
+        def stacked(module: StackedModule) -> tuple[Tensor, Tensor, dict[str, Tensor]]:
+            buffers, generators = module.buffers(trial.w), mask_generators(keys, world.device)
+            return *module.gradient(trial.w, buffers, trial.x.clone(), trial.y, generators), buffers
+
+        if world.mixed:   # 16-bit rounding would hide errors, so this pass only shows that the types fit
+            stacked(StackedModule(world))
+        g, losses, buffers = stacked(StackedModule(exact))
+        for i, generator in enumerate(mask_generators(keys, world.device)):
+            model = world.module(trial.w[i], train=True)
+            with SeededDropout([generator]):
+                loss = plain_path.backward(exact, model, trial.x[i].clone(), trial.y[i], None, None)
+            expected, after = plain_path.flat_gradient(world, model), named_tensors(model)
+            if not (trial.is_close(losses[i], loss.to(losses))
+                    and all(trial.is_close(values[i], after[name]) for name, values in buffers.items())
+                    and (g[i] - expected).norm() <= GRADIENT_SLACK * trial.tolerance * expected.norm()):
+                return False
+        return True
+    return False
 
 
 class _Operations(TorchFunctionMode):
@@ -53,7 +126,7 @@ class _Operations(TorchFunctionMode):
                 if kwargs.get(option) is not None and kwargs[option] is not False:
                     self.found = f"an embedding uses {option}"
         elif func is Tensor.register_hook:
-            self.found = "the model has hooks"
+            self.found = HOOKS
         return func(*args, **kwargs)
 
 
@@ -75,12 +148,17 @@ def _sizes(world: World, batches: Collection[Any]) -> list[int]:
     return sizes[torch.linspace(0, len(sizes) - 1, min(len(sizes), MOST_SIZES)).long()].tolist()
 
 
+def _spread(world: World, count: int) -> Tensor:
+    """The indices of `count` samples from all over the data, the last two with the largest and the smallest input."""
+    inputs = world.shards.x.reshape(len(world.shards.x), -1)
+    spread = torch.linspace(0, len(inputs) - 1, count - 2, dtype=torch.float64).long().to(world.device)
+    # Under vmap, a token beyond the vocabulary would read another client's embedding instead of raising an error.
+    return torch.cat([spread, torch.stack([inputs.amax(1).argmax(), inputs.amin(1).argmin()])])
+
+
 def _agrees_at(world: World, sizes: list[int]) -> bool:
     """Whether batches of all these sizes give each sample the same outputs, and the largest the right gradients."""
-    plain, inputs = world.as_plain(""), world.shards.x.reshape(len(world.shards.x), -1)
-    spread = torch.linspace(0, len(inputs) - 1, sizes[-1] - 2, dtype=torch.float64).long().to(world.device)
-    # Under vmap, a token beyond the vocabulary would read another client's embedding instead of raising an error.
-    indices = torch.cat([spread, torch.stack([inputs.amax(1).argmax(), inputs.amin(1).argmin()])])
+    plain, indices = world.as_plain(""), _spread(world, sizes[-1])
     trial = Trial(plain, not world.task.apart, indices[-LARGEST_TRIAL:].repeat(2, 1), short=1)
     if not trial.agrees(world):
         return False

@@ -20,6 +20,7 @@ from ..core.fast.decoder import FusedDecoder
 from ..core.fast.tracing import LOG_SOFTMAX, Traced, as_stack, trace
 from ..core.layout import Layout, named_tensors
 from ..core.random.rng import seeded
+from ..core.threads import full_precision
 from ..core.user_code.module_copy import copy_module, has_hooks
 from ..core.user_code.user_errors import user_traceback
 from ..core.world import World
@@ -28,6 +29,9 @@ from .memory_format import allows_channels_last
 BATCH = 4              # samples of the first trial client; the second has a short batch
 SHORT_BATCH = 3
 RANDOM, LARGE = "the model draws random numbers", "the model is too large to gain from stacking"
+SERVER_BUFFERS, LAZY = "the model has buffers that the server updates", "the dataset is loaded batch by batch"
+HOOKS, STATEFUL = "the model has hooks", "the model keeps state between calls"
+UNUSED = "some parameters receive no gradient"
 LARGEST = 4_000_000    # parameters of a user's model above which clients are not stacked ...
 UNTRIED = 32_000_000   # ... and above which it runs as written: a trial holds a dozen copies
 TOLERANCE = {torch.float32: 1e-4, torch.float64: 1e-9, torch.bfloat16: 0.1}   # relative to the norm of the result
@@ -49,7 +53,8 @@ def probed(world: World, custom: bool) -> World:
     """
     if not world.layout.total:
         raise BadInput(f"net = {type(world.net).__name__} has no trainable parameters; add a layer or unfreeze one")
-    with seeded(0, world.device, shared=custom or world.shared_random) as scope, torch.enable_grad():
+    with (seeded(0, world.device, shared=custom or world.shared_random) as scope, torch.enable_grad(),
+          full_precision(world.device)):   # TF32 is coarser than the tolerance
         world = _with_input_type(world)
         model = copy_module(world.net, share_frozen=not custom)
         x, y = trial_batch(world, trial_size(world))
@@ -65,17 +70,16 @@ def probed(world: World, custom: bool) -> World:
                         logit_shape=(-1, *prediction.shape[1:]) if single else ())
         reasons = {
             "the model updates buffers such as BatchNorm statistics": bool(buffers),
-            "the model has buffers that the server updates": bool(world.layout.server_buffers),
-            "the dataset is loaded batch by batch": not isinstance(world.data.x, Tensor),
+            SERVER_BUFFERS: bool(world.layout.server_buffers),
+            LAZY: not isinstance(world.data.x, Tensor),
             RANDOM: random or shared,
             "the model returns a single logit": single,
             "the DataLoaders drop incomplete batches": world.task.batching.drop_last,
             "the task has a custom loss or output": world.task.needs_whole_batch,
-            "the model has hooks": hooks,
+            HOOKS: hooks,
             "the model changes its inputs in place": versions != [t._version for t in tensors_in(x)],
-            "the model keeps state between calls": custom and _has_changed(world.net, model),
-            "some parameters receive no gradient": custom and any(
-                weight.requires_grad and weight.grad is None for weight in model.parameters()),
+            STATEFUL: custom and _has_changed(world.net, model),
+            UNUSED: custom and any(weight.requires_grad and weight.grad is None for weight in model.parameters()),
             LARGE: custom and world.layout.total > LARGEST,
         }
         why = next((reason for reason, holds in reasons.items() if holds), "")
@@ -87,7 +91,13 @@ def probed(world: World, custom: bool) -> World:
         if not why and (fast := _fast_paths(world, custom, learns, layers)):
             return fast
         world = replace(world, why=why or "the model cannot be batched over clients", min_batch=min_batch)
-        if world.device.type != "cpu" or world.mixed or not learns or world.layout.total > UNTRIED:
+        if world.device.type != "cpu":
+            obstacles = {reason: reasons[reason] for reason in (SERVER_BUFFERS, LAZY, HOOKS, UNUSED)} | {
+                "the model draws from NumPy or Python's random": shared,
+                STATEFUL: custom and _has_changed(world.net, model, tensors=False),
+                LARGE: world.layout.total > UNTRIED}
+            return replace(world, obstacle=next((reason for reason, holds in obstacles.items() if holds), ""))
+        if world.mixed or not learns or world.layout.total > UNTRIED:
             return world
         if layers is not None:
             traced = replace(world, traced=Traced(world.net, type(world.task), layers, as_stack(layers, world.layout)))

@@ -1,5 +1,6 @@
 """Steps of AdamW of C clients side by side, as torch.optim.AdamW takes them: for every part that trains with it."""
 
+import math
 from collections.abc import Callable
 from typing import ClassVar
 
@@ -90,8 +91,7 @@ class Adam(Scheduled):
         age += alive
         m.lerp_(g, (1 - self.beta1) * alive)
         v.lerp_(g * g, (1 - self.beta2) * alive)
-        ever = age.double().clamp(min=1)   # in float32 1 - beta2^t would lose four of its digits in the first step
-        first, second = ((1 - beta**ever).to(w) for beta in (self.beta1, self.beta2))
+        first, second = (_bias_correction(beta, age.clamp(min=1)).to(w) for beta in (self.beta1, self.beta2))
         if self.decoupled:
             w.mul_(1 - lr * self.weight_decay * alive)
         w.sub_(m / (v.sqrt() / second.sqrt() + self.eps) * (lr * alive / first))
@@ -106,3 +106,10 @@ class Adam(Scheduled):
         return (f"{count} {unit}{'s' * (count != 1)} of Adam{'W' * self.decoupled} on {rows}, with a learning rate of "
                 f"{self.lr:g}{self._schedule_phrase()}"
                 + (f" and {listed(more)}" if more else ""))
+
+
+def _bias_correction(beta: float, steps: Tensor) -> Tensor:
+    """1 - beta^steps, which in float32 would lose four of its digits in the first step."""
+    if steps.device.type == "mps":   # no float64
+        return -(steps * (math.log(beta) if beta else -math.inf)).expm1()
+    return 1 - beta**steps.double()

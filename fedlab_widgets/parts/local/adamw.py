@@ -1,4 +1,5 @@
 from dataclasses import replace
+from functools import partial
 
 import torch
 from pydantic import Field
@@ -12,6 +13,7 @@ from .batches import step_counts
 from .client_batches import ClientBatches
 from .corrected import Corrected, Corrections
 from .plain_loop import client_by_client, optimise
+from .stacked_loop import optimise_stacked
 
 
 @part
@@ -83,6 +85,16 @@ class AdamW(Corrected, Adam):
         end, loss, taken = optimise(model, optimiser, data, steps, corrections, self.clip, cohort.told)
         done = corrections.finish(end, loss, lr, taken)
         return replace(done, own=done.own | {"m": m, "v": v, "age": age + taken}) if self.keep else done
+
+    def train_stacked(self, world, start, cohort, mine, keys, tamper, stop):
+        lr, corrections = self.rate(cohort.round, world.rounds), Corrections(self.correct, world, start, mine)
+        zeros = start.new_zeros(()).expand_as(start)
+        moments = {name: mine.own.get(name, zero) for name, zero in (("m", zeros), ("v", zeros), ("age", zeros[:, :1]))}
+        end, loss, taken, moments = optimise_stacked(
+            corrections, cohort, keys, tamper, stop, self.batch, partial(self.steps_of, largest=world.shards.largest),
+            partial(self.step, alive=1, lr=lr), moments)
+        done = corrections.finish(end, loss, lr, taken)
+        return replace(done, own=done.own | moments) if self.keep else done
 
     def phrase(self):
         moments = "each client kept between rounds" if self.keep else "were reset every round"

@@ -65,7 +65,7 @@ def effective_steps(steps: Tensor, momentum: float) -> Tensor:
     >>> effective_steps(torch.tensor([0.0, 1.0, 2.0]), 0.5).tolist()
     [0.0, 1.0, 2.5]
     """
-    n = steps.double()
+    n = (steps.cpu() if steps.device.type == "mps" else steps).double()   # Apple GPUs have no float64
     return ((n - momentum * (1 - momentum**n) / (1 - momentum)) / (1 - momentum)).to(steps)
 
 

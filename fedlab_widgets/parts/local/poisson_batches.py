@@ -9,11 +9,16 @@ from ...core.data.client_data import Shards
 from ...core.data.model_io import map_tensors
 from ...core.fast.batched_mlp import add, back, forward, top
 from ...core.fast.per_sample import HELD, clipped_gradient
+from ...core.fast.stacked_module import StackedModule
 from ...core.random import seeds
+from ...core.world import World
+from .batches import upload
 
 SPREAD = 4      # deviations of a lot's size that one pass through the net holds; what is beyond comes in another pass
 TOGETHER = 8    # rows of a client whose gradients are held at once, of nets that are not written out by hand
 MOST = 32       # the same under vmap, where a client trains alone
+HELD_ON_GPU = 2**26   # values of one client's per-sample gradients
+FEW = 2**22           # up to so many, forming them for all clients at once is cheaper than a pass for each client
 
 
 def wide(batch: int, largest: int) -> int:
@@ -21,46 +26,70 @@ def wide(batch: int, largest: int) -> int:
     return max(1, min(largest, batch + int(SPREAD * batch**0.5) + 1))
 
 
+def samples_at_once(world: World, width: int) -> int:
+    """How many of a client's `width` samples have their gradients formed together."""
+    if world.revision >= 2 and world.device.type != "cpu" and (world.stacks or world.vmaps or world.stacking):
+        return max(1, min(width, HELD_ON_GPU // world.layout.total))
+    if world.vmaps:   # a single client has room for more
+        return max(TOGETHER, min(MOST, HELD // world.layout.total))
+    return TOGETHER
+
+
 def lots(shards: Shards, ids: Tensor, keys: Tensor, batch: int, width: int) -> tuple[Tensor, Tensor]:
     """One lot of each client ids [C], by keys [C]: row indices [S, C, width] and 1.0 or 0.0 where there is a row or
-    none, in as many passes S as the longest lot needs.
+    none, in as many passes S as the longest lot needs. They are drawn on the CPU, so a GPU is not waited for.
 
     Each of a client's n rows comes with chance batch / n, independently (all of them where n <= batch), to within 2^-32
     and never more.
     """
-    device, n = shards.y.device, shards.train[ids].to(shards.y.device)
+    n = shards.train[ids]
     longest = max(int(n.max()), 1)
     below = (batch * 2**32 // n.clamp(min=1)).clamp(max=2**32)
-    coins = seeds.bits(keys.to(device), longest) < below[:, None]
-    coins &= torch.arange(longest, device=device) < n[:, None]
+    coins = seeds.bits(keys.cpu(), longest) < below[:, None]
+    coins &= torch.arange(longest) < n[:, None]
     count = coins.sum(1)
     passes = max(1, -(-int(count.max()) // width))
-    first = shards.offsets[ids].to(device)
+    first = shards.offsets[ids]
     rows = first.clamp(max=len(shards.y) - 1)[:, None].repeat(1, passes * width)   # empty slots: never another's data
     who, which = coins.nonzero(as_tuple=True)
     rows[who, coins.cumsum(1)[who, which] - 1] = first[who] + which
-    there = torch.arange(passes * width, device=device) < count[:, None]
+    there = torch.arange(passes * width) < count[:, None]
     fold = lambda t: t.view(len(ids), passes, width).transpose(0, 1)   # noqa: E731
     return fold(rows), fold(there)
 
 
 def clipped_sum(world, w: Tensor, x: Tensor, y: Tensor, there: Tensor, clip: float) -> tuple[Tensor, Tensor]:
     """The sum [C, P] of the gradients at w [C, P] of rows x [C, B, ...], y [C, B] that are `there` [C, B], each cut to
-    length `clip`; and the summed losses [C]."""
-    if world.stack is None and world.layers is not None:
+    length `clip`; and the summed losses [C]. `there` is on the CPU."""
+    few = (world.revision >= 2 and world.device.type != "cpu" and world.stacks
+           and there.shape[1] * world.layout.total <= FEW)
+    if world.stack is None and world.layers is not None and not few:
+        places = (upload(row.nonzero()[:, 0], w.device) for row in there)
         sums, losses = zip(*(clipped_gradient(world.layers, world.layout, w[i], x[i, real], y[i, real], clip)
-                             for i, real in enumerate(there > 0)), strict=True)
+                             for i, real in enumerate(places)), strict=True)
         return torch.stack(sums), torch.stack(losses)
     if world.stack is None:
-        return _one_by_one(world, w, x, y, there, clip)
+        together = samples_at_once(world, there.shape[1])
+        return _one_by_one((replace(world, stacks=True) if world.vmaps else world).gradient, together,
+                           w, x, y, there, clip)
     layers = world.stack.layers
     seen = forward(layers, w, x)
-    d, losses = top(seen.pop(), y, there)
+    d, losses = top(seen.pop(), y, upload(there, w.device))
     found = back(layers, w, seen, d)
     factor = (clip / lengths(layers, seen, found).clamp(min=1e-30)).clamp(max=1).unsqueeze(-1)
     total = torch.zeros_like(w)
     add(layers, total, seen, [d * factor for d in found], 1.0)
     return total, losses
+
+
+def clipped_sum_stacked(module: StackedModule, generators: list[torch.Generator], w: Tensor, x: Tensor, y: Tensor,
+                        there: Tensor, clip: float) -> tuple[Tensor, Tensor]:
+    """Like `clipped_sum`, for a model with dropout. Each sample gets masks of its own from its client's generator."""
+    def gradient(each: Tensor, inputs: Tensor, targets: Tensor, real: Tensor) -> tuple[Tensor, Tensor]:
+        g, losses = module.gradient(each, module.buffers(each), inputs, targets, generators)
+        return g.masked_fill_(empty := real == 0, 0), losses.masked_fill(empty[:, 0], 0)
+
+    return _one_by_one(gradient, samples_at_once(module.world, there.shape[1]), w, x, y, there, clip)
 
 
 def lengths(layers, seen: list[Tensor], found: list[Tensor]) -> Tensor:
@@ -75,16 +104,16 @@ def lengths(layers, seen: list[Tensor], found: list[Tensor]) -> Tensor:
     return squares.sqrt()
 
 
-def _one_by_one(world, w, x, y, there, clip):
+def _one_by_one(gradient, together, w, x, y, there, clip):
     """The same of any net: every row as if it were a client of its own, a few at a time."""
-    total, losses, together = torch.zeros_like(w), w.new_zeros(len(w)), TOGETHER
-    if world.vmaps:   # a single client has room for more
-        world, together = replace(world, stacks=True), max(TOGETHER, min(MOST, HELD // world.layout.total))
-    for at in range(0, there.shape[1], together):
+    total, losses = torch.zeros_like(w), w.new_zeros(len(w))
+    used = there.shape[1] if w.is_cpu else int(there.count_nonzero(1).max())   # samples fill from the left
+    there = upload(there, w.device)
+    for at in range(0, used, together):
         some, labels, real = x[:, at:at + together], y[:, at:at + together], there[:, at:at + together]
         C, b = real.shape
         each = w.unsqueeze(1).expand(C, b, -1).reshape(C * b, -1)
-        g, loss = world.gradient(each, *map_tensors(lambda t: t.flatten(0, 1)[:, None], (some, labels, real)))
+        g, loss = gradient(each, *map_tensors(lambda t: t.flatten(0, 1)[:, None], (some, labels, real)))
         g = g * (clip / g.norm(dim=1, keepdim=True).clamp(min=1e-30)).clamp(max=1)
         total += g.view(C, b, -1).sum(1)
         losses += loss.view(C, b).sum(1)

@@ -2,6 +2,7 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import nullcontext
 from dataclasses import replace
+from functools import partial
 from typing import Any, Self
 
 import torch
@@ -11,7 +12,9 @@ from torch import Tensor
 from ...core.activity import track
 from ...core.data.lazy_inputs import LazyInputs
 from ...core.errors import BadInput
+from ...core.fast.stacked_module import StackedModule
 from ...core.random import seeds
+from ...core.random.noise import normals
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
@@ -23,9 +26,11 @@ from ..privatise.worst_client import noise_for_worst, worst_epsilon
 from ..shared_scenarios import DIGITS
 from ..task.preprocessing import pooled_statistics
 from .base import POLL, Local
+from .batches import upload
 from .class_weights import KeepClassWeights
 from .plain_loop import client_by_client
-from .poisson_batches import clipped_sum, lots, wide
+from .poisson_batches import clipped_sum, clipped_sum_stacked, lots, wide
+from .stacked_loop import mask_generators
 
 
 @part
@@ -189,21 +194,24 @@ class PrivateSGD(Local):
         noise = self.calibrated(shards.train, world.rounds).noise_multiplier
         total = self.steps_of(cohort.sizes, shards.largest)
         order = total.argsort(descending=True, stable=True)   # who rests first stands last: those at work are a prefix
-        who, back, total = order.to(device), order.argsort().to(device), total[order]
+        who, back, total = upload(order, device), upload(order.argsort(), device), total[order]
+        module = StackedModule(world) if world.stacking else None
         ids, keys, real = cohort.ids[order], keys.cpu()[order], world.layout.real
         w = start[who].contiguous()
         width = wide(min(self.batch, shards.largest), shards.largest)
-        size = cohort.sizes[order].clamp(min=1, max=self.batch).to(device, world.dtype)
+        size = upload(cohort.sizes[order].clamp(min=1, max=self.batch).to(world.dtype), device)
         taken, loss = (w.new_zeros(C) for _ in range(2))
         for t in track(range(int(total.max())), "training"):
             if t % POLL == 0 and stop():
                 raise Interrupted
             a = max(int((total > t).sum()), min(2, C))   # two at least: products of one take other kernels
-            alive = (total[:a] > t).to(device, world.dtype)
+            alive = upload((total[:a] > t).to(world.dtype), device)
             step = seeds.fold(keys[:a], t)
             rows, there = lots(shards, ids[:a], seeds.fold(step, 0), self.batch, 1 if alone else width)
-            g = real.put(seeds.normals(seeds.fold(step, 1).to(device), real.width, w.dtype)).mul_(noise * self.clip)
-            for i, (some, here) in enumerate(zip(rows, there, strict=True)):
+            g = real.put(normals(seeds.fold(step, 1), real.width, w)).mul_(noise * self.clip)
+            sum_of = partial(clipped_sum, world) if module is None else partial(
+                clipped_sum_stacked, module, mask_generators(seeds.fold(step, 2), device))
+            for i, (some, here) in enumerate(zip(upload(rows, device), there, strict=True)):
                 x, y = shards.gather(some)
                 if tamper is not None and alone:   # attacks pick their samples by position in the batch
                     copies = slice(None), [0] * (1 + i % width)
@@ -211,12 +219,14 @@ class PrivateSGD(Local):
                 elif tamper is not None:
                     x, y = tamper(x, y, who[:a])
                 with KeepClassWeights() if weighted else nullcontext():
-                    summed, losses = clipped_sum(world, w[:a], x, y, here.to(w.dtype), self.clip)
+                    summed, losses = sum_of(w[:a], x, y, here.to(w.dtype), self.clip)
                 g += summed
                 loss[:a] += losses / size[:a] * alive
             w[:a].addcmul_(g, (alive / size[:a])[:, None], value=-self.lr)
             taken[:a] += alive
         return Trained(w[back], (loss / taken.clamp(min=1))[back])
+
+    train_stacked = train
 
     def phrase(self):
         return (f"{self.epochs} epoch" if self.epochs else f"{self.steps} step") + "s" * (

@@ -1,5 +1,6 @@
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 
 import torch
 from pydantic import Field
@@ -18,6 +19,7 @@ from .corrected import Corrected, Corrections
 from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
 from .plain_loop import client_by_client, optimise
 from .sgd_loop import Walk
+from .stacked_loop import optimise_stacked
 
 
 @part
@@ -147,6 +149,22 @@ class SGD(Corrected):
         end, loss, taken = optimise(model, optimiser, data, steps, corrections, self.clip, cohort.told)
         done = corrections.finish(end, loss, lr, taken, self.momentum)
         return replace(done, own=done.own | kept)
+
+    def train_stacked(self, world, start, cohort, mine, keys, tamper, stop):
+        lr, corrections = self.rate(cohort.round, world.rounds), Corrections(self.correct, world, start, mine)
+
+        def update(w, g, momentum=None):
+            if self.clip is not None:
+                g *= (self.clip / g.norm(dim=1, keepdim=True).clamp(min=1e-30)).clamp(max=1)
+            if self.weight_decay:
+                g.add_(w, alpha=self.weight_decay)
+            w.sub_(g if momentum is None else torch.add(g, momentum, alpha=self.momentum, out=momentum), alpha=lr)
+
+        state = {"momentum": mine.own.get("momentum", start.new_zeros(()).expand_as(start))} if self.momentum else {}
+        end, loss, taken, state = optimise_stacked(corrections, cohort, keys, tamper, stop, self.batch,
+                                                   partial(self._steps_taken, world, cohort), update, state)
+        done = corrections.finish(end, loss, lr, taken, self.momentum)
+        return replace(done, own=done.own | state) if self.keeps_momentum else done
 
     def phrase(self):
         long = f"{self.epochs} epoch" if self.epochs else f"{self.steps} step"
