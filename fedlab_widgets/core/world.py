@@ -116,7 +116,7 @@ class World:
     @property
     def unoptimised(self) -> bool:
         """Whether the module runs exactly as it was written."""
-        return self.plain and self.traced is None and self.channels_last is None
+        return self.plain and self.traced is None and self.channels_last is None and not self.stacking
 
     @property
     def layers(self) -> ConvNet | None:
