@@ -34,7 +34,7 @@ from ..parts.net.base import Net
 from ..parts.partition.base import Partition
 from ..parts.task.base import Task
 from . import hardware
-from .fast_path_checks import checked
+from .fast_path_checks import checked, for_gpu
 from .kept_rows import KeptRows
 from .memory_check import for_weights
 from .model_outputs import with_activation, with_head
@@ -167,9 +167,10 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
     elif revision:
         batches = {dict(part).get("batch", 1) for part in parts_in(e)}
         world = checked(world, batches, runs_user_code(e.net, e.task))
-    return replace(world, task=e.task.adapted_to(world.data), sent=layout.columns(patterns, outside=True),
-                   rounds=e.rounds, fairness=e.fairness, eligible=e.participation(world.clients).eligible,
-                   revision=revision)
+    world = replace(world, task=e.task.adapted_to(world.data), sent=layout.columns(patterns, outside=True),
+                    rounds=e.rounds, fairness=e.fairness, eligible=e.participation(world.clients).eligible,
+                    revision=revision)
+    return for_gpu(world, e)
 
 
 def forget_worlds() -> None:

@@ -80,19 +80,22 @@ class Executor(ABC):
         return None
 
     @contextmanager
-    def shrinking(self) -> Iterator[None]:
+    def shrinking(self, clients: int | None = None) -> Iterator[None]:
         """Return a context manager that passes errors to `lessen`."""
         try:
             yield
         except Exception as error:
-            self.lessen(error)
+            self.lessen(error, clients)
             raise
 
-    def lessen(self, error: Exception) -> None:
-        """Raise TooBig if the error is an out-of-memory error that a smaller chunk size may avoid."""
-        smaller = self.smaller() if short_of_memory(error) else None
+    def lessen(self, error: Exception, clients: int | None = None) -> None:
+        """Raise TooBig if the error is an out-of-memory error that a smaller chunk of these `clients` may avoid."""
+        smaller, ran = self.smaller() if short_of_memory(error) else None, self.chunk or 1
+        ran = min(ran, clients or ran)
+        while smaller is not None and (smaller.chunk or 0) > ran // 2:
+            smaller = smaller.smaller()
         if smaller is not None:
-            raise TooBig(f"out of memory with {self.describe()['chunk']} clients per chunk: retrying the round with "
+            raise TooBig(f"out of memory with {ran} clients per chunk: retrying the round with "
                          f"{smaller.describe()['chunk']}", smaller) from error
 
 
@@ -102,7 +105,8 @@ class Stacked(Executor):
 
     Models made of linear layers give bit-identical results for any chunk size of two or more. Other models, and
     `chunk=1`, may differ by rounding because PyTorch selects kernels by batch size. A run therefore records its chunk
-    size and resumes with it. A model that needs plain PyTorch is trained by `OneByOne` instead.
+    size and resumes with it. A model that needs plain PyTorch is trained by `OneByOne` instead. On a GPU, models with
+    Dropout or BatchNorm are stacked too, also those that are too large to be stacked by default.
 
     Args:
         chunk: Number of clients trained at once. By default, it is chosen to fit the CPU cache.
@@ -135,7 +139,7 @@ class Stacked(Executor):
             raise BadInput(f"way = {self.way!r} is not allowed: use 'fused', 'vmap' or None")
 
     def settled(self, world):
-        if world.plain:
+        if world.plain and not world.stacking:
             return OneByOne(self.workers).settled(world)
         fuses = world.stack is not None or world.decoder is not None
         if self.way == "fused" and not fuses:
@@ -181,11 +185,11 @@ class OneByOne(Executor):
     chunk, way = 1, None
 
     def settled(self, world):
-        return OneByOne(_workers(self.workers, world), self.plain or world.unoptimised)
+        return OneByOne(_workers(self.workers, world), self.plain or world.unoptimised or bool(world.stacking))
 
     def path(self, plan):
         plan = _without_stack(plan)
-        return replace(plan, world=replace(plan.world, stacks=False, vmaps=plan.world.stacks))
+        return replace(plan, world=replace(plan.world, stacks=False, vmaps=plan.world.stacks, stacking=""))
 
     map = Stacked.map
 
@@ -220,8 +224,13 @@ class Counted(Executor):
         return self.of.describe()
 
 
-def fitting(world: World) -> tuple[Executor, str]:
-    """The executor that suits a world, and why."""
+def fitting(world: World, chosen: Executor | None = None) -> tuple[Executor, str]:
+    """The executor that suits a world, and why. Where stacking is optional, the reason follows the `chosen` one."""
+    if world.stacking and (chosen.describe()["path"] == "vmap" if chosen else world.stacking == "by default"):
+        return Stacked(), f"{world.why}: clients stacked with torch.vmap, without padding"
+    if world.plain and world.device.type != "cpu":
+        why = "; ".join(dict.fromkeys([world.why, world.obstacle or ("as requested" if world.stacking else world.why)]))
+        return OneByOne(None), f"{why}: plain PyTorch, one client at a time"
     if world.plain:
         how = ("explicit forward and backward passes" if world.traced else
                "plain PyTorch" if world.unoptimised else "PyTorch with channels-last weights")

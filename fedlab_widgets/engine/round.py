@@ -57,8 +57,8 @@ def run_round(plan: Plan, state: State, executor: Executor, stop: Stop,
               collect: Callable[[Uploads], None] | None = None) -> tuple[State, list[Event]]:
     """One server update. Raises Interrupted when `stop` says so; the state given stays valid then."""
     e, began, results = plan.experiment, time.perf_counter(), list[ClientResults]()
-    with executor.shrinking():   # if memory is short; nothing of the state is written before `commit`
-        round = select_clients(plan, state, executor, stop)                                         # COHORT
+    round = select_clients(plan, state, executor, stop)                                             # COHORT
+    with executor.shrinking(len(round.cohort)):   # if memory is short; no state is written before `commit`
         record_downloads(round)
         chunks = executor.map(partial(train_chunk, executor.path(plan), round.state, stop), round.cohort)   # lazy
         uploads = receive(round, chunks, results)                                 # START, UPDATE, SEND; RECEIVE
@@ -80,8 +80,9 @@ def select_clients(plan: Plan, state: State, executor: Executor, stop: Stop, mos
     cohort = cohort if most is None else cohort[:most]
     round = Round(plan, state, cohort, partial(ask, plan, state, executor, stop), executor.chunk or 1)
     round.set_memory("schedule", state.memory["schedule"] | clock)
-    round.run(Point.COHORT, cohort)
-    query_fairness(round)
+    with executor.shrinking(len(cohort)):
+        round.run(Point.COHORT, cohort)
+        query_fairness(round)
     return round
 
 

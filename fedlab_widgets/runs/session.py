@@ -285,7 +285,7 @@ def settings(plan: Plan, executor: Executor) -> dict:
     privacy = {"delta": ledger.delta, "noise_multiplier": ledger.noise_multiplier} if ledger else {}
     tunes = world.data.kind == "language" or language_model(world.net) is not None
     whole = {"model_bytes": sum(p.numel() for p in world.net.parameters()) * world.dtype.itemsize} if tunes else {}
-    return {**executor.describe(), "why": fitting(world)[1], "threads": 1, "device": str(world.device),
+    return {**executor.describe(), "why": fitting(world, executor)[1], "threads": 1, "device": str(world.device),
             **({"products": float32_products()} if world.device.type == "cuda" else {}),
             "fedlab_widgets": __version__, "torch": torch.__version__, "python": platform.python_version(),
             "machine": platform.machine(), "processor": _processor(),
