@@ -10,8 +10,10 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from ..core.data.device_copies import download, upload, wait_for
 from ..core.data.metrics import named
 from ..core.data.targets import class_scores
+from ..core.evaluation.on_gpu import PassSize
 from ..core.events import Evaluated, Started
 from ..core.machine import processors
 from ..core.net_kinds import NetKinds, kinds_of
@@ -25,7 +27,7 @@ from ..parts.partition.natural import client_names
 from .answers import drawn_clients, points
 from .plan import Plan
 from .plan import models as models_of
-from .scoring import Samples, baseline, has_confusion_matrix, recorded_metrics, score, spread
+from .scoring import MapBlocks, Samples, baseline, has_confusion_matrix, recorded_metrics, score, spread
 
 LARGEST_TABLE = 20_000   # counts above which an event leaves the table out
 ROWS = 1024   # rows that go through a net at once: more no longer fit a cache, and cost 2x each
@@ -36,17 +38,21 @@ Models = tuple[Tensor, Tensor | None]   # weights [1 or K, P], and the offsets o
 
 
 @torch.no_grad()
-def measure(plan: Plan, state: State) -> Tables:
-    """Held-out and test tables of the panel's clients [K]; each client's own model where it has one."""
+def measure(plan: Plan, state: State, map_blocks: MapBlocks | None = None) -> Tables:
+    """Held-out and test tables of the panel's clients [K]; each client's own model where it has one.
+
+    `map_blocks` is as in `scoring.score`.
+    """
     world, panel = plan.world, plan.panel
     if (custom := world.task.evaluate_models(plan, state)) is not None:
         return _from_task(plan, state, *custom)
     data, shards = world.data, world.shards
     rows, place = shards.held_out(panel)
+    rows = rows.cpu()
     models, trained = models_of(plan, state, panel), have_trained(plan, state, panel)
     if not trained.all():   # what a client's own model says before it has learnt anything is said of nobody
         known = trained[place]
-        rows, place = rows[known.to(rows.device)], place[known]
+        rows, place = rows[known], place[known]
     held_out = Samples(shards.x, shards.y, shards.group, rows, place, len(panel))
     added = plan.logit_offsets(state)
     clients = models, added
@@ -55,13 +61,13 @@ def measure(plan: Plan, state: State) -> Tables:
     if len(models) > 1:   # every client's own: the mean of them
         heard = trained & ~plan.lying(panel)   # nobody is served by the models of liars
         heard = heard if heard.any() else trained
-        models, added = models[heard.to(models.device)], None if added is None else added[heard]
+        models, added = models[upload(heard.nonzero()[:, 0], models.device)], None if added is None else added[heard]
     e = plan.experiment
     shared = state.model[None] if e.personalise is not None or e.distribute.keeps_models else None
     counts_suffice = ((not world.plain or world.traced is not None) and has_confusion_matrix(data, len(panel))
                       and not data.y.is_floating_point()
                       and world.task.scoring(data) == (named("accuracy"),) and not _has_extra_outputs(world, state))
-    evaluate = _counted if counts_suffice else partial(_scored, round=state.round)
+    evaluate = _counted if counts_suffice else partial(_scored, round=state.round, map_blocks=map_blocks)
     return Tables(panel, **evaluate(world, held_out, clients, (models, added), shared), groups=data.groups,
                   favourable=data.favourable, seed=world.seed, round=state.round,
                   reading=reading_of(state.round, e.evaluate.every),
@@ -89,7 +95,7 @@ def _has_extra_outputs(world: World, state: State) -> bool:
 def _test_set(world: World, models: int) -> Samples:
     """The test set, once for each model."""
     data, n = world.data, len(world.data.test_y)
-    return Samples(data.test_x, data.test_y, data.test_group, torch.arange(n, device=world.device).repeat(models),
+    return Samples(data.test_x, data.test_y, data.test_group, torch.arange(n).repeat(models),
                    torch.arange(models).repeat_interleave(n), models)
 
 
@@ -106,11 +112,12 @@ def _counted(world: World, held_out: Samples, clients: Models, tested: Models, s
 
 
 def _scored(world: World, held_out: Samples, clients: Models, tested: Models, shared: Tensor | None,
-            round: int) -> dict:
+            round: int, map_blocks: MapBlocks | None) -> dict:
     """The same for any task, model and metrics."""
     metrics = recorded_metrics(world)
     name, higher = metrics[0].name, metrics[0].higher_is_better
-    evaluate = partial(score, world, round=round, confusion=has_confusion_matrix(world.data, held_out.owners))
+    evaluate = partial(score, world, round=round, confusion=has_confusion_matrix(world.data, held_out.owners),
+                       map_blocks=map_blocks)
     own = evaluate(clients[0], held_out, metrics[:1], added=clients[1])
     test = evaluate(tested[0], _test_set(world, len(tested[0])), metrics, added=tested[1])
     scores = {metric: spread(values)[0] for metric, values in test.values.items()}
@@ -152,6 +159,7 @@ def _table(world, models, x, y, group, rows, place, clients, added=None):
     """counts [clients, groups, labels, predictions] and summed losses [clients] of rows [R] of clients place [R]
     (int64, on the host); `added` [clients, groups, labels] to their outputs before the likeliest label is taken."""
     slow = not world.is_mlp and x.device.type == "cpu" and (x.dim() == 4 or world.reads_tokens)
+    added = None if added is None else upload(added.to(world.dtype), x.device)
 
     @torch.no_grad()   # a thread does not know it of the others
     def read(some, whose):
@@ -162,22 +170,25 @@ def _table(world, models, x, y, group, rows, place, clients, added=None):
             out = torch.cat([world.read(models[k], x.index_select(0, mine))
                              for k, mine in zip(each.tolist(), some.split(counts.tolist()), strict=True)])
         said = class_scores(out, len(world.data.labels), world.data.probabilities)
-        said = said if added is None else said + added[whose, group[some].cpu()].to(out)
+        said = said if added is None else said + added[upload(whose, x.device), group[some]].to(out)
         return said.argmax(1), world.task.loss(out, y[some])
 
     blocks = [part.split(SLOW_ROWS if slow else ROWS) if len(rows) else () for part in (rows, place)]
-    if len(blocks[0]) > 1 and (slow or x.is_cpu and world.is_mlp and len(rows) * world.layout.total > MUCH):
+    if len(rows) and not x.is_cpu:
+        size, there = PassSize(world), upload(rows, x.device)
+        found = list(size.map(lambda at: read(there[at], place[at]), [len(rows)], size.of(x, y), divide=True))
+    elif len(blocks[0]) > 1 and (slow or world.is_mlp and len(rows) * world.layout.total > MUCH):
         with ThreadPoolExecutor(processors(), "readings", stay_on_one_thread) as pool:
             found = list(pool.map(read, *blocks))
     else:
         found = list(map(read, *blocks))
-    found.append((rows[:0], x.new_zeros(0)))   # there may be none
-    predicted, losses = (torch.cat(some).cpu() for some in zip(*found, strict=True))
-    losses, rows = losses.double(), rows.cpu()
+    found.append((rows.new_zeros(0, device=x.device), x.new_zeros(0)))   # there may be none
+    predicted, losses, group, y = download([*map(torch.cat, zip(*found, strict=True)), group, y])
+    wait_for(x.device)
     G, L = len(world.data.groups), len(world.data.labels)
-    index = ((place * G + group.cpu()[rows]) * L + y.cpu()[rows]) * L + predicted
+    index = ((place * G + group[rows]) * L + y[rows]) * L + predicted
     counts = torch.bincount(index, minlength=clients * G * L * L).view(clients, G, L, L)
-    return counts, torch.zeros(clients, dtype=torch.float64).index_add_(0, place, losses)
+    return counts, torch.zeros(clients, dtype=torch.float64).index_add_(0, place, losses.double())
 
 
 def accuracies(counts: np.ndarray) -> np.ndarray:

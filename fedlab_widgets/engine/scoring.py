@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import math
-import threading
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import chain, groupby
 from typing import Any, NamedTuple
@@ -18,12 +17,13 @@ from torch import Tensor
 
 from ..core.activity import track
 from ..core.data.activation import without_logarithm
-from ..core.data.client_data import Data, load_batch
+from ..core.data.client_data import Data
 from ..core.data.lazy_inputs import LazyInputs
 from ..core.data.metrics import FROM_LOSS, Metric, named
-from ..core.data.model_io import call
 from ..core.data.scores import Scores
 from ..core.data.targets import class_scores, evaluation_batch
+from ..core.evaluation.blocks import Batch, Block, Evaluator, run_lengths
+from ..core.evaluation.on_gpu import GpuEvaluation
 from ..core.machine import processors
 from ..core.threads import stay_on_one_thread
 from ..core.types import Interrupted
@@ -31,6 +31,9 @@ from ..core.world import World
 
 MAX_CELLS = 2**24   # of the confusion matrices of all clients, if there are more than MANY_CLASSES
 MANY_CLASSES = 128
+
+# Like `map(evaluator, blocks)`, but it may use other threads or processes.
+MapBlocks = Callable[[Evaluator, list[Block]], Iterator[list[Batch]]]
 
 
 class Samples(NamedTuple):
@@ -42,14 +45,6 @@ class Samples(NamedTuple):
     rows: Tensor
     owner: Tensor
     owners: int
-
-
-class _Batch(NamedTuple):
-    owner: int
-    outputs: Tensor
-    y: Tensor
-    group: Tensor
-    loss: float
 
 
 @dataclass(frozen=True)
@@ -70,18 +65,25 @@ def has_confusion_matrix(data: Data, clients: int) -> bool:
 
 
 def score(world: World, models: Tensor, samples: Samples, metrics: Sequence[Metric], round: int, confusion: bool,
-          added: Tensor | None = None) -> Scored:
-    """Evaluate one model [1, P], or one per owner. `added` [owners, groups, classes] shifts decision thresholds."""
-    data, owners = world.data, samples.owners
+          added: Tensor | None = None, map_blocks: MapBlocks | None = None) -> Scored:
+    """Evaluate one model [1, P], or one per owner. `added` [owners, groups, classes] shifts decision thresholds.
+
+    On the CPU, `map_blocks` replaces the threads that evaluate images, sequences and lazy datasets.
+    """
+    data, owners, added = world.data, samples.owners, None if added is None else added.cpu()
     classes = len(data.labels) if confusion else 0
     counts = torch.zeros(owners, len(data.groups), classes, classes, dtype=torch.int64)
     losses = torch.zeros(owners, dtype=torch.float64)
     values = {metric.name: np.full(owners, np.nan) for metric in metrics}
     groups = [Scores(metrics[:1], data) for _ in data.groups] if len(data.groups) > 1 else []
-    batches = _batches(world, models, samples, round, by_group=bool(groups) and metrics[0].key in FROM_LOSS)
+    batches = _batches(world, models, samples, metrics, round, map_blocks or in_threads)
     for owner, its in groupby(batches, lambda batch: batch.owner):
         scores = Scores(metrics, data)
-        for _, outputs, y, group, loss in its:
+        for _, outputs, y, group, loss, summary in its:
+            if summary is not None:
+                for total in (scores, *groups[int(group[0]):][:1]):
+                    total.add_summary(summary, loss)
+                continue
             offsets = None if added is None else added[owner, group]
             scores.add(outputs, y, loss, offsets)
             for g in (present := group.unique().tolist() if groups else []):
@@ -92,8 +94,8 @@ def score(world: World, models: Tensor, samples: Samples, metrics: Sequence[Metr
             if classes:
                 logits = class_scores(without_logarithm(outputs, data.activation), classes,
                                       data.probabilities or bool(data.activation))
-                predicted = (logits if offsets is None else logits + offsets.to(logits)).argmax(1).cpu()
-                counts[owner].index_put_((group, y.cpu().long(), predicted), counts.new_ones(()), accumulate=True)
+                predicted = (logits if offsets is None else logits + offsets.to(logits)).argmax(1)
+                counts[owner].index_put_((group, y.long(), predicted), counts.new_ones(()), accumulate=True)
         losses[owner] = scores.loss
         for name, value in scores.values().items():
             values[name][owner] = value
@@ -101,60 +103,42 @@ def score(world: World, models: Tensor, samples: Samples, metrics: Sequence[Metr
         name: scores.values()[metrics[0].name] for name, scores in zip(data.groups, groups, strict=False)})
 
 
-def _batches(world: World, models: Tensor, samples: Samples, round: int, by_group: bool) -> Iterator[_Batch]:
-    """Predictions in order of owner. With `by_group`, no batch mixes groups, so that its loss is one group's."""
+def _batches(world: World, models: Tensor, samples: Samples, metrics: Sequence[Metric], round: int,
+             map_blocks: MapBlocks) -> Iterator[Batch]:
+    """Predictions on the host, in order of owner."""
     task, data, x, rows = world.task, world.data, samples.x, samples.rows.cpu()
     group, owner, key = samples.group.cpu()[rows], samples.owner, samples.owner
-    if by_group:
+    by_group = len(data.groups) > 1 and metrics[0].key in FROM_LOSS
+    if by_group:   # no batch mixes groups, so that its loss is one group's
         key, order = (owner * len(data.groups) + group).sort(stable=True)
         rows, group = rows[order], group[order]
     heavy = isinstance(x, LazyInputs) or x.dim() > 2 or world.reads_tokens
     separate = isinstance(x, LazyInputs) or len(models) > 1 or task.needs_whole_batch
-    blocks: list[Tensor] = []
-    for run in torch.arange(len(rows)).split(_lengths(key) if separate else [len(rows)]) if len(rows) else ():
+    places: list[Tensor] = []
+    for run in torch.arange(len(rows)).split(run_lengths(key) if separate else len(rows)) if len(rows) else ():
         if isinstance(x, LazyInputs):
-            blocks += [run[positions] for positions in x[rows[run]].batches()]
+            places += [run[positions] for positions in x[rows[run]].batches()]
         else:
             size = evaluation_batch(x.shape[1:].numel(), samples.y.shape[1:].numel() * len(data.labels), heavy)
-            blocks += run.tensor_split(math.ceil(len(run) / size))
-    thread, by_module = threading.local(), world.plain and world.traced is None
-
-    @torch.no_grad()
-    def read(index: int) -> list[_Batch]:
-        block = blocks[index]
-        model = int(owner[block[0]]) if len(models) > 1 else 0
-        if by_module and getattr(thread, "model", None) != model:
-            thread.model, thread.module = model, world.tuned(world.module(models[model]))
-        with world.seeded("evaluation", round, index) if by_module else nullcontext():
-            doubled = len(block) < world.min_batch   # the model fails on one sample, as after a bare squeeze()
-            inputs, y = load_batch(x, samples.y, rows[block].repeat(1 + doubled))
-            raw = call(thread.module, inputs) if by_module else world.read(models[model], inputs)
-            outputs, lengths = task.prediction(raw, data), _lengths(key[block])
-            if doubled:
-                loss = float(task.summed_loss(raw, y, data)) / 2
-                return [_Batch(int(owner[block[0]]), outputs[:1], y[:1], group[block], loss)]
-            pieces = [(block, outputs, y)] if separate else zip(
-                *(t.split(lengths) for t in (block, outputs, y)), strict=True)
-            return [_Batch(int(owner[at[0]]), out, targets, group[at],
-                           float(task.summed_loss(raw if separate else out, targets, data)))
-                    for at, out, targets in pieces]
-
-    parallel = heavy and world.device.type == "cpu" and len(blocks) > 1
-    results = _in_threads(read, len(blocks)) if parallel else map(read, range(len(blocks)))
+            places += run.tensor_split(math.ceil(len(run) / size))
+    evaluator, blocks = Evaluator(world, models, samples.y is data.test_y, round, separate), []
+    for i, at in enumerate(places):
+        blocks.append(Block(rows[at], owner[at], group[at], key[at] * len(places) + i, torch.full_like(at, i)))
+    if world.device.type != "cpu":
+        summarise = (data.kind != "classification" and not data.target_std and (by_group or len(data.groups) == 1)
+                     and all(metric.streams for metric in metrics))
+        return chain.from_iterable(GpuEvaluation(evaluator, Scores(metrics, data) if summarise else None)(blocks))
+    results = map_blocks(evaluator, blocks) if heavy and len(blocks) > 1 else map(evaluator, blocks)
     return chain.from_iterable(track(results, "evaluating", len(blocks)))
 
 
-def _lengths(key: Tensor) -> list[int]:
-    return key.unique_consecutive(return_counts=True)[1].tolist()
-
-
-def _in_threads(read: Callable[[int], list[_Batch]], count: int) -> Iterator[list[_Batch]]:
+def in_threads(evaluator: Evaluator, blocks: list[Block]) -> Iterator[list[Batch]]:
     """Like `Executor.map`, but only a few results exist at a time."""
     workers = processors()
     pending: deque[Future] = deque()
     with ThreadPoolExecutor(workers, "readings", stay_on_one_thread) as pool:
-        for index in range(count):
-            pending.append(pool.submit(read, index))
+        for block in blocks:
+            pending.append(pool.submit(evaluator, block))
             if len(pending) > workers:
                 yield pending.popleft().result()
         while pending:

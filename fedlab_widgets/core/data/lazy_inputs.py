@@ -12,6 +12,7 @@ from torch import Tensor
 
 from ..errors import BadInput
 from ..random.rng import seeded
+from .device_copies import upload
 from .model_io import Inputs
 
 Transform = Callable[[Tensor, Tensor], Tensor]   # (inputs or targets [B, ...], sample positions [B]) -> new values
@@ -26,10 +27,12 @@ class Source(Protocol):
 
     sample_shape: tuple[int, ...]
     shared_random: bool
+    workers: int            # processes that may read ahead of a GPU
+    ignores_padding: bool   # whether padding a batch further leaves the results as they are
 
     def read(self, indices: np.ndarray) -> tuple[Tensor | Inputs, Tensor]: ...
     def as_batch(self, x: Any, y: Tensor) -> Any: ...
-    def batches(self, indices: np.ndarray) -> list[np.ndarray]: ...
+    def batches(self, indices: np.ndarray, device: torch.device | None = None) -> list[np.ndarray]: ...
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -93,7 +96,7 @@ class LazyInputs:
 
     def batches(self) -> list[Tensor]:
         """Positions of all samples, in batches that fit in memory and can be collated together."""
-        return [torch.from_numpy(positions) for positions in self.source.batches(self.indices)]
+        return [torch.from_numpy(positions) for positions in self.source.batches(self.indices, self.device)]
 
     def as_batch(self, x: Any, y: Tensor) -> Any:
         """Arrange the result of `load` as the user's DataLoader would."""
@@ -107,15 +110,21 @@ class LazyInputs:
 
     def load(self) -> tuple[Any, Tensor]:
         """Read and collate inputs and targets. Augmentation draws from the ambient random generators."""
-        x: Any
-        x, y = self.source.read(self.indices)
+        return self.uploaded(*self.finished(*self.source.read(self.indices)))
+
+    def finished(self, x: Any, y: Tensor) -> tuple[Any, Tensor]:
+        """What the source has read for these samples, after the transforms."""
         for transform, positions, targets in self.transforms:
             rows = torch.from_numpy(positions[self.indices])
             x, y = (x, transform(y, rows)) if targets else (transform(_single(x), rows), y)
+        return x, y
+
+    def uploaded(self, x: Any, y: Tensor) -> tuple[Any, Tensor]:
+        """A batch on the device, in the run's floating-point type."""
         return x.map(self._moved) if isinstance(x, Inputs) else self._moved(x), self._moved(y)
 
     def _moved(self, tensor: Tensor) -> Tensor:
-        return tensor.to(self.device, self.dtype if tensor.is_floating_point() else tensor.dtype)
+        return upload(tensor.to(self.dtype) if tensor.is_floating_point() else tensor, self.device)
 
 
 def transformed(x: Any, transform: Transform) -> Any:

@@ -36,8 +36,7 @@ class Scores:
 
     def add(self, outputs: Tensor, y: Tensor, loss: float = 0.0, offsets: Tensor | None = None) -> None:
         """Add a batch with its summed loss. `offsets` [B, classes] shift the decision thresholds."""
-        count = int((y != self.data.ignore_index).sum()) if self.data.kind == "language" else len(y)
-        self.samples, self.loss = self.samples + count, self.loss + loss
+        self.samples, self.loss = self.samples + int(self._count(y)), self.loss + loss
         if self.data.target_std:
             outputs, y = (unscaled(t.cpu(), self.data.target_mean, self.data.target_std) for t in (outputs, y))
         if not all(metric.streams for metric in self.metrics):
@@ -46,11 +45,38 @@ class Scores:
             self._add_errors(*self._aligned(outputs.cpu().double(), y.cpu().double()))
         elif any(metric.key in FROM_COUNTS for metric in self.metrics):
             scores, y = self._aligned(outputs, y)
-            self._add_counts(self._decided(scores, y, offsets).cpu(), y.cpu(), scores.shape[1])
+            self._add_counts(*self._counts(self._decided(scores, y, offsets), y, scores.shape[1]))
+
+    def summary(self, outputs: Tensor, y: Tensor) -> dict[str, Any]:
+        """The totals of a batch, computed on its device without waiting for it. All metrics must stream."""
+        found: dict[str, Any] = {"samples": self._count(y)}
+        if any(metric.key in FROM_SUMS for metric in self.metrics):
+            predicted, y = self._aligned(outputs, y.to(outputs))
+            error, (variance, mean) = predicted - y, torch.var_mean(y, 0, correction=0)
+            found["errors"] = torch.stack([error.abs().sum(0), (error ** 2).sum(0), mean, variance]), len(y)
+        elif any(metric.key in FROM_COUNTS for metric in self.metrics):
+            scores, y = self._aligned(outputs, y)
+            found["counts"] = self._counts(self._decided(scores, y, None), y, scores.shape[1])
+        return found
+
+    def add_summary(self, summary: dict[str, Any], loss: float) -> None:
+        """Add a batch by its `summary`, which is on the host by now."""
+        self.samples, self.loss = self.samples + int(summary["samples"]), self.loss + loss
+        if "counts" in summary:
+            self._add_counts(*summary["counts"])
+        if "errors" in summary:
+            (absolute, squared, mean, variance), n = summary["errors"][0].double(), summary["errors"][1]
+            self._origin = mean if self._origin is None else self._origin
+            shifted = mean - self._origin
+            self._totals += torch.stack([absolute, squared, n * shifted, n * (variance + shifted ** 2)]).numpy()
+            self._items += n
 
     def values(self) -> dict[str, float]:
         """Every metric by name; NaN where it is undefined."""
         return {metric.name: metric.sign * self._value(metric) if self.samples else math.nan for metric in self.metrics}
+
+    def _count(self, y: Tensor) -> Tensor | int:
+        return (y != self.data.ignore_index).sum() if self.data.kind == "language" else len(y)
 
     def _aligned(self, outputs: Tensor, y: Tensor) -> tuple[Tensor, Tensor]:
         """Scores [n, K] with class indices [n] or targets [n, K]; n counts pixels or tokens where there are any."""
@@ -88,17 +114,24 @@ class Scores:
         self._totals += torch.stack([t.sum(0) for t in (error.abs(), error ** 2, shifted, shifted ** 2)]).numpy()
         self._items += len(y)
 
-    def _add_counts(self, predicted: Tensor, y: Tensor, width: int) -> None:
-        self._multilabel = y.dim() == 2
-        if self._multilabel:
-            correct, counts = (predicted == y).all(1), [t.sum(0) for t in (predicted * y, predicted, y)]
-        else:
-            counted = y != self.data.ignore_index
-            predicted, y = predicted[counted], y[counted]
-            correct = predicted == y
-            counts = [t.bincount(minlength=max(width, len(self.data.labels))) for t in (y[correct], predicted, y)]
-        self._totals += torch.stack(counts).numpy()
-        self._items, self._correct = self._items + len(y), self._correct + int(correct.sum())
+    def _counts(self, predicted: Tensor, y: Tensor, width: int) -> tuple[Tensor, tuple[Tensor, int] | None]:
+        """Hits, predictions and targets by class [3, K]; for multilabel targets also the exact matches, of how many."""
+        if y.dim() == 2:
+            return torch.stack([t.sum(0) for t in (predicted * y, predicted, y)]), (
+                (predicted == y).all(1).sum(), len(y))
+        counted, width = y != self.data.ignore_index, max(width, len(self.data.labels))
+        selections = (y, counted & (predicted == y)), (predicted, counted), (y, counted)
+        if y.is_cpu:
+            return torch.stack([t[among].bincount(minlength=width) for t, among in selections]), None
+        classes = torch.arange(width, device=y.device)   # masks and bincount would wait for the device
+        return torch.stack([(t.where(among, -1)[:, None] == classes).sum(0, dtype=torch.int32)
+                            for t, among in selections]), None
+
+    def _add_counts(self, counts: Tensor, matches: tuple[Tensor, int] | None) -> None:
+        totals, self._multilabel = counts.cpu().long().numpy(), matches is not None
+        correct, items = matches or (totals[0].sum(), totals[2].sum())
+        self._totals += totals
+        self._items, self._correct = self._items + int(items), self._correct + int(correct)
 
     def _value(self, metric: Metric) -> float:
         if metric.key == "loss":
@@ -114,7 +147,7 @@ class Scores:
             value = _quietly(metric.function, *self._arrays(metric.function))
         else:
             outputs, y, _ = zip(*self._kept, strict=True)
-            value = metric.function(_joined(outputs, 0), _joined(y, self.data.ignore_index))
+            value = metric.function(joined(outputs, 0), joined(y, self.data.ignore_index))
         try:
             return float(value)
         except (TypeError, ValueError, RuntimeError):
@@ -220,7 +253,7 @@ def _ratio(a: np.ndarray, b: np.ndarray) -> np.ndarray:
     return np.divide(a, b, out=np.zeros(len(a)), where=b > 0)
 
 
-def _joined(batches: Sequence[Tensor], fill: int) -> Tensor:
+def joined(batches: Sequence[Tensor], fill: int) -> Tensor:
     """Concatenate batches, padding them to a common length."""
     if len({batch.shape[1:] for batch in batches}) == 1:
         return torch.cat(list(batches))

@@ -72,6 +72,11 @@ def evaluation_batch(inputs: int, outputs: int, heavy: bool = True) -> int:
     return max(1, min(64 if heavy else 1024, 2**22 // max(inputs, outputs, 1)))
 
 
+def widened(values: Tensor) -> Tensor:
+    """The values as float64 on the CPU. On a GPU they keep their type: float64 is slow there, or missing."""
+    return values.double() if values.is_cpu else values
+
+
 def is_continuous(distinct: np.ndarray) -> bool:
     """Whether these distinct targets cannot be meant as classes."""
     return distinct.dtype.kind == "f" and len(distinct) > MOST_LABELS and bool((distinct != distinct.round()).any())

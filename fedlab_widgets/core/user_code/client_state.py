@@ -13,6 +13,7 @@ from torch import Tensor
 from torch.nn.utils.rnn import pad_sequence
 
 from ..client_table import Table
+from ..data.device_copies import download, upload, wait_for
 from ..errors import BadInput
 
 HEADER = 16   # two little-endian int64: the lengths of the JSON structure and of the safetensors data after it
@@ -61,7 +62,7 @@ def encode(state: Mapping[Any, Any]) -> Tensor:
             return value
         if isinstance(value, Tensor) or isinstance(value, np.ndarray) and value.dtype.kind in "biuf":
             tensor = value.detach() if isinstance(value, Tensor) else torch.from_numpy(value.copy())
-            tensors[key := str(len(tensors))] = tensor.cpu().clone(memory_format=torch.contiguous_format)
+            tensors[key := str(len(tensors))] = tensor
             return ["array" if isinstance(value, np.ndarray) else "cpu" if tensor.is_cpu else "device", key]
         if isinstance(value, Mapping):
             return ["dict", [[describe(k, path), describe(item, f"{path}[{k!r}]")] for k, item in value.items()]]
@@ -73,7 +74,11 @@ def encode(state: Mapping[Any, Any]) -> Tensor:
                        "state_dict())")
 
     structure = json.dumps(describe(state, "client.state")).encode()
-    data = safetensors.torch.save(tensors) if tensors else b""
+    copies = download(tensors)
+    for device in {tensor.device for tensor in tensors.values()}:
+        wait_for(device)
+    copies = {key: tensor.clone(memory_format=torch.contiguous_format) for key, tensor in copies.items()}
+    data = safetensors.torch.save(copies) if copies else b""
     header = np.array([len(structure), len(data)], "<i8").tobytes()
     return torch.frombuffer(bytearray().join([header, structure, data]), dtype=torch.uint8)
 
@@ -92,7 +97,9 @@ def decode(row: Tensor, device: torch.device) -> dict[Any, Any]:
             return {build(key): build(item) for key, item in items}
         if kind in SEQUENCES:
             return SEQUENCES[kind](map(build, items))
-        return tensors[items].numpy() if kind == "array" else tensors[items].to("cpu" if kind == "cpu" else device)
+        if kind == "device":
+            return upload(tensors[items], device)
+        return tensors[items].numpy() if kind == "array" else tensors[items]
 
     return build(json.loads(content[:structure])) if structure else {}
 

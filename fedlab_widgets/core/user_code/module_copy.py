@@ -116,6 +116,15 @@ def set_training(module: nn.Module) -> nn.Module:
     return module
 
 
+def first_changed(before: Mapping[str, Tensor], after: Mapping[str, Tensor]) -> str:
+    """The name of a tensor in `before` whose values differ in `after`, or "". It waits for a GPU only once."""
+    pairs = {name: (old.detach(), after[name].detach().to(old)) for name, old in before.items() if name in after}
+    stacked = {name: (old == new).all() for name, (old, new) in pairs.items()
+               if not old.is_cpu and old.shape == new.shape and old.layout == torch.strided}
+    equal = dict(zip(stacked, torch.stack([*stacked.values()]).tolist(), strict=True)) if stacked else {}
+    return next((name for name, pair in pairs.items() if not (equal.get(name) or torch.equal(*pair))), "")
+
+
 def has_hooks(module: nn.Module) -> bool:
     """Whether a hook, or a `forward` assigned to an instance, takes part in the module's computation."""
     return (any(getattr(nn.modules.module, f"_global{kind}") for kind in HOOKS)

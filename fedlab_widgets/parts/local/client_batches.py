@@ -11,12 +11,14 @@ from torch import Tensor
 from torch.utils.data import DataLoader, Dataset
 
 from ...core.activity import track
+from ...core.data.device_copies import upload
 from ...core.data.lazy_inputs import LazyInputs
 from ...core.data.model_io import map_tensors
+from ...core.data.read_ahead import read_ahead
 from ...core.random import seeds
 from ...core.random.rng import many_small_draws
 from ...core.types import Interrupted, Stop, Tamper
-from ...core.world import World
+from ...core.world import World, seed_of
 
 
 class ClientBatches:
@@ -30,21 +32,35 @@ class ClientBatches:
         self.count = self.size // self.batch + (self.size % self.batch >= smallest) if self.batch >= smallest else 0
 
     def __iter__(self) -> Iterator[tuple[Tensor, Any, Any]]:
-        order = self.first + seeds.permutations(seeds.fold(self.key, self.epoch), max(self.size, 1))
+        world, key, inputs = self.world, seeds.fold(self.key, self.epoch), self.world.shards.x
+        order = self.first + seeds.permutations(key, max(self.size, 1))
         self.epoch += 1
-        for indices in order.to(self.world.device).split(self.batch)[:self.count]:
-            yield indices, *self.load(indices)
+        on_host, on_device = (rows.split(self.batch)[:self.count] for rows in (order, upload(order, world.device)))
+        lazy = isinstance(inputs, LazyInputs)
+        if lazy and world.device.type != "cpu" and world.revision >= 2:
+            each = [*map(seed_of, seeds.fold(key, torch.arange(self.count)).tolist())]
+            batches = (inputs.uploaded(*batch) for batch in read_ahead(inputs, on_host, each, world.foreground))
+        else:
+            batches = map(self._read, on_host if lazy else on_device)
+        for indices in on_device:
+            yield indices, *self._next(batches)
 
     def load(self, indices: Tensor) -> tuple[Any, Any]:
         """Inputs and targets, poisoned if the client is malicious. Raises Interrupted if the run was stopped."""
-        if self.stop():
-            raise Interrupted
+        return self._next(map(self._read, [indices]))
+
+    def _read(self, indices: Tensor) -> tuple[Any, Any]:
         shards = self.world.shards
         with many_small_draws() if self.world.foreground and isinstance(shards.x, LazyInputs) else nullcontext():
-            x, y = shards.batch(indices)
+            return shards.batch(indices)
+
+    def _next(self, batches: Iterator[tuple[Any, Any]]) -> tuple[Any, Any]:
+        if self.stop():
+            raise Interrupted
+        x, y = next(batches)
         if self.tamper is None:
             return x, y
-        x, y = self.tamper(x[None], y[None], indices.new_zeros(1))
+        x, y = self.tamper(x[None], y[None], torch.zeros(1, dtype=torch.int64, device=self.world.device))
         return x[0], y[0]
 
     def structured(self, x: Any, y: Any) -> Any:
@@ -68,7 +84,8 @@ class ClientDataset(Dataset):
         # Poisoning must also reach a DataLoader that the user builds on this. Attacks pick their samples by position
         # in a batch, so each sample is loaded at a position of its own.
         copies = 1 if batches.tamper is None else 1 + position % batches.batch
-        batch = batches.load(torch.full((copies,), position, device=batches.world.device))
+        device = "cpu" if isinstance(batches.world.shards.x, LazyInputs) else batches.world.device
+        batch = batches.load(torch.full((copies,), position, device=device))
         return map_tensors(lambda tensor: tensor[-1], batches.structured(*batch))
 
 

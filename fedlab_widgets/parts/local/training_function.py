@@ -15,6 +15,7 @@ from ...core.errors import BadInput
 from ...core.spec.part import part
 from ...core.types import Block, Cohort, Memory, Space, Stop, Tamper, Trained
 from ...core.user_code import client_state
+from ...core.user_code.module_copy import first_changed
 from ...core.user_code.signatures import accepts
 from ...core.user_code.user_objects import UserObject
 from ...core.world import World
@@ -105,10 +106,9 @@ class TrainingFunction(UserObject, Local):
         with torch.enable_grad():
             returned = self.value(model, loader, client) if len(loader) else None
         self._check_model(world, model)
-        metrics = self._metrics(None if returned is model else returned)
-        return Trained(world.flattened(model)[None], start.new_full((1,), metrics.get("loss", math.nan)),
-                       own={"state": client_state.encode(client.state)[None]},
-                       metrics={name: start.new_full((1,), value) for name, value in metrics.items()})
+        metrics = self._metrics(None if returned is model else returned, start)
+        return Trained(world.flattened(model)[None], metrics.get("loss", start.new_full((1,), math.nan)),
+                       own={"state": client_state.encode(client.state)[None]}, metrics=metrics)
 
     def _check_model(self, world: World, model: nn.Module) -> None:
         before, after = dict(world.net.named_parameters()), dict(model.named_parameters())
@@ -116,17 +116,22 @@ class TrainingFunction(UserObject, Local):
             if name not in before or name not in after or before[name].shape != after[name].shape:
                 raise BadInput(f"local = {self.title} added, removed or reshaped the parameter {name}; keep the "
                                "architecture, and store extra tensors in client.state")
-            frozen = not before[name].requires_grad and name not in world.layout.buffer_names
-            if frozen and not torch.equal(before[name], after[name].to(before[name])):
-                raise BadInput(f"local = {self.title} changed the frozen parameter {name}, which is not aggregated; "
-                               "make it trainable in net, and freeze it inside the function where needed")
+        frozen = {name: weight for name, weight in before.items()
+                  if not weight.requires_grad and name not in world.layout.buffer_names}
+        if name := first_changed(frozen, after):
+            raise BadInput(f"local = {self.title} changed the frozen parameter {name}, which is not aggregated; "
+                           "make it trainable in net, and freeze it inside the function where needed")
 
-    def _metrics(self, returned: Any) -> dict[str, float]:
+    def _metrics(self, returned: Any, like: Tensor) -> dict[str, Tensor]:
+        """The returned numbers as tensors [1]. Those on a GPU stay there, so that the host need not wait."""
         named = {} if returned is None else returned if isinstance(returned, Mapping) else {"loss": returned}
         metrics = {}
         for name, value in named.items():
             try:
-                metrics[str(name)] = float(value.detach() if isinstance(value, Tensor) else value)
+                if isinstance(value, Tensor) and value.device == like.device:
+                    metrics[str(name)] = value.detach().reshape(1).to(like, copy=True)
+                else:
+                    metrics[str(name)] = like.new_full((1,), float(value))
             except (TypeError, ValueError, RuntimeError):
                 shape = f" of shape {list(value.shape)}" if hasattr(value, "shape") else ""
                 raise BadInput(f"local = {self.title} returned a {type(value).__name__}{shape} as {name!r}; train the "

@@ -11,6 +11,7 @@ from torch import Tensor, nn
 from ...core.data.client_data import Data
 from ...core.data.metrics import Metric, default_metrics, named
 from ...core.data.model_io import main_output
+from ...core.data.targets import widened
 from ...core.errors import BadInput
 from ..legacy import LegacyTask
 from .needs_classes import incompatibilities
@@ -102,7 +103,7 @@ class Task(LegacyTask):
 
     def summed_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
         """The loss of a batch summed over its samples, for evaluation."""
-        return self.batch_loss(outputs, y, data).double() * len(y)
+        return widened(self.batch_loss(outputs, y, data)) * len(y)
 
     def check_outputs(self, outputs: Any, y: Tensor, data: Data) -> None:
         """Raise BadInput if the model's outputs for a batch do not fit its targets y."""

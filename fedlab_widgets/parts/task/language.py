@@ -14,7 +14,7 @@ from ...core.data.client_data import Data
 from ...core.data.headline import Headline
 from ...core.data.metrics import Metric, named
 from ...core.data.model_io import call, main_output
-from ...core.data.targets import IGNORE
+from ...core.data.targets import IGNORE, widened
 from ...core.errors import BadInput
 from ...core.spec.part import parts_in
 from ...core.spec.problem import Problem
@@ -101,7 +101,7 @@ class TextTask(Classification):
     def summed_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
         if not self.models_language:
             return Classification.summed_loss(self, outputs, y, data)
-        return token_losses(main_output(outputs), y).double().sum()
+        return widened(token_losses(main_output(outputs), y)).sum()
 
     def check_outputs(self, outputs: Any, y: Tensor, data: Data) -> None:
         if not self.models_language:

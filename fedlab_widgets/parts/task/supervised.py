@@ -16,7 +16,7 @@ from torch import Tensor, nn
 from ...core.data.client_data import Data
 from ...core.data.metrics import Metric, named
 from ...core.data.model_io import main_output
-from ...core.data.targets import IGNORE, AllTokens, elementwise
+from ...core.data.targets import IGNORE, AllTokens, elementwise, widened
 from ...core.errors import BadInput
 from ...readers.splits import TEST_SHARE
 from . import criteria
@@ -150,7 +150,7 @@ class Supervised(Classification):
 
     def summed_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
         summed = getattr(self.functions.loss, "reduction", None) == "sum"
-        return self.batch_loss(outputs, y, data).double() * (1 if summed else len(y))
+        return widened(self.batch_loss(outputs, y, data)) * (1 if summed else len(y))
 
     def check_outputs(self, outputs: Any, y: Tensor, data: Data) -> None:
         if isinstance(outputs, AllTokens):

@@ -57,6 +57,7 @@ class TokenSource:
     sample_shape: tuple[int, ...] = ()   # lengths vary
     shared_random: bool = False
     segments: np.ndarray | None = None   # of text pairs: the `token_type_ids`, if the tokenizer has them
+    workers, ignores_padding = 0, True
 
     @property
     def longest(self) -> int:
@@ -79,8 +80,8 @@ class TokenSource:
     def as_batch(self, x: Any, y: Tensor) -> Any:
         return x.value if isinstance(x, Inputs) else x, y
 
-    def batches(self, indices: np.ndarray) -> list[np.ndarray]:
-        return by_length(self.lengths[indices] - (self.labels is None), CPU_TOKENS)
+    def batches(self, indices: np.ndarray, device: torch.device | None = None) -> list[np.ndarray]:
+        return by_length(self.lengths[indices] - (self.labels is None), tokens_at_once(device or torch.device("cpu")))
 
     def data(self, test: np.ndarray, group: np.ndarray, client: np.ndarray | None, **fields: Any) -> Data:
         """The task's data, given each sample's group and client and whether it is in the test set."""

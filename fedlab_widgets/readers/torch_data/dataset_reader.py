@@ -47,7 +47,7 @@ class Reader:
     """
 
     def __init__(self, given: Any, name: str, collate: Callable | None):
-        self.name, self.collate, self.drop_last = name, collate, False
+        self.name, self.collate, self.drop_last, self.workers = name, collate, False, 0
         self.batch_size: int | None = None
         self.notes: list[str] = []
         dataset: Any = given.dataset if isinstance(given, torch_data.DataLoader) else given
@@ -107,8 +107,7 @@ class Reader:
             raise BadInput(f"{self.name} is a DataLoader with batch_size=None. Give one that batches single samples.")
         if loader.collate_fn is not torch_data.default_collate:
             self.collate = loader.collate_fn
-        if loader.num_workers:
-            self.notes.append("num_workers is not kept: samples are loaded in the training process.")
+        self.workers = loader.num_workers
         self.batch_size, self.drop_last = getattr(batches, "batch_size", None), getattr(batches, "drop_last", False)
         sampler: Any = batches.sampler if type(batches) is torch_data.BatchSampler else batches
         if type(sampler) is torch_data.SubsetRandomSampler:

@@ -24,6 +24,7 @@ class DatasetSource:
     """Implements `lazy_inputs.Source`. The scan sets the format, the sample shape and the batch size."""
 
     format: BatchFormat
+    ignores_padding = False
 
     def __init__(self, readers: Sequence[Reader]):
         self.readers, self.starts = readers, np.cumsum([0, *map(len, readers)])
@@ -31,6 +32,7 @@ class DatasetSource:
         self.default_collate = Collate()
         self.sample_shape: tuple[int, ...] = ()
         self.shared_random, self.batch_size = False, 2
+        self.workers = max((reader.workers for reader in readers), default=0)
 
     def __len__(self) -> int:
         return int(self.starts[-1])
@@ -64,7 +66,7 @@ class DatasetSource:
     def collate_of(self, index: int) -> Callable:
         return self.readers[bisect_right(self._bounds, int(index)) - 1].collate or self.default_collate
 
-    def batches(self, indices: np.ndarray) -> list[np.ndarray]:
+    def batches(self, indices: np.ndarray, device: torch.device | None = None) -> list[np.ndarray]:
         """Positions in `indices`, in order, in batches of about equal size that share a collate function."""
         if not len(indices):
             return []

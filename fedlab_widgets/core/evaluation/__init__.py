@@ -1,0 +1,1 @@
+"""Running a model on the samples that are evaluated."""
