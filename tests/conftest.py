@@ -37,6 +37,7 @@ os.environ.setdefault("OMP_NUM_THREADS", "1")
 torch.set_num_threads(1)   # without workers, torch has read it already
 # Ray's workers are nice to others by default, and starve beside tests that compute.
 os.environ.setdefault("RAY_worker_niceness", "0")
+os.environ["FEDLAB_AUTO_PROCESSES"] = "0"   # tests run side by side already
 # A developer's downloaded datasets must not change a test.
 os.environ["FEDLAB_CACHE"] = str(Path(__file__).with_name("absent") / "cache")
 if shell := shutil.which("chromium-headless-shell"):   # for figures and PDF: it starts sooner than a whole Chromium

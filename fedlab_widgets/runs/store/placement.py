@@ -35,9 +35,10 @@ def as_described(settings: Settings, here: bool = False) -> Executor:
         from ...engine.ray_executor import Ray
 
         return Ray(settings["address"], settings["chunk"], settings["path"], settings["num_cpus"], settings["num_gpus"])
+    workers = None if settings.get("automatic_workers") else settings.get("workers")   # else they count as requested
     if settings.get("executor") == "one by one":
-        return OneByOne(settings.get("workers"), settings.get("path") == "plain")
-    return Stacked(settings.get("chunk"), settings.get("path", "vmap"), settings.get("workers"))
+        return OneByOne(workers, settings.get("path") == "plain")
+    return Stacked(settings.get("chunk"), settings.get("path", "vmap"), workers)
 
 
 def remember_cluster(executor: Executor | None) -> None:
@@ -72,7 +73,7 @@ def resized(executor: Any, workers: int | None, chunk: int | None) -> Executor:
     """
     Stacked(chunk, workers=workers)   # which says what is wrong with either
     if workers and not hasattr(executor, "workers"):
-        raise BadInput(f"workers = {workers} sets local threads, but a cluster has its own workers; omit workers, or "
+        raise BadInput(f"workers = {workers} sets local workers, but a cluster has its own workers; omit workers, or "
                        "resume on this machine (here=True, --here)")
     if chunk and chunk != executor.chunk:
         alone = isinstance(executor, OneByOne)
