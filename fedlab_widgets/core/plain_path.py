@@ -13,6 +13,7 @@ from torch import Tensor, nn
 from . import mixed_precision
 from .data.model_io import arguments, call, map_tensors
 from .types import Beside
+from .user_code.module_copy import copy_all
 
 if TYPE_CHECKING:
     from .world import World
@@ -106,9 +107,9 @@ def flat_gradient(world: World, model: nn.Module) -> Tensor:
     """The module's gradients as one vector [P], with zeros for unused parameters."""
     flat = torch.zeros(world.layout.total, dtype=world.dtype, device=world.device)
     weights = dict(model.named_parameters())
-    for name, view in world.layout.views(flat).items():
-        if (grad := weights[name].grad) is not None:
-            view.copy_(grad.to_dense())
+    views = world.layout.views(flat)
+    grads = {name: grad.to_dense() for name in views if (grad := weights[name].grad) is not None}
+    copy_all([views[name] for name in grads], [*grads.values()])
     return flat
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from copy import deepcopy
 from types import CellType, FunctionType
@@ -55,8 +55,9 @@ def copy_module(module: nn.Module, tensors: Mapping[str, Tensor] | None = None,
             for name, held in (*original._parameters.items(), *original._buffers.items()):
                 if held is not None:
                     setattr(layer, name, memo[id(held)])
-        if isinstance(layer, nn.RNNBase):
-            layer.flatten_parameters()   # cuDNN needs the weights in one block
+        # cuDNN needs the weights in one block. Those that are shared with the original are in one already.
+        if isinstance(layer, nn.RNNBase) and not parameters.issuperset(map(id, layer.parameters())):
+            layer.flatten_parameters()
     return copy
 
 
@@ -114,6 +115,16 @@ def set_training(module: nn.Module) -> nn.Module:
     for layer in frozen:
         layer.eval()
     return module
+
+
+@torch.no_grad()
+def copy_all(targets: Sequence[Tensor], sources: Sequence[Tensor]) -> None:
+    """`target.copy_(source)` for each pair; in one kernel if all have one type and are on one GPU."""
+    if len({(tensor.device, tensor.dtype) for tensor in (*targets, *sources)}) == 1 and targets[0].is_cuda:
+        torch._foreach_copy_(list(targets), list(sources))
+        return
+    for target, source in zip(targets, sources, strict=True):
+        target.copy_(source)
 
 
 def first_changed(before: Mapping[str, Tensor], after: Mapping[str, Tensor]) -> str:

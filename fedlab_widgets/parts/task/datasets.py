@@ -104,7 +104,8 @@ def from_datasets(data: Any, test: Any = None, *, validation: float = 0.2, kind:
     Args:
         data: A Dataset (PyTorch or Hugging Face) or DataLoader for the experiment's partition to divide, or a list or
             dict of them, one per client. Keys such as "train" and "test" are splits. A DataLoader's collate_fn,
-            batch_size, drop_last and subset of samples are kept; its order, sampling weights and workers are not.
+            batch_size, drop_last, subset of samples and, on a GPU, num_workers are kept; its order and sampling
+            weights are not.
         test: A Dataset or DataLoader, a list or dict of them (pooled), or the fraction to split off (default 0.2).
         validation: The fraction of each client's samples that is held out for per-client metrics; may be 0.
         kind: "classification", "regression", "multilabel", "segmentation" (per pixel or token) or "other". By default
