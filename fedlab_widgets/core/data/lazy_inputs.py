@@ -27,7 +27,6 @@ class Source(Protocol):
 
     sample_shape: tuple[int, ...]
     shared_random: bool
-    workers: int            # processes that may read ahead of a GPU
     ignores_padding: bool   # whether padding a batch further leaves the results as they are
 
     def read(self, indices: np.ndarray) -> tuple[Tensor | Inputs, Tensor]: ...

@@ -11,7 +11,7 @@ import warnings
 from collections import deque
 from collections.abc import Iterator, Sequence
 from concurrent.futures import Future
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import contextmanager, nullcontext
 from typing import Any
 
 import numpy as np
@@ -22,22 +22,25 @@ from ..machine import processors
 from ..random.rng import many_small_draws, seeded
 from .lazy_inputs import LazyInputs, Source
 
-_POOLS: dict[int, Any] = {}   # by the source's id; not in the world, whose copies in other processes must not use them
+PREFETCH = 2   # batches per worker
+# A pool and the batches that it reads ahead, by the source's id. Not in the world: its copies must not use them.
+_POOLS: dict[int, tuple[Any, int]] = {}
 _IN_WORKER: list[Source] = []
 
 
 @contextmanager
-def loader_workers(x: Tensor | LazyInputs) -> Iterator[None]:
-    """Let `read_ahead` use worker processes for these inputs. They start on first use, and end with the block."""
-    if (not isinstance(x, LazyInputs) or x.device.type == "cpu" or not x.source.workers or id(x.source) in _POOLS
+def loader_workers(x: Tensor | LazyInputs, count: int) -> Iterator[None]:
+    """Let `read_ahead` use `count` processes for these inputs. They start on first use, and end with the block."""
+    if (not isinstance(x, LazyInputs) or x.device.type == "cpu" or not count or id(x.source) in _POOLS
             or multiprocessing.parent_process()):   # this is a worker already
         yield
         return
     from joblib.externals.loky import ProcessPoolExecutor
 
-    pool = _POOLS[id(x.source)] = ProcessPoolExecutor(
-        min(x.source.workers, processors()), initializer=_adopt, initargs=(x.source,),
-        env={"OMP_NUM_THREADS": "1", "MKL_NUM_THREADS": "1"})
+    count = min(count, processors())
+    pool = ProcessPoolExecutor(count, initializer=_adopt, initargs=(x.source,),
+                               env={"OMP_NUM_THREADS": "1", "MKL_NUM_THREADS": "1"})
+    _POOLS[id(x.source)] = pool, PREFETCH * count
     try:
         yield
     finally:
@@ -52,9 +55,10 @@ def read_ahead(x: LazyInputs, batches: Sequence[Tensor], seeds: Sequence[int],
     try:
         for i, (rows, seed) in enumerate(zip(batches, seeds, strict=True)):
             batch = failure = None
-            if pool := _POOLS.get(id(source)):
+            pool, depth = _POOLS.get(id(source), (None, 0))
+            if pool:
                 try:
-                    for j in range(i + len(ahead), min(i + 1 + 2 * source.workers, len(batches))):
+                    for j in range(i + len(ahead), min(i + 1 + depth, len(batches))):
                         ahead.append(pool.submit(_read_in_worker, x[batches[j]].indices, seeds[j]))
                     batch = ahead.popleft().result()
                 except Exception as error:
@@ -67,8 +71,7 @@ def read_ahead(x: LazyInputs, batches: Sequence[Tensor], seeds: Sequence[int],
             yield x[rows].finished(*batch)
     finally:
         for future in ahead:
-            with suppress(Exception):
-                future.cancel()
+            future.cancel()
 
 
 def _read(source: Source, indices: np.ndarray, seed: int, device: torch.device | None, foreground: bool) -> Any:

@@ -26,6 +26,7 @@ class Batching(NamedTuple):
     size: int | None = None         # the default of local training
     drop_last: bool = False         # whether an incomplete batch is skipped
     trial_size: int | None = None   # of the batch on which a model is tried before the run, if samples are large
+    workers: int = 0                # processes that read lazy data ahead of a GPU
 
     @property
     def fixed_size(self) -> int | None:

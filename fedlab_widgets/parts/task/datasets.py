@@ -19,6 +19,7 @@ from ...core.spec.part import part
 from ...core.user_code.user_objects import UserObject
 from ...readers import splits
 from .array_fields import favourable_index, scaling
+from .base import Batching
 from .dataset_contents import Contents, Request
 from .objective import Options
 from .supervised import Supervised
@@ -43,6 +44,11 @@ class Datasets(UserObject, Supervised):
     batch_size: int | None = Field(None, ge=1, description="batch size of the DataLoaders")
     drop_last: bool = Field(False, description="whether the DataLoaders drop an incomplete last batch")
     disjoint_test: bool = Field(False, description="whether repetitions of a test sample are removed from training")
+
+    @property
+    def batching(self) -> Batching:
+        """The number of workers is not a field: it changes no result, so a run may resume with another."""
+        return super().batching._replace(workers=self.value.source.workers if self.available else 0)
 
     def load(self) -> Data:
         contents: Contents = self.value

@@ -57,7 +57,7 @@ class TokenSource:
     sample_shape: tuple[int, ...] = ()   # lengths vary
     shared_random: bool = False
     segments: np.ndarray | None = None   # of text pairs: the `token_type_ids`, if the tokenizer has them
-    workers, ignores_padding = 0, True
+    ignores_padding = True
 
     @property
     def longest(self) -> int:
