@@ -14,6 +14,7 @@ import torch
 from torch import Tensor, nn
 
 from . import large_tensors
+from .user_code.module_copy import copy_all
 
 LINE = 16  # elements: 64 bytes of float32, so that every tensor starts on a cache line
 NORM = "@norm"   # a pattern that matches the tensors of all normalisation layers
@@ -134,8 +135,8 @@ class Layout:
         """The net's weights as one row [P]; padding is zero and stays so."""
         row = large_tensors.empty((self.total,), dtype, torch.device(device)).zero_()
         tensors = named_tensors(net)
-        for name, view in self.state(row).items():
-            view.copy_(tensors[name].detach())
+        views = self.state(row)
+        copy_all([*views.values()], [tensors[name].detach() for name in views])
         return row
 
     @property
@@ -183,6 +184,13 @@ def converted(value: Tensor, like: Tensor) -> Tensor:
     """A copy of `value` with the dtype of `like`. The mean of an integer buffer is rounded."""
     rounds = value.is_floating_point() and not like.is_floating_point()
     return (value.round() if rounds else value).detach().to(like.dtype, copy=True)
+
+
+def converted_all(values: dict[str, Tensor], like: dict[str, Tensor]) -> dict[str, Tensor]:
+    """`converted` for tensors by name; on a GPU mostly in one kernel."""
+    copies = {name: torch.empty_like(t) for name, t in values.items() if t.is_cuda and t.dtype == like[name].dtype}
+    copy_all([*copies.values()], [values[name] for name in copies])
+    return {name: copies[name] if name in copies else converted(t, like[name]) for name, t in values.items()}
 
 
 def _trained(net: nn.Module) -> list[tuple[str, nn.Parameter]]:

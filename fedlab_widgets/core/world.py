@@ -21,11 +21,11 @@ from .fast.batched_mlp import Stack
 from .fast.conv_net import ConvNet, channels_last
 from .fast.decoder import FusedDecoder
 from .fast.tracing import Traced, trace
-from .layout import Columns, Layout, converted, named_tensors, shallow_copy
+from .layout import Columns, Layout, converted_all, named_tensors, shallow_copy
 from .net_kinds import NetKinds
 from .random import rng, seeds
 from .types import Beside
-from .user_code.module_copy import copy_module
+from .user_code.module_copy import copy_module, first_changed
 from .user_code.user_objects import implements
 
 if TYPE_CHECKING:
@@ -138,8 +138,7 @@ class World:
     def module(self, w: Tensor, train: bool = False, share_frozen: bool = True) -> nn.Module:
         """A new copy of the model with the parameters and buffers w [P], in eval mode unless `train`."""
         like, values = named_tensors(self.net), self.layout.state(w) | (self.buffers or {})
-        model = copy_module(self.net, {name: converted(value, like[name]) for name, value in values.items()},
-                            share_frozen)
+        model = copy_module(self.net, converted_all(values, like), share_frozen)
         if not train:
             model.eval()
         return model
@@ -147,13 +146,13 @@ class World:
     def flattened(self, model: nn.Module) -> Tensor:
         """The flat model [P] of a trained copy. Warns about changed buffers that it has no place for."""
         placed, after = set(self.layout.buffer_names), dict(model.named_buffers())
-        for name, before in self.net.named_buffers():
-            if not (name in placed or name.endswith("num_batches_tracked")
-                    or torch.equal(before, after.get(name, before).to(before)) or name not in self.net.state_dict()):
-                warnings.warn("a buffer that was constant on the trial batch changed during local training; it is not "
-                              f"aggregated and is reset every round: {name}. If it belongs to a frozen layer, keep "
-                              "that layer in eval mode", stacklevel=1)
-                break
+        constant = {name: buffer for name, buffer in self.net.named_buffers()
+                    if not (name in placed or name.endswith("num_batches_tracked"))}
+        saved = self.net.state_dict() if constant else {}
+        if name := first_changed({name: buffer for name, buffer in constant.items() if name in saved}, after):
+            warnings.warn("a buffer that was constant on the trial batch changed during local training; it is not "
+                          f"aggregated and is reset every round: {name}. If it belongs to a frozen layer, keep "
+                          "that layer in eval mode", stacklevel=1)
         return self.layout.flatten(model, self.dtype, self.device)
 
     def losses(self, outputs: Tensor, y: Tensor) -> Tensor:
