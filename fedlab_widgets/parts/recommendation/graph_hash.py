@@ -30,8 +30,13 @@ def graph_buckets(graph: csr_array, rows: int) -> np.ndarray:
         The bucket of each item, shape [items]. Bucket 0 is the largest.
     """
     from scipy.sparse import csr_matrix
-    from sknetwork.clustering import Louvain
 
+    try:
+        from sknetwork.clustering import Louvain
+    except ImportError:
+        raise fl.BadInput("net.hashing = 'graph' needs scikit-network, which has no wheels for Python 3.14; run pip "
+                          "install scikit-network (needs a C++ compiler), use Python 3.13, or set net.hashing to "
+                          "'random'") from None
     edges, unseen = csr_matrix(graph), graph.sum(0) == 0
     low, high = RESOLUTIONS
     tried = []
