@@ -5,6 +5,7 @@ What is said travels as the tooltip of the control, so that it needs no widget o
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping
 from pathlib import Path
 from typing import TypeVar
@@ -65,9 +66,13 @@ def _entry(word: Word, name: str) -> str:
 def files(*names: str) -> str:
     """Files of `static/` in one piece, so that a page loads nothing from a network.
 
-    A widget's module, which ends in `export default { render };`, also gets the repair for slow pages.
+    A widget's module, which ends in `export default { render };`, also gets the repair for slow pages, and in Google
+    Colab it polls the kernel.
     """
     text = "\n".join((STATIC / name).read_text(encoding="utf-8") for name in names)
     if EXPORT not in text:
         return text
+    if "google.colab" in sys.modules:
+        return text.replace(EXPORT, files("slow_page.js", "colab.js") + "export default { render, "
+                            "initialize: (context) => hearLate(context).then(() => poll(context)) };")
     return text.replace(EXPORT, files("slow_page.js") + "export default { initialize: hearLate, render };")
