@@ -16,7 +16,9 @@ import plotly.graph_objects as go
 
 from ..core.errors import BadInput
 from ..core.files import put_in_place, write_new
+from .plotly_chart import charts
 from .spreadsheet import ENCODING, csv_text
+from .svg import svg
 
 STATIC = Path(__file__).parent / "static"
 FONT = STATIC / "open_sans" / "open-sans-latin-400-normal.woff2"   # OFL, its licence is beside it
@@ -42,10 +44,18 @@ class Figure:
         return re.sub(r"\W+", "_", self.name).strip("_")[:120] or "figure"
 
     def _repr_mimebundle_(self, include=None, exclude=None) -> dict:
-        """The figure where plotly is known (JupyterLab, VS Code), and its table everywhere else. No script, 50 kB."""
+        """The figure where plotly is known (JupyterLab, VS Code), and as SVG everywhere else. No script."""
         figure = json.loads(self.figure.to_json())   # NaN becomes null; kernels refuse to send it
         return {"application/vnd.plotly.v1+json": figure | {"config": {"displaylogo": False}},
-                "text/html": self.data.to_html(max_rows=30, index=False), "text/plain": repr(self)}
+                "text/html": self._svg(), "text/plain": repr(self)}
+
+    def _svg(self) -> str:
+        table, chart = self.data.to_html(max_rows=30, index=False), getattr(self.figure, "_chart", None)
+        try:
+            drawn = "".join(svg(each, self.name) for each in ([chart] if chart else charts(self.figure)))
+        except (AttributeError, KeyError, TypeError, ValueError):   # the user added what only plotly can draw
+            return table
+        return f"{drawn}<details><summary>Data</summary>{table}</details>"
 
     def save(self, path: str | Path, width: str | float = "column") -> Path:
         """Save the figure, and its data as a CSV file beside it. Existing files are replaced.
@@ -98,7 +108,7 @@ def drawings(figures: list[Figure], inches: float) -> list[str]:
     """Each figure as the text of an SVG, that wide, all by one browser. Raises BadInput where there is none."""
     drawn: list[str] = []
     if figures:
-        _pictures(figures, "svg", inches, lambda figure, svg: drawn.append(svg.decode()))
+        _pictures(figures, "svg", inches, lambda figure, picture: drawn.append(picture.decode()))
     return drawn
 
 

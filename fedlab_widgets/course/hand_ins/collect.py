@@ -49,12 +49,13 @@ class Collected:
         return f"<Collected {len(self.data)} runs of {self.data.who.nunique()} people{more}>"
 
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict:
-        """The picture where plotly is known, and the table everywhere else."""
+        """The figure; where plotly is not known, the tables follow it."""
         unread = [] if self.inputs is None else [self.inputs[~self.inputs.read]]
         tables = [table.to_html(max_rows=60, index=False) for table in (self.data, self.answers, *unread) if len(table)]
         shown = {"text/html": "".join(tables), "text/plain": repr(self)}
         with contextlib.suppress(BadInput):   # nobody has a reading yet
-            shown = self.figure()._repr_mimebundle_() | shown
+            figure = self.figure()._repr_mimebundle_()
+            shown = figure | shown | {"text/html": figure["text/html"] + shown["text/html"]}
         return shown
 
     def figure(self, y: str = "accuracy", x: str | None = None) -> Figure:
