@@ -143,7 +143,10 @@ def test_what_was_compiled_is_kept_and_needs_no_compiler(monkeypatch, tmp_path):
 
     assert not made("no-such-compiler", tmp_path) and not made("false", tmp_path) and not [*tmp_path.iterdir()]
     assert made("cc", tmp_path) and made("no-such-compiler", tmp_path) and len([*tmp_path.iterdir()]) == 1
-    assert made("cc", tmp_path / "cannot/be/made")
+    monkeypatch.setenv("XDG_CACHE_HOME", "/dev/null/cache")
+    assert made("cc", tmp_path / "cannot/be/made") and not made("false", tmp_path / "cannot/be/made")
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    assert made("cc", tmp_path / "cannot/be/made") and made("false", tmp_path / "cannot/be/made")
 
 
 def test_a_run_goes_on_without_kernels_and_says_so(half, monkeypatch):

@@ -1,4 +1,5 @@
-"""Kernels in C for the loops on which users wait: compiled when they are first needed, and kept beside the bytecode.
+"""Kernels in C for the loops on which users wait: compiled when they are first needed, and kept beside the bytecode
+or, in a read-only installation, in the user's cache.
 
 They want Linux, a processor with AVX2 and a C compiler. Without these, or with FEDLAB_COMPILE=0, torch does the same
 work, and the last digits of training differ.
@@ -18,6 +19,7 @@ from tempfile import TemporaryDirectory
 from threading import Lock
 
 import torch
+from platformdirs import user_cache_path
 from torch import Tensor
 
 HERE = Path(__file__).parent
@@ -63,14 +65,17 @@ def _compiled(name: str, **macros: int | str) -> Kernel | None:
     source, flags = HERE / f"{name}.c", [*FLAGS, *(f"-D{macro}={value}" for macro, value in macros.items())]
     text = b"".join(file.read_bytes() for file in (source, *sorted(HERE.glob("*.h"))))
     digest = blake2b(text + str(flags).encode(), digest_size=8)
-    kept = KEPT / f"{name}.{digest.hexdigest()}.so"
-    with suppress(OSError):
-        return Kernel(kept)
-    with suppress(OSError):
-        KEPT.mkdir(exist_ok=True)
-    keeps = os.access(KEPT, os.W_OK)
+    # Not FEDLAB_CACHE, which users may share: a library in it would run as each of them.
+    for place in (KEPT, user_cache_path("fedlab-widgets", appauthor=False) / "kernels"):
+        kept = place / f"{name}.{digest.hexdigest()}.so"
+        with suppress(OSError):
+            return Kernel(kept)
+        with suppress(OSError):
+            place.mkdir(parents=place != KEPT, exist_ok=True)
+        if keeps := place.is_dir() and os.access(place, os.W_OK):
+            break
     try:
-        with TemporaryDirectory(prefix="fedlab-", dir=KEPT if keeps else None, ignore_cleanup_errors=True) as folder:
+        with TemporaryDirectory(prefix="fedlab-", dir=place if keeps else None, ignore_cleanup_errors=True) as folder:
             made = Path(folder) / kept.name
             subprocess.run([*(os.environ.get("CC") or "cc").split(), *flags, source, "-o", made, "-lm"], check=True,
                            capture_output=True, start_new_session=True)   # Ctrl-C must not look like a failure
