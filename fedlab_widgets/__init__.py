@@ -47,6 +47,7 @@ from importlib import import_module
 os.environ.setdefault("MKL_CBWR", "AUTO")
 
 from .core import imports as _imports
+from .core import printing as _printing
 
 _IMPORTING = contextlib.ExitStack()
 _IMPORTING.enter_context(_imports.no_garbage())
@@ -147,4 +148,5 @@ _AT_ONCE = [
 ]
 
 old_paths.keep(sys.modules[__name__])
+_printing.spell_out_missing_characters()
 _IMPORTING.close()

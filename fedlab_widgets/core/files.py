@@ -5,12 +5,25 @@ from __future__ import annotations
 import os
 import sys
 import time
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
-from typing import BinaryIO
+from typing import BinaryIO, TypeVar
 
 PATIENCE = 3.0   # seconds to wait for another program to let go of a file
+T = TypeVar("T")
+
+
+def patiently(action: Callable[[], T], seconds: float | None = None) -> T:
+    """Do something with a file, and on Windows try again while a virus scanner, a backup or a reader holds it open."""
+    until = time.monotonic() + (PATIENCE if seconds is None else seconds)
+    while True:
+        try:
+            return action()
+        except PermissionError:
+            if os.name != "nt" or time.monotonic() > until:
+                raise
+            time.sleep(0.05)
 
 
 def write_whole(path: Path, content: Iterable[bytes | memoryview]) -> None:
@@ -49,20 +62,8 @@ def settle(file: BinaryIO) -> None:
 
 
 def put_in_place(draft: Path, path: Path) -> None:
-    """Let the draft take the place of a file, in one step, and for good.
-
-    On Windows a file that a virus scanner, an indexer or a reader holds open cannot be replaced: it is tried again
-    until they have let go. Raises OSError.
-    """
-    until = time.monotonic() + PATIENCE
-    while True:
-        try:
-            os.replace(draft, path)
-            break
-        except PermissionError:
-            if os.name != "nt" or time.monotonic() > until:
-                raise
-            time.sleep(0.05)
+    """Let the draft take the place of a file, in one step, and for good. Raises OSError."""
+    patiently(lambda: os.replace(draft, path))
     if os.name == "posix":   # the folder's own entry
         folder = os.open(path.parent, os.O_RDONLY)
         try:

@@ -83,7 +83,8 @@ class SavedCharacterModel(FrozenModel):
     """The exported character model. The first of `characters` stands for all that are not listed."""
 
     def __init__(self, folder: Path, about: dict[str, Any]):
-        self.net = torch.export.load(folder / "model.pt2").module()
+        with (folder / "model.pt2").open("rb") as file:   # on Windows, torch opens only ASCII paths
+            self.net = torch.export.load(file).module()
         self.characters, self.opening = about["characters"], tuple(about["opening"])
 
     def encode(self, text: str) -> Tokens:

@@ -66,7 +66,7 @@ def has_writer(folder: Path) -> bool | None:
     try:
         if file.is_symlink() or not file.is_file():
             return None
-        with FileLock(file, timeout=0):
+        with FileLock(file, timeout=0, preserve_lock_file=True):   # else Windows deletes the sign of a killed writer
             return False
     except Timeout:
         return True

@@ -27,7 +27,7 @@ from safetensors import SafetensorError
 from ...core import tensor_file
 from ...core.errors import BadInput, DiskProblem
 from ...core.events import Event
-from ...core.files import settle, write_whole
+from ...core.files import patiently, settle, write_whole
 from ...core.layout import Layout
 from ...core.spec.part import Spec, lookup, snake_case
 from ...core.spec.saved_spec import BUILT_IN
@@ -45,6 +45,7 @@ SPEC, EVENTS, SNAPSHOT, DATA, SOURCES, COLUMNS, ABOUT, BEST, INITIAL, _ = FILES 
     "spec.json", "events.jsonl", "snapshot.safetensors", "data.safetensors", "sources.json", "columns.json",
     "about.json", "best.safetensors", "initial.safetensors", EXTERNAL)
 ROWS = 1000         # client rows that are read from a snapshot at a time
+HELD = 60.0         # seconds that a run waits for a file which it must write and another program holds open
 LARGEST_COPY = 50 * 2**20   # bytes of a user's rows that a run folder keeps a copy of, where the task allows one
 
 
@@ -264,19 +265,25 @@ class RunFolder:
         path = self.path / EVENTS
         if os.path.lexists(path) and (not stat.S_ISREG((found := path.lstat()).st_mode) or found.st_nlink > 1):
             self._write(EVENTS, [self._log()])
-        return path.open("ab")
+        return patiently(lambda: path.open("ab"), HELD)
 
-    def keep(self, state: State, layout: Layout, name: str = SNAPSHOT) -> None:
-        """Replace the snapshot by this state: on disk before the old one goes. Raises DiskProblem."""
+    def keep(self, state: State, layout: Layout, name: str = SNAPSHOT, optional: bool = False) -> bool:
+        """Replace the snapshot by this state: on disk before the old one goes. Raises DiskProblem.
+
+        Returns whether it was written: an `optional` one is skipped if another program holds the file open.
+        """
         tensors = {k: t.cpu().contiguous() for k, t in flatten(state).items()}
         about = {"schema": str(SCHEMA), "round": str(state.round), "time": repr(state.time), "trips": str(state.trips),
                  "events": str(self._lines()), "digest": _digest(tensors), **snapshot_index.notes(tensors, layout)}
         try:
             with self._appending() as file:
                 settle(file)   # events before the state that follows from them
-            self._write(name, tensor_file.pieces(tensors, about))
+            patiently(lambda: self._write(name, tensor_file.pieces(tensors, about)), 0 if optional else HELD)
         except OSError as error:
+            if optional and isinstance(error, PermissionError):
+                return False
             raise self._problem(error) from None
+        return True
 
     def snapshot(self, blank: State, name: str = SNAPSHOT) -> State | None:
         """The kept state in the shape of `blank` (the state before the first round); None when there is none.
@@ -359,13 +366,15 @@ class RunFolder:
 
     def _opened(self, name: str, how: Callable):
         try:
-            return how(self.path / name)
+            return patiently(lambda: how(self.path / name))
         except OSError as error:
             raise BadInput(f"{self.path / name} cannot be read ({error.strerror}); check the folder and its "
                            "permissions") from None
 
     def _problem(self, error: OSError) -> DiskProblem:
-        return DiskProblem.of(error, self.path, "free up space or choose another folder with out=")
+        denied = isinstance(error, PermissionError)
+        fix = "check its permissions, close programs that have its files open," if denied else "free up space"
+        return DiskProblem.of(error, self.path, f"{fix} or choose another folder with out=")
 
 
 def is_run(names: Iterable[str]) -> bool:
