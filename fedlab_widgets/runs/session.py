@@ -134,9 +134,10 @@ def _record(folder: RunFolder, plan: Plan, state: State, executor: Executor, sto
                     yield event
                 if now is not None and not ended and time.monotonic() - kept >= max(KEEP_EVERY, cost / KEEP_SHARE):
                     start = time.monotonic()
-                    folder.keep(now, plan.world.layout)
+                    written = folder.keep(now, plan.world.layout, optional=True)
                     kept, cost = time.monotonic(), time.monotonic() - start
-                    folder.record(Checkpointed(now.round, cost))
+                    if written:
+                        folder.record(Checkpointed(now.round, cost))
     # Whatever ends the loop, the snapshot stays as it is: a round torn in the middle may have written some client rows.
     except (KeyboardInterrupt, GeneratorExit):
         if not ended:

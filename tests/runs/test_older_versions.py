@@ -182,7 +182,7 @@ def test_a_second_resume_compares_only_the_rounds_of_its_own_version(unpacked, m
     """From the old snapshot after round 1: rounds 2 and 3 are the old version's, round 4 was recorded by this one."""
     unpacked(FIRST / "scaffold.zip")
     with monkeypatch.context() as patch, pytest.warns(UserWarning, match="version 0.1.0"):
-        patch.setattr(session.RunFolder, "keep", lambda *_: None)
+        patch.setattr(session.RunFolder, "keep", lambda *_, **__: None)
         resume("killed", progress=False, stop=lambda: b'"RoundEnded","round":4' in lines("killed"))
     compared = []
     monkeypatch.setattr(session, "_same", lambda event, recorded, old=session._same: (
