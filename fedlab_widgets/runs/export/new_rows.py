@@ -94,7 +94,8 @@ def _outputs(folder: Path, inputs: list[Any], batch: int | None) -> np.ndarray:
     import torch
     from torch.utils._pytree import tree_unflatten
 
-    program = torch.export.load(folder / "model.pt2")
+    with (folder / "model.pt2").open("rb") as file:   # on Windows, torch opens only ASCII paths
+        program = torch.export.load(file)
     net, found = program.module(), []
     size = batch or max(2, BATCH_VALUES // max(1, sum(tensor.shape[1:].numel() for tensor in inputs)))
     with torch.no_grad():
