@@ -12,6 +12,7 @@ from torch import Tensor, nn
 
 from ..core.errors import BadInput
 from ..core.layout import Columns, Layout
+from ..core.printing import spell_out_missing_characters
 from ..core.random import noise, seeds
 from ..core.random.rng import Scope, seeded
 from ..core.round_state import Round
@@ -153,6 +154,7 @@ def prepare(experiment: Experiment, world: World, stored: bool = False) -> Plan:
 
     A `stored` run whose privacy claim does not hold must still open and resume, so it gets a warning instead.
     """
+    spell_out_missing_characters()   # for its reports, if the output was redirected after the import
     e, N = experiment, world.clients
     eligible = world.eligible
     if eligible[-1] >= N:
