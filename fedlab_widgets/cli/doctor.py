@@ -100,4 +100,4 @@ def _wanted() -> dict:
     except PackageNotFoundError:
         return {}
     found = [Requirement(line) for line in lines if "extra ==" not in line]
-    return {r.name: r.specifier if str(r.specifier) else None for r in found}
+    return {r.name: r.specifier if str(r.specifier) else None for r in found if not r.marker or r.marker.evaluate()}
