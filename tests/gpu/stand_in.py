@@ -215,7 +215,10 @@ class Card(TorchDispatchMode):
                 self._allocate(t, target.index)
             return OnCard(t, target)
 
-        return wrap(out)
+        try:
+            return wrap(out)
+        finally:   # the recursive functions above are reference cycles, which would keep the operands allocated
+            on_gpu.clear()
 
     def _compute(self, func, name, args, options, device):
         if self.tf32 and name in ("convolution", "convolution_backward"):
