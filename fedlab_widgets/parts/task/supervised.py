@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 import warnings
 from collections.abc import Iterable
 from dataclasses import replace
@@ -18,6 +17,7 @@ from ...core.data.metrics import Metric, named
 from ...core.data.model_io import main_output
 from ...core.data.targets import IGNORE, AllTokens, elementwise, widened
 from ...core.errors import BadInput
+from ...core.user_code.module_copy import copy_module
 from ...readers.splits import TEST_SHARE
 from . import criteria
 from .base import Classification, OutputSpec
@@ -195,7 +195,7 @@ class Supervised(Classification):
 @lru_cache(maxsize=32)
 def _placed(loss: Any, device: torch.device, dtype: torch.dtype, reduction: str | None = None) -> Any:
     """A copy of a criterion whose class weights are where the outputs are."""
-    placed = loss() if isinstance(loss, type) else copy.deepcopy(loss).to(device, dtype)
+    placed = loss() if isinstance(loss, type) else copy_module(loss).to(device, dtype)
     if reduction:
         placed.reduction = reduction
     return placed
