@@ -83,7 +83,8 @@ class OnCard(Tensor):
         self.held = value.held
 
     def __deepcopy__(self, memo):
-        copy = OnCard(self.detach().clone().held, self.device, self.requires_grad)
+        with torch._C.DisableTorchFunction():   # function modes do not see inside a real tensor's copy either
+            copy = OnCard(self.detach().clone().held, self.device, self.requires_grad)
         copy._is_param = getattr(self, "_is_param", False)
         return memo.setdefault(id(self), copy)
 
