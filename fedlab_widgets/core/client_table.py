@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from io import FileIO
 from mmap import ACCESS_COPY, mmap
 from tempfile import TemporaryFile, gettempdir
@@ -14,6 +15,12 @@ from .errors import DiskProblem
 from .tensor_file import bytes_of
 
 HELD = 256 * 2**20   # bytes of rows that a table holds in memory; beyond them its rows live in a file
+GPU_SHARE = 8        # on a CUDA GPU, the limit is its memory divided by this
+
+
+def held_bytes(device: torch.device) -> int:
+    """The size up to which a table stays on a device."""
+    return torch.cuda.get_device_properties(device).total_memory // GPU_SHARE if device.type == "cuda" else HELD
 
 
 class Table:
@@ -21,9 +28,9 @@ class Table:
 
     Rows are updated in place once per round, after they were last read, so a round does not cost O(N). Memory use is
     4 bytes per registered client plus D elements per written client, of which there are at most
-    min(N, rounds x clients per round). Up to `HELD` bytes are kept on the device of `fill`. A larger table moves to a
-    file in the system's temporary folder, from which each round reads and writes only its own rows. The file is deleted
-    with the table, or when the process ends for any reason.
+    min(N, rounds x clients per round). Up to 256 MB, or an eighth of a CUDA GPU's memory, are kept on the device of
+    `fill`. A larger table moves to a file in the system's temporary folder, from which each round reads and writes only
+    its own rows. The file is deleted with the table, or when the process ends for any reason.
 
     Args:
         clients: The number of clients N.
@@ -41,8 +48,8 @@ class Table:
         self.place = torch.full((clients,), -1, dtype=torch.int32)
         self.ids = torch.empty(0, dtype=torch.int64)
         # Main memory comes in pages as they are written, so that all that may ever be held is asked for at once.
-        self._most = min(clients, HELD // self.width)
-        first = self._most if fill.device.type == "cpu" else min(self._most, 64)
+        self._most = min(clients, held_bytes(fill.device) // self.width)
+        first = self._most if fill.device.type == "cpu" else 0
         self._held: Tensor | None = fill.new_empty(first, *fill.shape)
         self._file, self._lock = None, Lock()   # threads that train gather at the same time
 
@@ -90,8 +97,10 @@ class Table:
 
     def _write(self, place: Tensor, rows: Tensor) -> None:
         if self._file is None and len(self._held) <= int(place.max()) < self._most:
-            self._held = torch.cat([self._held, self.fill.new_empty(min(self._most, 2 * int(place.max()) + 2) - len(
-                self._held), *self.fill.shape)])
+            with suppress(torch.OutOfMemoryError):   # then it moves to the file early
+                grown = self.fill.new_empty(min(self._most, 2 * int(place.max()) + 2), *self.fill.shape)
+                grown[:len(self._held)] = self._held
+                self._held = grown
         if self._file is None and int(place.max()) < len(self._held):
             _put_rows(self._held, place, rows)
             return
@@ -113,7 +122,7 @@ def _put_rows(into: Tensor, place: Tensor, rows: Tensor) -> None:
     if into.is_cpu and rows.is_cpu and into.dtype == rows.dtype == torch.float32:   # NumPy copies whole rows
         into.numpy()[place.numpy()] = rows.detach().numpy()
     else:
-        into[place.to(into.device)] = rows
+        into[place.to(into.device)] = rows.to(into.device)
 
 
 def _put(file: FileIO, rows: Tensor) -> None:

@@ -1,4 +1,4 @@
-"""How torch computes during a run: the same bits whatever else the machine does."""
+"""How torch computes during a run: its threads, TF32 and determinism."""
 
 from __future__ import annotations
 
@@ -21,9 +21,6 @@ _ENDING = threading.Event()
 _IDLE = threading.local()
 _USERS: Counter[str] = Counter()   # of each process-wide setting that is changed
 _UNDO: defaultdict[str, ExitStack] = defaultdict(ExitStack)
-_REPEATING: list[tuple[bool, bool, bool]] = []   # an entry for each who wants it: what was set before
-# Products on a GPU repeat only with this; cuBLAS reads it when it is loaded.
-os.environ.setdefault("CUBLAS_WORKSPACE_CONFIG", ":4096:8")
 
 
 def stay_on_one_thread() -> int:
@@ -87,12 +84,10 @@ def _end() -> None:
 
 @contextmanager
 def one_thread() -> Iterator[None]:
-    """One intra-op thread for the calling thread, and kernels that repeat on a GPU: products and sums are then the same
-    bits whatever else the machine does. Afterwards all is as it was."""
+    """One intra-op thread for the calling thread, so that results do not depend on the machine's load."""
     before = stay_on_one_thread()
     try:
-        with _repeating():
-            yield
+        yield
     finally:
         if before != 1:
             torch.set_num_threads(before)
@@ -107,6 +102,13 @@ def float32_products(wanted: str = "") -> str:
         return "tf32" if matmul.fp32_precision == "tf32" else "ieee"
     matmul.allow_tf32 = wanted == "tf32" if wanted else matmul.allow_tf32
     return "tf32" if matmul.allow_tf32 else "ieee"
+
+
+def float32_convolutions() -> str:
+    """The same of cuDNN, which uses "tf32" by default on GPUs from Ampere on."""
+    cudnn: Any = torch.backends.cudnn
+    tf32 = cudnn.conv.fp32_precision == "tf32" if hasattr(cudnn, "conv") else cudnn.allow_tf32
+    return "tf32" if tf32 else "ieee"
 
 
 @contextmanager
@@ -135,6 +137,33 @@ def full_precision(device: torch.device | None = None) -> Iterator[None]:
 
 
 @contextmanager
+def deterministic_kernels(warn_only: bool = False) -> Iterator[None]:
+    """Make torch choose deterministic kernels. An operator without one raises, or with `warn_only` warns."""
+    with _process_wide("determinism") as undo:
+        enabled = torch.are_deterministic_algorithms_enabled()
+        undo.callback(torch.use_deterministic_algorithms, enabled,
+                      warn_only=torch.is_deterministic_algorithms_warn_only_enabled())
+        undo.callback(setattr, _MEMORY, "fill_uninitialized_memory", _MEMORY.fill_uninitialized_memory)
+        undo.callback(setattr, torch.backends.cudnn, "benchmark", torch.backends.cudnn.benchmark)
+        if "CUBLAS_WORKSPACE_CONFIG" not in os.environ:   # older versions of torch refuse matrix products without it
+            os.environ["CUBLAS_WORKSPACE_CONFIG"] = ":4096:8"
+            undo.callback(os.environ.pop, "CUBLAS_WORKSPACE_CONFIG", None)
+        if not enabled:
+            _MEMORY.fill_uninitialized_memory = False   # every number is written before it is read
+        if not (enabled and warn_only):   # a stricter setting stays
+            torch.use_deterministic_algorithms(True, warn_only=warn_only)
+        if not warn_only:
+            torch.backends.cudnn.benchmark = False   # it chooses kernels by timing them
+        yield
+
+
+def is_deterministic() -> bool:
+    """Whether torch's settings make results on a GPU repeat. With `warn_only`, those of attention do not."""
+    return (torch.are_deterministic_algorithms_enabled() and not torch.is_deterministic_algorithms_warn_only_enabled()
+            and not torch.backends.cudnn.benchmark)
+
+
+@contextmanager
 def _process_wide(setting: str) -> Iterator[ExitStack]:
     """A stack for what restores a setting of the process. It unwinds when the last of several threads leaves."""
     with _LOCK:
@@ -146,27 +175,3 @@ def _process_wide(setting: str) -> Iterator[ExitStack]:
             _USERS[setting] -= 1
             if not _USERS[setting]:
                 _UNDO[setting].close()
-
-
-@contextmanager
-def _repeating() -> Iterator[None]:
-    """Kernels of a GPU that add in one order, wherever torch has them: settings of the process, put back when the last
-    of several users ends."""
-    if not torch.cuda.is_available():
-        yield
-        return
-    with _LOCK:
-        now = (torch.are_deterministic_algorithms_enabled(), torch.is_deterministic_algorithms_warn_only_enabled(),
-               _MEMORY.fill_uninitialized_memory)
-        _REPEATING.append(_REPEATING[0] if _REPEATING else now)
-        if not now[0]:   # who asked for errors keeps them
-            torch.use_deterministic_algorithms(True, warn_only=True)
-            _MEMORY.fill_uninitialized_memory = False   # every number is written before it is read
-    try:
-        yield
-    finally:
-        with _LOCK:
-            on, only_warned, filled = _REPEATING.pop()
-            if not _REPEATING:
-                torch.use_deterministic_algorithms(on, warn_only=only_warned)
-                _MEMORY.fill_uninitialized_memory = filled

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import gc
 import threading
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterable
 from contextlib import AbstractContextManager
 from dataclasses import replace
 from functools import lru_cache
@@ -13,9 +14,10 @@ import torch
 from torch import nn
 from torch.nn.parameter import is_lazy
 
-from ..core.data.client_data import Data, Shards, load_batch
+from ..core.data.client_data import Data, Shards, load_batch, selected
 from ..core.data.model_io import call, map_tensors
 from ..core.errors import BadInput
+from ..core.events import Event
 from ..core.layout import HEAD, Layout
 from ..core.machine import free
 from ..core.mixed_precision import HALF
@@ -24,6 +26,7 @@ from ..core.random.rng import Scope, seeded
 from ..core.spec.part import parts_in
 from ..core.spec.problem import Problem, caused_by
 from ..core.text import size
+from ..core.user_code.cpu_only import cpu_only
 from ..core.user_code.file_digest import file_fingerprints
 from ..core.user_code.fingerprint import code_fingerprint
 from ..core.user_code.module_copy import move, set_training
@@ -42,6 +45,11 @@ from .model_probe import explained, probed
 
 _LOADING = threading.RLock()   # who comes second waits, instead of reading the same rows beside the first
 _KEPT: WeakSet[KeptRows] = WeakSet()
+DATA_SHARE = 0.9   # of a GPU's free memory that data may take
+
+
+class DataTooLarge(BadInput):
+    """The data do not fit into the memory of a GPU."""
 
 
 def rows_of(task: Task) -> Data:
@@ -110,25 +118,31 @@ def counted(partition: Partition, data: Data) -> tuple[int, int]:
 def _partitioned(task: Task, partition: Partition, seed: int, dtype: torch.dtype, place: torch.device, public_rows: int,
                  common_rows: int, validation: float | None, code: Hashable) -> tuple[Data, Data, Data, Shards]:
     """The data sorted by client, the public and the common samples, and the shards. `code` only keys the cache."""
+    if place.type != "cpu":   # a GPU holds one split at a time
+        forget_worlds()
+    if place.type == "cuda" and torch.cuda.memory_allocated(place) > 2**20:
+        gc.collect()   # reference cycles may hold views of the last split
     data = rows_of(task)
     key = seeds.keys(seed, "partition", 0, 0)
     with seeded(seed_of(key), shared=runs_user_code(partition)), caused_by("partition task"):
         clients, holdings = counted(partition, data)
         for_rows(data, dtype, place)
         owner = partition.assign(data, key)
-        data = partition.seen(data, owner, key).to(place, dtype)
+        data = partition.seen(data, owner, key)
     data = data if validation is None else replace(data, validation=validation)
     aside = set_aside(public_rows, common_rows, len(owner), seed)
-    shards = Shards.of(data, owner, clients, seed, holdings, public=torch.cat(aside))
-    few, common = (replace(data, x=data.x[some], y=data.y[some], group=data.group[some], client=None)
-                   for some in aside)
-    data = replace(data, x=shards.x, y=shards.y, group=shards.group, client=None)   # one copy of the rows, by client
+    shards = Shards.of(data, owner, clients, seed, holdings, public=torch.cat(aside), device=place, dtype=dtype)
+    source, data = data, replace(data, x=shards.x, y=shards.y, group=shards.group, client=None).to(place, dtype)
+    few, common = (replace(data, **{name: selected(getattr(source, name), some, place, dtype)
+                                    for name in ("x", "y", "group")}) for some in aside)
     return data, few if len(few.y) else data, common, shards
 
 
 @lru_cache(maxsize=4)
 def _world(task: Task, net: Net, partition: Partition, seed: int, precision: str, place: torch.device,
            common_rows: int, validation: float | None, code: Hashable, warm: bool) -> World:
+    if place.type != "cpu":   # a GPU holds one model at a time
+        _world.cache_clear()
     mixed = precision in HALF
     dtype = torch.float32 if mixed else getattr(torch, precision)
     data, few, common, shards = _partitioned(task, partition, seed, dtype, place, net.public_rows, common_rows,
@@ -171,6 +185,24 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
                     rounds=e.rounds, fairness=e.fairness, eligible=e.participation(world.clients).eligible,
                     revision=revision)
     return for_gpu(world, e)
+
+
+def world_on(experiment: Experiment, device: str | None, revision: int = REVISION, warm: bool = True) -> World:
+    """The world on the device that a user has named. "auto" means the CPU if the data do not fit on the GPU."""
+    try:
+        return world_of(experiment, pick_device(device), revision, warm)
+    except DataTooLarge as error:
+        if device not in (None, "auto"):
+            raise
+        notice = f"the run is on the CPU: {error.problems[0].text}"
+    world = world_of(experiment, torch.device("cpu"), revision, warm)
+    return replace(world, notices=(*world.notices, notice))
+
+
+def cpu_world(experiment: Experiment, events: Iterable[Event] = ()) -> World:
+    """The world for inspecting an experiment or its run, on the CPU even if the user's code names a GPU."""
+    with cpu_only(events):
+        return world_of(experiment, torch.device("cpu"))
 
 
 def forget_worlds() -> None:
@@ -226,11 +258,20 @@ def _materialise(module: nn.Module, data: Data) -> None:
 
 
 def for_rows(data: Data, dtype: torch.dtype, device: torch.device) -> None:
-    """Raises BadInput where the rows cannot be dealt out: they are copied for it, and converted before."""
+    """Raises BadInput if the device has no room for a partitioned copy of the data."""
     if not isinstance(data.x, torch.Tensor):
         return
-    copies = 1 + (data.x.dtype != dtype or device.type != data.x.device.type)
-    need, there = copies * data.x.numel() * dtype.itemsize, free(device)
+    there = free(device)
+    if device.type != "cpu":
+        need = sum(t.numel() * (dtype if t.is_floating_point() else t.dtype).itemsize
+                   for t in vars(data).values() if isinstance(t, torch.Tensor))
+        if need > DATA_SHARE * there:
+            raise DataTooLarge(Problem(
+                f"the task's data take {size(need)}, which leaves no room to train in the {size(there)} that are free "
+                f"on {device}", 'use device="cpu", or pass fl.from_datasets a Dataset that loads one sample at a time',
+                "task"))
+        return
+    need = (1 + (data.x.dtype != dtype or not data.x.is_cpu)) * data.x.numel() * dtype.itemsize
     if need > there:
         less = " or precision=float32" if dtype == torch.float64 else ""
         raise BadInput(f"task: partitioning its {len(data.x):,} samples needs {size(need)}, but only {size(there)} of "

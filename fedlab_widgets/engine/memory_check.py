@@ -45,7 +45,8 @@ def for_run(plan: Plan, executor: Executor) -> None:
         _for_a_reading(plan)
     e, clients, tables = plan.experiment, plan.world.clients, tables_of(begin(plan))
     need = touched(e, clients)[0] * sum(t.width for t in tables)
-    if need > client_table.HELD and need > (there := shutil.disk_usage(gettempdir()).free):
+    held = client_table.held_bytes(plan.world.device)
+    if need > held and need > (there := shutil.disk_usage(gettempdir()).free):
         raise BadInput(f"rounds = {e.rounds}: the client state will grow to about {size(need)} on disk, but only "
                        f"{size(there)} is free in {gettempdir()}; set the environment variable TMPDIR to a folder with "
                        "more space, or use fewer rounds or fewer clients per round")

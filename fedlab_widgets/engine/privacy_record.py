@@ -14,7 +14,7 @@ from ..core.spec.part import parts_in
 from ..experiments.experiment import Experiment
 from ..experiments.supplied import is_supplied
 from ..parts.partition.natural import Natural
-from .build_world import pick_device, rows_of, world_of
+from .build_world import cpu_world, rows_of
 
 ORDER = ("privatise", "local", "encode", "fairness", "evaluate")   # differential privacy of the training first
 
@@ -57,7 +57,7 @@ class PrivacyRecord:
         """Every client's number of training samples. Raises BadInput if that needs data which are missing."""
         if self.start is not None and len(self.start.clients) == self.clients:
             return {client["client"]: client["train"] for client in self.start.clients}
-        return dict(enumerate(world_of(self.experiment, pick_device("cpu")).shards.train.tolist()))
+        return dict(enumerate(cpu_world(self.experiment, self.events).shards.train.tolist()))
 
     @cached_property
     def ledger(self) -> Any:

@@ -7,33 +7,36 @@ keep one, else None.
 
 from __future__ import annotations
 
+import re
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from functools import partial
+from typing import Any
 
 import torch
 from torch import Tensor
 
 from ..core import large_tensors
+from ..core.errors import BadInput
 from ..core.events import Event, Failed, RoundEnded, Shown, Stopped, Warned
 from ..core.machine import free
 from ..core.round_state import Round
 from ..core.spec.part import parts_in
 from ..core.stages import Point, Upload
-from ..core.threads import stay_on_one_thread
+from ..core.threads import deterministic_kernels, stay_on_one_thread
 from ..core.types import Cohort, Interrupted, State, Stop, never
-from ..core.user_code.user_errors import located
+from ..core.user_code.user_errors import located, user_traceback
 from ..experiments.experiment import Experiment
 from .answers import answered
 from .client_side import ClientResults, ask, query_fairness, train_chunk
 from .completed import Completed, Uploads
 from .early_stopping import Monitor
 from .evaluation import measure, readings, slow_readings, started
-from .executors import Executor, TooBig
+from .executors import Executor, PlaceLost, TooBig, short_of_memory
 from .plan import Plan
 from .server_side import Aggregated, aggregate, commit, receive, step
 from .transfers import record_downloads, simulate_network
@@ -45,12 +48,19 @@ class Abandoned(Interrupted):
     """A round was cancelled after it had written per-client state: only the last checkpoint is valid."""
 
 
+class NotDeterministic(BadInput):
+    """An operator has no deterministic kernel on the run's GPU."""
+
+
 @contextmanager
 def _after_commit() -> Iterator[None]:
     try:
         yield
     except Interrupted:
         raise Abandoned from None
+    except Exception as error:
+        vars(error)["after_commit"] = True   # the round cannot be tried again
+        raise
 
 
 def run_round(plan: Plan, state: State, executor: Executor, stop: Stop,
@@ -70,7 +80,7 @@ def run_round(plan: Plan, state: State, executor: Executor, stop: Stop,
             commit(round, kept)                                                                     # END
             events = [*_warnings(round, result), *_views(plan, round.state, round.cohort),
                       *answered(plan, round.state, results)]
-    return round.state, [*events, _summary(round, result, results, state.time, time.perf_counter() - began)]
+            return round.state, [*events, _summary(round, result, results, state.time, time.perf_counter() - began)]
 
 
 def select_clients(plan: Plan, state: State, executor: Executor, stop: Stop, most: int | None = None) -> Round:
@@ -105,10 +115,12 @@ def _collected(round: Round, uploads: Iterator[Upload], collect: Callable[[Uploa
 def _summary(round: Round, result: Aggregated | None, results: list[ClientResults], time_before: float,
              seconds: float) -> RoundEnded:
     plan, world, cohort, by_kind = round.plan, round.plan.world, round.cohort, round.transfers.by_kind()
-    losses = torch.cat([r.loss for r in results])[cohort.sizes.to(world.device) > 0] if results else torch.empty(0)
+    # Averaged on the CPU: a mask would make a GPU synchronise again, and Apple's have no float64.
+    losses = torch.cat([r.loss for r in results]).cpu()[cohort.sizes > 0] if results else torch.empty(0)
     reported: dict[str, list[Tensor]] = {}   # by training functions; averaged over the clients that report each
     for name, each in (item for r in results for item in r.metrics.items()):
-        reported.setdefault(f"train_{name.removeprefix('train_')}", []).append(each[~each.isnan()])
+        reported.setdefault(f"train_{name.removeprefix('train_')}", []).append(each)
+    training = {name: torch.cat(chunks).cpu().double() for name, chunks in reported.items()}
     return RoundEnded(
         cohort.round, cohort.time, round.state.trips, seconds, sum(by_kind["up"].values()),
         sum(by_kind["down"].values()), bytes_by_kind=by_kind,
@@ -117,7 +129,7 @@ def _summary(round: Round, result: Aggregated | None, results: list[ClientResult
         update_norm=None if result is None else large_tensors.norm(result.blocks["update"]),
         cohort=cohort.ids.tolist() if len(cohort) <= 1000 else None,
         simulated=None if world.traffic is None else (cohort.time - time_before) * world.traffic.unit,
-        training={name: float(torch.cat(chunks).double().mean()) for name, chunks in reported.items()} or None,
+        training={name: float(each[~each.isnan()].mean()) for name, each in training.items()} or None,
     ).with_metrics(round.metrics)
 
 
@@ -156,6 +168,28 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
     yield start, None
     for note in plan.notes:
         yield Warned(0, str(note)), None
+    fallback: list[Event] = []
+
+    def attempt(work: Callable[[], Any], first: bool) -> Any:
+        """Do a step of a round. If an optimised path fails on a GPU in the `first`, use plain PyTorch from then on."""
+        nonlocal plan, executor
+        try:
+            with _determinism(plan):
+                return work()
+        except Exception as error:
+            if not (first and _may_be_optimisation(plan, error)):
+                raise
+            lines = str(error.__cause__ or error).strip().split("\n")
+            message = lines[-1] if "TorchScript" in lines[0] else lines[0]
+            why = f"the optimised path failed on {plan.world.device} ({type(error).__name__}: {message:.200})"
+        plan = replace(plan, world=plan.world.as_plain(why))
+        executor = executor.settled(plan.world)
+        # Announced only after the round: if plain PyTorch raises too, the path was not the cause.
+        fallback.extend([Warned(start.round + 1, f"{why}; the run continues in plain PyTorch, which may be slower"),
+                         replace(start, settings=start.settings | executor.describe() | {"why": why})])
+        with _determinism(plan):
+            return work()
+
     with ThreadPoolExecutor(1, "readings", stay_on_one_thread) as pool:
         later: Future | None = None
         while state.round < e.rounds and not monitor.verdict:
@@ -163,11 +197,12 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
             try:
                 if stop():
                     raise Interrupted
+                first, collect = before == start.round, uploads.append if observe else None
                 with located(state.round + 1):
-                    state, events = run_round(plan, state, executor, stop, uploads.append if observe else None)
+                    state, events = attempt(lambda: run_round(plan, state, executor, stop, collect), first)   # noqa: B023
                 if plan.read_after(state.round):   # before the round is announced, as it can still be cancelled
                     with _after_commit(), located(state.round, stage="during evaluation"):
-                        tables = measure(plan, state)
+                        tables = attempt(lambda: measure(plan, state), first)   # noqa: B023
             except TooBig as short:
                 executor, again = short.smaller, Warned(state.round + 1, str(short), short.smaller.chunk)
             except (Interrupted, FloatingPointError) as end:
@@ -183,7 +218,8 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
             if later is not None:
                 yield later.result(), None
                 later = None
-            *events, last = events
+            *events, last = *fallback, *events
+            fallback.clear()
             ended, metrics = last, {}
             assert isinstance(ended, RoundEnded)
             for event in events:
@@ -199,11 +235,37 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
                     later = pool.submit(slow_readings, e, tables, state.round)
             if observe or e.evaluate.keeps_best:
                 yield last, None
-                last = Completed(state, ended, metrics, monitor.best_round == state.round, next(iter(uploads), None))
+                last = Completed(state, ended, metrics, monitor.best_round == state.round,
+                                 uploads[-1] if uploads else None)
             yield last, None if later else state
         if later is not None:
             yield later.result(), state
     yield Stopped(state.round, "finished", monitor.verdict), state
+
+
+@contextmanager
+def _determinism(plan: Plan) -> Iterator[None]:
+    """Deterministic kernels if the run asks for them; for one step, because the caller's code runs between rounds."""
+    requested, world = plan.experiment.deterministic, plan.world
+    applies = world.device.type != "cpu" and (requested or world.revision < 2)   # earlier runs always had `warn_only`
+    try:
+        with deterministic_kernels(warn_only=not requested) if applies else nullcontext():
+            yield
+    except RuntimeError as error:
+        operator = re.search(r"(.*) does not have a deterministic implementation", str(error))
+        if not (operator and requested):
+            raise
+        raise NotDeterministic(f"deterministic = True, but torch has no deterministic GPU kernel for {operator[1]}; "
+                               "replace that layer or loss, or set deterministic=False") from error
+
+
+def _may_be_optimisation(plan: Plan, error: Exception) -> bool:
+    """Whether plain PyTorch may avoid an error. A kernel that fails inside a user's model raises a RuntimeError."""
+    if plan.world.device.type == "cpu" or plan.world.unoptimised or "after_commit" in vars(error):
+        return False
+    if isinstance(error, (BadInput, Interrupted, FloatingPointError, OSError, PlaceLost)) or short_of_memory(error):
+        return isinstance(error, NotDeterministic)
+    return isinstance(error, RuntimeError) or not user_traceback(error)
 
 
 def exploded(e: Experiment, round: int) -> str:

@@ -159,6 +159,8 @@ class Experiment(Spec):
     seed: int = Field(0, ge=0, le=2**53 - 1, description="random seed of the partition, initialisation and training")
     precision: Literal["float32", "float64", "bf16-mixed", "fp16-mixed"] = Field(
         "float32", description="floating-point type; the mixed ones train in 16 bits with float32 weights")
+    deterministic: bool = Field(False, description="on a GPU, use only deterministic kernels, so that a seed gives "
+                                                   "bit-identical results; otherwise torch's own setting applies")
 
     @model_validator(mode="before")
     @classmethod
@@ -299,6 +301,8 @@ class Experiment(Spec):
     def to_json(self) -> str:
         """Serialise the experiment as JSON with its schema version. `from_json` reads it back."""
         fields = {"schema": SCHEMA, **self.model_dump(mode="json")}
+        if not self.deterministic:   # the JSON of earlier experiments, and fingerprints made from it, stay the same
+            del fields["deterministic"]
         if custom := custom_parts(self):   # a later version may have built-in parts of the same names
             fields[CUSTOM_PARTS] = custom
         return json.dumps(fields, indent=2, ensure_ascii=False)

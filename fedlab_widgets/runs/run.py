@@ -15,6 +15,7 @@ from ..core.errors import BadInput
 from ..core.events import Evaluated, Event, Failed, RoundEnded, Shown, Started, Stopped
 from ..core.spec.part import parts_in
 from ..core.types import Stop, View, never
+from ..core.user_code.cpu_only import cpu_only
 from ..core.user_code.user_objects import UserObject, refreshed
 from ..core.watched import finished
 from ..disparity.predictions import Predictions
@@ -325,7 +326,8 @@ class Run:
         if best and not kept and (self.status != "finished" or self.best_round != len(self.rows)):
             raise BadInput(f"best = True: the model of round {self.best_round} was not saved; run with "
                            "evaluate=fl.Evaluation(keep_best=True)")
-        model = trained_model(self._folder, experiment, client_id(self, client), BEST if kept else SNAPSHOT)
+        model = trained_model(self._folder, experiment, client_id(self, client), BEST if kept else SNAPSHOT,
+                              self.events)
         self._holding(experiment)
         return model
 
@@ -346,7 +348,8 @@ class Run:
         """
         from .export.submodel import submodel
 
-        return submodel(self, width, best, objects)
+        with cpu_only(self.events):
+            return submodel(self, width, best, objects)
 
     def predict(self, x: Any, client: int | str | None = None, group: Any = None, *, best: bool = False,
                 thresholds: bool = True, plugged_in: bool = False) -> np.ndarray:
@@ -371,7 +374,8 @@ class Run:
         """
         from .export.predict import predict
 
-        return predict(final_model(self, client, best, thresholds, plugged_in), x, group)
+        with cpu_only(self.events):
+            return predict(final_model(self, client, best, thresholds, plugged_in), x, group)
 
     def save_model(self, path: str | Path, client: int | str | None = None, *, best: bool = False,
                    thresholds: bool = True, plugged_in: bool = False) -> Path:
@@ -394,7 +398,8 @@ class Run:
         """
         from .export.save_model import save_model
 
-        return save_model(final_model(self, client, best, thresholds, plugged_in), Path(path).expanduser())
+        with cpu_only(self.events):
+            return save_model(final_model(self, client, best, thresholds, plugged_in), Path(path).expanduser())
 
     def synthetic(self):
         """The synthetic data of a run with `net=fl.SyntheticTable()`.
@@ -492,8 +497,8 @@ class Run:
                **objects: Any) -> Run:
         """Continue the run and its replicates from the last checkpoint, or extend a finished run.
 
-        Rounds recorded after the checkpoint are recomputed and must be bit-identical. If another version, device or
-        chunk size recorded them, they are kept as they are, with a warning.
+        Rounds recorded after the checkpoint are recomputed, and on the CPU must be bit-identical. If they differ on a
+        GPU, or another version, device or chunk size recorded them, they are kept as they are, with a warning.
 
         Args:
             rounds: A new total number of rounds. Epsilon keeps accumulating at the same noise level.
@@ -510,7 +515,7 @@ class Run:
         Raises:
             BadInput: For a damaged folder, a missing or different object, a run that cannot be extended, or a run
                 that another process or cell is writing.
-            Mismatch: If a recomputed round differs from the record.
+            Mismatch: If a round that is recomputed on the CPU differs from the record, whatever `strict` is.
         """
         check_callback(on_round)
         check_slots(objects)
@@ -708,7 +713,8 @@ def run(experiment: Experiment, out: str | Path | None = None, executor: Executo
         folders = [RunFolder.create(base / f"seed-{e.seed}", e, by) for e in each]   # so a resume knows what is due
     try:
         for folder, e in zip(folders, each, strict=True):
-            if seeds > 1:
+            if e.seed != experiment.seed:
+                del plan   # a GPU holds one seed's data at a time
                 plan, settled = ready(e, executor, device, workers, chunk)
             run_to_end(folder, plan, begin(plan), settled, stop, progress, [], on_round)
     except KeyboardInterrupt as interrupt:

@@ -16,14 +16,16 @@ from ..core.data.targets import class_scores, evaluation_batch
 from ..core.errors import BadInput
 from ..core.threads import one_thread
 from ..core.types import State
+from ..core.user_code.cpu_only import cpu_only
 from ..core.world import World
 from ..disparity.slices import NOT_PRIVATE, SampleErrors, Slices, discover
-from ..engine.build_world import pick_device, rows_of, world_of
+from ..engine.build_world import rows_of
 from ..engine.evaluation import have_trained
-from ..engine.plan import Plan, begin, prepare
+from ..engine.plan import Plan
 from ..parts.partition.natural import client_names
 from ..parts.task.recommendation import Recommendation
 from ..readers.tables.original_columns import original_columns
+from .export.trained_model import restored
 from .report.headline_metric import headline_of
 from .store.run_folder import RunFolder
 
@@ -52,11 +54,9 @@ def sample_errors(run: Run, on: str | None, attributes: pd.DataFrame | None) -> 
     if not headline_of(e, run.events).predicts:
         raise BadInput(f"the result of {e.name} is not a predictor, so its samples have no errors to compare; see "
                        "run.history")
-    with one_thread():
-        plan = prepare(e, world_of(e, pick_device("cpu")), stored=True)
-        state = RunFolder(run.path).snapshot(begin(plan))
-        if state is None:
-            raise BadInput(f"{run.path} has no checkpoint yet; resume the run first")
+    on_cpu = cpu_only(run.events)
+    with one_thread(), on_cpu:
+        plan, state = restored(RunFolder(run.path), e)
         offsets = plan.logit_offsets(state)
     world, data, shards = plan.world, plan.world.data, plan.world.shards
     personal = e.own_models or offsets is not None and bool((offsets != offsets[0]).any())
@@ -76,12 +76,12 @@ def sample_errors(run: Run, on: str | None, attributes: pd.DataFrame | None) -> 
     done = 0
     ids, counts = clients.unique_consecutive(return_counts=True)
     for client, own in zip(ids.split(1), rows.split(counts.tolist()), strict=True) if personal else [(None, rows)]:
-        with one_thread(), torch.no_grad():
+        with one_thread(), on_cpu, torch.no_grad():
             model = state.model if client is None else plan.models(state, client)[0]
         place = 0 if client is None else int(torch.searchsorted(plan.panel, client))
         for batch in _batches(world, x, y, own):
             yield done / len(rows)
-            with one_thread(), torch.no_grad(), world.seeded("evaluation", state.round, len(errors)):
+            with one_thread(), on_cpu, torch.no_grad(), world.seeded("evaluation", state.round, len(errors)):
                 errors.append(_errors(world, model, x, y, batch,
                                       None if offsets is None else offsets[place, group[batch]]))
             done += len(batch)

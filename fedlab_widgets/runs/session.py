@@ -20,14 +20,14 @@ from ..core import kernels
 from ..core.errors import BadInput
 from ..core.events import Checkpointed, Evaluated, Event, Failed, RoundEnded, Started, Stopped, Warned
 from ..core.text import listed
-from ..core.threads import float32_products, one_thread
+from ..core.threads import float32_convolutions, float32_products, is_deterministic, one_thread
 from ..core.types import State, Stop, never
 from ..core.user_code.user_errors import location, user_traceback
 from ..core.user_code.user_objects import code_versions, edited_parts, refreshed
 from ..core.version import __version__
 from ..core.world import REVISION
 from ..engine import hardware, memory_check
-from ..engine.build_world import pick_device, rows_of, world_of
+from ..engine.build_world import pick_device, rows_of, world_on
 from ..engine.completed import Completed
 from ..engine.executors import Executor, PlaceLost, fitting, short_of_memory
 from ..engine.plan import Plan, begin, prepare
@@ -51,10 +51,12 @@ from .store.supplied_objects import keep_initial_weights
 
 KEEP_EVERY = 2.0     # seconds of work between two snapshots …
 KEEP_SHARE = 0.1     # … or as seldom as keeps them under this share of the time
+NOT_REPEATED = ("the recomputed round differs from the recorded one, as is usual on a GPU without deterministic=True; "
+                "the recorded results are kept, and training continues from the recomputed model")
 
 
 class Mismatch(RuntimeError):
-    """A recomputed round differs from the recorded one."""
+    """A round that was recomputed on the CPU differs from the recorded one."""
 
 
 def stream(experiment: Experiment, executor: Executor | None = None, device: str | None = None,
@@ -110,6 +112,7 @@ def _record(folder: RunFolder, plan: Plan, state: State, executor: Executor, sto
     plan = replace(plan, notes=(*plan.notes, *_shared_by(others), *_elsewhere(known, used, state.round),
                                 *_edited(plan.experiment, known, state.round)))
     theirs, ours = ({name: e for e in some for name in _names(e)} for some in (others, known[len(others):]))
+    on_gpu, diverged = plan.world.device.type != "cpu" or bool(used.get("num_gpus")), False
     kept, cost, ended = time.monotonic(), 0.0, False
     keep_initial_weights(folder, plan.experiment)
     steps = rounds(plan, state, executor, stop, used, known, observe)
@@ -126,7 +129,15 @@ def _record(folder: RunFolder, plan: Plan, state: State, executor: Executor, sto
                 elif before := next((theirs[name] for name in names if name in theirs), None):
                     event = before
                 elif before := next((ours[name] for name in names if name in ours), None):
-                    _same(event, before.fixed())
+                    try:
+                        _same(event, before.fixed())
+                    except Mismatch:
+                        if not on_gpu:
+                            raise
+                        if not diverged:
+                            folder.record(warning := Warned(event.round, NOT_REPEATED))
+                            yield warning
+                        event, diverged = before, True
                 else:
                     folder.record(event)
                 state = now or state
@@ -270,14 +281,22 @@ def ready(experiment: Experiment, executor: Executor | None, device: str | None,
         raise BadInput(f"executor = {executor!r:.60} is not an executor; use fl.Stacked(), fl.OneByOne() or fl.Ray()")
     remember_cluster(executor)
     with one_thread():
-        world = world_of(experiment, pick_device(device), revision)
+        world = world_on(experiment, device, revision)
         plan = prepare(experiment, world.as_plain("as requested") if executor and executor.plain else world, stored)
     if device in (None, "auto") and plan.world.device.type == "cpu" and torch.cuda.is_available():
         idle = [hardware.trouble(f"cuda:{i}") for i in range(torch.cuda.device_count())]
         plan = replace(plan, notes=(*plan.notes, *(f"the run is on the CPU: {why}" for why in idle if why)))
+    if experiment.precision == "bf16-mixed" and _emulates_bfloat16(world.device):
+        plan = replace(plan, notes=(*plan.notes, f"{torch.cuda.get_device_name(world.device)} only emulates bfloat16, "
+                                                 'so bf16-mixed is unlikely to be faster; use precision="fp16-mixed"'))
     executor = resized(executor or fitting(plan.world)[0], workers, chunk).settled(plan.world)
     memory_check.for_run(plan, executor)
     return plan, executor
+
+
+def _emulates_bfloat16(device: torch.device) -> bool:
+    """NVIDIA's GPUs have bfloat16 arithmetic from Ampere on."""
+    return device.type == "cuda" and not torch.version.hip and torch.cuda.get_device_capability(device)[0] < 8
 
 
 def settings(plan: Plan, executor: Executor) -> dict:
@@ -287,7 +306,7 @@ def settings(plan: Plan, executor: Executor) -> dict:
     tunes = world.data.kind == "language" or language_model(world.net) is not None
     whole = {"model_bytes": sum(p.numel() for p in world.net.parameters()) * world.dtype.itemsize} if tunes else {}
     return {**executor.describe(), "why": fitting(world, executor)[1], "threads": 1, "device": str(world.device),
-            **({"products": float32_products()} if world.device.type == "cuda" else {}),
+            **_gpu_settings(plan),
             "fedlab_widgets": __version__, "torch": torch.__version__, "python": platform.python_version(),
             "machine": platform.machine(), "processor": _processor(),
             "kernels": "in C" if world.device.type == "cpu" and kernels.available() else "of torch", **privacy, **whole,
@@ -295,6 +314,16 @@ def settings(plan: Plan, executor: Executor) -> dict:
                            if metric.function is None},
             **({"activation": world.data.activation} if world.data.activation else {}),
             "code": code_versions(plan.experiment), "privacy_accounting": ACCOUNTING, "revision": world.revision}
+
+
+def _gpu_settings(plan: Plan) -> Settings:
+    device = plan.world.device
+    found: Settings = {} if device.type == "cpu" else {
+        "deterministic": plan.experiment.deterministic or is_deterministic()}
+    if device.type == "cuda":
+        found |= {"gpu": torch.cuda.get_device_name(device), "products": float32_products(),
+                  "convolutions": float32_convolutions()}
+    return found
 
 
 @cache

@@ -9,7 +9,7 @@ import numpy as np
 from ..core.errors import BadInput
 from ..core.threads import one_thread
 from ..disparity.reading import Rate, wilson
-from ..engine.build_world import pick_device, world_of
+from ..engine.build_world import cpu_world
 from ..parts.attack.backdoor import Backdoor
 from ..runs.requirements import require_classes, require_features
 
@@ -68,7 +68,7 @@ def attack_success(run, attack: Backdoor | None = None) -> AttackSuccess:
     if not isinstance(attack, Backdoor):
         raise BadInput(f"{run.path} has no backdoor, so the trigger is unknown; pass attack=fl.Backdoor(…)")
     with one_thread():
-        data = world_of(run.experiment, pick_device("cpu")).data
+        data = cpu_world(run.experiment, run.events).data
         require_classes(data, "The attack success rate")
         require_features(data, "The attack success rate")
         other = data.test_y != attack.target

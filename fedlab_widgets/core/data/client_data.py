@@ -15,6 +15,8 @@ from .activation import Activation
 from .lazy_inputs import LazyInputs
 from .targets import IGNORE, KINDS, infer_kind
 
+UPLOAD = 2**24   # values copied to a GPU at a time, so that main memory never holds a second copy of all samples
+
 
 @dataclass(frozen=True)
 class Data:
@@ -92,10 +94,12 @@ class Shards:
 
     @classmethod
     def of(cls, data: Data, owner: Tensor, clients: int, seed: int, holdings: int | None = None,
-           held_out: float | None = None, public: Tensor | None = None) -> Shards:
+           held_out: float | None = None, public: Tensor | None = None, device: torch.device | None = None,
+           dtype: torch.dtype | None = None) -> Shards:
         """owner [rows] int64 names the holding of each row, of as many as there are clients or of fewer `holdings`, K:
         client i has that of i mod K. A holding keeps at least one row to learn from. Rows of the numbers `public` are
-        nobody's, as are those with owner -1. `held_out` defaults to `data.validation`."""
+        nobody's, as are those with owner -1. `held_out` defaults to `data.validation`, and `device` and `dtype` to
+        those of the data."""
         held, held_out = owner >= 0, data.validation if held_out is None else held_out
         if public is not None:
             held[public] = False
@@ -106,10 +110,10 @@ class Shards:
         draw = seeds.bits(seeds.keys(seed, "held out", 0, 0), len(owner)).reshape(-1)
         order = draw.argsort(stable=True)
         order = order[held[order]]
-        order = order[owner[order].argsort(stable=True)].to(data.y.device)
+        order = order[owner[order].argsort(stable=True)]
         offsets = count.cumsum(0) - count
-        x = data.x.index_select(0, order)
-        return cls(x, data.y[order], data.group[order], offsets[which], count[which], train[which], order.cpu())
+        x, y, group = (selected(values, order, device, dtype) for values in (data.x, data.y, data.group))
+        return cls(x, y, group, offsets[which], count[which], train[which], order.cpu())
 
     @property
     def clients(self) -> int:
@@ -140,6 +144,21 @@ class Shards:
             return values.view(*rows.shape, *values.shape[1:])
 
         return stacked(x) if isinstance(x, Tensor) else x.map(stacked), stacked(y)
+
+
+def selected(values: Any, rows: Tensor, device: torch.device | None, dtype: torch.dtype | None) -> Any:
+    """The samples `rows` of a tensor or of lazy inputs, on `device`. `dtype` applies to floating-point values."""
+    device, dtype = device or values.device, dtype if dtype and values.dtype.is_floating_point else values.dtype
+    if isinstance(values, LazyInputs):
+        return values[rows].to(device, dtype)
+    rows = rows.to(values.device)
+    if device.type == "cpu":
+        return values.index_select(0, rows).to(device, dtype)
+    out = torch.empty(len(rows), *values.shape[1:], dtype=dtype, device=device)
+    step = max(1, UPLOAD // max(1, values.shape[1:].numel()))
+    for start in range(0, len(rows), step):
+        out[start:start + step].copy_(values.index_select(0, rows[start:start + step]).to(dtype))
+    return out
 
 
 def load_batch(x: Tensor | LazyInputs, y: Tensor, rows: Tensor) -> tuple[Any, Tensor]:

@@ -16,7 +16,7 @@ from ...core.errors import BadInput
 from ...core.events import Started
 from ...core.identifiers import match
 from ...core.user_code.user_objects import runs_user_code
-from ...engine.build_world import pick_device, world_of
+from ...engine.build_world import cpu_world
 from ...experiments.experiment import Experiment
 from ...parts.net.emulator import Emulated
 from ...parts.task.base import Task
@@ -95,13 +95,13 @@ def client_id(run: Run, client: Any) -> int | None:
 def row_shape(e: Experiment) -> list[int]:
     """The shape of one sample's features; empty if it varies."""
     declared = e.task.shape if isinstance(e.task, Supervised) else ()   # other tasks may mean anything by `shape`
-    return list((declared or world_of(e, pick_device("cpu")).data.x.shape)[1:])
+    return list((declared or cpu_world(e).data.x.shape)[1:])
 
 
 def _selector(e: Experiment) -> Callable[[Any], Tensor]:
     if isinstance(e.task, Supervised):
         return e.task.prediction
-    data = world_of(e, pick_device("cpu")).data
+    data = cpu_world(e).data
     return partial(e.task.prediction, data=data)
 
 

@@ -7,12 +7,11 @@ from typing import TYPE_CHECKING, Any
 
 from ...core.errors import BadInput
 from ...core.threads import one_thread
-from ...core.types import State
-from ...engine.build_world import pick_device, world_of
-from ...engine.plan import Plan, begin, prepare
+from ...core.user_code.cpu_only import cpu_only
 from ...parts.diffusion.flow_net import Drawn, FlowNet
 from ...parts.prompts.text_prompt import TextPrompt, prompted
 from ..store.run_folder import RunFolder
+from .trained_model import restored
 
 if TYPE_CHECKING:
     from ..run import Run
@@ -27,8 +26,8 @@ def samples(run: Run, seed: int, how: dict[str, Any]) -> Drawn:
         raise BadInput(f"seed = {seed!r} is not allowed: expected an integer from 0 to {2 ** 32 - 1:,}")
     if "hidden" in how:
         raise BadInput(f"hidden = {how['hidden']!r} cannot be changed after training; leave it out")
-    with one_thread():
-        return FlowNet(**dict(net) | how).draw(*_kept(run), int(seed))
+    with one_thread(), cpu_only(run.events):
+        return FlowNet(**dict(net) | how).draw(*restored(RunFolder.open(run.path), run.experiment), int(seed))
 
 
 def prompt(run: Run) -> str:
@@ -37,13 +36,6 @@ def prompt(run: Run) -> str:
         raise BadInput(f"net = {run.experiment.net.name} of this run is not a prompt; run the recipe 'dp-opt'")
     if run.status == "finished":   # the record has it, also where rows and language model are not at hand
         return run.views["prompt"][-1][1].values[0][1]
-    plan, state = _kept(run)
-    return prompted(plan.world).prompt(**plan.world.layout.views(state.model))
-
-
-def _kept(run: Run) -> tuple[Plan, State]:
-    plan = prepare(run.experiment, world_of(run.experiment, pick_device("cpu")), stored=True)
-    state = RunFolder.open(run.path).snapshot(begin(plan))
-    if state is None:
-        raise BadInput(f"{run.path} has no checkpoint yet; resume the run first")
-    return plan, state
+    with cpu_only(run.events):
+        plan, state = restored(RunFolder.open(run.path), run.experiment)
+        return prompted(plan.world).prompt(**plan.world.layout.views(state.model))

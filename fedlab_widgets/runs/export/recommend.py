@@ -13,12 +13,13 @@ from ...core.errors import BadInput
 from ...core.identifiers import matcher
 from ...core.threads import one_thread
 from ...core.types import State
-from ...engine.build_world import pick_device, world_of
-from ...engine.plan import Plan, begin, prepare
+from ...core.user_code.cpu_only import cpu_only
+from ...engine.plan import Plan
 from ...parts.task.ranking_metrics import top_items
 from ...parts.task.recommendation import Recommendation, Split
 from ..store.run_folder import BEST, SNAPSHOT, RunFolder
 from ..store.supplied_objects import supplied
+from .trained_model import restored
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -55,7 +56,7 @@ def recommend(run: Run, users: Any, k: int | None, history: Any, exclude: str, b
             "rank": rank.numpy() + 1, "item": item_ids[top[row, rank].numpy()],
             "score": scores[row, top[row, rank]].double().numpy()})
 
-    with one_thread():
+    with one_thread(), cpu_only(run.events):
         if history is not None:
             items = _indices(history, pairs.items, "history contains the item {}, which is not in the training table; "
                                                    "leave it out")
@@ -102,8 +103,4 @@ def _trained(run: Run, best: bool, objects: dict[str, Any]) -> tuple[Plan, State
     if best and not e.evaluate.keeps_best:
         raise BadInput("best = True, but the best round's model was not saved; run with "
                        "evaluate=fl.Evaluation(keep_best=True)")
-    plan = prepare(e, world_of(e, pick_device("cpu")), stored=True)
-    state = folder.snapshot(begin(plan), BEST if best else SNAPSHOT)
-    if state is None:
-        raise BadInput(f"{run.path} has no checkpoint yet; resume the run first")
-    return plan, state
+    return restored(folder, e, BEST if best else SNAPSHOT)

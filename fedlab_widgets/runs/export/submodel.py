@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from torch import nn
 
 from ...core.errors import BadInput
-from ...engine.build_world import pick_device, world_of
+from ...engine.build_world import cpu_world
 from ...parts.capacity.base import PartialTraining
 from ...parts.capacity.supernet import Supernet
 
@@ -26,7 +26,7 @@ def submodel(run: Run, width: float, best: bool, objects: dict[str, Any]) -> nn.
         raise BadInput(f"width = {width!r:.60} is not allowed: expected a fraction above 0 and at most 1, such as "
                        f"{local.levels[0]:g}")
     model = run.model(best=best, **objects)
-    world = world_of(run.experiment, pick_device("cpu"))
+    world = cpu_world(run.experiment)
     if float(width) < 1 and not Supernet.of(world).narrows:
         raise BadInput(f"width = {width}: the model of this run has no layer that can be narrowed; use run.model()")
     if error := Supernet.of(world).error_at(world, float(width)):

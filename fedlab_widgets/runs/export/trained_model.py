@@ -2,38 +2,53 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
 import torch
 from torch import Tensor, nn
 
 from ...core.errors import BadInput
+from ...core.events import Event
 from ...core.layout import Layout, converted, named_tensors
 from ...core.net_kinds import net_of
 from ...core.spec.part import parts_in
+from ...core.types import State
+from ...core.user_code.cpu_only import cpu_only
 from ...core.user_code.module_copy import move
-from ...engine.build_world import initialising, pick_device, world_of
+from ...engine.build_world import cpu_world, initialising
 from ...engine.evaluation import have_trained
-from ...engine.plan import begin, models, prepare
+from ...engine.plan import Plan, begin, models, prepare
 from ...experiments.experiment import Experiment
 from ...parts.net.torch_module import TorchModule
 from ...parts.task.arrays import has_rows
 from ...parts.task.supervised import Supervised
-from ..store.run_folder import RunFolder
+from ..store.run_folder import SNAPSHOT, RunFolder
 
 
-def trained_model(folder: RunFolder, e: Experiment, client: int | None, checkpoint: str) -> nn.Module:
+def restored(folder: RunFolder, e: Experiment, checkpoint: str = SNAPSHOT) -> tuple[Plan, State]:
+    """A run's plan and its state in the file `checkpoint`, on the CPU. Call it, and use them, inside `cpu_only`."""
+    plan = prepare(e, cpu_world(e), stored=True)
+    state = folder.snapshot(begin(plan), checkpoint)
+    if state is None:
+        raise BadInput(f"{folder.path} has no checkpoint yet; resume the run first")
+    return plan, state
+
+
+def trained_model(folder: RunFolder, e: Experiment, client: int | None, checkpoint: str,
+                  events: Iterable[Event]) -> nn.Module:
     """The global model, or a client's, from the file `checkpoint`; see `Run.model`."""
     needs_data = client is not None or e.own_models or any(getattr(part, "needs_rows", False) for part in parts_in(e))
     has_data = has_rows(e.task)
     # A user's model may be large, so it is loaded without trial batches and without the clients' state.
     if not needs_data and (not has_data or isinstance(e.net, TorchModule) and isinstance(e.task, Supervised)):
         return _without_data(folder, e, checkpoint)
-    world = world_of(e, pick_device("cpu"))
-    plan = prepare(e, world, stored=True)
-    state = folder.snapshot(begin(plan), checkpoint)
-    if state is None:
-        raise BadInput(f"{folder.path} has no checkpoint yet; resume the run first")
+    with cpu_only(events):
+        return _with_data(*restored(folder, e, checkpoint), client)
+
+
+def _with_data(plan: Plan, state: State, client: int | None) -> nn.Module:
+    e, world = plan.experiment, plan.world
     if client is not None and not 0 <= client < world.clients:
         raise BadInput(f"client = {client} is not a valid client ID: valid IDs are 0 to {world.clients - 1}")
     local_statistics = plan.local_buffers.width and not e.distribute.keeps_models

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from numbers import Integral, Real
 from typing import TYPE_CHECKING
 
-import torch
 from torch import nn
 
 from ...core.errors import BadInput
 from ...core.spec.part import parts_in
-from ...engine.build_world import world_of
+from ...core.user_code.cpu_only import cpu_only
+from ...engine.build_world import cpu_world
 from ...experiments.experiment import Experiment
 from ...parts.evaluate.writing import context_of, text_of
 from ...parts.net.generation import decodes, generated
@@ -58,12 +59,13 @@ def write(source: Run | Experiment | nn.Module, prompt: str | Messages = "", len
         raise BadInput(f"length = {length!r} is not allowed: expected an integer from 0 to {LONGEST:,}")
     if not (isinstance(temperature, Real) and 0 <= temperature <= 10):
         raise BadInput(f"temperature = {temperature!r} is not allowed: expected a number from 0 to 10")
-    net, context = _model(source)
-    if decodes(net):
-        return generated(net, prompt, length, temperature, seed)
-    if not isinstance(prompt, str):
-        raise BadInput("prompt is a conversation, which needs a causal Hugging Face model; pass a string")
-    return text_of(net, context, {}, prompt, length, temperature, seed)
+    with nullcontext() if isinstance(source, nn.Module) else cpu_only(getattr(source, "events", ())):
+        net, context = _model(source)
+        if decodes(net):
+            return generated(net, prompt, length, temperature, seed)
+        if not isinstance(prompt, str):
+            raise BadInput("prompt is a conversation, which needs a causal Hugging Face model; pass a string")
+        return text_of(net, context, {}, prompt, length, temperature, seed)
 
 
 def _model(source) -> tuple[nn.Module, int]:
@@ -80,7 +82,7 @@ def _model(source) -> tuple[nn.Module, int]:
         what = f"{type(source).__name__} with task = {task.name}" if task is not None else type(source).__name__
         raise BadInput(f"a {what} cannot generate text; pass a run or an experiment with task=austen or "
                        "net=hugging_face, or its model")
-    net = world_of(e, torch.device("cpu")).net if e is source else source.model()
+    net = cpu_world(e).net if e is source else source.model()
     if not on_austen:
         if (context := context_of(net)) is None:
             raise BadInput(f"task = {task.name} trains a classifier, which cannot generate text; use run.predict")

@@ -14,7 +14,7 @@ from ...core.messages import BUFFERS, UPDATE, Message, Protection
 from ...core.spec.part import parts_in
 from ...core.text import size
 from ...core.threads import one_thread
-from ...engine.build_world import pick_device, world_of
+from ...engine.build_world import cpu_world
 from ...engine.forecast import expected_bytes
 from ...engine.plan import begin, prepare
 from ...experiments.experiment import Experiment
@@ -147,7 +147,7 @@ def _uploaded(e: Experiment, events: Sequence[Event]) -> Counter[str] | None:
     """The bytes that clients sent, by kind: recorded, or else forecast. None for a run that recorded only totals."""
     if not events:
         with one_thread():
-            plan = prepare(e, world_of(e, pick_device("cpu")), stored=True)
+            plan = prepare(e, cpu_world(e), stored=True)
             return Counter({kind: round(total) for kind, total in expected_bytes(plan, begin(plan))[0].items()})
     sent = Counter[str]()
     for event in {event.round: event for event in events if isinstance(event, RoundEnded)}.values():
