@@ -150,7 +150,9 @@ def spot_check(source: DatasetSource, read: bool = True) -> str:
 
 
 def _spot_samples(source: DatasetSource) -> list[str]:
+    """Fingerprints of a few samples. Those of a TensorDataset are not needed: its tensors are hashed whole."""
     firsts = {id(reader.dataset): start for reader, start in zip(source.readers, source.starts, strict=False)}
-    indices = {*np.linspace(0, len(source) - 1, SPOT_CHECKS).astype(int), *firsts.values()}
+    indices = {i for i in (*np.linspace(0, len(source) - 1, SPOT_CHECKS).astype(int), *firsts.values())
+               if not source.readers[source.starts.searchsorted(i, "right") - 1].tensors}
     with seeded(0):
         return [fingerprint(tuple(tensors_in(source.batch(np.array([i]))))) for i in sorted(indices)]
