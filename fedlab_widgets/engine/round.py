@@ -21,6 +21,7 @@ import torch
 from torch import Tensor
 
 from ..core import large_tensors
+from ..core.data.read_ahead import loader_workers
 from ..core.errors import BadInput
 from ..core.events import Event, Failed, RoundEnded, Shown, Stopped, Warned
 from ..core.machine import free
@@ -190,7 +191,8 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
         with _determinism(plan):
             return work()
 
-    with ThreadPoolExecutor(1, "readings", stay_on_one_thread) as pool:
+    with (ThreadPoolExecutor(1, "readings", stay_on_one_thread) as pool,
+          loader_workers(plan.world.shards.x, e.task.batching.workers)):
         later: Future | None = None
         while state.round < e.rounds and not monitor.verdict:
             again, uploads, before, tables = None, list[Uploads](), state.round, None
