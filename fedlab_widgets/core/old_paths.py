@@ -53,6 +53,7 @@ _MOVED = {
     ("core", "core.user_code"):
         "client_state file_digest fingerprint model_head module_copy redefinitions signatures user_errors "
         "user_objects",
+    ("engine", "engine.workers"): "ray_payload:payload",
     ("parts.task", "parts.task.benchmarks"):
         "acs_income adult_all_columns austen austen_text client_samples downloadable fed_heart_disease "
         "generated_clients image_benchmarks medical opposed_communities points shakespeare shipped synthetic "

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import torch
@@ -22,6 +23,7 @@ from ..core.threads import idle_cores, stay_on_one_thread
 from ..core.types import Cohort, chunks_of
 from ..core.world import World
 from .chunk_size import default_chunk
+from .workers.crew import Crew
 
 if TYPE_CHECKING:
     from .plan import Plan
@@ -53,6 +55,7 @@ class Executor(ABC):
     chunk: int | None   # clients side by side
     plain = False       # whether it asks for plain PyTorch even where a faster path is verified
     trial = None        # deprecated
+    crew: Crew | None = None   # the worker processes of the run that it is settled for
 
     @abstractmethod
     def settled(self, world: World) -> Executor:
@@ -112,7 +115,7 @@ class Stacked(Executor):
         chunk: Number of clients trained at once. By default, it is chosen to fit the CPU cache.
         way: "fused" for explicit forward and backward passes (linear layers or a small `CharTransformer`), or "vmap"
             for any model that `torch.vmap` can batch. By default, the first that supports the model.
-        workers: Number of threads, each training one chunk. Defaults to one per core. Does not affect results.
+        workers: Number of chunks trained at once, as in `OneByOne`. Defaults to one per core. Does not affect results.
         trial: Deprecated and ignored.
 
     Raises:
@@ -127,6 +130,7 @@ class Stacked(Executor):
     way: str | None = None
     workers: int | None = None
     trial: Any = field(default=None, compare=False, repr=False)
+    crew: Crew | None = field(default=None, compare=False, repr=False, kw_only=True)
 
     def __post_init__(self):
         if self.trial is not None:
@@ -145,20 +149,22 @@ class Stacked(Executor):
         if self.way == "fused" and not fuses:
             raise BadInput(f"way = 'fused' does not support this model: {world.why}; omit it to use torch.vmap")
         chunk = self.chunk or default_chunk(world)
-        return Stacked(chunk, self.way or ("fused" if fuses else "vmap"), _workers(self.workers, world))
+        return Stacked(chunk, self.way or ("fused" if fuses else "vmap"), **_workers(self, world))
 
     def path(self, plan):
         return _without_stack(plan) if self.way == "vmap" else plan
 
     def map(self, work, cohort):
         # What fits one cache is not cut to give every core some: small steps wait for the interpreter, not for a core.
-        return in_order(work, [cohort[piece] for piece in chunks_of(len(cohort), self.chunk)], self.workers or 1)
+        chunks = [cohort[piece] for piece in chunks_of(len(cohort), self.chunk)]
+        here = partial(in_order, work, workers=self.workers or 1)
+        return self.crew.clients(work, chunks, here) if self.crew and self.workers != 1 else here(chunks)
 
     def smaller(self):
         return replace(self, chunk=max(self.chunk // 2, 1)) if self.chunk > 1 else None
 
     def describe(self):
-        return {"executor": "stacked", "path": self.way, "chunk": self.chunk, "workers": self.workers}
+        return {"executor": "stacked", "path": self.way, "chunk": self.chunk, **_described(self)}
 
 
 @dataclass(frozen=True)
@@ -166,7 +172,8 @@ class OneByOne(Executor):
     """Train each client separately, for models that do not gain from stacking.
 
     Args:
-        workers: Number of threads, each training one client. None means one per core.
+        workers: Number of clients trained at once. None means one per core. Training functions, lazy Datasets and
+            several GPUs use worker processes (with None, only in a run that is long enough); all else uses threads.
         plain: Use plain PyTorch throughout, without any fast path. This is the reference implementation, and the one to
             use for debugging.
 
@@ -180,12 +187,13 @@ class OneByOne(Executor):
 
     workers: int | None = 1
     plain: bool = False
+    crew: Crew | None = field(default=None, compare=False, repr=False, kw_only=True)
 
     __post_init__ = Stacked.__post_init__
     chunk, way = 1, None
 
     def settled(self, world):
-        return OneByOne(_workers(self.workers, world), self.plain or world.unoptimised or bool(world.stacking))
+        return OneByOne(plain=self.plain or world.unoptimised or bool(world.stacking), **_workers(self, world))
 
     def path(self, plan):
         plan = _without_stack(plan)
@@ -195,7 +203,7 @@ class OneByOne(Executor):
 
     def describe(self):
         path = "plain" if self.plain else "one net at a time"
-        return {"executor": "one by one", "path": path, "chunk": 1, "workers": self.workers}
+        return {"executor": "one by one", "path": path, "chunk": 1, **_described(self)}
 
 
 class Counted(Executor):
@@ -203,6 +211,7 @@ class Counted(Executor):
 
     def __init__(self, of: Executor, tell: Callable[[int, int], None]):
         self.of, self.tell, self.chunk, self.plain = of, tell, of.chunk, of.plain
+        self.crew = of.crew
 
     def settled(self, world: World) -> Executor:
         return Counted(self.of.settled(world), self.tell)
@@ -273,10 +282,14 @@ def in_order(work: Callable[[Any], Any], pieces: list, workers: int) -> Iterator
                 future.cancel()
 
 
-def _workers(wanted: int | None, world: World) -> int:
-    if wanted is not None or world.device.type != "cpu":
-        return wanted or 1
-    return processors()
+def _workers(executor: Stacked | OneByOne, world: World) -> dict[str, Any]:
+    count = executor.workers or (processors() if world.device.type == "cpu" else 1)
+    return {"workers": count, "crew": Crew(count, asked=executor.workers is not None)}
+
+
+def _described(executor: Stacked | OneByOne) -> dict[str, Any]:
+    automatic = executor.crew is not None and not executor.crew.asked
+    return {"workers": executor.workers, **({"automatic_workers": True} if automatic else {})}
 
 
 def _without_stack(plan: Plan) -> Plan:

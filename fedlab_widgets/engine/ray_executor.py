@@ -19,6 +19,9 @@ import os
 import platform
 import time
 from collections import deque
+from collections.abc import Iterator
+from concurrent.futures import Future
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import lru_cache, partial
 from uuid import uuid4
@@ -28,7 +31,7 @@ from torch import Tensor
 
 from ..core.errors import BadInput
 from ..core.threads import float32_products, stay_on_one_thread
-from ..core.types import Cohort, Interrupted, Memory, State, chunks_of
+from ..core.types import Interrupted, chunks_of
 from ..core.user_code.module_copy import move
 from ..core.version import __version__
 from ..core.world import World
@@ -36,7 +39,10 @@ from . import ray_connection
 from .chunk_size import CACHE
 from .executors import Executor, OneByOne, PlaceLost, Stacked, fitting
 from .plan import Plan
-from .ray_payload import pack, unpack
+from .workers import inside, pool
+from .workers.client_inputs import own_state, shared_state, with_own
+from .workers.payload import pack, unpack
+from .workers.shipment import StaysHere
 
 POLL = 0.05     # seconds between two looks at the stop flag
 LOOK = 0.25     # … and between two looks of a worker
@@ -46,7 +52,6 @@ ON_GPU = 1024   # the same where it has a GPU; what does not fit its memory is h
 AHEAD = 4       # tasks under way for each that the cluster can run: none waits for the next to be sent
 UNSTACKED = ("one by one", "plain")
 WAYS = ("fused", "vmap", *UNSTACKED)
-READ = ("local", "encode", "personalise", "distribute", "buffers")   # the state that clients always read
 
 
 @dataclass(frozen=True)
@@ -56,7 +61,7 @@ class Ray(Executor):
     This process must run on a node of the cluster (join with `ray start --address=HOST:PORT --num-cpus=0`), and all
     nodes need the same versions of fedlab-widgets and torch. Parts defined in a notebook cell are sent to the workers;
     parts defined in your own modules must be importable there. Results are bit-identical to `Stacked` with the same
-    `chunk` and `way` on the same kind of hardware.
+    `chunk` and `way` on the same kind of hardware. A sweep with enough runs gives each worker whole runs instead.
 
     Args:
         address: "HOST:PORT" of the head node. Defaults to RAY_ADDRESS, then to a cluster running on this machine, then
@@ -153,12 +158,12 @@ class Ray(Executor):
         try:
             if not self._put or self._put[0] is not plan:
                 self._put[:] = plan, uuid4().hex, ask(ray.put, self._packed(plan))
-            shared = ask(ray.put, pack((half, _shared(plan, state))))
+            shared = ask(ray.put, pack((half, shared_state(plan, state))))
             ahead = AHEAD * max(1, sum(self._fits(n) for n in ray_connection.nodes()))
             for piece in chunks_of(len(cohort), self.chunk):
                 some = cohort[piece]
                 waiting.append((ask(task.remote, _terms(), self.num_gpus > 0, *self._put[1:], shared,
-                                    pack(some), pack(_own(plan, state, some))), some.ids))
+                                    pack(some), pack(own_state(plan, state, some))), some.ids))
                 if len(waiting) > ahead:
                     yield oldest()
             while waiting:
@@ -184,6 +189,28 @@ class Ray(Executor):
     def describe(self):
         return {"executor": "ray", "path": self.way, "chunk": self.chunk, "address": self.address,
                 "num_cpus": self.num_cpus, "num_gpus": self.num_gpus}
+
+    def slots(self) -> int:
+        """Connect, and return how many tasks the cluster takes at a time."""
+        ray_connection.join(self.address)
+        return sum(self._fits(n) for n in ray_connection.nodes())
+
+    def local(self) -> Executor | None:
+        """The executor of a worker that trains a whole run; None for the default."""
+        return self._each if self.way or self.chunk else None
+
+    @contextmanager
+    def actors(self, count: int) -> Iterator[list[pool.Worker]]:
+        """Workers on the cluster that keep their state between tasks."""
+        workers: list[pool.Worker] = []
+        try:
+            workers.extend(_Actor(self) for _ in range(count))
+            yield workers
+        except ray_connection.Gone:
+            raise StaysHere("the Ray cluster became unavailable") from None
+        finally:
+            for worker in workers:
+                worker.kill()
 
     def _packed(self, plan: Plan) -> list:
         try:
@@ -230,6 +257,33 @@ class Ray(Executor):
                 f"available{self._otherwise()}")
 
 
+class _Actor(pool.Worker):
+    """A worker on a machine of the cluster."""
+
+    def __init__(self, cluster: Ray):
+        self._cluster = cluster
+        super().__init__("assigned by Ray" if cluster.num_gpus else None)
+
+    def _open(self) -> None:
+        claims = {"num_cpus": self._cluster.num_cpus, "num_gpus": self._cluster.num_gpus}
+        actor = ray_connection.ray_module().remote(_Server).options(**claims, scheduling_strategy="SPREAD")
+        self._actor = ray_connection.ask(actor.remote)
+
+    def _submit(self, *args) -> Future:
+        return ray_connection.ask(lambda: self._actor.serve.remote(_terms(), *args).future())
+
+    def done(self) -> bool:
+        if not ray_connection.nodes():
+            raise ray_connection.Gone
+        return super().done()
+
+    def kill(self) -> None:
+        with suppress(ray_connection.Gone):
+            ray_connection.ask(ray_connection.ray_module().kill, self._actor)
+
+    retire = kill   # another actor may be waiting for its resources
+
+
 @lru_cache
 def _task():
     """Made once: Ray sends a function to its workers each time it is made anew."""
@@ -242,43 +296,6 @@ def _terms() -> tuple[tuple[str, str], ...]:
             ("MKL_CBWR", os.environ.get("MKL_CBWR", "")), (PRODUCTS, float32_products()))
 
 
-def _read(plan: Plan, state: State) -> dict[str, Memory]:
-    """The state that clients read: that of their own slots, and what stages on clients ask for."""
-    found = {place: state.memory[place] for place in READ}
-    for stage in plan.pipeline.on_clients:
-        whole = state.memory.get(stage.place, Memory())
-        names = whole.own if stage.reads is None else [stage.prefix + name for name in stage.reads]
-        needed = Memory({name: whole.own[name] for name in names if name in whole.own}, whole.shared)
-        found[stage.place] = found.get(stage.place, Memory()) | needed
-    return found
-
-
-def _shared(plan: Plan, state: State) -> State:
-    """A state without clients' own rows and what only the server reads."""
-    return replace(state, own=None, memory={p: Memory({}, m.shared) for p, m in _read(plan, state).items()})
-
-
-def _own(plan: Plan, state: State, some: Cohort) -> tuple[Tensor | None, dict[str, dict[str, Tensor]]]:
-    """The own rows of some clients: those kept at home, and those of each memory."""
-    return (None if state.own is None else state.own.gather(some.ids),
-            {p: m.of(some.ids).own for p, m in _read(plan, state).items()})
-
-
-@dataclass(frozen=True)
-class Rows:
-    """A table of which only the rows [C, D] of clients ids [C], ascending, have come along."""
-
-    ids: Tensor
-    rows: Tensor
-
-    @property
-    def fill(self) -> Tensor:
-        return self.rows[0]
-
-    def gather(self, ids: Tensor) -> Tensor:
-        return self.rows[torch.searchsorted(self.ids, ids).to(self.rows.device)]
-
-
 # --- on a worker ----------------------------------------------------------------------------------------------------
 
 PRODUCTS = "float32 products"
@@ -286,8 +303,20 @@ _AT_HAND: dict[str, Plan] = {}   # the plan of the run that this worker works fo
 _LOOKED = [0.0]                  # when it last asked whether to stop
 
 
-def _train(terms, gpu, key, plan, shared, cohort, own):
-    """A task: what the clients of a chunk do."""
+class _Server:
+    def __init__(self):
+        os.environ.update(pool.ONE_CORE)
+        inside.start()
+
+    def serve(self, terms, *args):
+        try:
+            _agree(terms)
+        except BadInput as error:
+            return str(error)
+        return inside.serve(*args)
+
+
+def _agree(terms) -> None:
     for (name, here), (_, there) in zip(_terms(), terms, strict=True):
         if name == "MKL_CBWR" and here != there and not _AT_HAND:
             os.environ[name] = there   # read at the first product, which is still to come
@@ -296,6 +325,11 @@ def _train(terms, gpu, key, plan, shared, cohort, own):
         elif here != there:
             raise BadInput(f"this run uses {name} {there}, but {platform.node()} of the Ray cluster has "
                            f"{here or 'none'}; install the same version on every machine")
+
+
+def _train(terms, gpu, key, plan, shared, cohort, own):
+    """A task: what the clients of a chunk do."""
+    _agree(terms)
     stay_on_one_thread()
     device = torch.device("cuda", 0) if gpu else torch.device("cpu")
     if gpu and not torch.cuda.is_available():
@@ -305,10 +339,8 @@ def _train(terms, gpu, key, plan, shared, cohort, own):
         _AT_HAND.clear()
         whole = unpack(plan)
         _AT_HAND[key] = replace(whole, world=_on(whole.world, device))
-    (half, state), cohort, (kept, own) = unpack(shared, device), unpack(cohort), unpack(own, device)
-    state = replace(state, own=None if kept is None else Rows(cohort.ids, kept),
-                    memory={p: Memory({n: Rows(cohort.ids, r) for n, r in own[p].items()}, m.shared)
-                            for p, m in state.memory.items()})
+    (half, state), cohort = unpack(shared, device), unpack(cohort)
+    state = with_own(state, cohort, *unpack(own, device))
     return pack(half(_AT_HAND[key], state, partial(_asked_to_stop, key), cohort))
 
 

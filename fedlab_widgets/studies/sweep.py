@@ -26,11 +26,12 @@ from ..core.types import Stop, never
 from ..core.user_code.user_objects import UserObject, refreshed, runs_user_code
 from ..drawing.chart import Chart
 from ..drawing.spreadsheet import ENCODING
-from ..engine.executors import Executor
+from ..engine.executors import Executor, OneByOne
 from ..engine.plan import begin
 from ..experiments.experiment import Experiment
 from ..experiments.labels import method_label, path_label
 from ..runs.keywords import refuse_unknown
+from ..runs.parallel import Job, Runs
 from ..runs.quick_try import cut
 from ..runs.report.headline_metric import PERSONAL, headlines_of, personalises
 from ..runs.report.primary_metric import PrimaryMetric
@@ -39,6 +40,7 @@ from ..runs.run import Run
 from ..runs.session import folder_for, ready, record, reopened
 from ..runs.store.external_files import check_unchanged
 from ..runs.store.folder_lock import new_folder
+from ..runs.store.placement import resized
 from ..runs.store.run_folder import SPEC, RunFolder
 from ..runs.store.stale import holds, is_stale, with_stored_split
 from .compare import Comparison
@@ -228,10 +230,11 @@ class Grid:
     executor: Executor | None = None
     device: str | None = None
     metric: PrimaryMetric = PrimaryMetric()
+    workers: int | None = None
 
     @classmethod
     def of(cls, experiment: Experiment, axes: Mapping[str, Any], seeds: int = 3, out: str | Path | None = None,
-           executor: Executor | None = None, device: str | None = None) -> Grid:
+           executor: Executor | None = None, device: str | None = None, workers: int | None = None) -> Grid:
         """Arguments and errors as in `sweep`."""
         if not isinstance(experiment, Experiment):
             raise BadInput(f"experiment = {experiment!r:.60} is not an Experiment; use fl.Experiment() or "
@@ -244,6 +247,7 @@ class Grid:
                            "their number with seeds=")
         if not isinstance(seeds, int) or not 1 <= seeds <= 1000:
             raise BadInput(f"seeds = {seeds!r} is not allowed: expected an integer from 1 to 1000")
+        resized(executor or OneByOne(), workers, None)   # refuses an invalid number, and any for a cluster
         axes, experiment = {path: _named(path, values) for path, values in axes.items()}, cut(experiment)
         many = seeds * math.prod(map(len, axes.values()))
         if many > MOST:
@@ -268,7 +272,7 @@ class Grid:
             warnings.warn(text, stacklevel=3)
         return cls(experiment, {path: tuple(values) for path, values in axes.items()},
                    tuple(range(experiment.seed, experiment.seed + seeds)), cells, folder_for(experiment, out),
-                   executor, device, metrics[0])
+                   executor, device, metrics[0], workers)
 
     def reserved(self) -> Grid:
         """The same sweep in a new folder, which no sweep that starts at the same time can get."""
@@ -315,7 +319,14 @@ class Grid:
             raise BadInput(f"{folder} contains a different experiment than this sweep's; choose another folder for out")
         return found if found.status in KEEP else None
 
-    def events(self, names: tuple[str, ...], seed: int, stop: Stop = never) -> Iterator[Event]:
+    def train(self, runs: Iterable[tuple[tuple[str, ...], int]], here: Callable[[Job, int | None], None],
+              on_event: Callable[[Job, Event | None], None], stop: Stop = never) -> None:
+        """Train these runs, several at once where that is asked for or pays. A job's `name` is its (names, seed)."""
+        jobs = [Job((names, seed), self.folder(names, seed), self.cells[names], seed) for names, seed in runs]
+        Runs(here, on_event, self.executor, self.device, self.workers, stop=stop).train(jobs)
+
+    def events(self, names: tuple[str, ...], seed: int, stop: Stop = never,
+               workers: int | None = None) -> Iterator[Event]:
         """The events of a run as it goes, from the start or from where it was cut off; it is recorded in its folder.
 
         Warnings are events here: `warnings` belongs to the whole process, and a panel trains on a thread.
@@ -325,9 +336,9 @@ class Grid:
         known = folder.events()
         if known:
             check_unchanged(folder.path, e, strict=True)
-            plan, state, executor = reopened(folder, known, self.executor, self.device, experiment=e)
+            plan, state, executor = reopened(folder, known, self.executor, self.device, workers, experiment=e)
         else:
-            plan, executor = ready(e, self.executor, self.device)
+            plan, executor = ready(e, self.executor, self.device, workers)
             state = begin(plan)
         yield from record(folder, plan, state, executor, stop, known)
 
@@ -355,7 +366,8 @@ class Grid:
 
 def sweep(experiment: Experiment, axes: Mapping[str, Any], seeds: int = 3, out: str | Path | None = None,
           executor: Executor | None = None, device: str | None = None, *,
-          read: Read | None = None, progress: bool | None = None, **unknown: Never) -> Sweep:
+          read: Read | None = None, progress: bool | None = None, workers: int | None = None,
+          **unknown: Never) -> Sweep:
     """Run an experiment with every combination of changes, each with seeds seed, seed + 1, …
 
     Args:
@@ -368,6 +380,9 @@ def sweep(experiment: Experiment, axes: Mapping[str, Any], seeds: int = 3, out: 
             whose code was edited since are trained again, in new folders.
         read: Returns further metrics of a finished run, which become columns.
         progress: Draw a bar with the time left; by default in a terminal or notebook.
+        workers: The number of runs that train at once, each in a process of its own, with the same results. By
+            default one per core, once the first runs show that this pays. On GPUs they take turns over the cards
+            from `device` upwards.
 
     Returns:
         A `Sweep`. Its `data` counts each run's warnings in `notes` and says in `reason` why a run failed.
@@ -383,17 +398,25 @@ def sweep(experiment: Experiment, axes: Mapping[str, Any], seeds: int = 3, out: 
     (('mean', 'median'), 8, {'finished'})
     """
     refuse_unknown(sweep, unknown)
-    grid = Grid.of(experiment, axes, seeds, out, executor, device)
+    grid = Grid.of(experiment, axes, seeds, out, executor, device, workers)
     grid, rows = grid.reserved() if out is None else grid, []
     with _bar(experiment.name, len(grid.runs), progress) as done:
-        for names, seed in grid.runs:
-            its = grid.ended(names, seed)
-            if its is None:
-                for _ in grid.events(names, seed):
-                    pass
-                its = Run(grid.folder(names, seed))
-            rows.append(grid.row(names, seed, its, read))
+        def add(names: tuple[str, ...], seed: int) -> None:
+            rows.append(grid.row(names, seed, Run(grid.folder(names, seed)), read))
             done(f"{' with '.join(names)}, seed {seed}")
+
+        def here(job: Job, workers: int | None) -> None:
+            for _ in grid.events(*job.name, workers=workers):
+                pass
+            add(*job.name)
+
+        missing = []
+        for run in grid.runs:
+            if grid.ended(*run):
+                add(*run)
+            else:
+                missing.append(run)
+        grid.train(missing, here, lambda job, event: add(*job.name) if event is None else None)
     return grid.found(rows)
 
 

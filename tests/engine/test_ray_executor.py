@@ -305,8 +305,8 @@ def test_only_the_rows_of_the_chunk_travel(some):
     table.scatter(torch.arange(400), torch.ones(400, width))
     cohort = e.schedule.next(plan.world, state)[0][slice(0, 3)]
     sizes = lambda value: sum(a.nbytes for a in ray_payload.pack(value)[1:])  # noqa: E731
-    assert sizes(cluster_module._own(plan, state, cohort)) == 3 * width * 4
-    assert sizes(cluster_module._shared(plan, state)) == state.model.nbytes + width * 4   # the model and the shared c
+    assert sizes(cluster_module.own_state(plan, state, cohort)) == 3 * width * 4
+    assert sizes(cluster_module.shared_state(plan, state)) == state.model.nbytes + width * 4   # the model and c
 
 
 # --- stop, resume ---------------------------------------------------------------------------------------------------

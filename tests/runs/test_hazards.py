@@ -5,6 +5,7 @@ import contextlib
 import ctypes
 import os
 import pickle
+import re
 import shutil
 import sys
 import tempfile
@@ -31,14 +32,16 @@ CALLS = {"torch.load", "np.load", "numpy.load", "pd.read_pickle", "pandas.read_p
 def test_the_package_knows_no_pickle():
     assert pickles("import pickle") and pickles("from joblib import load") and pickles("x = torch.load(path)")
     assert pickles("np.load(f, allow_pickle=True)") and not pickles("'no pickle'; safetensors.torch.load(raw)")
-    # Between a run and its own Ray workers, who speak nothing else; never to or from a file.
+    # Between a run and its own workers, who speak nothing else; never to or from a file.
     sources = {path.relative_to(PACKAGE).as_posix(): path.read_text("utf-8") for path in PACKAGE.rglob("*.py")}
     assert {name: found for name, text in sources.items() if (found := pickles(text))} == {
-        "engine/ray_payload.py": ["pickle"], "parts/task/benchmarks/downloadable.py": ["np.load"]}
+        "engine/workers/payload.py": ["pickle", "cloudpickle"], "engine/workers/shipment.py": ["cloudpickle"],
+        "engine/workers/pool.py": ["joblib.externals.loky"], "engine/workers/inside.py": ["joblib.externals.loky"],
+        "core/data/read_ahead.py": ["joblib.externals.loky"], "parts/task/benchmarks/downloadable.py": ["np.load"]}
     cache = sources["parts/task/benchmarks/downloadable.py"]   # reads plain arrays
     assert cache.count("np.load(") == cache.count("np.load(self.path, allow_pickle=False)") == 1
-    assert {name for name, text in sources.items() if "from .ray_payload import" in text} == {
-        "engine/ray_executor.py"}
+    assert {name for name, text in sources.items() if re.search(r"payload import.*unpack", text)} == {
+        "engine/ray_executor.py", "engine/workers/inside.py", "engine/workers/pool.py"}
 
 
 def pickles(source):

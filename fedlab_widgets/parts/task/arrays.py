@@ -7,7 +7,7 @@ import dataclasses
 import hashlib
 import warnings
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any
 from weakref import WeakValueDictionary, finalize
@@ -275,6 +275,12 @@ def rows_of(task: Arrays) -> dict[str, np.ndarray]:
         raise BadInput(f"task = {task.title!r}: the data with fingerprint {task.sha256[:12]}… are not loaded; call "
                        f"{task.made_by} first")
     return _ROWS[task.sha256]
+
+
+def rows_behind(parts: Iterable[object]) -> list[tuple[Arrays, dict[str, np.ndarray]]]:
+    """The arguments of `put_rows` that another process needs for these parts."""
+    tasks = {task.sha256: task for task in parts if isinstance(task, Arrays)}
+    return [(task, dict(rows_of(task))) for task in tasks.values()]
 
 
 def schema_of(task: Arrays) -> dict | None:

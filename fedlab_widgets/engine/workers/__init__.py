@@ -1,0 +1,1 @@
+"""Worker processes, for the clients of a run and for whole runs."""

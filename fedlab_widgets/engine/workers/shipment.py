@@ -1,0 +1,137 @@
+"""What a worker receives: the user's code and data once, and the settings of this process."""
+
+from __future__ import annotations
+
+import copyreg
+import logging
+import mmap
+import os
+import sys
+import threading
+import zlib
+from collections.abc import Sequence
+from contextlib import ExitStack
+from types import FunctionType, ModuleType
+from typing import Any
+from uuid import uuid4
+
+import cloudpickle
+import numpy as np
+import torch
+
+from ...core.user_code.fingerprint import _names, is_user_code
+from .payload import Packed, pack
+
+# Libraries whose effects would stay in the worker.
+LOCAL_LIBRARIES = ("IPython", "ipywidgets", "matplotlib", "mlflow", "wandb")
+BLOCK = 4096   # bytes
+_REGISTRY = threading.Lock()   # cloudpickle has one list of the modules that it packs by value
+
+
+class StaysHere(Exception):
+    """Work cannot be done in a worker process. The message says why."""
+
+
+class Shipment:
+    """Objects that later tasks refer to. Those in `watched` are the user's, and a task must not change them."""
+
+    def __init__(self, watched: Sequence[Any], others: Sequence[Any]):
+        self.key, self.watched, self.known = uuid4().hex, watched, [*watched, *others]
+        self.packed = pack_code((watched, self.known))
+        self.size = sum(map(len, self.packed))
+        self._checksum = checksum(watched)
+
+    def outdated(self) -> bool:
+        """Whether this process has changed something since, for example in `on_round` or in another cell."""
+        return self._checksum != checksum(self.watched)
+
+
+def pack_code(value: Any, known: Sequence[Any] = ()) -> Packed:
+    """`pack`, with the user's own modules by value: their files may differ from what this process has imported."""
+    def reduce(thing: Any) -> Any:
+        if isinstance(thing, np.memmap):
+            return _reopened(thing)
+        if not isinstance(thing, (type, FunctionType, ModuleType)):
+            return None
+        name = thing.__name__ if isinstance(thing, ModuleType) else thing.__module__ or "builtins"
+        if name.partition(".")[0] in LOCAL_LIBRARIES:
+            raise StaysHere(f"your code uses {name}")
+        if is_user_module(name) and name not in cloudpickle.list_registry_pickle_by_value():
+            cloudpickle.register_pickle_by_value(sys.modules[name])
+            undo.callback(cloudpickle.unregister_pickle_by_value, sys.modules[name])
+        if isinstance(thing, type) and is_user_code(name):
+            copyreg._slotnames(thing)   # type: ignore[attr-defined]  # else the first copy of an instance adds it
+        elif isinstance(thing, FunctionType) and is_user_code(name) and _hashes(thing):
+            raise StaysHere(f"{thing.__qualname__} calls hash(), whose values differ between processes")
+        return None
+
+    with _REGISTRY, ExitStack() as undo:
+        try:
+            return pack(value, known, reduce)
+        except StaysHere:
+            raise
+        except Exception as error:   # noqa: BLE001  (whatever the user's objects hold)
+            raise StaysHere(f"your code or data cannot be pickled ({type(error).__name__}: {error})") from None
+
+
+def checksum(value: Any) -> int:
+    """A number that changes with anything reachable from a value, such as globals, closures and attributes."""
+    found = 0
+    for i, array in enumerate(pack_code(value)):
+        # Sums of blocks are ten times as fast as a CRC of the data, and still notice a shuffle.
+        whole = len(array) // BLOCK * BLOCK if i and len(array) > 256 * BLOCK else 0
+        sums = array[:whole].view(np.uint64).reshape(-1, BLOCK // 8).sum(1)
+        found = zlib.crc32(array[whole:].data, zlib.crc32(sums.data, found))
+    return found
+
+
+def is_user_module(name: str) -> bool:
+    """Whether a module was imported from one of the user's own files."""
+    return name != "__main__" and is_user_code(name) and bool(getattr(sys.modules.get(name), "__file__", None))
+
+
+def _hashes(function: FunctionType) -> bool:
+    return (function.__name__ != "__hash__" and not os.environ.get("PYTHONHASHSEED", "").isdigit()
+            and "hash" in _names(function.__code__, "LOAD_GLOBAL"))
+
+
+def _reopened(array: np.memmap) -> Any:
+    if array.mode != "r" or not isinstance(array.base, mmap.mmap):
+        raise StaysHere("your data include a memory-mapped array that is writable or a slice")
+    return np.memmap, (array.filename, array.dtype, "r", array.offset, array.shape, "CF"[np.isfortran(array)])
+
+
+def _switches() -> list[tuple[Any, str]]:
+    cudnn, matmul = torch.backends.cudnn, torch.backends.cuda.matmul
+    owners = (matmul, getattr(cudnn, "conv", None), getattr(cudnn, "rnn", None))
+    precision = [(owner, "fp32_precision") for owner in owners if hasattr(owner, "fp32_precision")]   # since torch 2.9
+    return [(cudnn, "enabled"), (cudnn, "benchmark"), (cudnn, "deterministic"), (torch.backends.mkldnn, "enabled"),
+            *(precision or [(matmul, "allow_tf32"), (cudnn, "allow_tf32")])]
+
+
+def process_settings() -> dict[str, Any]:
+    """What a new process would not have in common with this one."""
+    loggers = [logging.root, *logging.root.manager.loggerDict.copy().values()]
+    return {"folder": os.getcwd(), "path": list(sys.path), "environment": dict(os.environ),
+            "dtype": torch.get_default_dtype(), "switches": [getattr(*switch) for switch in _switches()],
+            "deterministic": (torch.are_deterministic_algorithms_enabled(),
+                              torch.is_deterministic_algorithms_warn_only_enabled()),
+            "levels": {log.name: log.level for log in loggers if isinstance(log, logging.Logger) and log.level}}
+
+
+def adopt(settings: dict[str, Any], own: dict[str, str] | None) -> None:
+    """In a worker: take over the sender's settings. `own` are its environment variables; None on another machine."""
+    if own is not None:
+        os.chdir(settings["folder"])
+        sys.path[:] = settings["path"]
+        os.environ.clear()
+        os.environ.update(settings["environment"] | own)
+    torch.set_default_dtype(settings["dtype"])
+    for switch, value in zip(_switches(), settings["switches"], strict=True):
+        if getattr(*switch) != value:
+            setattr(*switch, value)
+    strict, warn_only = settings["deterministic"]
+    if strict or torch.are_deterministic_algorithms_enabled():   # the call imports the compiler, which takes seconds
+        torch.use_deterministic_algorithms(strict, warn_only=warn_only)
+    for name, level in settings["levels"].items():
+        logging.getLogger(name).setLevel(level)

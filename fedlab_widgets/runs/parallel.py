@@ -1,0 +1,223 @@
+"""Several runs at once, in worker processes or on a Ray cluster.
+
+A worker trains in a scratch folder and hands its files over at every checkpoint. Only this process writes the real
+folder, so it can always resume a run itself: after a side effect, an error or the death of a worker.
+"""
+
+from __future__ import annotations
+
+import shutil
+import tempfile
+import time
+import warnings
+from collections import deque
+from collections.abc import Callable, Generator, Sequence
+from contextlib import ExitStack, closing, suppress
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import psutil
+
+from ..core.errors import DiskProblem
+from ..core.events import Event, Failed, RoundEnded, Stopped
+from ..core.layout import Layout
+from ..core.machine import processors
+from ..core.spec.part import parts_in
+from ..core.types import State, Stop, never
+from ..core.user_code.user_objects import runs_user_code
+from ..engine.build_world import _rows, forget_worlds, pick_device
+from ..engine.executors import Executor
+from ..engine.ray_executor import Ray
+from ..engine.workers import inside, pool
+from ..engine.workers.shipment import Shipment, StaysHere
+from ..experiments.experiment import Experiment
+from ..parts.task import arrays
+from .session import record, reopened
+from .store.external_files import check_unchanged
+from .store.placement import last_settings
+from .store.run_folder import BEST, EVENTS, INITIAL, SNAPSHOT, RunFolder
+
+SLICE = 0.25   # seconds that a worker trains before it reports
+FILES = (INITIAL, EVENTS, BEST, SNAPSHOT)   # a snapshot must follow its events
+
+
+class Job(NamedTuple):
+    """A run of `base` with another seed. Its folder need not exist yet."""
+
+    name: Any
+    path: Path
+    base: Experiment
+    seed: int
+
+    @property
+    def experiment(self) -> Experiment:
+        return self.base.model_copy(update={"seed": self.seed})
+
+    def folder(self) -> RunFolder:
+        return RunFolder.open(self.path) if self.path.exists() else RunFolder.create(self.path, self.experiment)
+
+
+@dataclass
+class Runs:
+    """Trains jobs in workers where that is asked for or pays, and otherwise one after the other.
+
+    Attributes:
+        here: Trains or resumes a job in this process, with so many workers for its clients.
+        on_event: Receives the events of the jobs in workers, and None once such a job has ended.
+        executor: As in `fl.run`, like the other attributes.
+    """
+
+    here: Callable[[Job, int | None], None]
+    on_event: Callable[[Job, Event | None], None]
+    executor: Executor | None = None
+    device: str | None = None
+    workers: int | None = None
+    chunk: int | None = None
+    stop: Stop = never
+
+    def train(self, jobs: Sequence[Job]) -> None:
+        waiting, workers = deque(jobs), self.workers
+        cluster = self.executor if isinstance(self.executor, Ray) else None
+        count = cluster.slots() if cluster else workers or processors()
+        wanted = bool(cluster or workers)
+        may = wanted or not getattr(self.executor, "workers", None) and pick_device(self.device).type == "cpu"
+        while waiting:
+            # With few runs and many workers, it is better to spread the clients of each run.
+            if may and wanted and count > 1 and len(waiting) >= max(2, count / 2):
+                may = False
+                try:
+                    self._spread(waiting, min(count, len(waiting)), cluster)
+                except StaysHere as why:
+                    if cluster or workers:
+                        warnings.warn(f"the remaining runs are trained one after the other, because {why}. Results are "
+                                      "not affected", stacklevel=3)
+                    workers = None
+                continue
+            job, began = waiting.popleft(), pool.clock()
+            self.here(job, workers)
+            wall, cpu = (now - then for now, then in zip(pool.clock(), began, strict=True))
+            # The first run also imports libraries and loads the data. Built-in parts already use several cores.
+            saved = pool.saving(wall, cpu, min(count, len(waiting) or 1)) - 2.0 * (job is jobs[0])
+            least = pool.PAYS * (1 if runs_user_code(*parts_in(job.base)) else 4)
+            wanted = wanted or saved * len(waiting) > least
+
+    def _spread(self, waiting: deque[Job], count: int, cluster: Ray | None) -> None:
+        """Train the jobs and remove them, until `stop`. Raises StaysHere, with the unfinished ones still waiting."""
+        device = pick_device("cpu" if cluster else self.device)
+        bases = [*{id(job.base): job.base for job in waiting}.values()]
+        rows = arrays.rows_behind(part for base in bases for part in parts_in(base))
+        shipment = Shipment([base for base in bases if runs_user_code(*parts_in(base))],
+                            [*bases, *(array for _, named in rows for array in named.values())])
+        each = max(pool.BASE, psutil.Process().memory_info().rss) + 3 * shipment.size
+        begin = partial(_begin, shipment.key, rows, cluster.local() if cluster else self.executor, self.chunk)
+        unsent, reason, shown = deque(waiting), "interrupted", dict[str, dict]()
+        active: dict[pool.Worker, tuple[Job, RunFolder, ExitStack]] = {}
+        with cluster.actors(count) if cluster else pool.borrowed(count, device, each) as workers:
+            try:
+                while unsent or active:
+                    if self.stop():
+                        reason = "stopped"
+                        for job, *_ in active.values():
+                            waiting.remove(job)
+                        return
+                    for worker in [worker for worker in workers if worker not in active][:len(unsent)]:
+                        job, lock = unsent.popleft(), ExitStack()
+                        folder = job.folder()
+                        lock.enter_context(folder.writing())
+                        active[worker] = job, folder, lock
+                        check_unchanged(folder.path, job.base, strict=True)
+                        worker.begin(shipment, partial(begin, job, _files(folder), worker.device(device)), device)
+                    for worker in pool.finished(active):
+                        job, folder, lock = active[worker]
+                        if (reply := worker.result()) is None:
+                            continue
+                        events, files, output, ended = reply
+                        if not ended:
+                            worker.begin(shipment, _advance, device)
+                        for name, content in files.items():
+                            folder.write(name, [content])
+                        pool.replay(output, shown)
+                        for event in events:
+                            self.on_event(job, event)
+                        if ended:
+                            active.pop(worker)[2].close()
+                            waiting.remove(job)
+                            self.on_event(job, None)
+                            if not unsent:
+                                worker.retire()
+            finally:
+                for _, folder, lock in active.values():
+                    with lock, suppress(DiskProblem):
+                        known = folder.events()
+                        if reason == "stopped" or known and not isinstance(known[-1], (Stopped, Failed)):
+                            done = max((event.round for event in known if isinstance(event, RoundEnded)), default=0)
+                            folder.record(Stopped(done, reason))
+
+
+def _files(folder: RunFolder, names: Sequence[str] = FILES) -> dict[str, bytes]:
+    return {name: (folder.path / name).read_bytes() for name in names if (folder.path / name).is_file()}
+
+
+# --- in a worker ----------------------------------------------------------------------------------------------------
+
+
+class _Scratch(RunFolder):
+    """A copy of a run's folder, with the files and the output that are ready to be handed over."""
+
+    def __init__(self, files: dict[str, bytes]):
+        super().__init__(Path(tempfile.mkdtemp(dir=inside.HERE.scratch)))
+        self.files, self.output = dict[str, bytes](), inside.Output()
+        for name, content in files.items():
+            (self.path / name).write_bytes(content)
+
+    def keep(self, state: State, layout: Layout, name: str = SNAPSHOT) -> None:
+        super().keep(state, layout, name)
+        if name == SNAPSHOT:
+            self.release(FILES)
+
+    def release(self, names: Sequence[str]) -> None:
+        self.output += inside.verified()
+        self.files |= _files(self, names)
+
+    def handed_over(self) -> tuple[dict[str, bytes], inside.Output]:
+        ready, self.files, self.output = (self.files, self.output), {}, []
+        return ready
+
+
+def _begin(key: str, rows: list, executor: Executor | None, chunk: int | None, job: Job, files: dict[str, bytes],
+           device: str) -> tuple:
+    if inside.HERE.kept.get("key") != key:   # cached data refer to the user's objects of an earlier shipment
+        forget_worlds()
+        _rows.cache_clear()
+    held = [arrays.put_rows(*pair) or arrays.rows_of(pair[0]) for pair in rows]
+    inside.HERE.kept = {"key": key, "rows": held, "run": _slices(_Scratch(files), job, executor, device, chunk)}
+    return _advance()
+
+
+def _advance() -> tuple:
+    return next(inside.HERE.kept["run"])
+
+
+def _slices(folder: _Scratch, job: Job, executor: Executor | None, device: str,
+            chunk: int | None) -> Generator[tuple, None, None]:
+    """New events, files, output and whether the run has ended, every `SLICE` seconds."""
+    events, began = [], time.monotonic()
+    try:
+        known = folder.events()
+        # None is one worker here too, but a later resume may then use more.
+        workers = 1 if executor or last_settings(known).get("workers", 1) > 1 else None
+        resumed = reopened(folder, known, executor, device, workers, chunk, True, job.experiment)
+        with closing(record(folder, *resumed, never, known)) as recorded:
+            for event in recorded:
+                events.append(event)
+                if time.monotonic() - began > SLICE and not isinstance(event, (Stopped, Failed)):
+                    yield events, *folder.handed_over(), False
+                    events, began = [], time.monotonic()
+        if isinstance(events[-1], Failed) and events[-1].text.startswith("out of memory"):
+            raise StaysHere("a worker ran out of memory")
+        folder.release([INITIAL, EVENTS, BEST])
+    finally:
+        shutil.rmtree(folder.path, ignore_errors=True)
+    yield events, *folder.handed_over(), True
