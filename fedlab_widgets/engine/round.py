@@ -204,7 +204,7 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
                     state, events = attempt(lambda: run_round(plan, state, executor, stop, collect), first)   # noqa: B023
                 if plan.read_after(state.round):   # before the round is announced, as it can still be cancelled
                     with _after_commit(), located(state.round, stage="during evaluation"):
-                        tables = attempt(lambda: measure(plan, state), first)   # noqa: B023
+                        tables = attempt(lambda: measure(plan, state, executor.crew and executor.crew.blocks), first)   # noqa: B023
             except TooBig as short:
                 executor, again = short.smaller, Warned(state.round + 1, str(short), short.smaller.chunk)
             except (Interrupted, FloatingPointError) as end:

@@ -31,6 +31,7 @@ from .export.trained_model import trained_model
 from .keywords import refuse_unknown
 from .privacy.privacy_corrections import warn_if_epsilon_was_wrong
 from .quick_try import cut
+from .replicates import run_seeds
 from .session import folder_for, ready, reopened
 from .stepping import OnRound, check_callback, run_to_end
 from .store.about import About
@@ -678,7 +679,8 @@ def run(experiment: Experiment, out: str | Path | None = None, executor: Executo
         stop: A function that is polled between chunks of clients and every few steps. Returning True stops the run.
         by: The author, for `fl.collect`. By default the name given to `fl.student`, or else the environment variable
             FEDLAB_BY. It does not affect results.
-        workers: The number of training threads, overriding the executor's.
+        workers: The number of clients, or of seeds, that train at once, overriding the executor's. Seeds, training
+            functions, lazy Datasets and several GPUs then use worker processes; by default only a long run does.
         chunk: The number of clients that each worker trains together, overriding the executor's.
         on_round: Called with a `RoundResult` after each round. Returning True stops the run.
 
@@ -712,11 +714,11 @@ def run(experiment: Experiment, out: str | Path | None = None, executor: Executo
         base = new_folder(base, numbered=out is None)
         folders = [RunFolder.create(base / f"seed-{e.seed}", e, by) for e in each]   # so a resume knows what is due
     try:
-        for folder, e in zip(folders, each, strict=True):
-            if e.seed != experiment.seed:
-                del plan   # a GPU holds one seed's data at a time
-                plan, settled = ready(e, executor, device, workers, chunk)
-            run_to_end(folder, plan, begin(plan), settled, stop, progress, [], on_round)
+        if seeds == 1:
+            run_to_end(folders[0], plan, begin(plan), settled, stop, progress, [], on_round)
+        else:
+            del plan   # a GPU holds one seed's data at a time
+            run_seeds(folders, each, executor, device, workers, chunk, stop, progress, on_round)
     except KeyboardInterrupt as interrupt:
         interrupt.add_note(f"completed rounds are saved; continue with fedlab resume {base}")
         raise
