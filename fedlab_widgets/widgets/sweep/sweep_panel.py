@@ -73,6 +73,7 @@ class SweepPanel(w.VBox):
         out: The folder for the runs. Without it, rerunning the cell in the same kernel resumes in the same folder.
         executor: The executor, as in `fl.run`.
         device: The device, as in `fl.run`.
+        workers: The number of runs that train at once, as in `fl.sweep`.
 
     Example:
         >>> import fedlab_widgets as fl
@@ -80,8 +81,9 @@ class SweepPanel(w.VBox):
     """
 
     def __init__(self, experiment: Experiment, changes: Mapping[str, Any], seeds: int = 3,
-                 out: str | Path | None = None, *, executor: Executor | None = None, device: str | None = None):
-        grid = Grid.of(experiment, changes, seeds, out, executor, device)
+                 out: str | Path | None = None, *, executor: Executor | None = None, device: str | None = None,
+                 workers: int | None = None):
+        grid = Grid.of(experiment, changes, seeds, out, executor, device, workers)
         before = _former(grid, out)
         if before is not None and out is None:
             grid = replace(grid, path=before.grid.path)

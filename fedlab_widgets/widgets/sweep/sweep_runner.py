@@ -8,7 +8,8 @@ import traceback
 from collections.abc import Iterator
 
 from ...core.errors import BadInput
-from ...core.events import RoundEnded, Stopped
+from ...core.events import Event, RoundEnded, Stopped
+from ...runs import parallel
 from ...runs.run import Run
 from ...studies.sweep import Grid, Read
 from ..runs.runner import AT_WORK, Phase
@@ -17,7 +18,7 @@ Job = tuple[tuple[str, ...], int]   # the names of a cell, and a seed
 
 
 class SweepRunner:
-    """The runs of a `Grid`, one after the other. `rows` grows as they end, `now` is the one at work and its round.
+    """The runs of a `Grid`. `rows` grows as they end, `now` is the oldest one at work and its round.
 
     What is in the folder already is read first, on `look`; a run that was stopped in the middle goes on at the next
     `start`. read: as in `sweep`. after: a runner of the same folder that was told to stop, and is waited for.
@@ -28,13 +29,13 @@ class SweepRunner:
         self.phase = Phase.IDLE
         self.rows: dict[Job, dict] = {}
         self.now: tuple[Job, int] | None = None
-        self.trained, self.share = 0, 0.0   # runs of this sitting, and how much of the one at work is done
+        self.trained, self.share = 0, 0.0   # runs of this sitting, and how much of those at work is done
         self.problem = ""                   # what ended it, in words
         self.details = ""                   # the traceback, for who asks
         self.thread: threading.Thread | None = None
         self._lock = threading.Lock()
         self._stop = self._train = False
-        self._began = 0.0
+        self._began, self._rounds = 0.0, dict[Job, int]()   # of the runs at work
 
     def look(self) -> bool:
         """Read the runs that are there already, and train none."""
@@ -83,7 +84,8 @@ class SweepRunner:
                 if its is not None:
                     self.rows[job] = self.grid.row(*job, its, self.read)
             if self._turn(Phase.IDLE) is Phase.RUNNING:
-                self._one_by_one()
+                self.trained, self._began, self._rounds = 0, time.monotonic(), {}
+                self.grid.train(self._missing(), self._here, self._note, lambda: self._stop)
                 self._turn(Phase.STOPPED)
         except Exception as error:   # noqa: BLE001  (nobody sees what a thread raises)
             self.details = traceback.format_exc()
@@ -110,26 +112,27 @@ class SweepRunner:
             if job not in self.rows:
                 yield job
 
-    def _one_by_one(self) -> None:
-        self.trained, self._began = 0, time.monotonic()
-        for job in self._missing():
-            its = self._one(job)
-            if its is None:
-                return
-            self.rows[job] = self.grid.row(*job, its, self.read)
-            self.trained, self.share = self.trained + 1, 0.0
+    def _note(self, job: parallel.Job, event: Event | None) -> None:
+        """Follow a run's progress. None is its end."""
+        if event is None:
+            self.rows[job.name] = self.grid.row(*job.name, Run(job.path), self.read)
+            self._rounds.pop(job.name, None)
+            self.trained += 1
+        elif isinstance(event, RoundEnded):
+            self._rounds[job.name] = event.round
+        self.now = next(iter(self._rounds.items()), None)
+        self.share = sum(done / self.grid.cells[names].rounds for (names, _), done in self._rounds.items())
 
-    def _one(self, job: Job) -> Run | None:
-        """The run of a job once it has ended; None when it was stopped. One that fails has ended, whatever it raised:
-        the next may work."""
-        self.now, last = (job, 0), None
+    def _here(self, job: parallel.Job, workers: int | None) -> None:
+        """Train a run in this thread. One that fails has ended, whatever it raised: the next may work."""
+        if self._stop:
+            return
+        self._rounds, self.now, last = {job.name: 0}, (job.name, 0), None
         try:
-            for last in self.grid.events(*job, lambda: self._stop):
-                if isinstance(last, RoundEnded):
-                    self.now, self.share = (job, last.round), last.round / self.grid.cells[job[0]].rounds
+            for last in self.grid.events(*job.name, lambda: self._stop, workers):
+                self._note(job, last)
         except Exception:
-            folder = self.grid.folder(*job)
-            if not folder.exists() or Run(folder).status != "failed":   # it never began, or could not be recorded
+            if not job.path.exists() or Run(job.path).status != "failed":   # it never began, or could not be recorded
                 raise
-        stopped = isinstance(last, Stopped) and last.reason != "finished"
-        return None if stopped else Run(self.grid.folder(*job))
+        if not isinstance(last, Stopped) or last.reason == "finished":
+            self._note(job, None)
