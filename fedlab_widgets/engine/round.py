@@ -175,7 +175,7 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
         """Do a step of a round. If an optimised path fails on a GPU in the `first`, use plain PyTorch from then on."""
         nonlocal plan, executor
         try:
-            with _determinism(plan):
+            with determinism(plan):
                 return work()
         except Exception as error:
             if not (first and _may_be_optimisation(plan, error)):
@@ -188,7 +188,7 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
         # Announced only after the round: if plain PyTorch raises too, the path was not the cause.
         fallback.extend([Warned(start.round + 1, f"{why}; the run continues in plain PyTorch, which may be slower"),
                          replace(start, settings=start.settings | executor.describe() | {"why": why})])
-        with _determinism(plan):
+        with determinism(plan):
             return work()
 
     with (ThreadPoolExecutor(1, "readings", stay_on_one_thread) as pool,
@@ -246,7 +246,7 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
 
 
 @contextmanager
-def _determinism(plan: Plan) -> Iterator[None]:
+def determinism(plan: Plan) -> Iterator[None]:
     """Deterministic kernels if the run asks for them; for one step, because the caller's code runs between rounds."""
     requested, world = plan.experiment.deterministic, plan.world
     applies = world.device.type != "cpu" and (requested or world.revision < 2)   # earlier runs always had `warn_only`

@@ -306,7 +306,7 @@ def settings(plan: Plan, executor: Executor) -> dict:
     tunes = world.data.kind == "language" or language_model(world.net) is not None
     whole = {"model_bytes": sum(p.numel() for p in world.net.parameters()) * world.dtype.itemsize} if tunes else {}
     return {**executor.describe(), "why": fitting(world, executor)[1], "threads": 1, "device": str(world.device),
-            **_gpu_settings(plan),
+            **_gpu_settings(plan, executor),
             "fedlab_widgets": __version__, "torch": torch.__version__, "python": platform.python_version(),
             "machine": platform.machine(), "processor": _processor(),
             "kernels": "in C" if world.device.type == "cpu" and kernels.available() else "of torch", **privacy, **whole,
@@ -316,10 +316,12 @@ def settings(plan: Plan, executor: Executor) -> dict:
             "code": code_versions(plan.experiment), "privacy_accounting": ACCOUNTING, "revision": world.revision}
 
 
-def _gpu_settings(plan: Plan) -> Settings:
-    device = plan.world.device
-    found: Settings = {} if device.type == "cpu" else {
-        "deterministic": plan.experiment.deterministic or is_deterministic()}
+def _gpu_settings(plan: Plan, executor: Executor) -> Settings:
+    device, requested = plan.world.device, plan.experiment.deterministic
+    if executor.describe().get("num_gpus"):   # a cluster's workers do not share this process's switch
+        found: Settings = {"deterministic": requested}
+    else:
+        found = {} if device.type == "cpu" else {"deterministic": requested or is_deterministic()}
     if device.type == "cuda":
         found |= {"gpu": torch.cuda.get_device_name(device), "products": float32_products(),
                   "convolutions": float32_convolutions()}
