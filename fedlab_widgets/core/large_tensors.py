@@ -8,6 +8,8 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from .float64 import double
+
 LARGE = 1 << 23   # elements from which a tensor is treated as large
 PIECE = 1 << 16   # elements converted at a time; they stay in the cache
 DRAWS = 1 << 27   # random numbers per call of a kernel, after which a run can be stopped
@@ -49,5 +51,5 @@ def all_finite(values: Tensor) -> bool:
 def norm(values: Tensor) -> float:
     """The Euclidean norm of a vector, computed in float64."""
     if values.numel() < LARGE or not values.is_cpu:
-        return float(values.double().norm())
+        return float(double(values).norm())
     return math.hypot(*(float(piece.double().norm()) for piece in values.split(PIECE)))

@@ -33,6 +33,11 @@ def gpus() -> list[Device]:
             for i in range(torch.cuda.device_count())]
 
 
+def apple_gpus() -> list[Device]:
+    """Apple's GPU, if there is one. It shares main memory, and device="auto" does not choose it."""
+    return [Device("mps:0", "Apple GPU", *machine.memory())] if torch.backends.mps.is_available() else []
+
+
 _WORKING: set[str] = set()
 
 

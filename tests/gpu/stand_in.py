@@ -20,6 +20,7 @@ from torch import Tensor
 from torch.utils._python_dispatch import TorchDispatchMode
 
 from fedlab_widgets.contracts import toy
+from fedlab_widgets.core.user_code import user_errors
 from fedlab_widgets.engine import build_world, hardware
 
 from . import torch_patches
@@ -83,6 +84,9 @@ class Card(TorchDispatchMode):
             stack.enter_context(torch_patches.installed(self))
             stack.enter_context(self._cuda() if self.kind == "cuda" else self._mps())
             stack.enter_context(mock.patch.object(toy, "CARD", f"{self.kind}:0"))
+            is_user_code = user_errors.is_user_code   # the stand-in's frames replace those of torch's C++ code
+            stack.enter_context(mock.patch.object(user_errors, "is_user_code", lambda module: is_user_code(module)
+                                                  and module not in (__name__, torch_patches.__name__)))
             run = threading.Thread.run
 
             def run_with_card(thread):
@@ -199,6 +203,8 @@ class Card(TorchDispatchMode):
         self._check(func, name, args, kwargs, on_gpu, on_cpu, target)
         out = self._compute(func, name, plain, options, target)
         out = self.after(name, out) if self.after else out
+        if torch.Tag.inplace_view in func.tags and name != "set_":
+            args[0].follow_shape()
 
         def wrap(t):
             if type(t) in (list, tuple):
@@ -209,8 +215,7 @@ class Card(TorchDispatchMode):
                 if old.held is t:
                     return old
             if self.kind == "mps" and t.dtype in (torch.float64, torch.complex128):
-                raise TypeError("Cannot convert a MPS Tensor to float64 dtype as the MPS framework doesn't support "
-                                "float64. Please use float32 instead.")
+                _refuse_float64()
             if not func.is_view and t.layout == torch.strided:
                 self._allocate(t, target.index)
             return OnCard(t, target)
@@ -272,6 +277,9 @@ class Card(TorchDispatchMode):
     def _check(self, func, name, args, kwargs, on_gpu, on_cpu, target):
         if name in ("copy_", "_to_copy"):
             source = args[name == "copy_"]
+            dtype = args[0].dtype if name == "copy_" else kwargs.get("dtype")
+            if source.is_mps and dtype == torch.float64:   # not on the way to the CPU either
+                _refuse_float64()
             if source.is_cpu or target == HOST:
                 self.record("bytes_up" if source.is_cpu else "bytes_down", source.numel() * source.element_size())
                 if source.is_cpu:
@@ -305,6 +313,11 @@ class Card(TorchDispatchMode):
             self.record("launches")
             self.operators[name] += 1
             self.launches_on[target.index] += 1
+
+
+def _refuse_float64():
+    raise TypeError("Cannot convert a MPS Tensor to float64 dtype as the MPS framework doesn't support float64. Please "
+                    "use float32 instead.")
 
 
 def _tf32(t):

@@ -75,6 +75,14 @@ def test_autocast_and_the_gradient_scaler(gpu, dtype):
             assert scaler.get_scale() == scale and torch.equal(model[0].weight, before) == (factor != 1)
 
 
+@pytest.mark.parametrize("kind", ["cuda", "mps"])
+def test_shapes_that_change_in_place(gpu, kind):
+    with gpu(kind=kind):
+        matrix = torch.arange(6.0, device=kind).view(2, 3).clone()
+        assert (torch.ones(2, device=kind) @ matrix).tolist() == [3, 5, 7]
+        assert matrix.t_().unsqueeze_(0).shape == (1, 3, 2) and matrix.device.type == kind
+
+
 def test_pinned_memory(gpu):
     with gpu() as card:
         plain = torch.arange(4.0)

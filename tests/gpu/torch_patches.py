@@ -58,9 +58,12 @@ class OnCard(Tensor):
     def __format__(self, spec):
         return repr(self) if self.dim() else format(self.item(), spec)
 
-    def __matmul__(self, other):
-        """torch's own ends by changing a shape in place, which a wrapper cannot follow."""
-        return torch.mv(other.t(), self) if self.dim() == 1 and other.dim() == 2 else super().__matmul__(other)
+    def follow_shape(self):
+        """Take on the shape of `held` after an operator such as `squeeze_`, by running one as for meta tensors."""
+        with torch._C._DisableTorchDispatch(), torch._C._PreserveDispatchKeyGuard():
+            torch._C._set_meta_in_tls_dispatch_include(True)
+            torch.ops.aten.set_(self, self.untyped_storage(), self.held.storage_offset(), self.held.size(),
+                                self.held.stride())
 
     def tolist(self):
         return self.detach().cpu().tolist()

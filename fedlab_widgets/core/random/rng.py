@@ -13,6 +13,7 @@ import torch
 
 from . import thread_generator
 
+GPUS = ("cuda", "mps")
 _GLOBAL = threading.RLock()   # held while a process-wide generator is borrowed
 
 
@@ -32,7 +33,7 @@ class Scope:
         return self._shared is not None and self._shared != _shared_states()
 
     def _torch_states(self) -> list[torch.Tensor]:
-        on_gpu = [torch.cuda.get_rng_state(self._device)] if self._device.type == "cuda" else []
+        on_gpu = [getattr(torch, kind).get_rng_state(self._device)] if (kind := self._device.type) in GPUS else []
         return [torch.get_rng_state(), *on_gpu]
 
 
@@ -53,7 +54,7 @@ def seeded(seed: int, device: torch.device | None = None, shared: bool = True) -
     (0.496, True, False)
     """
     device = device or torch.device("cpu")
-    private = device.type in ("cpu", "cuda") and thread_generator.supported()
+    private = device.type in ("cpu", *GPUS) and thread_generator.supported()
     with ExitStack() as stack:
         if shared or not private or device.type != "cpu":
             stack.enter_context(_GLOBAL)
@@ -64,6 +65,9 @@ def seeded(seed: int, device: torch.device | None = None, shared: bool = True) -
         if device.type == "cuda":
             torch.cuda.init()
             _borrow(stack, torch.cuda.default_generators[device.index or 0], seed)
+        if device.type == "mps":
+            stack.callback(torch.mps.set_rng_state, torch.mps.get_rng_state())
+            torch.mps.manual_seed(seed)
         if shared:
             stack.callback(random.setstate, random.getstate())
             stack.callback(np.random.set_state, np.random.get_state())

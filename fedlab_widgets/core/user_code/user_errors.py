@@ -8,6 +8,7 @@ from contextlib import contextmanager
 
 from torch import Tensor
 
+from ..errors import BadInput
 from ..types import Interrupted
 from .fingerprint import PACKAGE, is_user_code
 
@@ -22,6 +23,9 @@ def located(round: int, ids: Tensor | None = None, stage: str = "on the server")
     except Interrupted:
         raise
     except Exception as error:
+        if isinstance(error, TypeError) and "MPS Tensor to float64" in str(error) and not user_traceback(error):
+            raise BadInput("device = 'mps' cannot run this method: it computes in float64, which Apple GPUs do not "
+                           "support; use device=cpu") from error
         if not location(error):
             if ids is not None and len(ids):
                 first, last = int(ids[0]), int(ids[-1])

@@ -4,6 +4,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
+from ...core.float64 import double
 from ...core.spec.part import part
 from ...core.types import Memory, Seen, View
 from ..probe.base import Probe, sends_updates
@@ -66,7 +67,7 @@ class AveragingError(Probe):
 def averaging_error(factors: list[tuple[Tensor, Tensor]], weights: Tensor) -> Tensor:
     """Of each layer's A [C, rank, in] and B [C, out, rank], and what clients count [C]."""
     squares = []
-    for a, b in ((a.double(), b.double()) for a, b in factors):
+    for a, b in ((double(a), double(b)) for a, b in factors):
         share = (weights / weights.sum()).to(a)[:, None, None]
         meant = torch.einsum("cor,cri->oi", share * b, a)
         a = a - a[0]   # the error is a covariance, so that this changes nothing; equal A then give exactly 0

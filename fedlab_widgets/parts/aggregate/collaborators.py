@@ -4,6 +4,7 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
+from ...core.float64 import device_for
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import Combined, Kind, Memory, Table, View
@@ -53,7 +54,7 @@ class Collaborators(Aggregate):
         return self.weights == "uniform"
 
     def init(self, world, space):
-        none = torch.zeros(min(world.clients, SHOWN), dtype=torch.float64, device=world.device)
+        none = torch.zeros(min(world.clients, SHOWN), dtype=torch.float64, device=device_for(world.device))
         return Memory({"overlap": Table(world.clients, none), "chosen": Table(world.clients, none)})
 
     def combine(self, world, total, weights, expected, cohort, mine):

@@ -2,6 +2,7 @@ from typing import ClassVar
 
 from pydantic import Field
 
+from ...core.float64 import double
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ..shared_scenarios import SIGN_FLIPPING, defence
@@ -39,7 +40,7 @@ class FLTrust(Aggregate):
         is_it = (cohort.ids == self.trusted).to(x.device)
         g = x[is_it].sum(0)
         own, lengths = row_math.norms(g[None]), row_math.norms(x).clamp(min=1e-300)
-        agree = ((x @ g).double() / lengths / own.clamp(min=1e-300)).clamp(min=0).masked_fill(is_it, 0)
+        agree = (double(x @ g) / lengths / own.clamp(min=1e-300)).clamp(min=0).masked_fill(is_it.to(own.device), 0)
         total = agree.sum()
         return ((agree * own / lengths / total).to(x) @ x if total > 0 else g), mine
 

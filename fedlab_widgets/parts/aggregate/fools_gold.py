@@ -78,6 +78,6 @@ def trust(sent: Tensor, kappa: float, judged: Tensor | None = None) -> Tensor:
     pardon = (most[..., None] / most.clamp(min=1e-300)[..., None, :]).clamp(max=1)
     apart = (1 - (alike * pardon).amax(-1)).clamp(0, 1)
     if judged is not None:
-        apart = apart * (judged & (apart > ROUNDING))
+        apart = apart * (judged.to(apart.device) & (apart > ROUNDING))
     apart = apart / apart.amax(-1, keepdim=True).clamp(min=1e-300)
     return (kappa * (torch.logit(apart) + 0.5)).clamp(0, 1)

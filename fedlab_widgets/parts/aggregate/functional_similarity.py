@@ -7,6 +7,7 @@ import torch
 from pydantic import Field
 from torch import Tensor, nn
 
+from ...core.float64 import device_for, double
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
@@ -52,7 +53,7 @@ class FunctionalSimilarity(Aggregate):
     questions: int = Field(100, ge=1, le=10_000, description="number of random inputs on which models are compared")
 
     def init(self, world: World, space: Space) -> Memory:
-        none = torch.zeros(min(world.clients, SHOWN), dtype=torch.float64, device=world.device)
+        none = torch.zeros(min(world.clients, SHOWN), dtype=torch.float64, device=device_for(world.device))
         return Memory({"share": Table(world.clients, none)})
 
     def combine(self, world: World, total: Any, weights: Tensor, expected: float, cohort: Cohort,
@@ -110,7 +111,8 @@ def questions(world: World, count: int) -> Tensor:
     drawn = seeds.normals(key, count * shape.numel(), world.dtype)
     known = [module.num_embeddings for module in world.net.modules() if isinstance(module, nn.Embedding)]
     if known:   # tokens are numbers below the length of the table that they are looked up in
-        drawn = (seeds.uniforms(key, count * shape.numel(), torch.float64) * min(known)).floor().to(world.data.x.dtype)
+        drawn = seeds.uniforms(key.cpu(), count * shape.numel(), torch.float64) * min(known)
+        drawn = drawn.floor().to(world.data.x.dtype).to(world.device)
     return drawn.view(count, *shape)
 
 
@@ -120,6 +122,6 @@ def shares(answers: Tensor, tau: float, weights: Tensor) -> Tensor:
     >>> shares(torch.tensor([[1.0, 0.0], [2.0, 0.0], [0.0, 1.0]]), 0.6931471805599453, torch.ones(3))[0].tolist()
     [0.4, 0.4, 0.2]
     """
-    e = nn.functional.normalize(answers.double(), dim=1)
+    e = nn.functional.normalize(double(answers), dim=1)
     much = (tau * (e @ e.T)).exp() * weights.to(e)
     return much / much.sum(1, keepdim=True)

@@ -34,8 +34,8 @@ class GeometricMedian(Aggregate):
 
     def finish(self, total, weights, expected):
         x = row_math.gathered(total)
-        apart, share = row_math.squared_distances(x), weights.to(x.device) / weights.sum().clamp(min=1e-300)
-        mix = share
+        apart = row_math.squared_distances(x)
+        mix = share = weights.to(apart.device) / weights.sum().clamp(min=1e-300)
         for _ in range(self.steps):
             away = (apart @ mix - mix @ apart @ mix / 2).clamp(min=0).sqrt()   # |row_i - z|, for z = mix @ rows
             new = share / away.clamp(min=self.nu)

@@ -10,6 +10,7 @@ from pydantic import Field
 from torch import Tensor
 
 from ...core.data.headline import PEERS_ON_TEST_SET, Headline
+from ...core.float64 import double
 from ...core.messages import Message
 from ...core.spec.part import part, slot
 from ...core.spec.problem import Problem
@@ -168,7 +169,7 @@ class Gossip(Aggregate):
         ids = torch.arange(count)
         edges = (state.memory["aggregate"].own["heard"].gather(ids).nonzero().T if self.topology.learns else
                  self._edges(plan.world, cohort.round))
-        apart = (state.own.gather(ids) - state.model).double().norm(dim=1).tolist()
+        apart = double(state.own.gather(ids) - state.model).norm(dim=1).tolist()
         pairs = edges[:, (edges < count).all(0)].sort(0).values.unique(dim=1).T.tolist()
         mixed, kept = state.memory["aggregate"].shared["variance"].tolist()
         lines = {"after mixing": mixed} | ({} if self.variance == "as mixed" else {"after correction": kept})

@@ -34,7 +34,7 @@ class NearestNeighbourMixing(Before):
 
     def mix(self, world, x, weights, cohort):
         near = len(x) - byzantine_tolerance.fits(self, len(x))
-        who = row_math.squared_distances(x).topk(near, dim=1, largest=False).indices
+        who = row_math.squared_distances(x).topk(near, dim=1, largest=False).indices.to(x.device)
         return torch.zeros(len(x), len(x)).to(x).scatter_(1, who, 1 / near) @ x, weights
 
     def warning(self, count):

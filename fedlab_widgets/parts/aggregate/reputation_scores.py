@@ -3,6 +3,7 @@
 import torch
 from torch import Tensor
 
+from ...core.float64 import double
 from ...core.ranking import places
 from ...core.types import View
 from .row_math import norms
@@ -17,8 +18,8 @@ def agreement(rows: Tensor, result: Tensor) -> Tensor:
     >>> agreement(torch.tensor([[3.0, 4.0], [-1.0, 0.0], [0.0, 0.0]]), torch.tensor([2.0, 0.0])).tolist()
     [0.6, 0.0, 0.0]
     """
-    length = norms(rows) * result.norm().double()
-    return ((rows @ result).double() / length.clamp(min=1e-300)).clamp(0, 1)
+    length = norms(rows) * double(result.norm())
+    return (double(rows @ result) / length.clamp(min=1e-300)).clamp(0, 1)
 
 
 def centred(positions: Tensor, sizes: Tensor) -> Tensor:

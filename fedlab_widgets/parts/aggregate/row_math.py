@@ -7,6 +7,8 @@ from collections.abc import Callable
 import torch
 from torch import Tensor
 
+from ...core.float64 import device_for, double
+
 FAR = 1e10    # no honest row holds such a number, and squares of it still leave room for the digits of others
 WIDE = 1024   # columns taken at a time: with a hundred rows they stay in the cache
 
@@ -32,11 +34,12 @@ def finite(rows: Tensor) -> Tensor:
 
 def norms(rows: Tensor) -> Tensor:
     """The lengths [C] (float64) of rows [C, D]; infinite where a square is no float32."""
-    return torch.linalg.vector_norm(rows, dim=1).double()
+    return double(torch.linalg.vector_norm(rows, dim=1))
 
 
 def products(rows: Tensor) -> Tensor:
     """The inner products [.., C, C] (float64) of rows [.., C, D], summed in float64 a few columns at a time."""
+    rows = rows.to(device_for(rows.device))
     total = torch.zeros(*rows.shape[:-1], rows.shape[-2], dtype=torch.float64, device=rows.device)
     add = total.addmm_ if rows.dim() == 2 else total.baddbmm_
     room = total.new_empty(*rows.shape[:-1], min(WIDE, rows.shape[-1]))   # new pages would cost more than the sums

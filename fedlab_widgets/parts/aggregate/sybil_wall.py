@@ -91,8 +91,8 @@ class SybilWall(Gossip):
         edges = among(self._edges(world, cohort.round), N, ids)
         near = torch.zeros(len(ids), N, dtype=torch.bool).index_put((edges[1], ids[edges[0]]), torch.tensor(True))
         known = heard(Records(*(mine.own[name] for name in Records._fields)), near, models - begun(world), cohort)
-        trusted = trust(known.learnt, 1.0, near.to(models.device))
-        mix, others = (shared_out(trusted[:, ids.to(models.device)], keep).to(models) for keep in (self.keep, 0.0))
+        trusted = trust(known.learnt, 1.0, near)
+        mix, others = (shared_out(trusted[:, ids.to(trusted.device)], keep).to(models) for keep in (self.keep, 0.0))
         combined, memory = self._mixed(world, models, mine, mix, others)
         told = torch.zeros(len(ids), dtype=torch.int64)
         if self.pass_on:

@@ -82,7 +82,7 @@ class VotedLabels(Aggregate):
         y, each = held(plan.world, self.target)[1], votes.floor()
         if not each.any():   # nobody voted yet
             return {}
-        return {"vote_accuracy": float((votes.argmax(1) == y).double().mean()),
+        return {"vote_accuracy": float((votes.argmax(1) == y).cpu().double().mean()),
                 "voter_accuracy": float(each.gather(1, y[:, None]).sum() / each.sum())}
 
     def views(self, plan: Plan, state: State, cohort: Cohort) -> dict[str, View]:

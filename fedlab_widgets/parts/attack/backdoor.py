@@ -7,6 +7,7 @@ from torch import Tensor
 from ...core.data.headline import Headline
 from ...core.data.lazy_inputs import input_blocks
 from ...core.data.targets import class_scores
+from ...core.float64 import device_for
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
@@ -58,7 +59,8 @@ class Backdoor(Attack):
         return x
 
     def poison(self, x, y, bad, keys, labels):
-        hit = bad[:, None] & (seeds.uniforms(keys, y.shape[1], torch.float64) < self.share)
+        drawn = seeds.uniforms(keys.to(device_for(keys.device)), y.shape[1], torch.float64)
+        hit = bad[:, None] & (drawn < self.share).to(bad.device)
         wide = hit.view(*hit.shape, *[1] * (x.dim() - 2))
         return torch.where(wide, self.triggered(x, 2), x), torch.where(hit, self.target, y)
 

@@ -69,7 +69,7 @@ class Sybils(Attack):
         if not len(some) or not len(models):
             return {"attack_score": math.nan}
         due = self.one + self.other - data.test_y[some]
-        hits = [(plan.world.read(model, data.test_x[some]).argmax(1) == due).double().mean() for model in models]
+        hits = [(plan.world.read(w, data.test_x[some]).argmax(1) == due).cpu().double().mean() for w in models]
         return {"attack_score": float(torch.stack(hits).mean())}
 
     def problems_with_data(self, plan: Plan) -> Iterator[str]:

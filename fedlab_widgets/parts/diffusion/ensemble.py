@@ -16,6 +16,7 @@ from torch import Tensor, nn
 
 from ...core.data.client_data import Shards
 from ...core.fast.batched_mlp import Stack
+from ...core.float64 import double
 from ...core.layout import Layout
 from ...core.random import seeds
 from ...core.types import Cohort, Memory, never
@@ -70,8 +71,8 @@ def likeliest(chances: Tensor, k: int) -> Tensor:
 
 def by_lot(chances: Tensor, lots: Tensor) -> Tensor:
     """One expert a row, as shares [B, K], by chances [B, K] or [K] and lots [B] from 0 to 1."""
-    ends = (chances * 2**40).long().cumsum(-1).double() / 2**40   # a GPU adds fractions in any order
-    who = (ends[..., :-1] <= lots[:, None]).sum(1, keepdim=True)
+    ends = double((chances * 2**40).long().cumsum(-1)) / 2**40   # a GPU adds fractions in any order
+    who = (ends[..., :-1] <= lots[:, None].to(ends.device)).sum(1, keepdim=True)
     return (who == torch.arange(chances.shape[-1], device=who.device)).to(chances)
 
 

@@ -91,7 +91,7 @@ class AnswerDistillation(Distillation):
     def figures(self, plan: Plan, state: State) -> dict[str, float]:
         consensus = state.memory["local"].shared["consensus"]
         right = consensus.argmax(1) == _common(plan.world).y
-        return {"consensus_accuracy": float(right.double().mean())} if consensus.any() else {}
+        return {"consensus_accuracy": float(right.cpu().double().mean())} if consensus.any() else {}
 
     def views(self, plan: Plan, state: State, cohort: Cohort) -> dict[str, View]:
         right = tuple(self.figures(plan, state).values())

@@ -88,7 +88,7 @@ class DifferentNets(Net):
         assert state.own is not None   # `misfits` sees to it
         ids = plan.panel[(state.own.place[plan.panel] >= 0) & ~plan.lying(plan.panel)]
         x, y = (t[::math.ceil(len(t) / SHOWN) or 1] for t in (data.test_x, data.test_y))
-        right = torch.tensor([float((world.read(w, x).argmax(1) == y).double().mean())
+        right = torch.tensor([float((world.read(w, x).argmax(1) == y).cpu().double().mean())
                               for w in plan.experiment.distribute.start(world, state, ids)])
         kinds = kinds_of(world.net, ids)
         shown = kinds_of(world.net, plan.panel).unique().tolist()

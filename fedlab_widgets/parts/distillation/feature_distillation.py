@@ -186,7 +186,7 @@ class FeatureDistillation(Distillation):
         if not len(ids):
             return {}
         said = table.gather(ids).unflatten(1, (self.rows, -1)).argmax(-1)
-        return {"head_accuracy": float((said == self._rows(plan.world, ids)[1]).double().mean())}
+        return {"head_accuracy": float((said == self._rows(plan.world, ids)[1]).cpu().double().mean())}
 
     def views(self, plan: Plan, state: State, cohort: Cohort) -> dict[str, View]:
         nets = nets_in(plan.world.net)

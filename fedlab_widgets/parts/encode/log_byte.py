@@ -1,6 +1,7 @@
 import torch
 from pydantic import Field
 
+from ...core.float64 import device_for, double
 from ...core.spec.part import part
 from ...core.types import VALUES
 from .base import Encode
@@ -35,13 +36,13 @@ class LogByte(Encode):
     def encode(self, rows, space, keys, mine):
         if not bool(torch.isfinite(rows).all()):   # no code could tell
             raise FloatingPointError
-        q = (8 * (rows.double().abs().log() - self.low)).round().clamp(0, 127).to(torch.uint8)
+        q = (8 * (double(rows).abs().log() - self.low)).round().clamp(0, 127).to(torch.uint8).to(rows.device)
         return {"codes": q | (rows < 0).to(torch.uint8) << 7, "type": rows[:, :0]}, mine
 
     def decode(self, arrays, space):
         codes, like = arrays["codes"], arrays["type"]
-        sizes = (torch.arange(128, device=codes.device, dtype=torch.float64) / 8 + self.low).exp().to(like.dtype)
-        return torch.cat([sizes, -sizes])[codes.long()]
+        sizes = (torch.arange(128, device=device_for(codes.device), dtype=torch.float64) / 8 + self.low).exp()
+        return torch.cat([sizes, -sizes]).to(like)[codes.long()]
 
     def phrase(self):
         return "values were quantised to one byte each: a sign bit and a 7-bit logarithm of the magnitude"

@@ -8,6 +8,7 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
+from ...core.float64 import double
 from ...core.messages import Message
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import part
@@ -74,7 +75,7 @@ class SecureSum(Encode):
         return {"sum": whole.to(TYPES[self.bits]), "type": rows[:, :0]}, mine
 
     def decode(self, arrays: dict[str, Tensor], space: Space) -> Tensor:
-        return (arrays["sum"].double() * 2.0**-self.point).to(arrays["type"])
+        return (double(arrays["sum"]) * 2.0**-self.point).to(arrays["type"])
 
     def stages(self, e: Experiment) -> Iterator[Stage]:
         return secure_aggregation.stages(self)

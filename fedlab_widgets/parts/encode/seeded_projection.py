@@ -6,6 +6,7 @@ from torch import Tensor
 
 from ...core import large_tensors
 from ...core.activity import track
+from ...core.float64 import double
 from ...core.kernels import Kernel, kernel
 from ...core.random import seeds
 from ...core.spec.part import part
@@ -102,14 +103,14 @@ class SeededProjection(Encode):
         """
         tensors = norms.shape[1]
         least = min(2, self.count // tensors)
-        norms = norms.double()
+        device, norms = norms.device, double(norms)
         total = norms.sum(1, keepdim=True)
         usable = (total > 0) & total.isfinite()
         shares = torch.where(usable, norms / total, 1 / tensors) * (self.count - least * tensors)
         whole = shares.floor()
         left = self.count - least * tensors - whole.sum(1, keepdim=True)
         rank = (whole - shares).argsort(dim=1, stable=True).argsort(1)
-        return least + whole.long() + (rank < left).long()
+        return (least + whole.long() + (rank < left).long()).to(device)
 
     def phrase(self):
         return (f"updates were sent as {self.count:,} coefficients of seeded random directions (Ferret, Shu et al., "

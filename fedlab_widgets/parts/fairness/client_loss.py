@@ -54,7 +54,7 @@ class ClientLoss(Fairness):
         return mean_losses(world, start, ids)[:, None].to(start)
 
     def reply(self, world: World, answers: Tensor, shares: Tensor, mine: Memory) -> Reply:
-        losses, shares = answers[:, 0].double().cpu(), shares.cpu()
+        losses, shares = answers[:, 0].cpu().double(), shares.cpu()
         if not losses.isfinite().all():
             raise FloatingPointError(
                 f"fairness = {self.name} received a non-finite loss from {int((~losses.isfinite()).sum()):,} of "

@@ -67,7 +67,7 @@ class FairBatch(Fairness):
 
     def reply(self, world: World, answers: Tensor, shares: Tensor, mine: Memory) -> Reply:
         good, t = good_label(world), mine.shared["server rounds"] + 1
-        rows, losses = answers.double().cpu().view(len(answers), -1, 2, 2).sum(0).unbind(-1)   # [G, 2]
+        rows, losses = answers.cpu().double().view(len(answers), -1, 2, 2).sum(0).unbind(-1)   # [G, 2]
         n = rows.sum(1)
         favoured = (losses[:, 1 - good] - losses[:, good] + rows[:, good]) / n
         gaps = (favoured - favoured[0]).nan_to_num(0.0)   # of nobody nothing is known

@@ -139,7 +139,7 @@ class FairThresholds(Fairness):
 
     def reply(self, world: World, answers: Tensor, shares: Tensor, mine: Memory) -> Reply:
         good = good_label(world)
-        counts = answers.double().cpu().view(len(answers), -1, 2, self.bins)   # 1: the favourable label
+        counts = answers.cpu().double().view(len(answers), -1, 2, self.bins)   # 1: the favourable label
         cut = self.cuts(counts.sum(0, keepdim=True) if self.scope == "global" else counts)
         added = torch.zeros(*cut.shape, 2, dtype=torch.float64)
         added[..., good] = 1 - 2 * cut if _one_probability(world) else -cut.logit(1e-6)

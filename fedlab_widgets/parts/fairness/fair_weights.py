@@ -75,7 +75,7 @@ class FairWeights(Fairness):
         return table.flatten(1)
 
     def reply(self, world, answers, shares, mine):
-        tables = answers.double().cpu().view(len(answers), 2, -1, 3)
+        tables = answers.cpu().double().view(len(answers), 2, -1, 3)
         off = self.distances(tables, world.data.favourable)
         factor, shares = mine.own["factor"], shares.cpu()
         step = torch.where(shares > 0, self.beta * (off - off.mean()) / shares.clamp(min=1e-300), 0.0)

@@ -6,6 +6,7 @@ from typing import NamedTuple
 import torch
 from torch import Tensor
 
+from ...core.float64 import double
 from ...core.world import World
 
 ROWS = 256   # rows of a client that go through its net at once
@@ -57,7 +58,7 @@ def by_group(look: Look, values: Tensor, groups: int) -> Tensor:
 
 def mean_losses(world: World, start: Tensor, ids: Tensor) -> Tensor:
     """The mean loss [C] float64 of weights start [C, P] on the rows that clients ids [C] learn from."""
-    total = start.new_zeros(len(ids), dtype=torch.float64)
+    total = double(start.new_zeros(len(ids)))
     for look in looks(world, start, ids):
-        total[look.who] += (world.losses(look.outputs, look.y) * look.there).sum(1).double()
+        total[look.who.to(total.device)] += double((world.losses(look.outputs, look.y) * look.there).sum(1))
     return total / world.shards.train[ids].clamp(min=1).to(total)

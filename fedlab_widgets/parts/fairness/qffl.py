@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic import Field
 from torch import Tensor
 
+from ...core.float64 import double
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.stages import Order, Point, Stage
@@ -63,7 +64,7 @@ class QFFL(ClientLoss):
 
     def damping(self, losses: Tensor) -> Tensor:
         """The coefficient [C] of each client's squared update norm in the estimate of the Lipschitz constant."""
-        return self.q / losses.double().cpu().clamp(min=1e-10)
+        return self.q / losses.cpu().double().clamp(min=1e-10)
 
     def remarks(self, plan: Any) -> Iterator[str]:
         return switched_off(self, "q")
@@ -78,7 +79,7 @@ def damping_stages(damping: Callable[[RoundContext], Any]) -> Iterator[Stage]:
     def measure(updates: Tensor, ctx: RoundContext) -> Tensor:
         if isinstance(each := damping(ctx), Tensor):
             e, width = ctx.plan.experiment, ctx.plan.meant.blocks[0].width
-            norms = updates[:, :width].double().square().sum(1).cpu()
+            norms = double(updates[:, :width]).square().sum(1).cpu()
             terms = each[ctx.span] * norms / e.local.rate(ctx.round, e.rounds)
             ctx.scratch["divisor"] = ctx.scratch.get("divisor", 1.0) + float(ctx.weights @ terms)
         return updates

@@ -64,7 +64,7 @@ class Reweigh(Fairness):
         return counts.view(len(ids), -1).to(world.dtype)
 
     def reply(self, world, answers, shares, mine):
-        n = answers.double().view(len(answers), len(world.data.groups), -1)
+        n = answers.cpu().double().view(len(answers), len(world.data.groups), -1)
         n = n if self.scope == "local" else n.sum(0, keepdim=True)
         due = n.sum(2, keepdim=True) * n.sum(1, keepdim=True) / n.sum((1, 2), keepdim=True).clamp(min=1)
         weights = torch.where(n > 0, due / n.clamp(min=1), 0.0)

@@ -77,7 +77,7 @@ class Steer(Fairness):
         return table.flatten(1)
 
     def reply(self, world, answers, shares, mine):
-        tables = answers.double().cpu().view(len(answers), 2, -1)
+        tables = answers.cpu().double().view(len(answers), 2, -1)
         if not tables.sum() > 0:
             return Reply(torch.zeros_like(answers))
         g = torch.as_tensor(steer(tables.numpy(), self.unique, self.redundant, self.masked)).double()

@@ -58,7 +58,7 @@ class WorstGroup(Fairness):
         return group_losses(world, start, ids).flatten(1)
 
     def reply(self, world: World, answers: Tensor, shares: Tensor, mine: Memory) -> Reply:
-        rows, losses = answers.double().cpu().view(len(answers), -1, 2).sum(0).unbind(-1)
+        rows, losses = answers.cpu().double().view(len(answers), -1, 2).sum(0).unbind(-1)
         weights, here = mine.shared["server weights"].clone(), rows > 0
         if here.any():
             due = rows[here] / rows.sum()

@@ -141,7 +141,7 @@ class AdapterPool(Net):
         """Return `adapter_bits`, the mutual information in bits between a sample's adapters and its group."""
         if not isinstance(plan.world.net, Adapted) or len(plan.world.data.groups) < 2:
             return {}
-        use, rows = (t.double() for t in self._use(plan, state))
+        use, rows = (t.cpu().double() for t in self._use(plan, state))
         share = rows / rows.sum()
         apart = torch.xlogy(use, use) - torch.xlogy(use, (share * use).sum(0))
         return {"adapter_bits": float((share * apart).sum()) / math.log(2)}

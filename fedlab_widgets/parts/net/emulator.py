@@ -9,6 +9,7 @@ import torch
 from torch import Tensor, nn
 
 from ...core.data.model_io import call
+from ...core.float64 import double
 from ...core.layout import shallow_copy
 
 
@@ -35,7 +36,7 @@ def linear_cka(states: Sequence[Tensor]) -> Tensor:
     |X'Y|^2 / (|X'X| |Y'Y|) of centred columns (Kornblith et al., ICML 2019); every place of a row is a sample.
     """
     centred = [h - h.mean(0) for h in (state.flatten(0, -2) for state in states)]
-    products = torch.tensor([[float((a.T @ b).double().square().sum()) for b in centred] for a in centred],
+    products = torch.tensor([[float(double(a.T @ b).square().sum()) for b in centred] for a in centred],
                             dtype=torch.float64)
     size = products.diagonal().sqrt()
     return (products / size / size[:, None]).nan_to_num()

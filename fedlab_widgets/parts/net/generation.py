@@ -68,7 +68,7 @@ def generated(net: nn.Module, prompt: str | Messages, length: int, temperature: 
         if len(ids) > window:   # positions shift, so nothing can be reused
             decoding.cache = None
         new = ids[-1:] if decoding.cache is not None else ids[-int(min(window, len(ids))):]
-        scores = net(torch.tensor([new], device=device))[0].double().cpu()
+        scores = net(torch.tensor([new], device=device))[0].cpu().double()
         if temperature:
             chances = ((scores - scores.max()) / temperature).softmax(0).cumsum(0)
             token = min(int((chances <= draw).sum()), len(scores) - 1)

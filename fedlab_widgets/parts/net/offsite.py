@@ -13,6 +13,7 @@ from ...core.data.headline import Headline
 from ...core.data.lazy_inputs import LazyInputs
 from ...core.data.model_io import call
 from ...core.errors import BadInput
+from ...core.float64 import double
 from ...core.spec.part import part, slot
 from ...core.spec.problem import Problem
 from ...core.text import listed, size
@@ -212,6 +213,6 @@ def _score(world: World, net: nn.Module) -> dict[str, float]:
                zip(data.test_x.split(ROWS), data.test_y.split(ROWS), strict=True))
     for x, y in batches:
         out = world.task.prediction(call(net, x), data)
-        each.append(torch.stack([(out.argmax(1) == y).double(), world.task.loss(out, y).double()]))
+        each.append(torch.stack([double(out.argmax(1) == y), double(world.task.loss(out, y))]))
     accuracy, loss = torch.cat(each, 1).mean(1).tolist()
     return {"accuracy": accuracy, "loss": loss}

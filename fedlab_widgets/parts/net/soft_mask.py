@@ -72,7 +72,7 @@ class SoftMask(Net):
         rows = plan.experiment.distribute.start(world, state, torch.arange(min(world.clients, SHOWN)))
         used = world.layout.columns(("mask.*",)).take(rows).abs() >= self.cut
         return {"mask": View("lines", "Weights in use", "the mean fraction of the model's weights that clients use",
-                             ("in use",), (float(used.double().mean()),))}
+                             ("in use",), (float(used.cpu().double().mean()),))}
 
     def phrase(self) -> str:
         return f"{self.of.phrase()}, with each weight multiplied by a learned mask that was set to 0 below {self.cut:g}"

@@ -4,6 +4,7 @@ import torch
 from pydantic import Field
 
 from ...core.errors import BadInput
+from ...core.float64 import device_for
 from ...core.random import noise, seeds
 from ...core.spec.part import part
 from ..shared_scenarios import PRIVATE, client_privacy
@@ -83,7 +84,7 @@ class LocalNoise(Privatise):
         z, D = ledger.noise_multiplier, rows.shape[1]
         if self.mechanism == "gaussian":
             return cut(rows, self.clip) + z * self.clip * noise.normals(keys, D, rows)
-        size, side = seeds.uniforms(keys.to(rows.device), 2 * D, torch.float64).split([D, D], dim=1)
+        size, side = seeds.uniforms(keys.to(device_for(rows.device)), 2 * D, torch.float64).split([D, D], dim=1)
         laplace = -torch.log1p(-size) * torch.where(side < 0.5, -1.0, 1.0)   # an exponential length to either side
         return cut(rows, self.clip, 1) + z * self.clip * laplace.to(rows)
 

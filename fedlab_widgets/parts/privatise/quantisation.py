@@ -7,6 +7,7 @@ import math
 import torch
 from torch import Tensor
 
+from ...core.float64 import double
 from ...core.random import seeds
 
 
@@ -16,9 +17,10 @@ def rotated(updates: Tensor, key: Tensor, inverse: bool = False) -> Tensor:
     Random signs are followed by the orthonormal Hartley transform. Like the Walsh-Hadamard transform it is its own
     inverse and spreads every coordinate evenly (entries of at most sqrt(2 / D)), but it exists for every D.
     """
+    updates = double(updates)
     signs = 1.0 - 2 * (seeds.bits(key.to(updates.device), updates.shape[1]) & 1).double()
     # One transform per client: a batched FFT may round differently for another chunk size.
-    spectra = torch.stack([torch.fft.fft(row, norm="ortho") for row in updates.double() * (1 if inverse else signs)])
+    spectra = torch.stack([torch.fft.fft(row, norm="ortho") for row in updates * (1 if inverse else signs)])
     return (spectra.real - spectra.imag) * (signs if inverse else 1)
 
 
@@ -37,7 +39,7 @@ def conditionally_rounded(updates: Tensor, norm: float, keys: Tensor) -> Tensor:
     A trial succeeds with probability 1 - exp(-1/2) or more. An update well above `norm` comes from a malicious client
     that did not clip, and is rounded once.
     """
-    updates, width = updates.double(), updates.shape[1]
+    updates, width = double(updates), updates.shape[1]
     norms = updates.norm(dim=1, keepdim=True)
     honest = norms <= norm * 1.001
     updates = torch.where(honest & (norms > norm), updates * (norm / norms), updates)   # clipped in float32 before

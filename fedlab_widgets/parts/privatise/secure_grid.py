@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from torch import Tensor
 
+from ...core.float64 import double
 from .base import Privatise
 from .discrete_gaussian import DiscreteGaussian
 from .quantisation import conditionally_rounded, rotated
@@ -20,7 +21,7 @@ def to_grid(mechanism: Privatise | None, updates: Tensor, step: float, shared_ke
         return (updates / step).trunc() * step   # rounding to the nearest step could lengthen a clipped update
     prepared = rotated(updates, shared_key) if mechanism.rotate else updates
     if mechanism.rounding == "stochastic":
-        prepared = conditionally_rounded(prepared.double() / step, mechanism.clip / step, keys) * step
+        prepared = conditionally_rounded(double(prepared) / step, mechanism.clip / step, keys) * step
     return prepared.to(updates)
 
 

@@ -54,7 +54,7 @@ class GradientInversion(Probe):
         x = x.clamp(low, high)
         rows = world.shards.x[own_rows(world, int(seen.cohort.ids[0]))]
         true = rows[int((rows - x).flatten(1).pow(2).sum(1).argmin())].clone()
-        error = float((x - true).double().pow(2).mean())
+        error = float((x - true).cpu().double().pow(2).mean())
         psnr = min(10 * math.log10((high - low) ** 2 / error), SHARPEST) if error else SHARPEST
         return Memory(shared={"client": seen.cohort.ids[:1], "true": true, "rebuilt": x,
                               "psnr": torch.tensor(psnr).to(x)})

@@ -6,6 +6,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from ...core.float64 import double
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import Memory, Seen, View
@@ -49,10 +50,10 @@ class Imprint(Probe):
         low, high = float(world.data.x.min()), float(world.data.x.max())
         found = (weight / bias[:, None]).nan_to_num(0, 0, 0).clamp(low, high)
         rows = world.shards.x[own_rows(world, int(seen.cohort.ids[0]))]
-        apart = torch.cdist(found.double(), rows.flatten(1).double(),
+        apart = torch.cdist(double(found), double(rows.flatten(1)),
                             compute_mode="donot_use_mm_for_euclid_dist").square() / found.shape[1]
         error, nearest = apart.min(1)
-        good = error < world.data.test_x.flatten(1).var(0).mean() * 10 ** (-GOOD / 10)
+        good = error < world.data.test_x.flatten(1).var(0).mean().cpu() * 10 ** (-GOOD / 10)
         best = error.argsort(stable=True)[torch.arange(SHOWN) % len(error)]
         back = torch.tensor([len(rows), len(nearest[good].unique())])
         return Memory(shared={"client": seen.cohort.ids[:1], "rows": back, "true": rows[nearest[best]],

@@ -57,8 +57,8 @@ class LabelInference(Probe):
 
     def scores(self, known: Memory) -> dict[str, float]:
         guessed, true = known.shared["guessed"], known.shared["true"]
-        return {"labels_right": float((guessed == true).double().mean()),
-                "labels_right_if_all": float(true.double().mean())}
+        return {"labels_right": float((guessed == true).cpu().double().mean()),
+                "labels_right_if_all": float(true.cpu().double().mean())}
 
     def draw(self, plan: Any, round: int, known: Memory) -> dict[str, View]:
         def named(has: str) -> str:

@@ -86,7 +86,7 @@ def _mix(gradients: Tensor, way: Tensor) -> Tensor:
     """The shares [A] of gradients [A, P] whose mix leads the way [P]; equal ones where none does."""
     from scipy.optimize import nnls  # slow to import
 
-    way = way.double().nan_to_num(0, 0, 0)
+    way = way.cpu().double().nan_to_num(0, 0, 0)
     way = way / way.norm().clamp(min=1e-300)   # shares need no length, and solvers like numbers near 1
-    found = torch.from_numpy(nnls(-gradients.T.double().cpu().numpy(), way.cpu().numpy())[0])
+    found = torch.from_numpy(nnls(-gradients.T.cpu().double().numpy(), way.cpu().numpy())[0])
     return found / found.sum() if found.any() else torch.full_like(found, 1 / len(found))

@@ -21,7 +21,7 @@ def auc(members: Tensor, others: Tensor) -> float:
     0.875
     """
     others = others.sort().values
-    below, up_to = (torch.searchsorted(others, members, right=right).double().mean() for right in (False, True))
+    below, up_to = (torch.searchsorted(others, members, right=right).cpu().double().mean() for right in (False, True))
     return float(below + up_to) / 2 / len(others)
 
 
@@ -32,4 +32,4 @@ def caught(members: Tensor, others: Tensor, alarms: float) -> float:
     0.5
     """
     bar = others.sort(descending=True).values[int(alarms * len(others))]
-    return float((members > bar).double().mean())
+    return float((members > bar).cpu().double().mean())

@@ -10,6 +10,7 @@ from torch import Tensor
 from torch.nn.functional import normalize
 
 from ...core.data.headline import PERSONALISED_ACCURACY, Headline
+from ...core.float64 import double
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
@@ -65,7 +66,7 @@ class LearnedLinks(Topology):
         return torch.stack([heard.flatten(), torch.arange(count).repeat_interleave(heard.shape[1])])
 
     def judge(self, scores: Tensor, edges: Tensor, learnt: Tensor) -> Tensor:
-        unit = normalize(learnt.double())
+        unit = normalize(double(learnt))
         heard = torch.zeros_like(scores).index_put((edges[1], edges[0]), scores.new_ones(()))
         alike = (unit @ unit.T).to(scores) * heard
         return scores + self.rate * (alike - heard * (alike.sum(1) / heard.sum(1).clamp(min=1))[:, None])

@@ -48,14 +48,17 @@ class DevicePicker(w.Dropdown):
 
 def options() -> list[tuple[str, str]]:
     """(what is shown, what `run(device=)` takes) of every place there is."""
-    gpus = hardware.gpus()
-    auto = f"auto ({gpus[0].device if gpus else 'CPU: no GPU found'})"
-    return [(auto, "auto"), *((hardware.words(d), d.device) for d in (hardware.cpu(), *gpus)),
+    gpus, apple = hardware.gpus(), hardware.apple_gpus()
+    cpu = "CPU" if apple else "CPU: no GPU found"
+    auto = f"auto ({gpus[0].device if gpus else cpu})"
+    return [(auto, "auto"), *((hardware.words(d), d.device) for d in (hardware.cpu(), *gpus, *apple)),
             ("a Ray cluster", CLUSTER)]
 
 
 def short_options() -> list[tuple[str, str]]:
     """The same places with short labels, found without using a GPU."""
     count = torch.cuda.device_count() if torch.cuda.is_available() else 0
-    return [(translate("GPU (auto)") if count else translate("CPU (no GPU)"), "auto"), ("CPU", "cpu"),
+    apple = [("GPU (Apple)", gpu.device) for gpu in hardware.apple_gpus()]
+    cpu = "CPU (auto)" if apple else translate("CPU (no GPU)")
+    return [(translate("GPU (auto)") if count else cpu, "auto"), ("CPU", "cpu"), *apple,
             *((f"GPU {i}", f"cuda:{i}") for i in range(count)), (translate("Ray cluster"), CLUSTER)]

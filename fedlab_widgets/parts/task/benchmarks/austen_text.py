@@ -29,7 +29,7 @@ def written(net: Callable[[torch.Tensor], torch.Tensor], context: int, like: tor
     draws = seeds.uniforms(seeds.keys(seed, "text", 0, 0), length, torch.float64).tolist()
     with one_thread():   # two are five times as slow with so little to do
         for draw in draws:
-            scores = net(torch.tensor([read[-context:]], dtype=like.dtype, device=like.device))[0].double().cpu()
+            scores = net(torch.tensor([read[-context:]], dtype=like.dtype, device=like.device))[0].cpu().double()
             scores[never] = -torch.inf
             if temperature:
                 chances = ((scores - scores.max()) / temperature).softmax(0).cumsum(0)
