@@ -141,6 +141,9 @@ def _partitioned(task: Task, partition: Partition, seed: int, dtype: torch.dtype
 @lru_cache(maxsize=4)
 def _world(task: Task, net: Net, partition: Partition, seed: int, precision: str, place: torch.device,
            common_rows: int, validation: float | None, code: Hashable, warm: bool) -> World:
+    if precision == "float64" and place.type == "mps":
+        raise BadInput(Problem("precision = float64 is not supported by Apple GPUs (device = 'mps')",
+                               "use precision=float32 or device=cpu", "precision", [{"precision": "float32"}]))
     if place.type != "cpu":   # a GPU holds one model at a time
         _world.cache_clear()
     mixed = precision in HALF

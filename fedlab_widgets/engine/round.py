@@ -126,7 +126,7 @@ def _summary(round: Round, result: Aggregated | None, results: list[ClientResult
         cohort.round, cohort.time, round.state.trips, seconds, sum(by_kind["up"].values()),
         sum(by_kind["down"].values()), bytes_by_kind=by_kind,
         epsilon=None if plan.ledger is None else plan.ledger.so_far(cohort.round, plan.experiment.rounds),
-        train_loss=float(losses.double().mean()) if len(losses) else None,
+        train_loss=float(losses.cpu().double().mean()) if len(losses) else None,
         update_norm=None if result is None else large_tensors.norm(result.blocks["update"]),
         cohort=cohort.ids.tolist() if len(cohort) <= 1000 else None,
         simulated=None if world.traffic is None else (cohort.time - time_before) * world.traffic.unit,

@@ -221,7 +221,7 @@ class AnchorSampling(ServerStep):
             "Anchors computed their gradient. Miners took steps along the mean of all gradients and moved the model.",
             values=(("anchors", _named(cohort.ids[anchor])), ("miners", _named(cohort.ids[~anchor]))))}
         if len(table.ids):
-            measured = table.touched[:, 0].double()
+            measured = table.touched[:, 0].cpu().double()
             age = state.round - measured[measured > 0]
             if len(age):
                 found["age of slopes"] = View(

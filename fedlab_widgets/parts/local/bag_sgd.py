@@ -152,7 +152,7 @@ class BagSGD(Local):
         x, y = world.shards.gather(first[:, None] + torch.arange(self.bag, device=world.device))
         with torch.no_grad():
             answers = world.read(state.model, x.flatten(0, 1)).softmax(-1).unflatten(0, y.shape)
-        return {"bag_loss": float(bag_loss(answers, told(world, first, y, self.epsilon), 0).double().mean())}
+        return {"bag_loss": float(bag_loss(answers, told(world, first, y, self.epsilon), 0).cpu().double().mean())}
 
     def phrase(self) -> str:
         variance = f" plus {self.rho:g} times the variance of the predictions within a bag" if self.rho else ""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import torch
 from torch import Tensor, nn
 
+from ...core.float64 import device_for
 from ...core.random import seeds
 from ...core.world import World
 
@@ -38,7 +39,7 @@ def told(world: World, first: Tensor, y: Tensor, epsilon: float | None) -> Tenso
         return shares
     k = y.shape[-1]   # other bags and another epsilon have noise of their own: the same, scaled, would cancel out
     keys = seeds.fold(world.keys(f"labels in bags of {k}, epsilon {epsilon}", 0, 0).to(first.device), first)
-    one, other = seeds.uniforms(keys, 2 * K, torch.float64).split(K, dim=-1)
+    one, other = seeds.uniforms(keys.to(device_for(keys.device)), 2 * K, torch.float64).split(K, dim=-1)
     noise = torch.log1p(-one) - torch.log1p(-other)   # two exponential numbers differ by a Laplace one
     if K == 2:
         noise = noise[..., :1] * torch.tensor([0.5, -0.5], device=noise.device)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from torch import Tensor
 
+from ...core.float64 import double
 from ...core.stages import Stage
 from ...core.types import Block, Memory, Space, Trained
 from ...core.user_code.user_objects import implements
@@ -65,7 +66,7 @@ def effective_steps(steps: Tensor, momentum: float) -> Tensor:
     >>> effective_steps(torch.tensor([0.0, 1.0, 2.0]), 0.5).tolist()
     [0.0, 1.0, 2.5]
     """
-    n = (steps.cpu() if steps.device.type == "mps" else steps).double()   # Apple GPUs have no float64
+    n = double(steps)
     return ((n - momentum * (1 - momentum**n) / (1 - momentum)) / (1 - momentum)).to(steps)
 
 

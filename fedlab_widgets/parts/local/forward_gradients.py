@@ -83,7 +83,7 @@ class ForwardGradients(Local):
     def views(self, plan, state, cohort):
         if not len(cohort):
             return {}
-        sizes = state.memory["local"].own["slopes"].gather(cohort.ids).abs().double().flatten()
+        sizes = state.memory["local"].own["slopes"].gather(cohort.ids).abs().cpu().double().flatten()
         levels = {"smallest": 0.0, "lower quartile": 0.25, "median": 0.5, "upper quartile": 0.75, "largest": 1.0}
         return {"slopes": View(
             "lines", "Directional derivatives",

@@ -150,7 +150,7 @@ class OnlineForest(ServerStep):
 
     def figures(self, plan: Plan, state: State) -> dict[str, float]:
         """Return the running accuracy and parity difference of all predictions so far, each made before training."""
-        count, right, favourable = state.memory["local"].shared["answers"].double().T
+        count, right, favourable = state.memory["local"].shared["answers"].cpu().double().T
         rates = favourable / count   # NaN until both groups came
         return {"running_accuracy": float(right.sum() / count.sum()),
                 "running_parity": float((rates[1] - rates[0]).abs())}

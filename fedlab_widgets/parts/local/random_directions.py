@@ -20,6 +20,7 @@ from torch import Tensor
 
 from ...core import large_tensors, plain_path
 from ...core.activity import track
+from ...core.float64 import device_for, double
 from ...core.kernels import kernel
 from ...core.layout import Columns, Layout
 from ...core.random import seeds
@@ -118,19 +119,19 @@ class Pool:
     def combine(self, coefficients: Tensor) -> Tensor:
         """sum_k coefficients[.., k] z_k: [.., K] -> [.., P], in the type of the run, summed in float64. Directions that
         have no coefficient but 0 are not drawn."""
-        c = coefficients.to(self.world.device, torch.float64)
+        c = double(coefficients).to(device_for(self.world.device))
         used, sent = (c != 0).reshape(-1, self.K).any(0).nonzero()[:, 0], self.world.sent
         if c.is_cpu and sent.width and self.world.dtype == torch.float32 and (compiled := kernel("draws")):
             total, keys = large_tensors.empty((*c.shape[:-1], sent.width), torch.float32, c.device), self.keys[used]
             for row, factors in zip(total.view(-1, sent.width), c.reshape(-1, self.K), strict=True):
                 for span in track(large_tensors.spans(sent.width, len(used)), "aggregating"):
                     compiled("sum_normals", len(used), keys, factors[used], span.start, len(row[span]), row[span])
-            return _placed(total, sent)
+            return _placed(total.to(self.world.device), sent)
         total = c.new_zeros(*c.shape[:-1], self.world.layout.total)
         for some in track(used.split(max(1, BLOCK // self.world.layout.total)), "aggregating"):
             for k, z in zip(some.tolist(), self.rows(some), strict=True):
-                total.addcmul_(c[..., k, None], z.double())
-        return total.to(self.world.dtype)
+                total.addcmul_(c[..., k, None], double(z))
+        return total.to(self.world.dtype).to(self.world.device)
 
     def _drawn(self, index: Tensor) -> Tensor:
         return normals(self.keys[index.cpu()].to(self.world.device), self.world.sent, self.world.dtype)

@@ -168,7 +168,7 @@ class SeededSteps(ServerStep):
                        {name: rows[back] for name, rows in extras.items()})
 
     def settle(self, world, value, memory, share):
-        return value | {"update": world.sent.take(self.pool(world).combine(-self.lr * value["update"].double()))}
+        return value | {"update": world.sent.take(self.pool(world).combine(-self.lr * value["update"].cpu().double()))}
 
     def fold(self, world, value, memory, share):
         memory = replace(memory, shared=memory.shared | {"total": memory.shared["total"] + value["update"]})
@@ -180,7 +180,7 @@ class SeededSteps(ServerStep):
         """Plot the accumulated coefficients A [K] and how the directions are used."""
         known = state.memory["local"].shared
         total, chance = known["total"], known.get("chances")
-        some, shares = total[:SHOWN].tolist(), {"used so far": float((total != 0).double().mean())}
+        some, shares = total[:SHOWN].tolist(), {"used so far": float((total != 0).cpu().double().mean())}
         if chance is not None:
             shares["least likely to most likely"] = float(chance.min() / chance.max())
         return {

@@ -10,6 +10,7 @@ import torch
 from pydantic import Field
 
 from ...core import large_tensors
+from ...core.float64 import double
 from ...core.messages import UPDATE, Message
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
@@ -179,7 +180,7 @@ class Streaming(Adam):
         columns, norms = [world.layout.columns(names) for names in found], []
         for ids in cohort.ids[:SEEN].split(max(1, large_tensors.LARGE // world.layout.total)):
             away = state.memory["local"].own["w"].gather(ids) - state.model
-            norms.append(torch.stack([each.take(away).double().norm(dim=1) for each in columns]))
+            norms.append(torch.stack([double(each.take(away)).norm(dim=1) for each in columns]))
         far = torch.cat(norms, 1).mean(1).tolist()
         rounds = range(max(state.round - self.fragments, 0) + 1, state.round + 1)
         last = [max((r for r in rounds if i in self.fragments_sent(world, r)), default=0)
