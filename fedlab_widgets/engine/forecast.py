@@ -21,7 +21,7 @@ from ..experiments.experiment import Experiment
 from ..parts.contributions import own_messages
 from ..parts.privatise.accountant import relation_text
 from . import memory_check, transfers
-from .build_world import pick_device, world_of
+from .build_world import world_on
 from .client_side import train_chunk
 from .evaluation import measure, readings, slow_readings
 from .executors import Executor, fitting
@@ -58,6 +58,7 @@ class Forecast:
         covers: What `epsilon` protects.
         own_account: The separate guarantee that local training gives each client's samples, if any.
         stops_early: Whether the run may end before `rounds`. All figures are those of a run that does not.
+        state_budget: The size up to which each table of client state stays in the device's memory.
     """
 
     rounds: int
@@ -76,6 +77,7 @@ class Forecast:
     covers: str = "what the released model reveals about any one client and all its samples"
     own_account: str = ""
     stops_early: bool = False
+    state_budget: int = client_table.HELD
 
     def __str__(self) -> str:
         about = "" if self.exact else "≈ "
@@ -93,7 +95,7 @@ class Forecast:
         if self.state_bound <= WORTH_SAYING:
             return ""
         most = f"at most {size(self.state_bound)}" if self.state_bound > 1.01 * self.state_bytes else ""
-        place = f"beyond {size(client_table.HELD)} in a file in {self.state_folder}" if self.state_folder else ""
+        place = f"beyond {size(self.state_budget)} in a file in {self.state_folder}" if self.state_folder else ""
         more = "; ".join(filter(None, (most, place)))
         return f"≈ {size(self.state_bytes)} of client state{f' ({more})' if more else ''}, "
 
@@ -101,7 +103,7 @@ class Forecast:
 def forecast(e: Experiment, device: str | None = None) -> Forecast:
     """The forecast of an experiment. Raises BadInput as `run` would."""
     with one_thread():
-        world = world_of(e, pick_device(device))
+        world = world_on(e, device)
         plan = prepare(e, world)
         state, executor = begin(plan), fitting(world)[0].settled(world)
         memory_check.for_run(plan, executor)
@@ -117,14 +119,15 @@ def forecast(e: Experiment, device: str | None = None) -> Forecast:
     record = PrivacyRecord(e)
     spent = record.of_training()
     described = ledger or spent
+    budget = client_table.held_bytes(world.device)
     expected, largest = memory_check.touched(e, world.clients)
     return Forecast(e.rounds, round(transfers.total(plan, sizes, "up")), round(transfers.total(plan, sizes, "down")),
                     spent.epsilon if spent else None, spent.delta if spent else None,
                     _memory(plan, tables, largest, reports, executor.chunk or 1), seconds, exact,
                     described.relation if described else None, None if ledger is None else ledger.noise_multiplier,
                     round(expected * sum(t.width for t in tables)), largest * sum(t.width for t in tables),
-                    gettempdir() if any(largest * t.width > client_table.HELD for t in tables) else None,
-                    record.scope() or Forecast.covers, e.local.own_account, stops_early)
+                    gettempdir() if any(largest * t.width > budget for t in tables) else None,
+                    record.scope() or Forecast.covers, e.local.own_account, stops_early, budget)
 
 
 def _depends_on_user_code(plan: Plan) -> bool:
@@ -202,6 +205,6 @@ def _memory(plan: Plan, tables: list[client_table.Table], most: int, reports: fl
     registered = world.clients * (24 + 4 * len(tables))              # where its rows are, and where what it remembers
     side_by_side = min(chunk, reports) * world.layout.total * 4      # start, weights, gradient, update
     sent = reports * (plan.space.width if plan.experiment.aggregate.folds else 3 * plan.meant.width)
-    remembered = sum(min(client_table.HELD, most * t.width) for t in tables)
+    remembered = sum(min(client_table.held_bytes(world.device), most * t.width) for t in tables)
     frozen = item * sum(p.numel() for p in world.net.parameters() if not p.requires_grad)
     return frozen + int(rows + registered + remembered + item * (side_by_side + sent + 3 * world.layout.total))

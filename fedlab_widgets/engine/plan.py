@@ -191,7 +191,7 @@ def examined(e: Experiment, device: str | None = None, memory: bool = True, warm
     `memory` says whether to check that a run fits into the memory of `device`, and `warm` whether to pretrain.
     """
     from . import memory_check  # these import this module
-    from .build_world import pick_device, world_of
+    from .build_world import world_on
     from .executors import fitting
 
     plan = None
@@ -199,7 +199,7 @@ def examined(e: Experiment, device: str | None = None, memory: bool = True, warm
     def with_data() -> Iterator[str]:
         nonlocal plan
         with one_thread():
-            plan = prepare(e, world_of(e, pick_device(device), warm=warm))
+            plan = prepare(e, world_on(e, device, warm=warm))
         if memory:
             memory_check.for_run(plan, fitting(plan.world)[0].settled(plan.world))
         return iter(())

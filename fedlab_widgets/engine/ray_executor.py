@@ -39,6 +39,7 @@ from . import ray_connection
 from .chunk_size import CACHE
 from .executors import Executor, OneByOne, PlaceLost, Stacked, fitting
 from .plan import Plan
+from .round import determinism
 from .workers import inside, pool
 from .workers.client_inputs import own_state, shared_state, with_own
 from .workers.payload import pack, unpack
@@ -341,7 +342,8 @@ def _train(terms, gpu, key, plan, shared, cohort, own):
         _AT_HAND[key] = replace(whole, world=_on(whole.world, device))
     (half, state), cohort = unpack(shared, device), unpack(cohort)
     state = with_own(state, cohort, *unpack(own, device))
-    return pack(half(_AT_HAND[key], state, partial(_asked_to_stop, key), cohort))
+    with determinism(_AT_HAND[key]):
+        return pack(half(_AT_HAND[key], state, partial(_asked_to_stop, key), cohort))
 
 
 def _asked_to_stop(run: str) -> bool:

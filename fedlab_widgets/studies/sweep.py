@@ -264,8 +264,7 @@ class Grid:
                 raise BadInput(f"{' with '.join(names)}: {error}") from None
         for names, cell in cells.items():   # after all fingerprints are taken, since this runs the user's code
             try:
-                data = ready(cell, executor, device)[0].world.data
-                metrics.append(PrimaryMetric.of_task(cell.task, data))
+                metrics.append(PrimaryMetric.of_task(cell.task, ready(cell, executor, device)[0].world.data))
             except BadInput as error:
                 raise BadInput(f"{' with '.join(names)}: {error}") from None
         for text in notices(experiment, axes, cells.values()) if METHOD in axes else ():

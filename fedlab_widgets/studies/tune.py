@@ -174,6 +174,7 @@ def search(experiment: Experiment, seconds: float, executor: Executor | None = N
         raise BadInput("Tuning selects settings on clients' validation samples, and the task has validation = 0; set "
                        "it above 0, for example to 0.2")
     metric = PrimaryMetric.of_task(e.task, data)
+    del data   # a GPU holds one seed's data at a time
     yours, *others = candidates(e, fixed)
     yield (found := Tuning(experiment, yours, metric=metric))
     rungs = sorted({math.ceil(e.rounds / ETA**i) for i in range(RUNGS)})

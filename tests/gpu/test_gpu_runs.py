@@ -162,6 +162,12 @@ def test_one_copy_of_the_data_for_any_number_of_seeds(gpu, tmp_path):
     assert SIZE < card.peak < 1.1 * SIZE
 
 
+def test_one_copy_of_the_data_in_a_sweep(gpu, tmp_path):
+    with gpu() as card:
+        fl.sweep(large(), {"partition.clients": [2, 3]}, out=tmp_path / "sweep", progress=False)
+    assert SIZE < card.peak < 1.1 * SIZE
+
+
 @pytest.mark.parametrize("precision", ["float32", "float64"])
 def test_data_uploaded_in_pieces_equal_those_on_the_cpu(gpu, monkeypatch, precision):
     monkeypatch.setattr(client_data, "UPLOAD", 42)
@@ -180,6 +186,7 @@ def test_data_uploaded_in_pieces_equal_those_on_the_cpu(gpu, monkeypatch, precis
 def test_data_larger_than_the_gpu(gpu):
     with gpu(memory=SIZE):
         events = list(fl.stream(large()))
+        assert not large().problems() and large().forecast().memory_bytes > SIZE
         with pytest.raises(fl.BadInput, match='device="cpu"'):
             fl.stream(large(), device="cuda")
     assert events[0].settings["device"] == "cpu" and events[-1].reason == "finished"

@@ -417,7 +417,7 @@ def unflatten(tensors: dict[str, torch.Tensor], about: dict[str, str], blank: St
         ids = tensor(f"{path}/ids", like.ids, (count,))
         rows = checked(f"{path}/rows", like.fill, (count, *like.fill.shape))
         for some in chunks_of(count, ROWS):   # of a file they come into memory as they are read
-            fresh.scatter(ids[some], rows[some].to(like.fill.device))
+            fresh.scatter(ids[some], rows[some])
         return fresh
 
     memory = {place: Memory({n: table(f"memory/{place}/own/{n}", t) for n, t in m.own.items()},

@@ -187,7 +187,8 @@ def _method_for(e: Experiment) -> dict[str, Any]:
     if ranks == hasattr(e.local, "item_scores") or supplied_in(e.net) or supplied_in(e.local):
         return {}
     method = BOOK["federated-mf"].experiment if ranks else USUAL
-    return {slot: value for slot, value in method if slot not in ("task", "partition", "network", "seed", "precision")}
+    kept = ("task", "partition", "network", "seed", "precision", "deterministic")
+    return {slot: value for slot, value in method if slot not in kept}
 
 
 def renamed(e: Experiment) -> dict:
