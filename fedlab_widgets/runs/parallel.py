@@ -172,10 +172,10 @@ class _Scratch(RunFolder):
         for name, content in files.items():
             (self.path / name).write_bytes(content)
 
-    def keep(self, state: State, layout: Layout, name: str = SNAPSHOT) -> None:
-        super().keep(state, layout, name)
-        if name == SNAPSHOT:
+    def keep(self, state: State, layout: Layout, name: str = SNAPSHOT, optional: bool = False) -> bool:
+        if (written := super().keep(state, layout, name, optional)) and name == SNAPSHOT:
             self.release(FILES)
+        return written
 
     def release(self, names: Sequence[str]) -> None:
         self.output += inside.verified()

@@ -6,8 +6,10 @@ compared afterwards. So a task that fails or has side effects leaves no trace, a
 
 from __future__ import annotations
 
+import gc
 import io
 import logging
+import math
 import os
 import signal
 import sys
@@ -59,7 +61,9 @@ def start_process(parent: int, scratch: str, environment: dict[str, str]) -> Non
     """Prepare a worker on the sender's machine."""
     from joblib.externals.loky import process_executor
 
-    process_executor._USE_PSUTIL = False   # or loky takes the data for a memory leak, and replaces the worker
+    process_executor._MAX_MEMORY_LEAK_SIZE = math.inf   # or loky takes the data for a leak, and replaces the worker
+    gc.freeze()   # looking for garbage among torch's modules is a fifth of the time that a worker takes to start
+    gc.set_threshold(20_000)
     signal.signal(signal.SIGINT, signal.SIG_IGN)   # Ctrl-C reaches the whole process group; the parent handles it
     threading.Thread(target=_exit_with, args=(parent,), daemon=True).start()
     HERE.scratch, HERE.environment = scratch, environment
