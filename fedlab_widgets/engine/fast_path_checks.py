@@ -5,10 +5,10 @@ The fast paths pad a client's short batch with other samples, and stack clients 
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
+from textwrap import shorten
 from typing import Any
 
 import torch
@@ -29,7 +29,7 @@ from ..parts.correct.base import is_affine
 from ..parts.local.stacked_loop import Stackable, mask_generators
 from .chunk_size import max_chunk
 from .memory_check import values_per_sample
-from .model_probe import BATCH, HOOKS, LARGE, Trial, trial_batch, trial_size
+from .model_probe import BATCH, HOOKS, LARGE, UNBATCHED, Trial, trial_batch, trial_size
 
 MOST_SIZES = 64
 LARGEST_TRIAL = 256   # samples whose gradients are compared; larger batches are compared by their outputs
@@ -66,15 +66,13 @@ def for_gpu(world: World, e: Experiment) -> World:
     activations = batch * values_per_sample(world)
     if world.plain and world.revision >= 2:
         with seeded(0, world.device), torch.enable_grad(), full_precision(world.device):
-            obstacle = world.obstacle or _unstackable_method(e) or _unstackable_operation(world)
-            if not obstacle and not _stacked_module_agrees(world, batch):
-                obstacle = "torch.vmap does not reproduce it on a trial batch"
-        if obstacle:
-            world = replace(world, obstacle=obstacle)
-        elif world.layout.total > MOST_PARAMETERS or activations > MOST_ACTIVATIONS:
-            world = replace(world, stacking="on request", obstacle=LARGE)
-        else:
-            world = replace(world, stacking="by default")
+            world = replace(world, obstacle=world.obstacle or _unstackable_method(e) or _unstackable_operation(world)
+                            or _failed_trial(world, batch))
+        if not world.obstacle:
+            large = world.layout.total > MOST_PARAMETERS or activations > MOST_ACTIVATIONS
+            why = {LARGE: "the model is large", UNBATCHED: "the model cannot take padded batches"}   # it is stacked
+            world = replace(world, stacking="on request" if large else "by default", obstacle=LARGE if large else "",
+                            why=why.get(world.why, world.why))
     return replace(world, max_chunk=max_chunk(world, e, batch, activations))
 
 
@@ -86,12 +84,11 @@ def _unstackable_method(e: Experiment) -> str:
     return f"{passes[0].slot} = {passes[0].name} cannot stack such a model" if passes else ""
 
 
-def _stacked_module_agrees(world: World, batch: int) -> bool:
-    """Whether two stacked clients get the losses, buffers and gradients of plain PyTorch with the same masks."""
+def _failed_trial(world: World, batch: int) -> str:
+    """Why two stacked clients do not get plain PyTorch's losses, buffers and gradients for the same masks, or ""."""
     batching, exact, keys = world.task.batching, replace(world, mixed=False), torch.arange(2)
     size = batching.fixed_size or batching.trial_size or min(max(batch, BATCH), STACKED_TRIAL)
-    with suppress(Exception), warnings.catch_warnings():
-        warnings.simplefilter("ignore")   # about operators that vmap runs in a loop
+    try:
         trial = Trial(exact, True, _spread(world, 2 * size).view(size, 2).T)
 
         def stacked(module: StackedModule) -> tuple[Tensor, Tensor, dict[str, Tensor]]:
@@ -109,9 +106,10 @@ def _stacked_module_agrees(world: World, batch: int) -> bool:
             if not (trial.is_close(losses[i], loss.to(losses))
                     and all(trial.is_close(values[i], after[name]) for name, values in buffers.items())
                     and (g[i] - expected).norm() <= GRADIENT_SLACK * trial.tolerance * expected.norm()):
-                return False
-        return True
-    return False
+                return "stacked clients differ from plain PyTorch on a trial batch"
+    except Exception as error:
+        return f"stacking fails on a trial batch ({shorten(f'{type(error).__name__}: {error}', 120)})"
+    return ""
 
 
 class _Operations(TorchFunctionMode):

@@ -31,7 +31,7 @@ SHORT_BATCH = 3
 RANDOM, LARGE = "the model draws random numbers", "the model is too large to gain from stacking"
 SERVER_BUFFERS, LAZY = "the model has buffers that the server updates", "the dataset is loaded batch by batch"
 HOOKS, STATEFUL = "the model has hooks", "the model keeps state between calls"
-UNUSED = "some parameters receive no gradient"
+UNUSED, UNBATCHED = "some parameters receive no gradient", "the model cannot be batched over clients"
 LARGEST = 4_000_000    # parameters of a user's model above which clients are not stacked ...
 UNTRIED = 32_000_000   # ... and above which it runs as written: a trial holds a dozen copies
 TOLERANCE = {torch.float32: 1e-4, torch.float64: 1e-9, torch.bfloat16: 0.1}   # relative to the norm of the result
@@ -90,7 +90,7 @@ def probed(world: World, custom: bool) -> World:
         layers = _traced_layers(world) if traceable else None
         if not why and (fast := _fast_paths(world, custom, learns, layers)):
             return fast
-        world = replace(world, why=why or "the model cannot be batched over clients", min_batch=min_batch)
+        world = replace(world, why=why or UNBATCHED, min_batch=min_batch)
         if world.device.type != "cpu":
             obstacles = {reason: reasons[reason] for reason in (SERVER_BUFFERS, LAZY, HOOKS, UNUSED)} | {
                 "the model draws from NumPy or Python's random": shared,

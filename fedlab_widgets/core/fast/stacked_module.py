@@ -32,6 +32,7 @@ class StackedModule:
 
     def __init__(self, world: World):
         self.world, self.model = world, copy_module(world.net, named_tensors(world.net))
+        self.zero = torch.zeros((), dtype=world.dtype, device=world.device)
         # BatchNorm would read the batch counter as a Python number, so `_Stacked` takes the cumulative average.
         self.cumulative = [layer for layer in self.model.modules()
                            if isinstance(layer, nn.modules.batchnorm._BatchNorm) and layer.momentum is None]
@@ -69,7 +70,7 @@ class StackedModule:
         losses = torch.vmap(loss)(weights | buffers, x, y)   # raises if anything but dropout draws random numbers
         found = mixed_precision.gradients(world, losses.sum(), [*weights.values()])
         # One kernel, where `Layout.rows` launches one for each tensor.
-        zero, ends = w.new_zeros(()), (*layout.offsets[1:], layout.total)
+        zero, ends = self.zero, (*layout.offsets[1:], layout.total)
         pieces = [piece for g, at, end in zip(found, layout.offsets, ends, strict=True)
                   for piece in (g.detach().reshape(len(w), -1), zero.expand(len(w), end - at - g.shape[1:].numel()))]
         return torch.cat([piece for piece in pieces if piece.numel()], dim=1), losses.detach().to(w.dtype)
@@ -88,8 +89,6 @@ class SeededDropout(TorchFunctionMode):
             return self.dropout(MASKED_AXES[func](args[0].dim()), *args, **kwargs)
         if func is F.scaled_dot_product_attention:
             return self.attention(*args, **kwargs)
-        if func is F.batch_norm:
-            return self.batch_norm(*args, **kwargs)
         if func is F.multi_head_attention_forward and hasattr(torch.overrides, "redispatch_function"):
             with self:   # a mode does not see the calls inside a function that it handles
                 return torch.overrides.redispatch_function(func, types, args, kwargs)
@@ -118,9 +117,6 @@ class SeededDropout(TorchFunctionMode):
             weights = scores.masked_fill(unseeing, 0).softmax(-1).masked_fill(unseeing, 0)
         return self.dropout(weights.dim(), weights, dropout_p) @ value
 
-    def batch_norm(self, *args: Any, **kwargs: Any) -> Tensor:
-        return F.batch_norm(*args, **kwargs)
-
     def mask(self, shape: tuple[int, ...], p: float, device: torch.device) -> Tensor:
         masks = torch.empty(shape, dtype=torch.bool, device=device)
         for block, generator in zip(masks.tensor_split(len(self.generators)), self.generators, strict=True):
@@ -134,6 +130,9 @@ class _Stacked(SeededDropout):
     def __init__(self, generators: Sequence[torch.Generator], batched: Tensor, cumulative: Sequence[nn.Module]):
         super().__init__(generators)
         self.batched, self.cumulative = batched, cumulative
+
+    def __torch_function__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
+        return super().__torch_function__(self.batch_norm if func is F.batch_norm else func, types, args, kwargs)
 
     def mask(self, shape: tuple[int, ...], p: float, device: torch.device) -> Tensor:
         draw = super().mask

@@ -24,11 +24,6 @@ class Steps(NamedTuple):
     at_work: list[int]
 
 
-def upload(tensor: Tensor, device: torch.device) -> Tensor:
-    """A small CPU tensor on the device. A CUDA GPU is not waited for."""
-    return tensor.pin_memory().to(device, non_blocking=True) if device.type == "cuda" else tensor.to(device)
-
-
 def step_counts(sizes: Tensor, batch: int, epochs: int | None, steps: int | None) -> Tensor:
     """Local steps [C] of clients with `sizes` [C] training samples: `steps` if given, else `epochs` passes."""
     return torch.where(sizes > 0, (sizes + batch - 1) // batch * epochs if steps is None else steps, 0)

@@ -6,13 +6,13 @@ import torch
 from torch import Tensor
 
 from ...core.data.client_data import Shards
+from ...core.data.device_copies import upload
 from ...core.data.model_io import map_tensors
 from ...core.fast.batched_mlp import add, back, forward, top
 from ...core.fast.per_sample import HELD, clipped_gradient
 from ...core.fast.stacked_module import StackedModule
 from ...core.random import seeds
 from ...core.world import World
-from .batches import upload
 
 SPREAD = 4      # deviations of a lot's size that one pass through the net holds; what is beyond comes in another pass
 TOGETHER = 8    # rows of a client whose gradients are held at once, of nets that are not written out by hand

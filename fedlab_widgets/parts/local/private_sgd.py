@@ -10,6 +10,7 @@ from pydantic import Field
 from torch import Tensor
 
 from ...core.activity import track
+from ...core.data.device_copies import upload
 from ...core.data.lazy_inputs import LazyInputs
 from ...core.errors import BadInput
 from ...core.fast.stacked_module import StackedModule
@@ -26,7 +27,6 @@ from ..privatise.worst_client import noise_for_worst, worst_epsilon
 from ..shared_scenarios import DIGITS
 from ..task.preprocessing import pooled_statistics
 from .base import POLL, Local
-from .batches import upload
 from .class_weights import KeepClassWeights
 from .plain_loop import client_by_client
 from .poisson_batches import clipped_sum, clipped_sum_stacked, lots, wide

@@ -10,11 +10,11 @@ import torch
 from torch import Tensor
 
 from ...core.activity import track
+from ...core.data.device_copies import upload
 from ...core.fast.stacked_module import StackedModule
 from ...core.random import seeds
 from ...core.types import Cohort, Interrupted, Memory, Stop, Tamper, Trained
 from ...core.world import World, seed_of
-from .batches import upload
 from .client_batches import ClientBatches
 from .corrected import Corrections
 
@@ -68,18 +68,18 @@ def optimise_stacked(corrections: Corrections, cohort: Cohort, keys: Tensor, tam
         x, y = world.shards.gather(upload(indices, world.device))
         if tamper is not None:
             x, y = tamper(x, y, positions[some])
-        weights, their_buffers = w[some], {name: values[some] for name, values in buffers.items()}
-        their_state = {name: values[some] for name, values in state.items()}
+        weights, sums = w[some], summed[some]
+        their_buffers, their_state = ({name: t[some] for name, t in named.items()} for named in (buffers, state))
         g, losses = module.gradient(weights, their_buffers, x, y, [generators[i] for i in clients])
         if push is not None:
             g += push[some]
         if corrections.pull:
             g.add_(weights, alpha=corrections.pull)
         update(weights[:, :width], g[:, :width], **{name: values[:, :width] for name, values in their_state.items()})
-        summed[some] += losses
+        sums += losses
         if not adjacent:
-            for whole, piece in zip((w, *buffers.values(), *state.values()),
-                                    (weights, *their_buffers.values(), *their_state.values()), strict=True):
+            for whole, piece in zip((w, summed, *buffers.values(), *state.values()),
+                                    (weights, sums, *their_buffers.values(), *their_state.values()), strict=True):
                 whole[some] = piece
 
     if layout.buffers:
