@@ -35,7 +35,7 @@ MOST_SIZES = 64
 LARGEST_TRIAL = 256   # samples whose gradients are compared; larger batches are compared by their outputs
 EXTREMES = (float("nan"), 1e6, -1e6)   # in one sample, these cross any threshold on a statistic of the batch
 STACKED_TRIAL = 16     # samples; BatchNorm over fewer amplifies rounding
-GRADIENT_SLACK = 100   # times the tolerance: in a deep model, rounding flips some ReLUs
+GRADIENT_SLACK = 300   # times the tolerance: rounding flips some ReLUs, which moves ResNet-18's by 1e-3 or more
 # Stacking saves kernel launches, and grouped convolutions can be slower than a loop. So a step that keeps a GPU busy by
 # itself is stacked only on request. ResNet-18 on 32 CIFAR images (11 M parameters, 47 M activations) is within both.
 MOST_PARAMETERS, MOST_ACTIVATIONS = 2**24, 2**26

@@ -3,6 +3,8 @@
 The stand-in's dropout draws what `bernoulli_` does, so here the masks equal the plain path's too. A real GPU's differ.
 """
 
+from dataclasses import replace
+
 import numpy as np
 import pytest
 import torch
@@ -37,9 +39,8 @@ def experiment(net, local=SGD, sizes=SIZES, task=None, **fields):
     return fl.Experiment(task=task, net=net, local=local, **{"precision": "float64", "rounds": 2} | fields)
 
 
-def trained(e, executor=None, rounds=1, device="cuda", revision=2):
-    """The run's settings, and its model, client state and losses."""
-    plan, executor = ready(e, executor, device, revision=revision)
+def trained(plan, executor, rounds=1):
+    """The model, client state and losses after some rounds."""
     state, values = begin(plan), {}
     for round in range(rounds):
         state, events = run_round(plan, state, executor, never)
@@ -47,13 +48,14 @@ def trained(e, executor=None, rounds=1, device="cuda", revision=2):
     tables = {f"{slot} {name}": table for slot, memory in state.memory.items() for name, table in memory.own.items()}
     values |= {name: table.gather(torch.arange(plan.world.clients)).cpu() for name, table in tables.items()}
     values |= {name: value.cpu() for name, value in plan.world.layout.state(state.model).items()}
-    return settings(plan, executor), values
+    return values
 
 
 def assert_equals_plain(e, rounds=1, tolerance=1e-9, device="cuda"):
-    (used, found), (_, expected) = (trained(e, way, rounds, device) for way in (None, fl.OneByOne(plain=True)))
-    assert used["path"] == "vmap" and used["chunk"] > 1, used["why"]
-    torch.testing.assert_close(found, expected, rtol=tolerance, atol=tolerance)
+    plan, executor = ready(e, None, device)
+    assert (executor.way, executor.chunk) == ("vmap", len(SIZES)), plan.world.obstacle
+    expected = trained(replace(plan, world=plan.world.as_plain("")), fl.OneByOne(plain=True), rounds)
+    torch.testing.assert_close(trained(plan, executor, rounds), expected, rtol=tolerance, atol=tolerance)
 
 
 class Applying(nn.Module):
@@ -158,8 +160,8 @@ def test_attention_equals_the_fused_function(options):
 @pytest.mark.parametrize("net, local", [(cnn, SGD), (dropout_only, fl.PrivateSGD(batch=2, steps=2))], ids=["sgd", "dp"])
 def test_results_do_not_depend_on_the_chunk(gpu, net, local):
     with gpu():
-        e = experiment(net, local)
-        torch.testing.assert_close(trained(e, fl.Stacked(4))[1], trained(e, fl.Stacked(3))[1], rtol=0, atol=1e-12)
+        plan, executor = ready(experiment(net, local), None, "cuda")
+        torch.testing.assert_close(trained(plan, executor), trained(plan, fl.Stacked(3, "vmap")), rtol=0, atol=1e-12)
 
 
 def drawing(function):
@@ -200,6 +202,7 @@ def test_the_choice_of_path(gpu, monkeypatch):
         assert (choice(), choice(fl.Stacked())) == ("plain", "vmap")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("executor, path", [(None, "vmap"), (fl.OneByOne(), "plain")])
 def test_a_run_resumes_on_its_path(gpu, tmp_path, executor, path):
     with gpu():
@@ -207,7 +210,7 @@ def test_a_run_resumes_on_its_path(gpu, tmp_path, executor, path):
         run = fl.run(e, out=tmp_path / "run", executor=executor, device="cuda", progress=False)
         run = run.resume(rounds=2, progress=False)
         assert [event.settings["path"] for event in run.events if type(event).__name__ == "Started"] == [path] * 2
-        assert torch.equal(run.model()[0].weight.cpu(), trained(e, executor, 2)[1]["0.weight"])
+        assert torch.equal(run.model()[0].weight.cpu(), trained(*ready(e, executor, "cuda"), 2)["0.weight"])
 
 
 def counts(card, e, executor=None):
@@ -252,6 +255,7 @@ def test_private_gradients_are_clipped_one_by_one_with_masks_of_their_own(gpu):
     torch.testing.assert_close(found, expected)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limits", [{}, {"FEW": 0}, {"HELD_ON_GPU": 200}], ids=["stacked", "traced", "in pieces"])
 def test_private_training_equals_plain_pytorch(gpu, monkeypatch, limits):
     for name, value in limits.items():
@@ -261,6 +265,7 @@ def test_private_training_equals_plain_pytorch(gpu, monkeypatch, limits):
                                        fl.PrivateSGD(batch=3, steps=2, clip=0.5)))
 
 
+@pytest.mark.slow
 def test_private_training_keeps_class_weights(gpu):
     task = {"loss": nn.CrossEntropyLoss(torch.tensor([0.1, 0.2, 5.0]))}
     with gpu():
@@ -268,6 +273,7 @@ def test_private_training_keeps_class_weights(gpu):
                                        task=task))
 
 
+@pytest.mark.slow
 def test_tf32_does_not_change_the_path(gpu):
     x, y = torch.rand(16, 1, 28, 28), torch.arange(16) % 4
     for net in (fl.CNN(hidden=8), fl.CNN(hidden=8, batch_norm=True)):
