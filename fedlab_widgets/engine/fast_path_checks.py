@@ -77,11 +77,11 @@ def for_gpu(world: World, e: Experiment) -> World:
 
 
 def _unstackable_method(e: Experiment) -> str:
-    if not isinstance(e.local, Stackable) or runs_user_code(e.local):
-        return f"local = {e.local.name} cannot stack such a model"
-    passes = [*(c for c in e.local.corrections if not is_affine(c)),
-              *(f for f in e.fairness if implements(f, "rows", "penalty"))]
-    return f"{passes[0].slot} = {passes[0].name} cannot stack such a model" if passes else ""
+    parts = [*(c for c in e.local.corrections if not is_affine(c)),
+             *(f for f in e.fairness if implements(f, "rows", "penalty"))]
+    if runs_user_code(e.local) or not isinstance(e.local, Stackable):
+        parts.insert(0, e.local)
+    return f"{parts[0].slot} = {parts[0].name} cannot stack such a model" if parts else ""
 
 
 def _failed_trial(world: World, batch: int) -> str:
