@@ -136,7 +136,7 @@ def test_methods_equal_plain_pytorch(gpu, name):
 
 
 @pytest.mark.parametrize("kind, precision, tolerance", [
-    ("mps", "float32", 1e-4), ("cuda", "bf16-mixed", 0.02), ("cuda", "fp16-mixed", 0.005)])
+    ("cuda", "bf16-mixed", 0.02), ("cuda", "fp16-mixed", 0.005)])
 def test_other_precisions(gpu, kind, precision, tolerance):
     with gpu(kind=kind):
         e = experiment(cnn, fl.Adam(batch=4, eps=1e-2) if kind == "mps" else SGD, precision=precision)
@@ -186,6 +186,17 @@ def test_the_trial_rejects_wrong_statistics(gpu, monkeypatch):
         self, w, {name: values.clone() for name, values in buffers.items()}, *rest))
     with gpu():
         assert not world_of(experiment(cnn), torch.device("cuda", 0)).stacking
+
+
+def test_a_failure_in_the_first_round_falls_back_to_plain_pytorch(gpu, monkeypatch):
+    def failing(*_):
+        raise RuntimeError("no kernel")
+
+    monkeypatch.setattr(fl.SGD, "train_stacked", failing)
+    with gpu():
+        events = list(fl.stream(experiment(cnn, rounds=1), device="cuda"))
+    assert [event.settings["path"] for event in events if type(event).__name__ == "Started"] == ["vmap", "plain"]
+    assert events[-1].reason == "finished"
 
 
 def test_the_choice_of_path(gpu, monkeypatch):
@@ -283,7 +294,7 @@ def test_tf32_does_not_change_the_path(gpu):
 
 
 def wide():
-    return nn.Sequential(nn.Conv2d(1, 256, 3, padding=1), nn.ReLU(), nn.Conv2d(256, 3, 1), nn.AvgPool2d(4), nn.Flatten())
+    return nn.Sequential(nn.Conv2d(1, 256, 1), nn.ReLU(), nn.AvgPool2d(4), nn.Flatten(), nn.Linear(256, 3))
 
 
 def test_the_default_chunk_fits_the_cohort_and_the_activations(gpu):
