@@ -327,8 +327,10 @@ class Run:
         if best and not kept and (self.status != "finished" or self.best_round != len(self.rows)):
             raise BadInput(f"best = True: the model of round {self.best_round} was not saved; run with "
                            "evaluate=fl.Evaluation(keep_best=True)")
-        model = trained_model(self._folder, experiment, client_id(self, client), BEST if kept else SNAPSHOT,
-                              self.events)
+        events: list[Event] = []
+        with suppress(BadInput):   # the weights do not depend on an intact event log
+            events = self.events
+        model = trained_model(self._folder, experiment, client_id(self, client), BEST if kept else SNAPSHOT, events)
         self._holding(experiment)
         return model
 

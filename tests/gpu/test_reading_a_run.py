@@ -124,3 +124,11 @@ def test_changes_in_place_last_and_leave_the_gpu_tensor_alone(gpu):
             total.add_(1)
             seen = torch.cat([total, torch.ones(1).to(0)])
         assert seen.is_cpu and seen.tolist() == [1, 1, 1] and total.tolist() == [0, 0]
+
+
+def test_the_model_does_not_need_an_intact_event_log(gpu, tmp_path):
+    with gpu():
+        run = trained(tmp_path, fl.from_arrays(X, Y))
+    log = run.path / "events.jsonl"
+    log.write_bytes(b"?" + log.read_bytes())
+    assert torch.equal(fl.Run(run.path).model()[1].weight, run.tensor("model/1.weight"))
