@@ -166,6 +166,19 @@ def test_text_of_several_clients_is_padded_into_one_pass(gpu, tmp_path, kind, la
     assert 2 <= len(passes) <= 4 and card.counts["launches"]   # clients, the test set, and two for the trial
 
 
+@pytest.mark.slow
+def test_a_loss_that_reads_the_outputs_of_a_hugging_face_model(gpu):
+    transformers = pytest.importorskip("transformers")
+    config = transformers.ResNetConfig(num_channels=1, embedding_size=4, hidden_sizes=[4], depths=[1], num_labels=3)
+    net = transformers.ResNetForImageClassification(config)
+    net.register_forward_pre_hook(lambda _, inputs: SEEN.append(len(inputs[0])))
+    task = arrays(loss=lambda outputs, y: F.cross_entropy(outputs.logits, y) + outputs.logits.std())
+    expected = evaluated(*planned(task, net, "cpu"))
+    with gpu():
+        assert_same(evaluated(*planned(task, net, "cuda")), expected)
+    assert max(SEEN) == N // 2
+
+
 def test_the_size_follows_free_memory_only_when_it_is_short(gpu):
     def size(memory):
         with gpu(memory=memory):
