@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import accumulate, chain
+from operator import itemgetter
 from typing import Any, NamedTuple, TypeVar
 
 import torch
@@ -179,9 +180,10 @@ class GpuEvaluation:
                 return block, outputs, losses, y
             raw = raw if evaluator.separate else outputs
             parts = [(raw, y)] if len(lengths) == 1 else (
-                tree_map_only(Tensor, lambda t, at=slice(end - n, end): t[at], (raw, y))
+                tree_map_only(Tensor, itemgetter(slice(end - n, end)), (raw, y))
                 for n, end in zip(lengths, accumulate(lengths), strict=True))
-            return block, outputs, torch.stack([task.summed_loss(*part, data).reshape(()) for part in parts]), y
+            losses = torch.stack([task.summed_loss(out, targets, data).reshape(()) for out, targets in parts])
+            return block, outputs, losses, y
 
     def _started(self, loaded: _Loaded, rows: slice | None) -> tuple:
         """The results of a pass, on their way to the host."""
@@ -196,7 +198,7 @@ class GpuEvaluation:
             wait_for(self.world.device)
         for block, losses, outputs, y, summaries in results:
             lengths = run_lengths(block.part)
-            absent = [None] * len(lengths)
+            absent: Any = [None] * len(lengths)
             owners, outputs, y, groups = (absent if t is None else t.split(lengths)
                                           for t in (block.owner, outputs, y, block.group))
             sums = [float(part.sum()) for part in losses.double().split(1 if len(losses) == len(lengths) else lengths)]

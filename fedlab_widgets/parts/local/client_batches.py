@@ -32,12 +32,14 @@ class ClientBatches:
         self.count = self.size // self.batch + (self.size % self.batch >= smallest) if self.batch >= smallest else 0
 
     def __iter__(self) -> Iterator[tuple[Tensor, Any, Any]]:
-        world, key, inputs = self.world, seeds.fold(self.key, self.epoch), self.world.shards.x
+        world, key = self.world, seeds.fold(self.key, self.epoch)
+        inputs: Any = world.shards.x
         order = self.first + seeds.permutations(key, max(self.size, 1))
         self.epoch += 1
         on_host, on_device = (rows.split(self.batch)[:self.count] for rows in (order, upload(order, world.device)))
         lazy = isinstance(inputs, LazyInputs)
-        if lazy and world.device.type != "cpu" and world.revision >= 2:
+        batches: Iterator[tuple[Any, Any]]
+        if lazy and world.device.type != "cpu" and world.revision >= 2:   # earlier, all batches shared one stream
             each = [*map(seed_of, seeds.fold(key, torch.arange(self.count)).tolist())]
             batches = (inputs.uploaded(*batch) for batch in read_ahead(inputs, on_host, each, world.foreground))
         else:

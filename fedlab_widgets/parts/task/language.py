@@ -11,6 +11,7 @@ from torch import Tensor, nn
 
 from ...core.activity import track
 from ...core.data.client_data import Data
+from ...core.data.device_copies import upload
 from ...core.data.headline import Headline
 from ...core.data.metrics import Metric, named
 from ...core.data.model_io import call, main_output
@@ -95,7 +96,7 @@ class TextTask(Classification):
         lengths = (counted * torch.arange(1, counted.shape[1] + 1)).amax(1).clamp(min=1)
         counts = counted.sum(1) if self.models_language else torch.ones_like(lengths)
         for rows in map(torch.from_numpy, by_length(lengths.numpy(), tokens_at_once(y.device))):
-            piece = rows.to(y.device), slice(int(lengths[rows[0]]))
+            piece = upload(rows, y.device), slice(int(lengths[rows[0]]))
             yield x[piece], y[piece[:y.dim()]], int(counts[rows].sum()) / max(int(counts.sum()), 1)
 
     def summed_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
