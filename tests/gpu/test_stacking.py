@@ -136,7 +136,7 @@ def test_methods_equal_plain_pytorch(gpu, name):
 
 
 @pytest.mark.parametrize("kind, precision, tolerance", [
-    ("cuda", "bf16-mixed", 0.02), ("cuda", "fp16-mixed", 0.005)])
+    ("mps", "float32", 1e-4), ("cuda", "bf16-mixed", 0.02), ("cuda", "fp16-mixed", 0.005)])
 def test_other_precisions(gpu, kind, precision, tolerance):
     with gpu(kind=kind):
         e = experiment(cnn, fl.Adam(batch=4, eps=1e-2) if kind == "mps" else SGD, precision=precision)
