@@ -204,7 +204,8 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
                     state, events = attempt(lambda: run_round(plan, state, executor, stop, collect), first)   # noqa: B023
                 if plan.read_after(state.round):   # before the round is announced, as it can still be cancelled
                     with _after_commit(), located(state.round, stage="during evaluation"):
-                        tables = attempt(lambda: measure(plan, state, executor.crew and executor.crew.blocks), first)   # noqa: B023
+                        tables = attempt(lambda: measure(plan, state, executor.crew.blocks if executor.crew else None),   # noqa: B023
+                                         first)
             except TooBig as short:
                 executor, again = short.smaller, Warned(state.round + 1, str(short), short.smaller.chunk)
             except (Interrupted, FloatingPointError) as end:
@@ -220,7 +221,7 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
             if later is not None:
                 yield later.result(), None
                 later = None
-            *events, last = *fallback, *events
+            *events, last = [*fallback, *events]
             fallback.clear()
             ended, metrics = last, {}
             assert isinstance(ended, RoundEnded)
