@@ -21,13 +21,10 @@ from torch import nn
 from torch.utils.data import TensorDataset
 
 import fedlab_widgets as fl
-from fedlab_widgets.contracts import toy
 from fedlab_widgets.core.flower import strategy_calls
 from fedlab_widgets.core.user_code import user_objects
-from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.plan import prepare
 
-from ..engine.pretended_gpu import DEVICE, Pretended
+from ..gpu.stand_in import Card
 
 X, Y = (torch.tensor(values) for values in load_digits(return_X_y=True))
 X = X / 16
@@ -285,9 +282,9 @@ def test_the_spec_and_the_methods_text_name_the_strategy(train):
     assert "Flower strategy FedAdam" in run.methods_text()
 
 
-def test_a_strategy_on_the_mock_gpu():
+def test_a_strategy_on_a_gpu(tmp_path):
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), aggregate=flower.FedAdam(), precision="float64")
-    with Pretended():
-        there, here = (toy.run(prepare(e, world_of(e, torch.device(device))), 2)[0].model.cpu()
-                       for device in (DEVICE, "cpu"))
+    with Card():
+        there, here = (fl.run(e.changed(rounds=2), out=tmp_path / device, device=device, progress=False).tensor("model")
+                       for device in ("cuda", "cpu"))
     assert (there - here).abs().max() < 1e-9

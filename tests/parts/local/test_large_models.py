@@ -11,11 +11,10 @@ from fedlab_widgets.engine import row_blocks
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.parts.local.random_directions import normals, two_point
+from tests.gpu.stand_in import Card
 from tests.tiny_language import tiny_model, tiny_texts
 
 hf = pytest.importorskip("transformers")
-pytest.importorskip("torch", "2.10", reason="for the mock GPU")
-from tests.engine.pretended_gpu import DEVICE, Pretended  # noqa: E402
 
 pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore")]
 SETTINGS = {
@@ -115,6 +114,6 @@ def test_another_device_gives_the_same_weights(method):
     def weights(device):
         return toy.run(prepare(e, world_of(e, torch.device(device)).as_plain("a test")), 1)[0].model.cpu()
 
-    with Pretended():
-        there = weights(DEVICE)
+    with Card():
+        there = weights("cuda:0")
     torch.testing.assert_close(there, weights("cpu"), rtol=0, atol=1e-9)

@@ -169,7 +169,7 @@ def test_lora_sends_its_factors_alone_and_peft_loads_them(models, tmp_path):
     tuned.save_pretrained(tmp_path / "lora")
     base = AutoModelForCausalLM.from_pretrained(models["gpt2"])
     assert not torch.allclose(base(x).logits, tuned(x).logits)
-    loaded = PeftModel.from_pretrained(base, tmp_path / "lora", torch_device="cpu")   # not the pretended card
+    loaded = PeftModel.from_pretrained(base, tmp_path / "lora", torch_device="cpu")
     torch.testing.assert_close(loaded(x).logits, tuned(x).logits)
     assert len(fl.write(run, "Emma", 5)) >= 9
 

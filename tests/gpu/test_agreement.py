@@ -1,0 +1,173 @@
+"""On a GPU every recipe and part gives the CPU's results, and local steps never wait for the device."""
+
+import math
+from tempfile import mkdtemp
+
+import pytest
+import torch
+from torch import nn
+
+import fedlab_widgets as fl
+from fedlab_widgets.contracts import toy
+from fedlab_widgets.core import events
+from fedlab_widgets.core.random import noise
+from fedlab_widgets.core.user_code.user_objects import UserObject
+from fedlab_widgets.engine.round import run_round
+from fedlab_widgets.experiments.recipes import BOOK
+
+from ..engine import architectures
+from ..tiny_language import tiny_model, tiny_texts
+
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+QUICK = ("fedavg", "fedrep", "backdoor", "dp-ftrl", "ifca")
+# These take minutes with operators dispatched in Python. Other recipes and the text tasks cover their parts.
+TRANSFORMERS = {"austen", "fedkseed-austen", "lora", "adapters", "prompt-tuning", "mos", "offsite", "crash"}
+# Adam's first steps and top-k masks amplify the rounding errors of float32, so these are compared in float64.
+DISCONTINUOUS = {"diloco", "streaming-diloco", "fedcac-top-k"}
+NEED_FLOAT64 = {"heavy-hitters", "fedpem", "private-bandits", "private-gsd", "private-gsd-adaptive", "dp-opt"}
+PARTS = [cls for slot, shelf in fl.catalogue().items() if slot not in ("task", "partition") for cls in shelf.values()
+         if cls.__module__.startswith("fedlab_widgets.") and cls is not fl.HuggingFace   # it needs a folder
+         and not issubclass(cls, UserObject) and cls not in (fl.ResNet18, fl.CharLSTM)]   # see test_own_models
+
+
+@pytest.fixture
+def run(tmp_path, monkeypatch):
+    """run(experiment, device) -> a finished run, whose noise is the CPU's on every device."""
+    monkeypatch.setattr(noise, "SMALL", math.inf)
+
+    def finished(e, device):
+        done = fl.run(e, out=f"{mkdtemp(dir=tmp_path)}/run", device=device, progress=False)
+        assert done.status == "finished" and done.events[0].settings["device"].startswith(device)
+        return done
+
+    return finished
+
+
+@pytest.fixture
+def compare(gpu, run, monkeypatch):
+    """compare(experiment, kind) -> the stand-in, after it has given the CPU's model, metrics and costs. Its `places`
+    are those of the rounds, without the trial batches before them."""
+
+    def check(e, kind="cuda"):
+        def traced_round(*args):
+            card.trace = True
+            return run_round(*args)
+
+        monkeypatch.setattr("fedlab_widgets.engine.round.run_round", traced_round)
+        with gpu(kind=kind) as card:
+            found = run(e, kind)
+        assert card.places
+        assert_same(found, run(e, "cpu"))
+        return card
+
+    return check
+
+
+def assert_same(found, expected):
+    exact = expected.experiment.precision == "float64"
+    torch.testing.assert_close(found.tensor("model"), expected.tensor("model"), atol=1e-9 if exact else 1e-4,
+                               rtol=0 if exact else 1e-4)
+    for a, b in zip(*(of_kind(run, events.RoundEnded) for run in (found, expected)), strict=True):
+        assert (a.training or {}) == pytest.approx(b.training or {}, abs=1e-9 if exact else 1e-3)
+        assert (a.cohort, a.trips, a.bytes_by_kind, a.epsilon) == (b.cohort, b.trips, b.bytes_by_kind, b.epsilon)
+    for a, b in zip(*(of_kind(run, events.Evaluated) for run in (found, expected)), strict=True):
+        assert a.metrics == pytest.approx(b.metrics, abs=1e-9 if exact else 2e-3, nan_ok=True)
+
+
+def of_kind(run, kind):
+    return [event for event in run.events if isinstance(event, kind)]
+
+
+def waits_in(card, *files):
+    return [place for kind, place in card.places if kind == "waits" and any(file in place for file in files)]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", QUICK)
+def test_some_recipes(compare, name, shortened):
+    card = compare(shortened(name))
+    assert not card.unordered
+    assert not waits_in(card, "sgd_loop")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sorted(BOOK.keys() - TRANSFORMERS))
+def test_every_recipe(compare, name, shortened):
+    assert not compare(shortened(name, precision="float64" if name in DISCONTINUOUS else "float32")).unordered
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", sorted(BOOK))
+def test_every_recipe_on_an_apple_gpu(gpu, run, compare, refused, name, shortened):
+    e = shortened(name, rounds=1)
+    if name not in NEED_FLOAT64 | DISCONTINUOUS | TRANSFORMERS:
+        compare(e, "mps")
+        return
+    with gpu(kind="mps"):
+        if name in NEED_FLOAT64:
+            refused(lambda: run(e, "mps"), "float64", "device=cpu")
+        else:
+            run(e, "mps")
+
+
+@pytest.mark.parametrize("cls", [pytest.param(cls, marks=pytest.mark.slow if i % 12 else pytest.mark.long)
+                                 for i, cls in enumerate(PARTS)], ids=lambda cls: f"{cls.slot}-{cls.name}")
+def test_parts(gpu, cls):
+    with gpu():
+        assert [*fl.check_part(cls, only=("cuda", "cuda rounds")).kept] == ["cuda", "cuda rounds"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("cls", PARTS, ids=lambda cls: f"{cls.slot}-{cls.name}")
+def test_parts_on_an_apple_gpu(gpu, run, refused, cls):
+    e = toy.Case(cls()).experiment(rounds=2)
+    with gpu(kind="mps"):
+        if any(e.local.name == fl.recipe(name).local.name for name in NEED_FLOAT64):
+            refused(lambda: run(e, "mps"), "float64", "device=cpu")
+        else:
+            run(e, "mps")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kind", ["cuda", "mps"])
+def test_a_run_moves_to_the_gpu_and_back(whole, half, gpu, kind):
+    with gpu(kind=kind):
+        fl.open_run(half).resume(device=kind, stop=lambda: len(fl.open_run(half).rows) >= 4)
+    run = fl.open_run(half).resume(device="cpu")
+    assert [e.settings["device"] for e in of_kind(run, events.Started)] == ["cpu", f"{kind}:0", "cpu"]
+    assert torch.allclose(run.tensor("model"), whole.tensor("model"), atol=1e-5)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", architectures.REPRESENTATIVES)
+def test_own_models(compare, name):
+    e = architectures.experiment(name)
+    if name == "transformer":   # stacked attention draws other dropout masks than the CPU's kernel
+        layer = nn.TransformerEncoderLayer(4, 2, 8, dropout=0, batch_first=True)
+        e = e.changed(net=nn.Sequential(layer, *architectures.build(name)[1:]))
+    assert not waits_in(compare(e), "plain_path")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("changes", [
+    architectures.FUNCTIONS, {"local": fl.AdamW(epochs=1, correct=[fl.Proximal()]), "fairness": fl.TERM()},
+    {"distribute": fl.KeepLayers(layers=["@norm"])}, {"net": fl.ResNet18(width=2), "rounds": 1}],
+    ids=["functions", "adam", "fedbn", "resnet"])
+def test_methods_on_a_batch_norm_model(compare, changes):
+    compare(architectures.experiment("batch norm and dropout").changed(precision="float64", **changes))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["cuda", "mps"])
+@pytest.mark.parametrize("model, options", [("gpt2", {}), ("llama", {"responses": tiny_texts(16, 1)}),
+                                            ("bert", {"labels": [0, 1] * 8})], ids=["gpt2", "llama", "bert"])
+def test_text_tasks_train_evaluate_and_generate(gpu, run, tmp_path, kind, model, options):
+    pytest.importorskip("peft")
+    path = tiny_model(tmp_path, model, layers=1, chat=True)
+    e = fl.Experiment(task=fl.from_texts(tiny_texts(16), tokenizer=path, **options), partition=fl.IID(clients=2),
+                      net=fl.Lora(of=fl.HuggingFace(path=path)), local=fl.SGD(steps=2, batch=4), rounds=1)
+    with gpu(kind=kind):
+        found = run(e, kind)
+    assert_same(found, expected := run(e, "cpu"))
+    texts = [[shown.views.get("writing") for shown in of_kind(each, events.Shown)] for each in (found, expected)]
+    assert texts[0] == texts[1]
