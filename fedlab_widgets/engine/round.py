@@ -15,7 +15,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import TypeVar
 
 import torch
 from torch import Tensor
@@ -43,6 +43,7 @@ from .server_side import Aggregated, aggregate, commit, receive, step
 from .transfers import record_downloads, simulate_network
 
 SLOW_READINGS = 10    # rounds between two readings of what is too slow for every round
+T = TypeVar("T")
 
 
 class Abandoned(Interrupted):
@@ -171,7 +172,7 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
         yield Warned(0, str(note)), None
     fallback: list[Event] = []
 
-    def attempt(work: Callable[[], Any], first: bool) -> Any:
+    def attempt(work: Callable[[], T], first: bool) -> T:
         """Do a step of a round. If an optimised path fails on a GPU in the `first`, use plain PyTorch from then on."""
         nonlocal plan, executor
         try:
