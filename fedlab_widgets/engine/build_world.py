@@ -155,9 +155,12 @@ def _world(task: Task, net: Net, partition: Partition, seed: int, precision: str
     move(module, place, dtype)
     layout = Layout.of(set_training(module))
     for_weights(net, layout, dtype, place)
-    return probed(World(task, module, data, few, shards, layout, layout.real, seed, 0, dtype, place, stacks=False,
-                        mixed=mixed, half=HALF.get(precision, torch.bfloat16), common=common if common_rows else None,
-                        plain=True, shared_random=runs_user_code(task)), runs_user_code(net))
+    world = probed(World(task, module, data, few, shards, layout, layout.real, seed, 0, dtype, place, stacks=False,
+                         mixed=mixed, half=HALF.get(precision, torch.bfloat16), common=common if common_rows else None,
+                         plain=True, shared_random=runs_user_code(task)), runs_user_code(net))
+    if place.type != "cpu" and world.data.x is not data.x:   # tokens: the GPU need not keep their float copy
+        _partitioned.cache_clear()
+    return world
 
 
 def world_of(experiment: Experiment, device: torch.device, revision: int = REVISION, warm: bool = True) -> World:

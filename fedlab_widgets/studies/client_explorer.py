@@ -18,7 +18,7 @@ from ..core.spec.part import Spec
 from ..core.text import listed, size
 from ..core.threads import one_thread
 from ..core.world import World
-from ..engine.build_world import world_of
+from ..engine.build_world import cpu_world
 from ..experiments.experiment import Experiment
 from ..experiments.recipes import recipe
 from ..experiments.supplied import display_name, is_supplied
@@ -74,7 +74,7 @@ class ClientExplorer:
                            "run.experiment")
         self.experiment, self.options = experiment, Options(by=by, hashes=hashes, epsilon=epsilon, k=k)
         with one_thread():
-            self._world = world_of(experiment, torch.device("cpu"))
+            self._world = cpu_world(experiment)
             self.clients = self._world.clients
             self.signatures = _signed(self._world, self.options)
 

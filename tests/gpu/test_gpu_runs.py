@@ -162,6 +162,15 @@ def test_one_copy_of_the_data_for_any_number_of_seeds(gpu, tmp_path):
     assert SIZE < card.peak < 1.1 * SIZE
 
 
+def test_one_copy_of_tokens_during_a_run(gpu):
+    tokens = torch.arange(8000 * 64).view(8000, 64) % 5
+    net = nn.Sequential(nn.Embedding(5, 1), nn.Flatten(), nn.Linear(64, 2))
+    with gpu() as card:
+        events = fl.stream(small(task=fl.from_arrays(tokens, torch.arange(8000) % 2), net=net), device="cuda")
+        next(events)
+        assert tokens.nbytes < card.used < 1.1 * tokens.nbytes
+
+
 def test_one_copy_of_the_data_in_a_sweep(gpu, tmp_path):
     with gpu() as card:
         fl.sweep(large(), {"partition.clients": [2, 3]}, out=tmp_path / "sweep", progress=False)

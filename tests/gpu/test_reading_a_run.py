@@ -8,6 +8,7 @@ from torch.nn import functional as F
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.user_code.cpu_only import cpu_only
+from fedlab_widgets.widgets.form.verdict import verdict_of
 
 pytestmark = pytest.mark.long
 X = torch.randn(400, 6, generator=torch.Generator().manual_seed(0))
@@ -42,6 +43,13 @@ class Tagger(nn.Module):
 
 def by_hand(model):
     return model.head(model.body(X) + 2).detach()
+
+
+def test_the_lab_accepts_a_model_that_names_the_gpu(gpu):
+    experiment = fl.Experiment(task=fl.from_arrays(X, Y), net=Shifted(), partition=fl.IID(clients=2))
+    with gpu():
+        assert verdict_of(experiment).problems == ()
+        assert fl.ClientExplorer(experiment).clients == 2
 
 
 @pytest.mark.parametrize("as_module", [False, True])

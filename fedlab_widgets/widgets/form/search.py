@@ -19,6 +19,7 @@ from ...core.errors import BadInput
 from ...core.language import for_the_page, language, speaking, translate, translate_label
 from ...core.spec.part import Part, catalogue
 from ...core.threads import aside
+from ...core.user_code.cpu_only import cpu_only
 from ...experiments import labels
 from ...experiments.experiment import Experiment
 from ...experiments.paths import paths_of, slot_path, value_at
@@ -186,7 +187,8 @@ class Search(anywidget.AnyWidget):
         if fixed := [labels.path_label(held, path) for path in host.fixed if not _same_at(new, held, path)]:
             raise BadInput(translate("This lab keeps these settings fixed: {settings}.", settings=", ".join(fixed)))
         if found.changes:
-            ready(new, None, "cpu")   # refuses what only the data can tell
+            with cpu_only():
+                ready(new, None, "cpu")   # refuses what only the data can tell
         with host.mutex:
             if host.locked or self.form.experiment != current:
                 raise BadInput(translate("The settings changed in the meantime. Press Enter again."))

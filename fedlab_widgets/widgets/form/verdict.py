@@ -10,6 +10,7 @@ import torch
 from ...core.errors import BadInput
 from ...core.spec.part import parts_in, paths_in
 from ...core.spec.problem import Problem
+from ...core.user_code.cpu_only import cpu_only
 from ...core.user_code.user_objects import implements, runs_user_code
 from ...engine.build_world import rows_of
 from ...engine.plan import examined
@@ -132,7 +133,8 @@ def _pretrains(e: Experiment) -> bool:
 def _examine(e: Experiment, changes: dict[str, Any], warm: bool) -> Verdict:
     try:
         memory = is_light(e) and not torch.cuda.is_available()
-        problems, plan = examined(e.changed(**changes) if changes else e, "cpu", memory, warm)
+        with cpu_only():   # Start may use a GPU, which the user's code may name
+            problems, plan = examined(e.changed(**changes) if changes else e, "cpu", memory, warm)
         if plan is None:
             return Verdict(tuple(problems))
         return Verdict((), tuple(Problem.of(remark, path) for path, part in paths_in(plan.experiment)
