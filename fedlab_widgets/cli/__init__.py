@@ -36,7 +36,8 @@ Shown = Annotated[Path, typer.Argument(metavar="FOLDER", show_default=False,
 SpecOut = Annotated[Path | None, typer.Option(metavar="SPEC.json", help="A new file for the settings.",
                                               show_default=False)]
 Single = Annotated[bool, typer.Option("--one-by-one", help="Train clients one after another (the reference path).")]
-Workers = Annotated[int | None, typer.Option(metavar="NUMBER", help="Threads that train clients.", show_default=False)]
+Workers = Annotated[int | None, typer.Option(metavar="NUMBER", show_default=False,
+                                             help="Number of clients, or of seeds, that train at once.")]
 Chunk = Annotated[int | None, typer.Option(metavar="NUMBER", help="Number of clients that a worker trains together.",
                                            show_default=False)]
 Cluster = Annotated[str | None, typer.Option(metavar="HOST:PORT", show_default=False,

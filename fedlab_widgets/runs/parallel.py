@@ -31,7 +31,7 @@ from ..engine.build_world import _rows, forget_worlds, pick_device
 from ..engine.executors import Executor
 from ..engine.ray_executor import Ray
 from ..engine.workers import inside, pool
-from ..engine.workers.shipment import Shipment, StaysHere
+from ..engine.workers.shipment import Shipment, StaysHere, refuse_patches
 from ..experiments.experiment import Experiment
 from ..parts.task import arrays
 from .session import record, reopened
@@ -105,6 +105,7 @@ class Runs:
 
     def _spread(self, waiting: deque[Job], count: int, cluster: Ray | None) -> None:
         """Train the jobs and remove them, until `stop`. Raises StaysHere, with the unfinished ones still waiting."""
+        refuse_patches()
         device = pick_device("cpu" if cluster else self.device)
         bases = [*{id(job.base): job.base for job in waiting}.values()]
         rows = arrays.rows_behind(part for base in bases for part in parts_in(base))

@@ -346,6 +346,21 @@ def test_stop_in_the_middle_of_a_round(there, underway, same_bits):
 
 # --- what cannot be -------------------------------------------------------------------------------------------------
 
+def test_a_sweep_gives_whole_runs_to_the_machines(some, there, tmp_path, monkeypatch):
+    def train(model, loader, client):
+        model[1].bias.data += torch.rand(()) * next(iter(loader))[0].mean()
+        return {"process": os.getpid() % 2**20}
+
+    e, axes = some(), {"local": {"built in": fl.SGD(), "function": train}}
+    here = fl.sweep(e, axes, 2, tmp_path / "here", workers=1)
+    monkeypatch.setattr("fedlab_widgets.studies.sweep.record", None)   # nothing may train here
+    found = fl.sweep(e, axes, 2, tmp_path / "there", there())
+    assert os.getpid() % 2**20 not in set(found.data.train_process)
+    assert here.table().equals(found.table())
+    for folder in found.data.folder:
+        assert torch.equal(*(fl.open_run(sweep.path / folder).tensor("model") for sweep in (here, found)))
+
+
 def test_no_cluster_there(some, refused):
     """Said at once: Ray itself would try for minutes and then end the process."""
     server = http.server.HTTPServer(("127.0.0.1", 0), http.server.BaseHTTPRequestHandler)

@@ -326,9 +326,10 @@ def test_a_module_is_sent_as_this_process_has_it(tmp_path, monkeypatch):
         assert (run.history.train_value.tolist(), away(run)[-1]) == ([helpers.VALUE] * 2, share)
 
 
-def test_a_patched_library_is_noticed(tmp_path, monkeypatch):
+@pytest.mark.parametrize("seeds", [1, 2])
+def test_a_patched_library_is_noticed(tmp_path, monkeypatch, seeds):
     monkeypatch.setattr(nn.Dropout, "forward", lambda self, x: x)
-    together, notices = with_notices(fl.run, experiment(), tmp_path / "together", workers=2)
+    together, notices = with_notices(fl.run, experiment(), tmp_path / "together", seeds=seeds, workers=2)
     assert_same(fl.run(experiment(), tmp_path / "alone", workers=1), together)
     assert notices == 1
 
@@ -387,6 +388,13 @@ def test_seeds_run_in_workers_and_print_once(tmp_path, capsys):
     for one, other in ((alone, together), (*alone.replicates, *together.replicates)):
         assert_same(one, other)
         assert away(other) == [1, 1, 1]
+
+
+def test_seeds_that_are_stopped_before_their_first_checkpoint_resume(tmp_path):
+    polls = itertools.count()
+    run = fl.run(experiment(), tmp_path / "run", seeds=3, workers=2, stop=lambda: next(polls) > 0)
+    assert [each.status for each in run.replicates][-1] == "stopped" and run._repr_html_()
+    assert_same(fl.run(experiment(), tmp_path / "alone", workers=1), run.resume(workers=1))
 
 
 def test_runs_with_side_effects_keep_them(tmp_path):

@@ -29,8 +29,9 @@ if TYPE_CHECKING:
 
 Here = Callable[[Any], Iterator[Any]]   # the results of some pieces, computed in this process
 WARM = 4.0        # seconds of work before a round's time is trusted: the first steps import libraries
-MOST = 16         # pieces of a task …
-WEIGHTS = 2**24   # … and weights that it returns
+BLOCKS = 64       # the most that a task evaluates …
+WEIGHTS = 2**24   # … and the most weights that it returns
+COSTLY = 0.02     # seconds of a checksum above which tasks are as large as possible
 
 
 class Crew:
@@ -76,7 +77,7 @@ class Crew:
             return here(pieces)
         if not self.wanted:
             return self._timed(here(pieces))
-        return self._map(plan, "evaluation", work, pieces, lambda piece: piece, here, never, MOST)
+        return self._map(plan, "evaluation", work, pieces, lambda piece: piece, here, never, BLOCKS)
 
     def _begin(self, plan: Plan, round: int) -> None:
         if self._plan is not None and self._plan.world.net is not plan.world.net:   # the executor of another run
@@ -120,7 +121,10 @@ class Crew:
                 for worker in workers:
                     if worker not in busy and sent < len(pieces) and len(arrived) < 2 * len(workers):
                         # Tasks get smaller towards the end, so that all workers finish together.
-                        size = 1 if compare else max(1, min(most, MOST, (len(pieces) - sent) // (2 * len(workers))))
+                        size = (len(pieces) - sent) // (2 * len(workers))
+                        if shipment.check_seconds > COSTLY:
+                            size = -(-len(pieces) // len(workers))
+                        size = 1 if compare and not sent else max(1, min(size, most))
                         worker.begin(shipment, partial(_each, work, [*map(prepare, pieces[sent:sent + size])]), device)
                         busy[worker], sent = sent, sent + size
                 if compare and not expected:
@@ -152,15 +156,14 @@ class Crew:
                     self._compared.add(kind)
 
     def _current(self, plan: Plan) -> Shipment:
-        began, world = time.process_time(), plan.world
+        world = plan.world
         if self._shipment is None or self._shipment.outdated():
             holders = (plan, world, world.data, world.shards)
             others = [value for holder in holders for value in vars(holder).values() if value is not world]
             lazy = [x for x in (world.data.x, world.data.test_x) if isinstance(x, LazyInputs)]
             watched = [plan.experiment, world.task, world.net, *lazy]
             self._shipment = Shipment(watched, [*others, *parts_in(plan.experiment)])
-            # Every task pays for a checksum, which is about half of this time.
-            if not self.asked and time.process_time() - began > max(cpu for _, cpu in self._seconds.values()) / 10:
+            if not self.asked and 50 * self._shipment.check_seconds > max(cpu for _, cpu in self._seconds.values()):
                 raise StaysHere("checking the data for changes takes too long")
         return self._shipment
 

@@ -8,8 +8,9 @@ import mmap
 import os
 import sys
 import threading
+import time
 import zlib
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from types import FunctionType, ModuleType
 from typing import Any
@@ -19,7 +20,7 @@ import cloudpickle
 import numpy as np
 import torch
 
-from ...core.user_code.fingerprint import _names, is_user_code
+from ...core.user_code.fingerprint import PACKAGE, _names, is_user_code
 from .payload import Packed, pack
 
 # Libraries whose effects would stay in the worker.
@@ -39,14 +40,15 @@ class Shipment:
         self.key, self.watched, self.known = uuid4().hex, watched, [*watched, *others]
         self.packed = pack_code((watched, self.known))
         self.size = sum(map(len, self.packed))
-        self._checksum = checksum(watched)
+        began, self._checksum = time.thread_time(), checksum(watched)
+        self.check_seconds = time.thread_time() - began   # every task pays them
 
     def outdated(self) -> bool:
         """Whether this process has changed something since, for example in `on_round` or in another cell."""
         return self._checksum != checksum(self.watched)
 
 
-def pack_code(value: Any, known: Sequence[Any] = ()) -> Packed:
+def pack_code(value: Any, known: Sequence[Any] = (), loadable: bool = True) -> Packed:
     """`pack`, with the user's own modules by value: their files may differ from what this process has imported."""
     def reduce(thing: Any) -> Any:
         if isinstance(thing, np.memmap):
@@ -61,8 +63,11 @@ def pack_code(value: Any, known: Sequence[Any] = ()) -> Packed:
             undo.callback(cloudpickle.unregister_pickle_by_value, sys.modules[name])
         if isinstance(thing, type) and is_user_code(name):
             copyreg._slotnames(thing)   # type: ignore[attr-defined]  # else the first copy of an instance adds it
-        elif isinstance(thing, FunctionType) and is_user_code(name) and _hashes(thing):
-            raise StaysHere(f"{thing.__qualname__} calls hash(), whose values differ between processes")
+        elif isinstance(thing, FunctionType) and is_user_code(name):
+            if not loadable:   # cloudpickle would search all imported modules for each function
+                return list, (), None, _state(thing)
+            if _hashes(thing):
+                raise StaysHere(f"{thing.__qualname__} calls hash(), whose values differ between processes")
         return None
 
     with _REGISTRY, ExitStack() as undo:
@@ -77,7 +82,7 @@ def pack_code(value: Any, known: Sequence[Any] = ()) -> Packed:
 def checksum(value: Any) -> int:
     """A number that changes with anything reachable from a value, such as globals, closures and attributes."""
     found = 0
-    for i, array in enumerate(pack_code(value)):
+    for i, array in enumerate(pack_code(value, loadable=False)):
         # Sums of blocks are ten times as fast as a CRC of the data, and still notice a shuffle.
         whole = len(array) // BLOCK * BLOCK if i and len(array) > 256 * BLOCK else 0
         sums = array[:whole].view(np.uint64).reshape(-1, BLOCK // 8).sum(1)
@@ -88,6 +93,26 @@ def checksum(value: Any) -> int:
 def is_user_module(name: str) -> bool:
     """Whether a module was imported from one of the user's own files."""
     return name != "__main__" and is_user_code(name) and bool(getattr(sys.modules.get(name), "__file__", None))
+
+
+def refuse_patches() -> None:
+    """Raise StaysHere if a library's function or method has been replaced by the user's: a worker has the original."""
+    modules = {name: vars(module) for name, module in sys.modules.copy().items() if type(module) is ModuleType}
+    theirs = {id(names) for name, names in modules.items() if name == "__main__" or is_user_module(name)}
+    for name, names in modules.items():
+        if id(names) in theirs or name.startswith((f"{PACKAGE}.engine", f"{PACKAGE}.runs", "IPython", "ipykernel")):
+            continue
+        classes = [vars(cls) for cls in [*names.values()] if issubclass(type(cls), type) and cls.__module__ == name]
+        for members in (names, *classes):
+            for key, value in [*members.items()]:
+                if type(value) is FunctionType and id(value.__globals__) in theirs:
+                    raise StaysHere(f"your code has replaced {key} in {name}")
+
+
+def _state(function: FunctionType) -> Iterator[Any]:
+    names = _names(function.__code__, "LOAD_GLOBAL", "LOAD_NAME", "STORE_GLOBAL", "DELETE_GLOBAL")
+    yield from map(function.__globals__.get, dict.fromkeys(names))
+    yield id(function.__code__), function.__closure__, function.__defaults__, function.__kwdefaults__, vars(function)
 
 
 def _hashes(function: FunctionType) -> bool:
