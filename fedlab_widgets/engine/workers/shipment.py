@@ -25,6 +25,8 @@ from .payload import Packed, pack
 
 # Libraries whose effects would stay in the worker.
 LOCAL_LIBRARIES = ("IPython", "ipywidgets", "matplotlib", "mlflow", "wandb")
+# Modules in which a replaced function says nothing about what clients compute.
+HOOKABLE = ("sys.", "warnings.", "IPython.", "ipykernel.", f"{PACKAGE}.engine.", f"{PACKAGE}.runs.")
 BLOCK = 4096   # bytes
 _REGISTRY = threading.Lock()   # cloudpickle has one list of the modules that it packs by value
 
@@ -100,7 +102,7 @@ def refuse_patches() -> None:
     modules = {name: vars(module) for name, module in sys.modules.copy().items() if type(module) is ModuleType}
     theirs = {id(names) for name, names in modules.items() if name == "__main__" or is_user_module(name)}
     for name, names in modules.items():
-        if id(names) in theirs or name.startswith((f"{PACKAGE}.engine", f"{PACKAGE}.runs", "IPython", "ipykernel")):
+        if id(names) in theirs or f"{name}.".startswith(HOOKABLE):
             continue
         classes = [vars(cls) for cls in [*names.values()] if issubclass(type(cls), type) and cls.__module__ == name]
         for members in (names, *classes):
