@@ -92,21 +92,22 @@ def _events(plan: Plan, executor: Executor, stop: Stop) -> Iterator[Event]:
 
 
 def record(folder: RunFolder, plan: Plan, state: State, executor: Executor, stop: Stop = never,
-           known: list[Event] = (), observe: bool = False) -> Generator[Event, None, None]:
+           known: list[Event] = (), observe: bool = False, checkpoints: bool = False) -> Generator[Event, None, None]:
     """Every event of a run, once it is written; a snapshot now and then; a clear last word however it ends.
 
     `known` are events recorded before: what is computed again is held against them, or, where another version of the
     package or other arithmetic (see `moved`) had a hand in them, gives way to them. Raises Mismatch, DiskProblem, and
     what a part of the user's own raises, after recording it. With `observe`, `Completed` follows each round.
+    `Checkpointed` is yielded only with `checkpoints`.
     The folder is locked throughout; BadInput is raised if it has another writer, or had one since `known` was read.
     """
     with folder.writing(known):
         folder.drop_torn_line()
-        yield from _record(folder, plan, state, executor, stop, known, observe)
+        yield from _record(folder, plan, state, executor, stop, known, observe, checkpoints)
 
 
 def _record(folder: RunFolder, plan: Plan, state: State, executor: Executor, stop: Stop, known: list[Event],
-            observe: bool) -> Generator[Event, None, None]:
+            observe: bool, checkpoints: bool) -> Generator[Event, None, None]:
     used = settings(plan, executor)
     others = known[:_others(known, used)]
     plan = replace(plan, notes=(*plan.notes, *_shared_by(others), *_elsewhere(known, used, state.round),
@@ -148,7 +149,9 @@ def _record(folder: RunFolder, plan: Plan, state: State, executor: Executor, sto
                     written = folder.keep(now, plan.world.layout, optional=True)
                     kept, cost = time.monotonic(), time.monotonic() - start
                     if written:
-                        folder.record(Checkpointed(now.round, cost))
+                        folder.record(checkpoint := Checkpointed(now.round, cost))
+                        if checkpoints:
+                            yield checkpoint
     # Whatever ends the loop, the snapshot stays as it is: a round torn in the middle may have written some client rows.
     except (KeyboardInterrupt, GeneratorExit):
         if not ended:
