@@ -21,7 +21,7 @@ from typing import Any, NamedTuple
 import psutil
 
 from ..core.errors import DiskProblem
-from ..core.events import Event, Failed, RoundEnded, Stopped
+from ..core.events import Checkpointed, Event, Failed, RoundEnded, Stopped
 from ..core.layout import Layout
 from ..core.machine import processors
 from ..core.spec.part import parts_in
@@ -210,10 +210,11 @@ def _slices(folder: _Scratch, job: Job, executor: Executor | None, device: str,
         # None is one worker here too, but a later resume may then use more.
         workers = 1 if executor or last_settings(known).get("workers", 1) > 1 else None
         resumed = reopened(folder, known, executor, device, workers, chunk, True, job.experiment)
-        with closing(record(folder, *resumed, never, known)) as recorded:
+        with closing(record(folder, *resumed, never, known, checkpoints=True)) as recorded:
             for event in recorded:
                 events.append(event)
-                if time.monotonic() - began > SLICE and not isinstance(event, (Stopped, Failed)):
+                due = isinstance(event, Checkpointed) or time.monotonic() - began > SLICE
+                if due and not isinstance(event, (Stopped, Failed)):
                     yield events, *folder.handed_over(), False
                     events, began = [], time.monotonic()
         if isinstance(events[-1], Failed) and events[-1].text.startswith("out of memory"):

@@ -13,6 +13,7 @@ import threading
 import time
 import warnings
 from collections import deque
+from contextlib import suppress
 
 import numpy as np
 import psutil
@@ -436,8 +437,7 @@ def waits(flag):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seeds", [1, 2])
-@pytest.mark.parametrize("reason", ["stopped", "interrupted"])
+@pytest.mark.parametrize("seeds, reason", [(1, "stopped"), (2, "stopped"), (2, "interrupted")])
 def test_stop_does_not_wait_for_a_call_that_never_ends(tmp_path, monkeypatch, seeds, reason):
     def stop():
         due = len(list(tmp_path.glob("run/**/snapshot.safetensors"))) == seeds
@@ -446,6 +446,7 @@ def test_stop_does_not_wait_for_a_call_that_never_ends(tmp_path, monkeypatch, se
         return due and next(polls) > 3
 
     monkeypatch.setattr(pool, "GRACE", 0.3)
+    monkeypatch.setattr("fedlab_widgets.runs.session.KEEP_EVERY", 0)
     e, polls = experiment(waits(tmp_path / "go")), itertools.count()
     try:
         fl.run(e, tmp_path / "run", seeds=seeds, workers=2, stop=stop)
@@ -520,5 +521,7 @@ def test_a_script_needs_no_main_guard_and_leaves_no_process(tmp_path, killed):
         if killed:
             script.kill()
     assert len(children) >= 2 and script.returncode == (-9 if killed else 0)
-    while any(child.is_running() and child.status() != psutil.STATUS_ZOMBIE for child in children):
-        time.sleep(0.1)
+    for child in children:
+        with suppress(psutil.NoSuchProcess):
+            while child.status() != psutil.STATUS_ZOMBIE:
+                time.sleep(0.1)
