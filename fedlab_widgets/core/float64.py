@@ -2,6 +2,8 @@
 
 import torch
 
+NO_FLOAT64 = "device = 'mps' cannot run this method: it needs float64, which Apple GPUs do not support; use device=cpu"
+
 
 def device_for(device: torch.device) -> torch.device:
     """The device that computes in float64 for `device`."""

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from torch import Tensor
 
 from ..errors import BadInput
+from ..float64 import NO_FLOAT64
 from ..types import Interrupted
 from .fingerprint import PACKAGE, is_user_code
 
@@ -24,8 +25,7 @@ def located(round: int, ids: Tensor | None = None, stage: str = "on the server")
         raise
     except Exception as error:
         if isinstance(error, TypeError) and "MPS Tensor to float64" in str(error) and not user_traceback(error):
-            raise BadInput("device = 'mps' cannot run this method: it computes in float64, which Apple GPUs do not "
-                           "support; use device=cpu") from error
+            raise BadInput(NO_FLOAT64) from error
         if not location(error):
             if ids is not None and len(ids):
                 first, last = int(ids[0]), int(ids[-1])

@@ -16,6 +16,7 @@ from torch import Tensor
 
 from ...core.data.client_data import Data
 from ...core.errors import BadInput
+from ...core.float64 import NO_FLOAT64
 from .schema import Bounds, Column, bounded_columns, inferred_columns
 
 MOST_VALUES, MOST_MARGINALS, MOST_CELLS = 64, 5000, 2_000_000
@@ -85,6 +86,8 @@ class Marginals:
         return cls(columns, strides, torch.arange(count) * size, count * size, reach, drawn, size - 1).to(device)
 
     def to(self, device: torch.device) -> Marginals:
+        if device.type == "mps":
+            raise BadInput(NO_FLOAT64)
         planes = None if self.planes is None else (self.planes[0].to(device), self.planes[1].to(device))
         return replace(self, strides=self.strides.to(device), first=self.first.to(device), planes=planes)
 
