@@ -181,6 +181,13 @@ def _recurrent(function):
     return call
 
 
+def _attention(query, key, value, mask=None, dropout_p=0.0, is_causal=False, **options):
+    """For MPS, whose choice among attention kernels is missing from this build."""
+    if mask is not None and mask.dtype == torch.bool:
+        mask = torch.zeros_like(mask, dtype=query.dtype).masked_fill(~mask, -torch.inf)
+    return torch._scaled_dot_product_attention_math(query, key, value, mask, dropout_p, is_causal, **options)[0]
+
+
 @cache
 def _device_guard(kind):
     """Register a device guard that does nothing. It stays: torch consults it only for tensors of that kind."""
@@ -230,6 +237,9 @@ def installed(card):
             _has_compatible_shallow_copy_type=lambda a, b: a.device == b.device))
         stack.enter_context(mock.patch.object(torch.backends.cudnn, "is_acceptable", lambda _: False))
         stack.enter_context(mock.patch.multiple(torch._VF, lstm=_recurrent(torch.lstm), gru=_recurrent(torch.gru)))
+        library = stack.enter_context(torch.library._scoped_library("aten", "IMPL"))
+        for key in ("AutogradMPS", "MPS") if card.kind == "mps" else ():
+            library.impl("scaled_dot_product_attention", _attention, key)
         for types in (optimizer._foreach_supported_types, _foreach_utils._foreach_supported_types):
             types.append(OnCard)   # optimisers then use their multi-tensor kernels, as on a GPU
             stack.callback(types.remove, OnCard)
