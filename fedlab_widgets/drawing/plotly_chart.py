@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 from html import unescape
 from typing import Any
 
@@ -28,7 +29,8 @@ def charts(figure: go.Figure) -> Iterator[Chart]:
                 Segments([((j, low), (j, high)) for j, (low, high) in enumerate(heights[i:i + 2].T)],
                          width=420 / len(trace.x), name=_text(trace.name), colour=COLOURS[i % len(COLOURS)])
                 for i, trace in enumerate(traces)]
-            yield Chart(_axis(x, [-0.5, heights.shape[1] - 0.5]), _axis(y, [0, heights.max()]), marks)
+            clients = replace(_axis(x, []), limits=(-0.5, heights.shape[1] - 0.5), whole=True)
+            yield Chart(clients, _axis(y, [0, heights.max()]), marks)
             continue
         xs = [np.log10(np.asarray(t.x, float)) if x.type == "log" else np.asarray(t.x, float) for t in traces]
         marks = [mark for trace, at in zip(traces, xs, strict=True) for mark in _marks(trace, at)]
@@ -37,9 +39,16 @@ def charts(figure: go.Figure) -> Iterator[Chart]:
         notes = figure.layout.annotations
         marks += [Label((note.x, note.y), _text(note.text), "start") for note in notes if note.xref == across]
         extent = [end[0] for mark in marks if isinstance(mark, Segments) for pair in mark.pairs for end in pair]
-        yield Chart(_axis(x, [*np.concatenate(xs), *extent]), _axis(y, [v for trace in traces for v in trace.y]), marks,
+        title, *remarks = (x.title.text or "").split("<br>")
+        remarks += [note.text for note in notes if note.xref == f"{across} domain"]
+        axis = replace(_axis(x, [*np.concatenate(xs), *extent]), title=_text(title))
+        if beside := [note for note in notes if note.xref == "paper" and note.yref != "paper"]:   # a column of values
+            left, right = axis.limits
+            axis = replace(axis, limits=(left, right + 0.2 * (right - left)), ticks=axis.marks())
+            marks += [Label((right, note.y), _text(note.text), "start") for note in beside]
+        yield Chart(axis, _axis(y, [v for trace in traces for v in trace.y]), marks,
                     height=19 * len(y.ticktext) if y.ticktext else None, equal=bool(y.scaleanchor),
-                    note=" · ".join(_text(note.text) for note in notes if note.xref == f"{across} domain"))
+                    note=" · ".join(map(_text, remarks)))
 
 
 def _marks(trace: Any, at: Any) -> Iterator[Mark]:
@@ -70,7 +79,7 @@ def _axis(axis: Any, values: list[float]) -> Axis:
     if axis.type == "log":
         low, high = math.floor(low), math.ceil(high)
         ticks = [(power, f"{10.0 ** power:g}") for power in range(low, high + 1)]
-    return Axis((low, high), title, ticks, percent, whole=axis.type == "category")
+    return Axis((low, high), title, ticks, percent)
 
 
 def _text(html: str | None) -> str:
