@@ -3,9 +3,11 @@
 import pytest
 
 pytestmark = [pytest.mark.browser]
-LONG = 180_000
+LONG = 100_000
 IMITATION = """import sys, threading, types
 from ipykernel.comm import Comm
+for name in [name for name in sys.modules if name.startswith("fedlab_widgets")]:   # a warm kernel has them already
+    del sys.modules[name]
 Base = next(cls for cls in Comm.__mro__ if "publish_msg" in vars(cls) or "_publish_msg" in vars(cls))
 PUBLISH = "publish_msg" if "publish_msg" in vars(Base) else "_publish_msg"
 sys.modules["google.colab"] = colab = types.ModuleType("google.colab")
@@ -45,10 +47,10 @@ threading.Thread(target=train).start()"""
 
 
 def follows_a_run_a_sweep_and_tuning(page):
-    page.wait_for("b.dataset.seq >= 0", 180)
+    page.wait_for("b.dataset.seq >= 0")
     page.takes(0)
     page.button("Start").click()
-    page.wait_for("b.dataset.state === 'done'", 180)
+    page.wait_for("b.dataset.state === 'done'")
     page.open_page("Runs")
     page.page.locator(".flr tbody input").first.wait_for(timeout=LONG)
     page.open_page("Sweep")
@@ -57,9 +59,9 @@ def follows_a_run_a_sweep_and_tuning(page):
     page.open_page("Tuning")
     page.button("Tune hyperparameters").click(timeout=LONG)
     page.page.locator(".fl-tries").wait_for(timeout=LONG)
-    page.button("Stop tuning").click()
     page.page.locator("button:enabled", has_text="Tune hyperparameters").wait_for(timeout=LONG)
     assert not page.broken and not page.outside
+    page.page.evaluate("fedlabPolling.length = 0")   # the next test gets this page
 
 
 @pytest.mark.slow
