@@ -12,7 +12,7 @@ from typing import Any
 import numpy as np
 import plotly.graph_objects as go
 
-from .chart import COLOURS, SYMBOLS, Axis, Band, Chart, Label, Line, Mark, Points, Segments
+from .chart import COLOURS, SYMBOLS, Axis, Band, Chart, Label, Line, Mark, Points, Segments, Symbol
 from .theme import CARD, INK, LIGHT
 
 NAMES = {code: name for name, code in LIGHT.items()} | {INK: "ink"}
@@ -56,7 +56,7 @@ def _marks(trace: Any, at: Any) -> Iterator[Mark]:
     colour = trace.line.color or (marker.line.color if marker.color == CARD else marker.color)
     look: dict[str, Any] = {"colour": NAMES.get(str(colour).lower(), "soft"),
                             "name": "" if trace.showlegend is False or not x else _text(trace.name)}
-    symbol = marker.symbol if marker.symbol in SYMBOLS else "circle"
+    symbol: Symbol = marker.symbol if marker.symbol in SYMBOLS else "circle"
     if trace.error_x.array is not None:
         ends = zip(at - trace.error_x.arrayminus, at + trace.error_x.array, y, strict=True)
         yield Segments([((low, v), (high, v)) for low, high, v in ends])
