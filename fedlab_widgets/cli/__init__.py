@@ -300,7 +300,7 @@ def bench(works: Annotated[list[str] | None, typer.Argument(metavar="[W1 … W5,
 
 
 @app.command()
-def doctor(gpu: Annotated[bool, typer.Option("--gpu", help="Check that GPU and CPU results agree.")] = False):
+def doctor(gpu: Annotated[bool, typer.Option("--gpu", help="Check and time the GPU, in about 5 minutes.")] = False):
     """Check Python, PyTorch, devices, memory, package versions, disk space and datasets, and suggest fixes."""
     from .doctor import card, report
 
