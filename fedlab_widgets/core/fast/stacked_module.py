@@ -16,6 +16,7 @@ from torch.nn import functional as F
 from torch.overrides import TorchFunctionMode
 
 from .. import mixed_precision, plain_path
+from ..data.device_copies import upload
 from ..layout import converted, named_tensors
 from ..user_code.module_copy import copy_module
 
@@ -118,10 +119,10 @@ class SeededDropout(TorchFunctionMode):
         return self.dropout(weights.dim(), weights, dropout_p) @ value
 
     def mask(self, shape: tuple[int, ...], p: float, device: torch.device) -> Tensor:
-        masks = torch.empty(shape, dtype=torch.bool, device=device)
+        masks = torch.empty(shape, dtype=torch.bool, device=self.generators[0].device)
         for block, generator in zip(masks.tensor_split(len(self.generators)), self.generators, strict=True):
             block.bernoulli_(p, generator=generator)
-        return masks
+        return upload(masks, device)
 
 
 class _Stacked(SeededDropout):

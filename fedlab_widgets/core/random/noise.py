@@ -8,7 +8,7 @@ resumed run must draw again (directions, masks, rotations, correlated noise) has
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from contextvars import ContextVar
 
 import torch
@@ -44,17 +44,21 @@ def uniforms(keys: Tensor, n: int, like: Tensor) -> Tensor:
     return seeds.uniforms(keys, n).to(like)   # the same in every precision
 
 
+def generator_for(device: torch.device) -> torch.Generator:
+    """A new generator on the device, or on the CPU if this build of torch has none there."""
+    try:
+        return torch.Generator(device)
+    except RuntimeError:
+        return torch.Generator()
+
+
 def _applies(like: Tensor) -> bool:
     """Not in float64, in which devices are compared with each other."""
     return not like.is_cpu and like.dtype == torch.float32 and _ENABLED.get()
 
 
 def _draw(keys: Tensor, n: int, like: Tensor, on_cpu: Callable[..., Tensor], fill: Callable[..., Tensor]) -> Tensor:
-    generator = None
-    if n > SMALL:
-        with suppress(RuntimeError):   # a backend without generators
-            generator = torch.Generator(like.device)
-    if generator is None:
+    if n <= SMALL or (generator := generator_for(like.device)).device.type == "cpu":
         return on_cpu(keys.cpu(), n).to(like.device, non_blocking=like.is_cuda)
     out = like.new_empty(keys.numel(), n)
     for row, key in zip(out, keys.flatten().tolist(), strict=True):

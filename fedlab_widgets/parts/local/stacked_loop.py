@@ -12,7 +12,7 @@ from torch import Tensor
 from ...core.activity import track
 from ...core.data.device_copies import upload
 from ...core.fast.stacked_module import StackedModule
-from ...core.random import seeds
+from ...core.random import noise, seeds
 from ...core.types import Cohort, Interrupted, Memory, Stop, Tamper, Trained
 from ...core.world import World, seed_of
 from .client_batches import ClientBatches
@@ -30,7 +30,7 @@ class Stackable(Protocol):
 
 def mask_generators(keys: Tensor, device: torch.device) -> list[torch.Generator]:
     """A generator for each key [C], seeded as the plain path seeds a client."""
-    return [torch.Generator(device).manual_seed(seed_of(key)) for key in keys.cpu()]
+    return [noise.generator_for(device).manual_seed(seed_of(key)) for key in keys.cpu()]
 
 
 def optimise_stacked(corrections: Corrections, cohort: Cohort, keys: Tensor, tamper: Tamper | None, stop: Stop,
