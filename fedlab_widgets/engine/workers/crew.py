@@ -121,7 +121,7 @@ class Crew:
                 for worker in workers:
                     if worker not in busy and sent < len(pieces) and len(arrived) < 2 * len(workers):
                         # Tasks get smaller towards the end, so that all workers finish together.
-                        size = (len(pieces) - sent) // (2 * len(workers))
+                        size = max(len(pieces) - sent, len(pieces) // 2) // (2 * len(workers))
                         if shipment.check_seconds > COSTLY:
                             size = -(-len(pieces) // len(workers))
                         size = 1 if compare and not sent else max(1, min(size, most))
