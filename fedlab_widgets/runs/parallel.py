@@ -192,7 +192,10 @@ def _begin(key: str, rows: list, executor: Executor | None, chunk: int | None, j
     if inside.HERE.kept.get("key") != key:   # cached data refer to the user's objects of an earlier shipment
         forget_worlds()
         _rows.cache_clear()
-    held = [arrays.put_rows(*pair) or arrays.rows_of(pair[0]) for pair in rows]
+    held = []
+    for task, named in rows:
+        arrays.put_rows(task, named)
+        held.append(arrays.rows_of(task))
     inside.HERE.kept = {"key": key, "rows": held, "run": _slices(_Scratch(files), job, executor, device, chunk)}
     return _advance()
 

@@ -70,7 +70,7 @@ class Crew:
                             here, stop, most)
         return iter(track(results, "training", len(chunks)))
 
-    def blocks(self, evaluator: Any, pieces: Sequence[Any]) -> Iterator[Any]:
+    def blocks(self, evaluator: Any, pieces: list[Any]) -> Iterator[Any]:
         """A `MapBlocks`, for the evaluation that follows a round."""
         plan, work, here = self._plan, replace(evaluator), partial(in_threads, evaluator)   # a copy has no modules yet
         if self.refused or plan is None or not (plan.world.shared_random or isinstance(plan.world.data.x, LazyInputs)):
@@ -114,7 +114,7 @@ class Crew:
         device, shipment = plan.world.device, self._current(plan)
         each = pool.BASE + 3 * shipment.size + 8 * plan.world.layout.total * plan.world.dtype.itemsize
         # A worker can differ in ways that nobody can list, such as a patched library. So both do the first piece.
-        compare, expected = kind not in self._compared, []
+        compare, expected = kind not in self._compared, list[Any]()
         busy, arrived, sent, done = dict[pool.Worker, int](), dict[int, Any](), 0, 0
         with pool.borrowed(min(self.count, len(pieces)), device, each, shipment.key) as workers:
             while done < len(pieces):

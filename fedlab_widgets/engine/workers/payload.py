@@ -34,7 +34,7 @@ def pack(value: Any, known: Sequence[Any] = (), reduce: Callable[[Any], Any] = l
             if type(thing) is torch.device and thing.type != "cpu":
                 return _reference, ("device",)
             if type(thing) is Tensor and thing.layout is torch.strided:
-                order = sorted(range(thing.dim()), key=lambda axis: -thing.stride(axis))   # kernels depend on strides
+                order = sorted(range(thing.dim()), key=lambda axis: -thing.stride()[axis])   # kernels depend on it
                 dense = thing.detach().permute(order).cpu().contiguous()
                 arrays.append(dense.as_strided((dense.numel(),), (1,)).view(torch.uint8).numpy())
                 return _reference, ("tensor", len(arrays), thing.dtype, tuple(dense.shape), order,
@@ -70,7 +70,7 @@ def unpack(arrays: Packed, device: torch.device | str = "cpu", copy: bool = Fals
             found = super().find_class(module, name)
             return (lambda kind, *args: kinds[kind](*args)) if found is _reference else found
 
-    return Unpickler(io.BytesIO(arrays[0])).load()
+    return Unpickler(io.BytesIO(arrays[0].data)).load()
 
 
 def _reference(kind: str, *args: Any) -> None:

@@ -155,7 +155,8 @@ def replay(output: inside.Output, shown: dict) -> None:
     """Print, warn and log here as a task did. `shown` remembers the warnings so far."""
     for kind, content in output:
         if kind == "warning":
-            warnings.warn_explicit(*content, registry=shown.setdefault(content[2], {}))
+            text, category, file, line = content
+            warnings.warn_explicit(text, category, file, line, registry=shown.setdefault(file, {}))
         elif kind == "log":
             logging.getLogger(content["name"]).handle(logging.makeLogRecord(content))
         else:
