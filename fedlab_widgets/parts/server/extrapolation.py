@@ -7,8 +7,6 @@ from torch import Tensor
 
 import fedlab_widgets as fl
 
-from ...core.float64 import double
-
 
 @fl.part
 class Extrapolation(fl.Server):
@@ -31,12 +29,12 @@ class Extrapolation(fl.Server):
         yield fl.Stage(fl.Point.AGGREGATE, self._extrapolate)
 
     def _measure(self, updates: Tensor, ctx: fl.RoundContext) -> Tensor:
-        squares = double(ctx.blocks(updates)["update"]).square().sum(1).cpu()
+        squares = ctx.blocks(updates)["update"].cpu().double().square().sum(1)
         ctx.scratch["mean square"] = ctx.scratch.get("mean square", 0.0) + float(ctx.weights @ squares)
         return updates
 
     def _extrapolate(self, blocks: dict[str, Tensor], ctx: fl.RoundContext) -> dict[str, Tensor]:
-        square = float(double(blocks["update"]).square().sum())
+        square = float(blocks["update"].cpu().double().square().sum())
         lr = max(1.0, ctx.scratch.get("mean square", 0.0) / (2 * (square + self.eps)))
         ctx.log(server_lr=lr)
         return blocks | {"update": lr * blocks["update"]}
