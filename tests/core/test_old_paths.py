@@ -42,5 +42,6 @@ def test_a_module_that_left_core_is_still_its_attribute():
     ("Server", "7a62465bd2c0"), ("Attack", "62ee675b28e8"), ("Fairness", "663f68d8b97a"), ("Net", "9a6d583ac2c9")])
 def test_a_users_subclass_keeps_its_fingerprint(base, in_0_5):
     """Otherwise a stored sweep would take it for edited, and train again."""
+    pytest.importorskip("pydantic", minversion="2.14")   # with which these were recorded
     cls = getattr(fl, base)
     assert code_fingerprint(type(cls)("Mine", (cls,), {"__module__": "__main__"})).startswith(in_0_5)

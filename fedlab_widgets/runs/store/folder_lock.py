@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import os
+import stat
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -43,7 +44,7 @@ def new_folder(path: Path, numbered: bool = False) -> Path:
 @contextmanager
 def locked(file: Path) -> Iterator[None]:
     """Hold a lock that the operating system releases if this process is killed. Raises BadInput and OSError."""
-    if file.is_symlink() or file.exists() and not file.is_file():
+    if _is_no_lock(file):
         file.unlink()
     lock = FileLock(file, timeout=WAIT, thread_local=False)   # a generator may be closed from another thread
     try:
@@ -60,11 +61,20 @@ def locked(file: Path) -> Iterator[None]:
         lock.release()
 
 
+def _is_no_lock(file: Path) -> bool:
+    """Whether something else has the lock's name. Older versions of filelock would empty a hard-linked file."""
+    try:
+        status = file.lstat()
+    except FileNotFoundError:
+        return False
+    return not stat.S_ISREG(status.st_mode) or status.st_nlink > 1 and status.st_size > 0
+
+
 def has_writer(folder: Path) -> bool | None:
     """True while the run is being written, False if its writer was killed, None if there is no lock to tell by."""
     file = folder / WRITER
     try:
-        if file.is_symlink() or not file.is_file():
+        if _is_no_lock(file) or not file.exists():
             return None
         with FileLock(file, timeout=0, preserve_lock_file=True):   # else Windows deletes the sign of a killed writer
             return False

@@ -30,7 +30,7 @@ def explained(widget: Shown, *terms: str | Word, name: str = "") -> Shown:
     terms: words of the glossary, paths of fields, or `Word`s of your own. name: what a `Word` is called. The page needs
     a `style.Names` in a box around it. Raises BadInput for an unknown term.
 
-    >>> explained(w.Dropdown(description="Speed"), "speed").tooltip[:60]
+    >>> explained(w.Button(description="Speed"), "speed").tooltip[:60]
     'The speed sets how long a run takes on the screen. It does n'
     """
     told = {(name if isinstance(term, Word) else term): term if isinstance(term, Word) else explain(term)

@@ -12,6 +12,7 @@ ROWS = "".join(f"{30 + i % 7},{i % 3 % 2},{i % 2}\n" for i in range(20)).encode(
 
 
 def upload(chooser, files):
+    pytest.importorskip("ipywidgets", minversion="8")   # whose format of uploads this is
     now = pd.Timestamp("2024-01-01", tz="UTC").to_pydatetime()
     chooser.upload.value = tuple({"name": name, "type": "", "size": len(content), "content": memoryview(content),
                                   "last_modified": now} for name, content in files.items())

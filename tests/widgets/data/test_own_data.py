@@ -34,6 +34,7 @@ def panel(used):
 
 def sent(panel, name, content):
     """What the page sends when somebody chooses a file."""
+    pytest.importorskip("ipywidgets", minversion="8")   # whose format of uploads this is
     file = {"name": name, "type": "text/csv", "size": len(content), "content": memoryview(content),
             "last_modified": pd.Timestamp("2024-01-01", tz="UTC").to_pydatetime()}
     panel.chooser.upload.value = (file,)

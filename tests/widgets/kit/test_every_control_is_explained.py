@@ -76,6 +76,7 @@ def test_a_control_without_a_word_is_named(unexplained):
 
 
 def test_a_label_opens_a_sentence_an_example_and_a_lesson():
+    pytest.importorskip("ipywidgets", minversion="8")   # for `tooltip`
     menu = explained(w.Dropdown(description="Where"), "speed", "device")
     speed, device = menu.tooltip.split("\n\n")
     assert speed.startswith("Speed: The speed sets how long") and device.startswith("Device: ")
@@ -83,6 +84,7 @@ def test_a_label_opens_a_sentence_an_example_and_a_lesson():
 
 
 def test_a_heading_speaks_for_what_stands_beneath_it():
+    pytest.importorskip("ipywidgets", minversion="8")   # for `tooltip`
     own = field_texts.Word("A knob turns.", "Left.", "Right.")
     box = w.VBox([w.HTML(description="Knobs"), w.Text()])
     assert explained(box, own, name="the knob") is box
