@@ -59,7 +59,7 @@ class Texts(NamedTuple):
         """The column [rows], given what each distinct text becomes."""
         import pandas as pd
 
-        return pd.api.extensions.take(pd.Series(values).array, self.places, allow_fill=True)
+        return pd.Series(values).array.take(self.places, allow_fill=True)
 
     def share(self, some: set[str]) -> float:
         """The share of the filled rows that hold one of these texts."""

@@ -151,6 +151,8 @@ class CsvFile:
 
         file = BytesIO(self.raw)
         file.seek(sum(len(line.encode()) for line in islice(self._lines(), self.skip)))
+        if b"\n" not in self.raw:   # else pandas 2 overflows on a line that begins with a space
+            how["lineterminator"] = "\r"
         return pd.read_csv(file, sep=r"\s+" if self.delimiter == " " else self.delimiter, header=None,
                            names=range(self._width), skipinitialspace=True, keep_default_na=False,
                            low_memory="usecols" in how,   # in chunks, pandas misses some rows that are too long
