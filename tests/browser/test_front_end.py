@@ -44,7 +44,7 @@ def test_a_server_elsewhere_without_an_extension(other_server, tmp_path, has, la
     assert "import fedlab_widgets as fl" in text and "fl.run(experiment)" in text
     code = text[text.index("import fedlab_widgets"):]
     page.cell(code.replace("fl.run(experiment)", "fl.run(experiment.changed(rounds=2), progress=False)"))
-    page.output("always guessing").locator("table").wait_for(timeout=60_000)   # what a page without plotly shows
+    page.output("always guessing").locator("svg").first.wait_for(timeout=60_000)   # what a page without plotly shows
     page.shot(f"front-end-in-code-{package}")
     page.kernel("import subprocess, sys\nsaid = subprocess.run([sys.executable, '-m', 'fedlab_widgets', 'doctor'], "
                 "capture_output=True, text=True).stdout\n"
