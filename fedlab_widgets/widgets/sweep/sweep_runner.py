@@ -115,7 +115,7 @@ class SweepRunner:
     def _note(self, job: parallel.Job, event: Event | None) -> None:
         """Follow a run's progress. None is its end."""
         if event is None:
-            self.rows[job.name] = self.grid.row(*job.name, Run(job.path), self.read)
+            self.rows[job.name] = self.grid.row(job.name[0], job.seed, Run(job.path), self.read)
             self._rounds.pop(job.name, None)
             self.trained += 1
         elif isinstance(event, RoundEnded):
@@ -129,7 +129,7 @@ class SweepRunner:
             return
         self._rounds, self.now, last = {job.name: 0}, (job.name, 0), None
         try:
-            for last in self.grid.events(*job.name, lambda: self._stop, workers):
+            for last in self.grid.events(job.name[0], job.seed, lambda: self._stop, workers):
                 self._note(job, last)
         except Exception:
             if not job.path.exists() or Run(job.path).status != "failed":   # it never began, or could not be recorded
