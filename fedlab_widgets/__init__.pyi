@@ -273,6 +273,7 @@ from .parts.partition.rotated import Rotated as Rotated
 from .parts.partition.scaled_by_client import ScaledByClient as ScaledByClient
 from .parts.partition.shards import Shards as Shards
 from .parts.personalise.base import Personalise as Personalise
+from .parts.personalise.few_shot import FewShot as FewShot
 from .parts.personalise.fine_tune import FineTune as FineTune
 from .parts.personalise.mixture import Mixture as Mixture
 from .parts.personalise.own_model import OwnModel as OwnModel
@@ -347,6 +348,7 @@ from .parts.task.base import Task as Task
 from .parts.task.benchmarks.acs_income import AcsIncome as AcsIncome
 from .parts.task.benchmarks.adult_all_columns import AdultAllColumns as AdultAllColumns
 from .parts.task.benchmarks.austen import Austen as Austen
+from .parts.task.benchmarks.counties import Counties as Counties
 from .parts.task.benchmarks.fed_heart_disease import FedHeartDisease as FedHeartDisease
 from .parts.task.benchmarks.generated_clients import Cube as Cube
 from .parts.task.benchmarks.generated_clients import SyntheticClients as SyntheticClients

@@ -92,7 +92,7 @@ def test_what_the_wheel_holds(wheel):
 def test_the_environment_is_what_it_should_be(installed):
     status, out, _ = installed(installed.python, "-c", "import fedlab_widgets; print(fedlab_widgets.__file__)")
     assert status == 0 and Path(out.strip()).is_relative_to(installed.place / "venv")
-    status, _, err = installed(installed.python, "-c", "import socket; socket.create_connection(('192.0.2.1', 80), 2)")
+    status, _, err = installed(installed.python, "-c", "import socket; socket.create_connection(('127.0.0.1', 9), 2)")
     assert status == 1 and ("the network is cut" in err or "unreachable" in err)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import platform
 import shutil
 import sys
@@ -51,7 +52,10 @@ def checks():
         yield True, f"fedlab-widgets {version('fedlab-widgets')} in {here}", ""
     except PackageNotFoundError:
         yield False, f"fedlab-widgets in {here} is not installed", "pip install . in the checkout"
+    colab = "COLAB_RELEASE_TAG" in os.environ   # which has a front end of its own
     for name, wanted in sorted(_wanted().items()):
+        if colab and name == "jupyterlab":
+            continue
         try:
             found = version(name)
             fits = wanted is None or wanted.contains(found, prereleases=True)
@@ -60,7 +64,7 @@ def checks():
             yield False, f"{name} is missing", f"pip install '{name}{wanted or ''}'"
     from ..widgets.lab.front_end import findings
 
-    yield from findings()
+    yield from () if colab else findings()
     from ..core import kernels, machine
     from ..engine import hardware  # late, so that a missing psutil was said before
 

@@ -13,6 +13,8 @@ from ..core.errors import BadInput
 _INSTALLED = Path(__file__).parents[1] / "notebooks"
 _CHECKOUT = Path(__file__).parents[2] / "notebooks"
 FIRST = "00_the_lab.ipynb"
+# What notebooks link to. The teaching notes are left out, because they discuss the answers.
+PAGES = ("README.md", "gallery/README.md", "docs/*.md", "docs/*.png", "docs/*.gif")
 # JupyterLab fetches no news and looks for no updates: nothing here needs a network.
 QUIET = ("--LabApp.news_url=None", "--LabApp.check_for_updates_class=jupyterlab.NeverCheckForUpdate")
 
@@ -33,7 +35,8 @@ def notebooks(source: Path) -> list[Path]:
 def course_folder(wanted: Path | None = None) -> Path:
     """A folder with the notebooks that may be written: the checkout's own, else a copy in `wanted` or ./fedlab-course.
 
-    A notebook that is there already is left as it is. Raises BadInput when the notebooks are missing or the copy fails.
+    The copy includes the manual. A file that is there already is left as it is. Raises BadInput when the notebooks are
+    missing or the copy fails.
     """
     if wanted is None and not _INSTALLED.is_dir() and (_CHECKOUT / FIRST).is_file():
         return _CHECKOUT
@@ -41,11 +44,11 @@ def course_folder(wanted: Path | None = None) -> Path:
     target = Path(wanted or "fedlab-course")
     try:
         target.mkdir(parents=True, exist_ok=True)
-        for notebook in notebooks(source):
-            mine = target / notebook.relative_to(source)
+        for file in notebooks(source) + [page for pattern in PAGES for page in source.glob(pattern)]:
+            mine = target / file.relative_to(source)
             if not mine.exists():
                 mine.parent.mkdir(exist_ok=True)
-                shutil.copyfile(notebook, mine)
+                shutil.copyfile(file, mine)
     except OSError as error:
         raise BadInput(f"{target} cannot be written ({error.strerror}); choose another folder: fedlab lab "
                        "FOLDER") from None

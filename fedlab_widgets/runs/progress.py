@@ -7,13 +7,28 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from typing import TYPE_CHECKING
 
 from ..core.activity import Activity, watching
 from ..core.events import Evaluated, Event, RoundEnded, Started
 from ..experiments.experiment import Experiment
 from .report.primary_metric import PrimaryMetric
 
+if TYPE_CHECKING:
+    from rich.console import Console
+
 LONG = 2.0   # seconds after which the bar shows the steps of a round
+NOTEBOOK_COLUMNS = 90   # rich assumes 115, which needs a scroll bar beside JupyterLab's file browser
+
+
+def bar_console() -> Console:
+    """A console for a progress bar that fills its width."""
+    from rich.console import Console
+
+    console = Console(stderr=True)
+    if console.is_jupyter:
+        console.width = min(console.width, NOTEBOOK_COLUMNS)
+    return console
 
 
 @contextmanager
@@ -23,7 +38,6 @@ def bar(experiment: Experiment, done: int, wanted: bool | None) -> Iterator[Call
         yield lambda event: None
         return
     from rich import progress as rich
-    from rich.console import Console
     from rich.table import Column
     from rich.text import Text
 
@@ -40,7 +54,7 @@ def bar(experiment: Experiment, done: int, wanted: bool | None) -> Iterator[Call
     # The bar takes what the figures leave, so that none of them is cut off in a terminal of 80 columns.
     columns = (text("{task.description}"), rich.BarColumn(bar_width=None), rich.MofNCompleteColumn(),
                text("rounds, ETA"), rich.TimeRemainingColumn(), Note(Column(no_wrap=True)))
-    with rich.Progress(*columns, console=Console(stderr=True), expand=True) as progress, watching(activity):
+    with rich.Progress(*columns, console=bar_console(), expand=True) as progress, watching(activity):
         task = progress.add_task(experiment.name, total=experiment.rounds, completed=done, note="")
         metric = PrimaryMetric()
 

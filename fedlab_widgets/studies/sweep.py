@@ -33,6 +33,7 @@ from ..experiments.experiment import Experiment
 from ..experiments.labels import path_label
 from ..runs.keywords import refuse_unknown
 from ..runs.parallel import Job, Runs
+from ..runs.progress import bar_console
 from ..runs.quick_try import cut
 from ..runs.report.headline_metric import PERSONAL, headlines_of, personalises
 from ..runs.report.primary_metric import PrimaryMetric
@@ -647,12 +648,11 @@ def _bar(name: str, runs: int, wanted: bool | None) -> Iterator[Callable[[str], 
         yield lambda note: None
         return
     from rich import progress as rich
-    from rich.console import Console
 
     text = rich.TextColumn
     columns = (text("{task.description}"), rich.BarColumn(bar_width=None), rich.MofNCompleteColumn(),
                text("runs,"), text("{task.fields[left]}"), text("{task.fields[note]}"))
-    console = Console(stderr=True)
+    console = bar_console()
     # In a notebook the result takes the place of the bar.
     with rich.Progress(*columns, console=console, expand=True, transient=console.is_jupyter) as progress:
         task, began, count = progress.add_task(name, total=runs, left="", note=""), time.monotonic(), itertools.count(1)

@@ -25,7 +25,9 @@ MARKER = "<!-- Generated from here on by tests/api/write_reference.py. -->"
 # The first prefix that matches a name's module decides its topic. Parts go by slot instead.
 TOPICS = {"experiments": "Experiments", "runs": "Runs", "studies": "Runs", "course": "Widgets",
           "parts.task": "Loading data", "parts.prompts": "Loading data",
-          "parts.net": "Experiments", "engine.plan": "Extension API", "engine": "Executors", "disparity": "Disparity",
+          "parts.net": "Experiments", "engine.plan": "Extension API",
+          "engine.privacy_record": "Extension API", "engine": "Executors", "disparity": "Disparity",
+          "parts.privatise": "Mechanisms without a run", "parts.incentives": "Mechanisms without a run",
           "widgets": "Widgets", "core.errors": "Experiments", "": "Extension API"}
 
 

@@ -3,6 +3,7 @@
 import contextlib
 import importlib
 import io
+import itertools
 import json
 import os
 import re
@@ -180,6 +181,18 @@ def test_doctor(place):
         assert re.search(rf"^ok +{re.escape(what)}|^ok .*{re.escape(what)}", done.stdout, re.M), what
     assert "CPU" in done.stdout or "cuda:0" in done.stdout
     assert "WRONG" not in done.stdout
+
+
+def test_the_doctor_asks_for_no_jupyterlab_in_colab(monkeypatch):
+    doctor = importlib.import_module("fedlab_widgets.cli.doctor")
+
+    def mentions():
+        before_the_machine = itertools.takewhile(lambda found: "memory free" not in found[1], doctor.checks())
+        return sum("jupyterlab" in what.lower() for _, what, _ in before_the_machine)
+
+    assert mentions() >= 3
+    monkeypatch.setenv("COLAB_RELEASE_TAG", "release")
+    assert mentions() == 0
 
 
 def test_the_doctor_names_the_remedy(monkeypatch, capsys, tmp_path):

@@ -31,6 +31,19 @@ def test_the_course_is_copied_and_what_is_there_stays(tmp_path):
     assert (course_folder(folder) / FIRST).read_text() == "mine now"
 
 
+def test_links_of_the_copy_lead_to_its_files_and_it_has_no_teaching_notes(tmp_path):
+    folder = course_folder(tmp_path / "mine")
+    texts = {page: page.read_text(encoding="utf-8") for page in folder.rglob("*.md")}
+    for notebook in notebooks(folder):
+        cells = json.loads(notebook.read_text(encoding="utf-8"))["cells"]
+        texts[notebook] = "".join(line for cell in cells if cell["cell_type"] == "markdown" for line in cell["source"])
+    targets = {(file.parent / link).resolve() for file, text in texts.items()
+               for link in re.findall(r"\]\(([\w./-]+\.(?:md|ipynb|png|gif))[#)]", text)}
+    assert folder / "docs/writing-a-method.md" in targets
+    assert {target.name for target in targets if not target.is_file()} == {"SOURCES.md"}, "it stays with the data"
+    assert not (folder / "teachers").exists()
+
+
 def test_a_teacher_gets_solved_lessons_notes_and_answers(tmp_path, refused):
     folder = teacher_folder(tmp_path / "teacher")
     solved = json.loads((folder / "solved/01_one_model.ipynb").read_text(encoding="utf-8"))

@@ -36,7 +36,7 @@ SMALL = {
     "clients": (1, 12), "epochs": (1, 2), "steps": (1, 3), "hidden": (1, 12), "channels": (1, 3), "lr": (1e-4, 0.5),
     "weight_decay": (0, 0.1), "mu": (0, 1), "scale": (0.1, 3), "rounds": (1, 2), "liars": (0, 1), "m": (1, 20),
     "min_rows": (0, 4), "clip": (0.01, 5), "noise_multiplier": (0.3, 3), "epsilon": (1, 20), "delta": (1e-6, 0.1),
-    "tau": (1e-6, 1), "hold": (1, 100),
+    "tau": (1e-6, 1), "eps": (1e-12, 1), "hold": (1, 100),
 }
 SLOTS = {name: field for name, field in fl.Experiment.model_fields.items()}
 

@@ -61,9 +61,9 @@ def test_a_gap_that_closes_by_taking_from_all_is_said():
 
 def test_a_change_within_the_intervals_could_be_chance():
     assert _said(RIGHT, Read(80, 70, 90), Read(78, 68, 88)) == (
-        "Accuracy fell from 80.0% to 78.0%. That could be chance.")
-    assert _said(RIGHT, Read(80, 79, 81), Read(70, 69, 71)) == "Accuracy fell from 80.0% to 70.0%."
-    assert _said(RIGHT, Read(80.01, 79, 81), Read(80, 79, 81)) == "Accuracy stayed at 80.0%."
+        "Validation accuracy fell from 80.0% to 78.0%. That could be chance.")
+    assert _said(RIGHT, Read(80, 79, 81), Read(70, 69, 71)) == "Validation accuracy fell from 80.0% to 70.0%."
+    assert _said(RIGHT, Read(80.01, 79, 81), Read(80, 79, 81)) == "Validation accuracy stayed at 80.0%."
 
 
 def test_the_run_before_is_the_one_on_the_same_settings(folder):

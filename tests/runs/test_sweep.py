@@ -10,6 +10,7 @@ import pandas as pd
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.runs.progress import bar_console
 from fedlab_widgets.studies.sweep import Sweep, sweep
 from fedlab_widgets.studies.sweep_chart import WORST
 from fedlab_widgets.studies.sweep_table import cells
@@ -87,6 +88,11 @@ def test_the_bar_says_what_is_left_and_ends_with_the_duration(tmp_path, capsys, 
     assert "left" in shown[0]["left"] and "0.1, seed 0" in shown[0]["note"]
     said = capsys.readouterr().err
     assert "2/2" in said and "left" not in said
+
+
+def test_a_bar_in_a_notebook_fits_beside_the_file_browser(monkeypatch):
+    monkeypatch.setattr("rich.console._is_jupyter", lambda: True)
+    assert bar_console().width == 90
 
 
 def test_a_cell_shows_a_map_or_a_table(found):

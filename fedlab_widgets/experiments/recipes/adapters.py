@@ -91,8 +91,8 @@ enter(
     "mhr", "Clients share four LoRA modules, and each learns its own mixture of them.",
     "Caccia et al., Multi-Head Adapter Routing for Cross-Task Generalization, NeurIPS 2023 (arXiv 2211.03831)",
     label="MHR",
-    differences=("The paper's tasks are clients here. The run covers only its multi-task training; the manual shows "
-                 "few-shot transfer with MHR-z and MHR-μ. Written from summaries of its abstract and code."),
+    differences=("The paper's tasks are clients here. The recipe is its multi-task training; personalise=few_shot adds "
+                 "the transfer to unseen clients. Written from summaries of its abstract and code."),
     task=Digits(), partition=Rotated(turns=4, of=IID(clients=12)), distribute=KeepLayers(layers=(ROUTING,)),
     net=MultiHeadRouting(of=WarmStart(of=MLP(hidden=(64,)), rows=300, steps=200)),
     local=AdamW(lr=0.01, steps=10, batch=16), rounds=20,

@@ -22,6 +22,7 @@ from ...parts.local.head_then_body import HeadThenBody
 from ...parts.local.sgd import SGD
 from ...parts.net.adapter_pool import AdapterPool
 from ...parts.net.cnn import CNN
+from ...parts.net.gcn import GCN
 from ...parts.net.mlp import MLP
 from ...parts.net.soft_mask import SoftMask
 from ...parts.net.warm_start import WarmStart
@@ -35,6 +36,7 @@ from ...parts.personalise.fine_tune import FineTune
 from ...parts.personalise.mixture import Mixture
 from ...parts.personalise.own_model import OwnModel
 from ...parts.shared_scenarios import DIGITS
+from ...parts.task.benchmarks.counties import Counties
 from ...parts.task.benchmarks.opposed_communities import OpposedCommunities
 from ...parts.task.benchmarks.shipped import Digits, Mnist
 from .book import SAME, group
@@ -114,21 +116,27 @@ enter(
 
 # Graphs of two kinds, in which features mean different labels. Each client's masks stay at home; as strong as in the
 # paper, the pull on them takes no weight out of use in so few rounds.
+FED_PUB = "Baek et al., Personalized Subgraph Federated Learning, ICML 2023 (arXiv 2206.10206)"
+SUBGRAPHS: dict[str, Any] = {
+    "partition": Natural(), "distribute": OwnModelsKeepLayers(layers=("mask.*",)), "rounds": 20,
+    "local": SGD(lr=0.1, epochs=3, batch=16, correct=(L1Penalty(strength=0.001, layers=("mask.*",)),))}
+LEFT_OUT = "The proximal term is left out, and the server computes the similarity without the local masks."
 enter(
     "fed-pub", "Personalised subgraph learning: each client averages the models whose outputs resemble its own.",
-    "Baek et al., Personalized Subgraph Federated Learning, ICML 2023 (arXiv 2206.10206)",
-    label="FED-PUB",
-    differences=("The proximal term is left out, and the server computes the similarity without the local masks. The "
-                 "default is an MLP on synthetic graphs; net.of=gcn on fl.from_graph(neighbours=...) is the paper's."),
-    task=OpposedCommunities(), partition=Natural(), net=SoftMask(of=MLP(hidden=(32,))),
-    distribute=OwnModelsKeepLayers(layers=("mask.*",)), aggregate=FunctionalSimilarity(), rounds=20,
-    local=SGD(lr=0.1, epochs=3, batch=16, correct=(L1Penalty(strength=0.001, layers=("mask.*",)),)),
+    FED_PUB, label="FED-PUB",
+    differences=f"{LEFT_OUT} The model is an MLP on propagated features of synthetic graphs; fed-pub-gcn has a GCN.",
+    task=OpposedCommunities(), net=SoftMask(of=MLP(hidden=(32,))), aggregate=FunctionalSimilarity(), **SUBGRAPHS,
+)
+enter(
+    "fed-pub-gcn", "FED-PUB with a graph convolutional network, on the graph of US counties with one state per client.",
+    FED_PUB, label="FED-PUB (GCN)", differences=LEFT_OUT,
+    task=Counties(), net=SoftMask(of=GCN()), aggregate=FunctionalSimilarity(tau=3), **SUBGRAPHS,
 )
 
 # Digits that two hidden groups name differently: the aggregator of FED-PUB, without graphs and masks.
 enter(
     "functional-similarity", "Each client averages the models whose outputs on random inputs resemble its own.",
-    "after Baek et al., Personalized Subgraph Federated Learning, ICML 2023 (arXiv 2206.10206)",
+    f"after {FED_PUB}",
     label="Functional similarity",
     differences="Only the paper's aggregation rule, on predictions for random inputs; no graphs and no masks.",
     distribute=OwnModels(), rounds=20,

@@ -24,6 +24,7 @@ from ...readers import splits
 from ...readers.report import REPORTS, Report
 from . import array_fields
 from .array_fields import encoded, per_sample
+from .base import NODE
 from .objective import Options
 from .supervised import Supervised
 
@@ -104,8 +105,7 @@ class Arrays(Supervised):
     def privacy_unit(self, load):
         if not self.made_by.startswith("fl.from_graph"):
             return super().privacy_unit(load)
-        return "node after propagation", ("a node's own features and edges also enter the samples of all nodes within "
-                                          "two hops, and are not protected")
+        return NODE
 
     def _test_mask(self) -> torch.Tensor:
         rows = rows_of(self)

@@ -17,7 +17,10 @@ from ..legacy import LegacyTask
 from .needs_classes import incompatibilities
 from .output_checks import check_broadcasting, check_shape
 
-WINDOW = "window of a text"   # a unit of privacy
+# Units of privacy; the second with what it leaves unprotected.
+WINDOW = "window of a text"
+NODE = ("node after propagation",
+        "a node's own features and edges also enter the samples of all nodes within two hops, and are not protected")
 
 
 class Batching(NamedTuple):

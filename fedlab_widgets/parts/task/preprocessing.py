@@ -13,7 +13,8 @@ from .supervised import Supervised
 STANDARDISED = "means and standard deviations of the features over all clients' training samples"
 BUILT_IN = {"adult": f"{STANDARDISED}, and the categories that occur", "mnist": STANDARDISED, "digits": STANDARDISED,
             "acs_income": f"{STANDARDISED}, and the categories that occur", "heart_disease": STANDARDISED,
-            "parkinsons": STANDARDISED, "points": STANDARDISED}
+            "parkinsons": STANDARDISED, "points": STANDARDISED,
+            "counties": "means and standard deviations of the features over all counties"}
 
 
 def pooled_statistics(task: Task) -> str:

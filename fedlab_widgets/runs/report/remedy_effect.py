@@ -111,8 +111,8 @@ class Effect:
 # Less, the same, more.
 GAP = ("The gap fell from {before:.1f} to {after:.1f} points.", "The gap stayed at {after:.1f} points.",
        "The gap grew from {before:.1f} to {after:.1f} points.")
-RIGHT = ("Accuracy fell from {before:.1f}% to {after:.1f}%.", "Accuracy stayed at {after:.1f}%.",
-         "Accuracy rose from {before:.1f}% to {after:.1f}%.")
+RIGHT = ("Validation accuracy fell from {before:.1f}% to {after:.1f}%.", "Validation accuracy stayed at {after:.1f}%.",
+         "Validation accuracy rose from {before:.1f}% to {after:.1f}%.")
 WORST = ("The worst client's accuracy fell from {before:.1f}% to {after:.1f}%.",
          "The worst client's accuracy stayed at {after:.1f}%.",
          "The worst client's accuracy rose from {before:.1f}% to {after:.1f}%.")

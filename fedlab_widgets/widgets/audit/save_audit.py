@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from base64 import b64encode
 from collections.abc import Callable
 from pathlib import Path
 
@@ -12,6 +11,7 @@ import ipywidgets as w
 from ...core.errors import BadInput
 from ...disparity.audit import Audit
 from ..data.file_chooser import Status
+from ..kit.download import content_link
 from ..kit.explain import explained
 from ..kit.field_texts import Word
 from ..kit.pages import Folded
@@ -69,9 +69,7 @@ class Summary(w.VBox):
                            "writable folder") from None
         path = self.audit.save(_free(self.out / f"{_stem(self.name)}.{kind}"))
         self.status.say(f"Saved in {path.parent}: {path.name}. Two A4 pages; counts below ten people are suppressed.")
-        # The file itself, since the page may be far from the kernel's disk.
-        self.status.value += (f'<a class=fl-download download="{path.name}" href="data:application/octet-stream;base64,'
-                              f'{b64encode(path.read_bytes()).decode()}">Download {path.name}</a>')
+        self.status.value += content_link(f"Download {path.name}", path.name, path.read_bytes())
         return path
 
     def _work(self, kind: str) -> None:

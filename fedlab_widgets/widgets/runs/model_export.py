@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from base64 import b64encode
 from io import BytesIO
 from itertools import count
 from pathlib import Path
@@ -13,6 +12,7 @@ import ipywidgets as w
 from ...core.errors import BadInput
 from ...runs.run import Run
 from ..data.file_chooser import Status
+from ..kit.download import content_link
 from ..kit.explain import explained
 from ..kit.field_texts import Word
 
@@ -55,6 +55,4 @@ def _download_link(folder: Path) -> str:
     with ZipFile(content := BytesIO(), "w", ZIP_DEFLATED) as archive:
         for path in files:
             archive.write(path, Path("model") / path.relative_to(folder))
-    return ('<a style="color:var(--jp-content-link-color,#0072b2);text-decoration:underline" download="model.zip" '
-            'href="data:application/zip;base64,'
-            f'{b64encode(content.getvalue()).decode()}">Download model.zip</a>')
+    return content_link("Download model.zip", "model.zip", content.getvalue())

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from base64 import b64encode
 from collections.abc import Callable
 from html import escape
 from pathlib import Path
@@ -11,6 +10,7 @@ import ipywidgets as w
 
 from ...core.language import language, speaking, translate
 from ..data.file_chooser import Status
+from ..kit.download import file_link
 from .model_export import LARGEST_DOWNLOAD
 
 
@@ -32,13 +32,4 @@ def page_button(save: Callable[[], Path], status: Status) -> w.Button:
 def saved_page(path: Path) -> str:
     """Where a page is, with its download, as HTML."""
     saved = translate("Saved in {folder}.", folder=f"<code>{escape(str(path.parent))}</code>")
-    return f'<div role="status">{download_link(escape(path.name), path, LARGEST_DOWNLOAD)}<br>{saved}</div>'
-
-
-def download_link(label: str, path: Path, most_bytes: int) -> str:
-    """A download that also works when the kernel is on another machine. It stays in the notebook, hence the limit."""
-    if path.stat().st_size > most_bytes:
-        return f"{label}: <code>{escape(path.name)}</code>"
-    content = b64encode(path.read_bytes()).decode()
-    return (f'<a style="color:var(--jp-content-link-color,#0072b2);text-decoration:underline" download="'
-            f'{escape(path.name)}" href="data:application/octet-stream;base64,{content}">{label}</a>')
+    return f'<div role="status">{file_link(escape(path.name), path, LARGEST_DOWNLOAD)}<br>{saved}</div>'

@@ -13,7 +13,8 @@ from ...drawing.figure import write_files
 from ...drawing.spreadsheet import ENCODING, csv_text
 from ...studies.sweep import Sweep
 from ..data.file_chooser import Status
-from ..runs.page_export import download_link, page_button
+from ..kit.download import file_link
+from ..runs.page_export import page_button
 from ..runs.take_home import figures_folder, paragraphs, save_figures
 
 MOST_BYTES = 1_000_000   # of a file that is also offered as a download, which stays in the page
@@ -56,7 +57,7 @@ class SweepExport:
                        translate("Figure ({format})", format=picture.suffix[1:].upper()): picture,
                        translate("All runs (CSV)"): runs}
             saved = translate("Saved in {folder}.", folder=f"<code>{escape(str(folder))}</code>")
-        links = " · ".join(download_link(label, path, MOST_BYTES) for label, path in written.items())
+        links = " · ".join(file_link(label, path, MOST_BYTES) for label, path in written.items())
         self.status.value = f'<div role="status">{escape(sweep.describe(metric).label)}: {links}<br>{saved}</div>'
 
     def save_page(self) -> Path:

@@ -23,7 +23,7 @@ HEADLINES = {name: headline for headline, names in {
     ("Personalised accuracy", "mean_client"): "local-only fedper fedrep fedbn ditto apfl fine-tuning ifca fed-pub rffl "
                                               "functional-similarity learned-links fedcac fedcac-top-k fedmd fedd2s "
                                               "per-fedavg pfedme fedbabu fedrod fedala lg-fedavg "
-                                              "mhr scalearn fedproto",
+                                              "mhr scalearn fedproto fed-pub-gcn",
     ("Perplexity", "loss"): "austen fedkseed-austen data-parallel diloco streaming-diloco lora adapters prompt-tuning "
                             "mos ffa-lora fedex-lora",
     ("Plugged-in loss", "plugged_in_loss"): "offsite crash",

@@ -1,6 +1,7 @@
 """MHR's claim: routing during training improves few-shot transfer to clients that took no part in it."""
 
 import copy
+from dataclasses import replace
 from fnmatch import fnmatchcase
 
 import numpy as np
@@ -18,10 +19,10 @@ TUNED = {"MHR": "adapter.*", "MHR-z": "adapter.routing", "MHR-mu": "adapter.[ab]
 TRAINING = {"seen task": tuple(range(12)), "unseen task": tuple(i for i in range(16) if i % 4 != 3)}
 
 
-def tuned(model, pattern, x, y, lr):
+def tuned(model, pattern, x, y, lr, eps=1e-12):
     model = copy.deepcopy(model)
     weights = [p for name, p in model.named_parameters() if fnmatchcase(name, pattern)]
-    optimiser = torch.optim.Adam(weights, lr, eps=1e-12)
+    optimiser = torch.optim.Adam(weights, lr, eps=eps)
     for _ in range(STEPS):
         model.zero_grad()
         cross_entropy(model(x), y).backward()
@@ -46,23 +47,62 @@ def test_tuning_all_skills_under_uniform_routing_is_tuning_their_mean():
     assert not torch.allclose(ours, routed(x), atol=0.01)
 
 
+@pytest.mark.parametrize("method", TUNED)
+def test_unseen_clients_tune_as_in_plain_pytorch_and_the_others_not_at_all(method, tmp_path):
+    e = fl.recipe("mhr").changed(rounds=2, precision="float64", **{"schedule.clients": range(10), "net.of.steps": 5})
+    run = fl.run(e.changed(personalise=fl.FewShot(layers=(TUNED[method],), shots=SHOTS, steps=STEPS)), tmp_path / "run")
+    plan = toy.plan_of(e)
+    state, shards, before, after = toy.run(plan, 2)[0], plan.world.shards, [], []
+    for client in (0, 10, 11):
+        x, y = shards.batch(shards.offsets[client] + torch.arange(shards.rows[client]))
+        start = plan.world.module(plan.start_models(state, torch.tensor([client]))[0])
+        expected = tuned(start, TUNED[method], x[:SHOTS], y[:SHOTS], 0.01, eps=1e-8) if client else start
+        torch.testing.assert_close(run.model(client=client)(x), expected(x), atol=1e-6, rtol=0)
+        x, y = x[shards.train[client]:], y[shards.train[client]:]
+        before.append(float((start(x).argmax(1) == y).double().mean()))
+        after.append(float((expected(x).argmax(1) == y).double().mean()))
+    assert run.history.unseen_zero_shot.iloc[-1] == pytest.approx(np.mean(before[1:]))
+    assert run.history.unseen_client.iloc[-1] == pytest.approx(np.mean(after[1:]))
+
+
+def test_any_model_and_task_with_more_shots_than_samples(tmp_path):
+    x = torch.randn(120, 4, generator=torch.Generator().manual_seed(0))
+    task = fl.from_arrays(x, x[:, 0] + 3 * (torch.arange(120) >= 80), client=torch.arange(120) // 40)
+    net = torch.nn.Sequential(torch.nn.Linear(4, 8), torch.nn.BatchNorm1d(8), torch.nn.Dropout(0.1),
+                              torch.nn.Linear(8, 1))
+    e = fl.Experiment(task=task, net=net, schedule=fl.Lockstep(clients=(0, 1)), rounds=2,
+                      personalise=fl.FewShot(shots=1000, lr=0.1, layers=("3.*",)))
+    last = fl.run(e, tmp_path / "run").history.iloc[-1]
+    assert last.unseen_client < last.unseen_zero_shot / 2, "the error, on targets that are shifted by 3"
+
+
+def test_a_pattern_without_a_tensor_is_refused(refused):
+    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(), personalise=fl.FewShot(layers=("adapter.*",)))
+    refused(lambda: toy.plan_of(e), "personalise.layers", "adapter.*")
+
+
+def test_without_unseen_clients_the_run_warns_and_records_nothing(tmp_path):
+    with pytest.warns(UserWarning, match="schedule.clients"):
+        run = fl.run(fl.Experiment(task=fl.Digits(), partition=fl.IID(), personalise=fl.FewShot(), rounds=1),
+                     tmp_path / "run")
+    assert run.history.unseen_client.isna().all()
+
+
 def transfer(seed, training, rates):
-    """Accuracy by method and learning rate, averaged over the unseen clients' samples that were not tuned on."""
-    e = fl.recipe("mhr").changed(seed=seed, **{"partition.of.clients": 16, "schedule.clients": training})
-    unseen = torch.tensor([i for i in range(16) if i not in training])
+    """The unseen clients' accuracy by method and learning rate; a rate of 0 stands for no tuning."""
+    e = fl.recipe("mhr").changed(seed=seed, **{"partition.of.clients": 16, "schedule.clients": training,
+                                               "evaluate.validation": 0.4})
     loras = {f"LoRA {rank}": e.changed(net=fl.Lora(of=e.net.of, rank=rank, alpha=rank), distribute="broadcast")
              for rank in (4, 16)}
     found = {}
     for name, each in ({"MHR": e, "Poly": e.changed(**{"net.heads": 1})} | loras).items():
-        plan = toy.plan_of(each)
-        state, shards = toy.run(plan, e.rounds, executor=fl.Stacked(12))[0], plan.world.shards
-        model = plan.world.module(plan.start_models(state, unseen)[0])
-        data = [shards.batch(shards.offsets[i] + torch.arange(shards.rows[i])) for i in unseen]
+        plan = toy.plan_of(each.changed(personalise=fl.FewShot()))
+        state = toy.run(plan, e.rounds, executor=fl.Stacked(12))[0]
         for method, pattern in (TUNED if name == "MHR" else {name: "adapter.*"}).items():
-            for lr in (0.0, *rates(method)):
-                models = [tuned(model, pattern, x[:SHOTS], y[:SHOTS], lr) if lr else model for x, y in data]
-                found[method, lr] = np.mean([float((m(x[SHOTS:]).argmax(1) == y[SHOTS:]).double().mean())
-                                             for m, (x, y) in zip(models, data, strict=True)])
+            for lr in rates(method):
+                part = fl.FewShot(layers=(pattern,), lr=lr, shots=SHOTS, steps=STEPS)
+                scores = part.figures(replace(plan, experiment=each.changed(personalise=part)), state)
+                found[method, lr], found[method, 0.0] = scores["unseen_client"], scores["unseen_zero_shot"]
     return pd.Series(found)
 
 
@@ -70,7 +110,7 @@ def transfer(seed, training, rates):
 @pytest.mark.parametrize("case", TRAINING)
 def test_few_shot_transfer(case):
     """Each method's learning rate is chosen on seed 100."""
-    trial = transfer(100, TRAINING[case], lambda method: (0.0003, 0.001, 0.003, 0.01, 0.03)).unstack()
+    trial = transfer(100, TRAINING[case], lambda method: (0.0001, 0.0003, 0.001, 0.003, 0.01, 0.03, 0.1)).unstack()
     best = trial.drop(columns=0.0).idxmax(axis=1)
     table = pd.DataFrame([transfer(seed, TRAINING[case], lambda method: (best[method],)) for seed in range(5)])
     print(case, trial.round(3), table.agg(["mean", "std"]).T.round(3), sep="\n")

@@ -125,21 +125,36 @@ def test_tau_of_zero_says_that_all_get_the_mean():
 
 # --- on graphs --------------------------------------------------------------------------------------------------------
 
-def counties(seed=0, smallest=40):
-    """Voter turnout, in three classes, on the graph of adjacent counties; each state is a client."""
+def test_the_counties_are_the_graph_in_their_file():
     table = pd.read_csv(Path(__file__).parents[3] / "data/counties/counties.csv.gz", dtype={"fips": str})
-    table = table.groupby(table.fips.str[:2]).filter(lambda state: len(state) >= smallest)
+    x = table[["college", "homeownership", "income"]]
+    table[x.columns] = (x - x.mean()) / x.std()
+    table = table.groupby(table.fips.str[:2]).filter(lambda state: len(state) >= 110)
     index = {code: i for i, code in enumerate(table.fips)}
     edges = [(index[a], index[b]) for a, others in zip(table.fips, table.neighbours.fillna(""), strict=True)
              for b in others.split() if b in index]
-    x = table[["college", "homeownership", "income"]]
-    return fl.from_graph(edges, (x - x.mean()) / x.std(), np.digitize(table.turnout, [0.52, 0.62]), table.fips.str[:2],
-                         name=f"counties {seed} {smallest}", neighbours=14,
-                         test=np.random.default_rng(seed).random(len(table)) < 0.2)
+    theirs = fl.from_graph(edges, table[x.columns], np.digitize(table.turnout, [0.52, 0.62], right=True),
+                           table.fips.str[:2], neighbours=14).load()
+    ours = fl.Counties(min_counties=110).load()
+
+    def nodes(data):
+        """The order of a node's neighbours is random, so they are summed."""
+        x, y = torch.cat([data.x, data.test_x]), torch.cat([data.y, data.test_y])
+        summed = torch.cat([x.sum(1), y[:, None]], 1)
+        return summed[x[:, 0, 1].argsort()]
+
+    torch.testing.assert_close(nodes(ours), nodes(theirs))
+    assert ours.client_names == tuple(f"state {code}" for code in sorted(set(table.fips.str[:2])))
+
+
+@pytest.mark.parametrize("task", [fl.Counties(), fl.OpposedCommunities()], ids=repr)
+def test_dp_sgd_on_a_built_in_graph_names_its_unit(task):
+    e = fl.Experiment(task=task, partition=fl.Natural(), local=fl.PrivateSGD(noise_multiplier=1), rounds=1)
+    assert [guarantee.unit for guarantee in fl.privacy_guarantees(e)] == ["node after propagation"]
 
 
 def test_graph_networks_are_compared_by_their_mean_embedding_of_a_random_graph():
-    fields = {"task": counties(smallest=110), "net": fl.GCN(hidden=4), "precision": "float64"}
+    fields = {"task": fl.Counties(min_counties=110), "net": fl.GCN(hidden=4), "precision": "float64"}
     plan = planned(aggregate=fl.FunctionalSimilarity(tau=4, questions=20), **fields)
     alone = planned(aggregate=fl.Mean(), distribute=fl.KeepLayers(layers=("*",)), **fields)
     world, ids = plan.world, torch.arange(plan.world.clients)
@@ -155,13 +170,13 @@ def test_graph_networks_are_compared_by_their_mean_embedding_of_a_random_graph()
 def test_a_real_graph():
     """The learning rate and tau were chosen for each method on the seeds 100 and 101."""
     plain = {"net": fl.GCN(), "local.correct": (), "aggregate": fl.Mean()}
-    ways = {"FED-PUB": {"net.of": fl.GCN(), "aggregate.tau": 3}, "alone": plain | {"distribute": fl.KeepLayers()},
+    ways = {"FED-PUB": {}, "alone": plain | {"distribute": fl.KeepLayers()},
             "FedAvg": plain | {"distribute": fl.Broadcast(), "local.lr": 0.3},
             "fine-tuned": plain | {"distribute": fl.Broadcast(), "local.lr": 0.03,
                                    "personalise": fl.FineTune(epochs=3)}}
     found = {way: [] for way in ways}
-    for seed, (way, changes) in product(range(3), ways.items()):
-        plan = toy.plan_of(fl.recipe("fed-pub").changed(task=counties(seed), seed=seed, **changes))
+    for seed, (way, changes) in product(range(11, 16), ways.items()):
+        plan = toy.plan_of(fl.recipe("fed-pub-gcn").changed(task=fl.Counties(seed=seed), seed=seed, **changes))
         state = toy.run(plan, 20, executor=fl.Stacked(64))[0]
         found[way].append(fl.Accuracy().read(measure(plan, state))["mean_client"])
     table = pd.DataFrame(found)

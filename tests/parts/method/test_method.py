@@ -176,6 +176,17 @@ def test_chosen_clients_train_and_asked_ones_download(go, Highest):
                           "down": {"model": 2 * SIZE, "server message: model": 2 * SIZE}}
 
 
+@pytest.mark.parametrize("asks, warnings", [(True, 0), (False, 3)])
+def test_a_round_in_which_clients_only_answer_is_not_empty(go, asks, warnings):
+    class Count(fl.Method):
+        def before(self, server):
+            if asks:
+                server.ask(lambda model, loader, client: client.samples, download=False)
+            server.clients = []
+
+    assert len(warned(go(Count()))) == warnings
+
+
 @pytest.mark.parametrize("trains", [False, True])
 def test_client_state_is_shared_by_ask_train_and_ask_again(go, trains):
     def visit(model, loader, client):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import ClassVar
 
 import torch
@@ -10,7 +11,7 @@ from pydantic import Field
 from ....core.data.client_data import Data
 from ....core.random import seeds
 from ....core.spec.part import part
-from ..base import Classification
+from ..base import NODE, Classification
 from ..graph import around
 
 NEAR, FAR = 0.08, 0.01    # chances of an edge between two nodes of a client: of one label, and of two
@@ -59,6 +60,9 @@ class OpposedCommunities(Classification):
         test, train = order.split([held := round(TEST_SHARE * rows), rows - held])
         return Data(x[train], y[train], kind[train], x[test], y[test], kind[test], groups=("even", "odd"),
                     labels=tuple(map(str, range(self.labels))), client=client[train])
+
+    def privacy_unit(self, load: Callable[[], Data]) -> tuple[str, str]:
+        return NODE
 
     def phrase(self) -> str:
         return (f"the nodes of {self.clients} synthetic graphs of {self.nodes} nodes each, with {self.labels} classes, "
