@@ -31,7 +31,7 @@ from ..core.user_code.cpu_only import cpu_only
 from ..core.user_code.file_digest import file_fingerprints
 from ..core.user_code.fingerprint import code_fingerprint
 from ..core.user_code.module_copy import move, set_training
-from ..core.user_code.user_objects import class_fingerprints, implements, is_custom_class, runs_user_code
+from ..core.user_code.user_objects import UserObject, class_fingerprints, implements, is_custom_class, runs_user_code
 from ..core.world import REVISION, World, seed_of
 from ..experiments.experiment import Experiment
 from ..parts.net.base import Net
@@ -57,7 +57,12 @@ def rows_of(task: Task) -> Data:
     """The rows of a task; those of the last two are kept."""
     with _LOADING:
         code = is_custom_class(task) and code_fingerprint(type(task))
-        return _rows(task, (code, *file_fingerprints(task).values())).get()
+        return _rows(task, (code, _source(task), *file_fingerprints(task).values())).get()
+
+
+def _source(task: Task) -> Hashable:
+    """The user's datasets. Tasks with the same samples are equal, but an earlier one's files may be gone."""
+    return task.value if isinstance(task, UserObject) and task.available else None
 
 
 def pack_rows() -> None:
@@ -175,7 +180,8 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
     """
     e = experiment
     make = _world.__wrapped__ if runs_user_code(e.net) else _world
-    code = (*class_fingerprints(e.task, e.partition).values(), *file_fingerprints(e.task, e.net).values())
+    code = (_source(e.task), *class_fingerprints(e.task, e.partition).values(),
+            *file_fingerprints(e.task, e.net).values())
     with _LOADING:
         world = make(e.task, e.net, e.partition, e.seed, e.precision, torch.device(device), e.local.common_rows,
                      e.evaluate.validation, code, warm or not implements(e.net, "warm"))

@@ -27,7 +27,7 @@ DISCONTINUOUS = {"diloco", "streaming-diloco", "fedcac-top-k"}
 NEED_FLOAT64 = {"heavy-hitters", "heavy-hitters-dropped", "fedpem", "private-bandits", "private-gsd",
                 "private-gsd-adaptive", "dp-opt", "taps"}
 PARTS = [cls for slot, shelf in fl.catalogue().items() if slot not in ("task", "partition") for cls in shelf.values()
-         if cls.__module__.startswith("fedlab_widgets.") and cls is not fl.HuggingFace   # it needs a folder
+         if cls.__module__.startswith("fedlab_widgets.") and cls not in (fl.HuggingFace, fl.TextMetrics)   # need files
          and not issubclass(cls, UserObject) and cls not in (fl.ResNet18, fl.CharLSTM)]   # see test_own_models
 
 
@@ -168,6 +168,8 @@ def test_text_tasks_train_evaluate_and_generate(gpu, run, tmp_path, kind, model,
     path = tiny_model(tmp_path, model, layers=1, chat=True)
     e = fl.Experiment(task=fl.from_texts(tiny_texts(16), tokenizer=path, **options), partition=fl.IID(clients=2),
                       net=fl.Lora(of=fl.HuggingFace(path=path)), local=fl.SGD(steps=2, batch=4), rounds=1)
+    if "labels" not in options:
+        e = e.changed(**{"evaluate.readings": (*e.evaluate.readings, fl.TextMetrics(length=4, samples=2))})
     with gpu(kind=kind):
         found = run(e, kind)
     assert_same(found, expected := run(e, "cpu"))

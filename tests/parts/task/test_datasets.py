@@ -108,6 +108,27 @@ def test_restart(make, tmp_path):
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("net", [fl.Logistic(), nn.Linear(2, 2)], ids=["built-in", "own"])
+def test_a_dataset_with_the_samples_of_an_earlier_one_is_read_itself(net, tmp_path):
+    class Files(td.Dataset):
+        def __init__(self, folder):
+            self.folder = folder
+
+        def __len__(self):
+            return 20
+
+        def __getitem__(self, i):
+            return torch.tensor([float((self.folder / "value").read_text()), i]), i % 2
+
+    def loss(folder):
+        e = fl.Experiment(task=fl.from_datasets(Files(folder)), net=net, partition=fl.IID(clients=2), rounds=1)
+        return fl.run(e, folder / f"run in {folder.name}", progress=False).history.loss.item()
+
+    (old := tmp_path / "old").mkdir()
+    (old / "value").write_text("1")
+    assert loss(old) == loss(old.rename(tmp_path / "new"))
+
+
 def test_hugging_face_text(tmp_path):
     datasets = pytest.importorskip("datasets")
     tokens = [[1 + i % 2] * (2 + i % 5) for i in range(40)]
