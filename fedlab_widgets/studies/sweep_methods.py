@@ -83,6 +83,8 @@ def changed(experiment: Experiment, changes: Mapping[str, Any], earlier: bool = 
         varied = others if own is None else ()
         base = _without_recipe(experiment) if earlier else without_method(experiment, varied)
         fitted = _fitted(base, name)
+        if not earlier and type(fitted.get("local")) is AdamW and type(base.local) in (Adam, AdamW, PrivateSGD):
+            del fitted["local"]   # it was tuned for the recipe's own model, and replaces only plain SGD
         fitted = _tuned(experiment, fitted) if name == experiment.name else fitted
         experiment = base._changed({"name": name, **fitted}, Unchecked)
         if earlier and name in ("fedper", "fedrep"):

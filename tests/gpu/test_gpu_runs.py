@@ -227,7 +227,7 @@ def failing(monkeypatch, name, error, from_round=1):
     return plain
 
 
-def test_a_failing_kernel_gives_the_plain_result_and_resume_repeats_it(gpu, tmp_path):
+def test_a_failing_kernel_gives_the_plain_result_also_in_a_resumed_run_and_a_branch(gpu, tmp_path):
     def broken(name, result):
         if armed and name in ("bmm", "baddbmm"):
             raise RuntimeError("CUDA error: CUBLAS_STATUS_NOT_SUPPORTED")
@@ -241,10 +241,11 @@ def test_a_failing_kernel_gives_the_plain_result_and_resume_repeats_it(gpu, tmp_
     with gpu(after=broken):
         run = fl.run(experiment, tmp_path / "run", device="cuda", progress=False, stop=arm)
         run = run.resume(rounds=3, progress=False)
+        branch = run.branch(1, out=tmp_path / "branch", progress=False)   # recomputes the round that failed
         plain = fl.run(experiment.changed(rounds=3), tmp_path / "plain", fl.OneByOne(plain=True), progress=False)
     assert [start.settings["path"] for start in of(Started, run.events)] == ["fused", "plain", "plain"]
     assert [event.round for event in of(Warned, run.events)] == [1]
-    assert torch.equal(run.tensor("model"), plain.tensor("model"))
+    assert all(torch.equal(each.tensor("model"), plain.tensor("model")) for each in (run, branch))
 
 
 def test_a_failing_evaluation_does_not_repeat_the_round(gpu, monkeypatch):

@@ -64,6 +64,16 @@ def test_conditions_stay_without_a_warning(conditions, tmp_path):
     assert grid.found([]).private == (conditions is DP or "private_sgd" in e.to_json())
 
 
+@pytest.mark.parametrize("method", ["lora", "ffa-lora", "mhr", "diloco"])
+@pytest.mark.parametrize("local", [fl.AdamW(lr=1e-4, steps=4, batch=2), fl.Adam(lr=0.02), fl.PrivateSGD()])
+def test_the_adamw_of_a_recipe_replaces_only_sgd(method, local):
+    own = fl.recipe(method).local
+    assert changed(BASE, {"method": method}).local == own
+    assert changed(BASE.changed(local=local), {"method": method}).local == local
+    assert changed(BASE.changed(local=local, name=method), {"method": method}).local == local
+    assert changed(BASE.changed(local=local), {"method": method}, earlier=True).local == own
+
+
 def test_a_part_stays_if_another_axis_varies_its_setting(tmp_path):
     with pytest.warns(match="encode"):
         grid = Grid.of(BASE.changed(encode=fl.TopK()), {"method": ["fedavg"], "encode.fraction": [0.5]}, out=tmp_path)
