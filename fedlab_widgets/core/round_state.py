@@ -59,6 +59,7 @@ class Round:
     scratch: dict[tuple[str, str], dict[str, Any]] = field(default_factory=dict)
     metrics: dict[str, float | None] = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
+    answered: bool = False                                        # a client has sent a method a message
     _weights: tuple[Cohort, Tensor] | None = None
 
     @cached_property

@@ -147,8 +147,7 @@ def _summary(round: Round, result: Aggregated | None, results: list[ClientResult
 def _warnings(round: Round, result: Aggregated | None) -> Iterator[Event]:
     e, cohort = round.plan.experiment, round.cohort
     yield from (Warned(cohort.round, text) for text in round.warnings)
-    replied = any(round.transfers.by_kind()["up"].values())   # a method may only ask questions
-    if result is None and not len(cohort) and not (e.schedule.idles or replied):
+    if result is None and not len(cohort) and not (e.schedule.idles or round.answered):
         yield Warned(cohort.round, "no client participated in this round: the model is unchanged")
     if result is not None and (note := e.aggregate.warning(len(cohort))):
         yield Warned(cohort.round, note)

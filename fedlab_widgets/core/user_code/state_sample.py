@@ -95,7 +95,7 @@ def attributes(value: Any) -> dict[str, Any]:
     kind = type(value)
     found = {name: getattr(value, name, None) for name in getattr(kind, "__slots__", ())}
     found |= getattr(value, "__dict__", {})
-    if isinstance(value, BaseModel):
+    if issubclass(kind, BaseModel):   # isinstance would call the object's __getattr__ in pydantic 2.7
         found |= value.__pydantic_private__ or {}
     return {name: inner for name, inner in found.items()
             if not name.startswith("__") and not isinstance(getattr(kind, name, None), cached_property)}

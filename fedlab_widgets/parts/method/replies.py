@@ -92,6 +92,7 @@ class HiddenReplies(Sequence[ClientReply]):
 
 def record(round: Round, direction: Direction, messages: Sequence[Mapping[str, Packet]]) -> None:
     """Log the bytes of one message from, or to, each of some clients."""
+    round.answered |= direction == "up" and any(messages)
     for name in dict.fromkeys(name for packets in messages for name in packets):
         kind = f"{KINDS[direction]}: {name}"
         round.transfers.declare(Message(kind, direction))
