@@ -217,21 +217,23 @@ def _projected(vectors: np.ndarray, malicious: np.ndarray) -> tuple[np.ndarray, 
     The plane is that of a PCA about the global model. Updates enter with unit length, so that a large one does not
     decide it. The offset of the attackers from the honest mean enters as much as half of the updates together.
     """
+    # In torch, which is limited to one thread during a run. NumPy's threads would keep the other cores busy waiting.
     n, whole = len(malicious), torch.from_numpy(vectors)
-    gram = (whole @ whole.T).numpy()   # torch is limited to one thread during a run, and NumPy is not
-    norms = np.sqrt(gram.diagonal())
-    mixes = np.eye(n + 3)[:n + 2]
+    gram = whole @ whole.T
+    norms = gram.diagonal().sqrt()
+    mixes = torch.eye(n + 2, n + 3, dtype=gram.dtype, device=gram.device)
     mixes[-1] = 0
     if malicious.any():
-        mixes[-1, :n + 1] = *(malicious / malicious.sum()), -1
-    mixes /= np.sqrt(((mixes @ gram) * mixes).sum(1).clip(min=1e-200))[:, None]
+        mixes[-1, :n + 1] = torch.from_numpy(np.append(malicious / malicious.sum(), -1))
+    mixes /= ((mixes @ gram) * mixes).sum(1, keepdim=True).clip(min=1e-200).sqrt()
     mixes[-1] *= math.sqrt(n / 2)
-    values, axes = np.linalg.eigh(mixes @ gram @ mixes.T)
-    values, axes = values[:-3:-1], axes[:, :-3:-1]
-    points = gram @ mixes.T @ (axes * (values > 1e-9) / np.sqrt(values.clip(min=1e-9)))
+    values, axes = torch.linalg.eigh(mixes @ gram @ mixes.T)
+    values, axes = values[-2:].flip(0), axes[:, -2:].flip(1)
+    points = gram @ (mixes.T @ (axes * (values > 1e-9) / values.clip(min=1e-9).sqrt()))
     lengths = norms * norms[n]
-    cosines = gram[n] / np.where(lengths > 0, lengths, math.nan)
-    return np.column_stack([points, norms, cosines]), (points[:n] ** 2).sum() / max((norms[:n] ** 2).sum(), 1e-300)
+    cosines = gram[n] / torch.where(lengths > 0, lengths, math.nan)
+    variance = float(points[:n].square().sum()) / max(float(norms[:n].square().sum()), 1e-300)
+    return torch.column_stack([points, norms, cosines]).numpy(), variance
 
 
 @lru_cache(4)

@@ -5,6 +5,7 @@ What is said travels as the tooltip of the control, so that it needs no widget o
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Mapping
 from pathlib import Path
@@ -70,6 +71,7 @@ def files(*names: str) -> str:
     Colab it polls the kernel.
     """
     text = "\n".join((STATIC / name).read_text(encoding="utf-8") for name in names)
+    text = re.sub(r"(?m)^ *//.*\n", "", text)   # comments would be sent with every widget and saved with its state
     if EXPORT not in text:
         return text
     if "google.colab" in sys.modules:

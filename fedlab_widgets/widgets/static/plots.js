@@ -120,7 +120,11 @@ function decomposition(st, env) {
       const within = byChance(v, a);
       g.save();
       g.beginPath();
-      at.forEach((i, k) => within[i] && g.rect(midway(k, k - 1), u.bbox.top, midway(k, k + 1) - midway(k, k - 1), u.bbox.height));
+      let left = 0;
+      at.forEach((i, k) => {   // one rectangle per stretch of rounds: clipping to many is slow
+        if (within[i] && !within[at[k - 1]]) left = midway(k, k - 1);
+        if (within[i] && !within[at[k + 1]]) g.rect(left, u.bbox.top, midway(k, k + 1) - left, u.bbox.height);
+      });
       g.clip();
       area(u, g, v.now.x, floors(v)[a], tops[a], p().card, 0.78);
       line(u, g, v.now.x, tops[a], p().card, 2, [2, 2]);
