@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -15,6 +14,8 @@ _CHECKOUT = Path(__file__).parents[2] / "notebooks"
 FIRST = "00_the_lab.ipynb"
 # What notebooks link to. The teaching notes are left out, because they discuss the answers.
 PAGES = ("README.md", "gallery/README.md", "docs/*.md", "docs/*.png", "docs/*.gif")
+# In a copy, the page on the data's sources and licences stands beside the manual's pages.
+MOVED_LINKS = {"](../../data/SOURCES.md": "](data-sources.md", "](../notebooks/docs/": "]("}
 # JupyterLab fetches no news and looks for no updates: nothing here needs a network.
 QUIET = ("--LabApp.news_url=None", "--LabApp.check_for_updates_class=jupyterlab.NeverCheckForUpdate")
 
@@ -42,17 +43,27 @@ def course_folder(wanted: Path | None = None) -> Path:
         return _CHECKOUT
     source = course_source()
     target = Path(wanted or "fedlab-course")
+    files = notebooks(source) + [page for pattern in PAGES for page in source.glob(pattern)]
+    copies = {target / file.relative_to(source): file for file in files}
+    copies[target / "docs/data-sources.md"] = source.parent / "data/SOURCES.md"
     try:
         target.mkdir(parents=True, exist_ok=True)
-        for file in notebooks(source) + [page for pattern in PAGES for page in source.glob(pattern)]:
-            mine = target / file.relative_to(source)
+        for mine, file in copies.items():
             if not mine.exists():
                 mine.parent.mkdir(exist_ok=True)
-                shutil.copyfile(file, mine)
+                _copy(file, mine)
     except OSError as error:
         raise BadInput(f"{target} cannot be written ({error.strerror}); choose another folder: fedlab lab "
                        "FOLDER") from None
     return target
+
+
+def _copy(file: Path, copy: Path) -> None:
+    content = file.read_bytes()
+    if file.suffix == ".md":
+        for link, moved in MOVED_LINKS.items():
+            content = content.replace(link.encode(), moved.encode())
+    copy.write_bytes(content)
 
 
 def open_lab(wanted: Path | None = None, browser: bool = True) -> int:

@@ -39,8 +39,8 @@ def test_links_of_the_copy_lead_to_its_files_and_it_has_no_teaching_notes(tmp_pa
         texts[notebook] = "".join(line for cell in cells if cell["cell_type"] == "markdown" for line in cell["source"])
     targets = {(file.parent / link).resolve() for file, text in texts.items()
                for link in re.findall(r"\]\(([\w./-]+\.(?:md|ipynb|png|gif))[#)]", text)}
-    assert folder / "docs/writing-a-method.md" in targets
-    assert {target.name for target in targets if not target.is_file()} == {"SOURCES.md"}, "it stays with the data"
+    assert {folder / "docs/writing-a-method.md", folder / "docs/data-sources.md"} <= targets
+    assert [target for target in targets if not target.is_file()] == []
     assert not (folder / "teachers").exists()
 
 
