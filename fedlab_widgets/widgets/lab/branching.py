@@ -94,6 +94,12 @@ class Branching:
             self._runner.branch(round, lab.experiment, lab._folder(), paused, **lab.bar.where)
             lab._feed.expect_news()
 
+    def pause(self) -> None:
+        """Pause, or resume without the edits made in the pause. `follow` may not see a run that ends soon after."""
+        if self.edited and self.round == self._done and self._runner.experiment is not None:
+            self._lab.form.show(self._runner.experiment)
+        self._runner.pause()
+
     def step(self) -> None:
         """Go one round further: in a branch, on the slider, in the current run, or else in a new one."""
         lab, runner, round = self._lab, self._runner, self.round

@@ -320,7 +320,7 @@ class Lab(Panels):
         elif name == "start" and (not self.busy or self._branching.edited and self.runner.halt()):
             self._training.start(self.experiment, self.bar.compare.value, self._launch)
         elif name != "start":
-            {"step": self._branching.step, "branch": self._branching.branch, "pause": self.runner.pause,
+            {"step": self._branching.step, "branch": self._branching.branch, "pause": self._branching.pause,
              "stop": self._training.stop, "reset": self._reset}[name]()
 
     def _launch(self, e: Experiment, paced: bool) -> None:

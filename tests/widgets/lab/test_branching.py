@@ -104,6 +104,22 @@ def test_resume_discards_edits_and_step_continues_a_stopped_run(shown):
     assert run.path == first.path and run.status == "finished" and lab.experiment == SMALL
 
 
+@pytest.mark.parametrize(("slider", "kept"), [(None, False), (1, True)])
+def test_resume_keeps_only_the_edits_of_a_rewound_run_however_soon_it_ends(shown, slider, kept):
+    lab = shown.lab
+    for round in (1, 2):
+        step(lab, round)
+    rewind(lab, slider)
+    lab.form.submit({"local.lr": 0.5})
+    with lab.form.host.mutex:   # the lab cannot poll the run before it has ended
+        lab.bar.buttons["pause"].click()
+        lab.runner.join(60)
+    assert asyncio.run(lab.wait(60)).experiment == SMALL
+    lab._branching.follow()
+    assert lab.experiment == (SMALL.changed(**{"local.lr": 0.5}) if kept else SMALL)
+    assert lab._branching.offered == slider
+
+
 def test_a_pause_inside_a_training_function_leaves_the_form_usable(shown):
     lab = shown.lab
 
