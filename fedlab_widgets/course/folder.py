@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 from ..core.errors import BadInput
+from ..readers.shipped import data_folder
 
 _INSTALLED = Path(__file__).parents[1] / "notebooks"
 _CHECKOUT = Path(__file__).parents[2] / "notebooks"
@@ -45,7 +46,7 @@ def course_folder(wanted: Path | None = None) -> Path:
     target = Path(wanted or "fedlab-course")
     files = notebooks(source) + [page for pattern in PAGES for page in source.glob(pattern)]
     copies = {target / file.relative_to(source): file for file in files}
-    copies[target / "docs/data-sources.md"] = source.parent / "data/SOURCES.md"
+    copies[target / "docs/data-sources.md"] = data_folder() / "SOURCES.md"
     try:
         target.mkdir(parents=True, exist_ok=True)
         for mine, file in copies.items():
