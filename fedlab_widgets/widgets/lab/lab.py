@@ -371,14 +371,27 @@ class Lab(Panels):
 
     def _changed(self, settle: float = SETTLE) -> None:
         """Partition the data for whoever shows it: the client strip, the table of clients and the forecast."""
-        e, preview, problem = self.experiment, None, ""
-        if self.setup.loaded or self.opened or "table" in vars(self):
+        e, wanted, preview, problem = self.experiment, self._needs_preview, None, ""
+        if wanted:
             try:
                 preview = Preview.of(e)
             except Exception as error:   # noqa: BLE001   a user's partition may raise anything
                 problem = str(error) if isinstance(error, ValueError) else f"{type(error).__name__}: {error}"
-                if not self.setup.shows_conflict:
-                    self.say_problem(problem)
+        with self.form.host.mutex:
+            if (e, wanted) != (self.experiment, self._needs_preview):   # another thread has made a newer preview
+                return
+            self._show_preview(e, preview, problem)
+        self._report_privacy()
+        if self.opened and not self.lesson:
+            self._forecast.follow(preview and self.experiment, settle)
+
+    @property
+    def _needs_preview(self) -> bool:
+        return self.setup.loaded or self.opened or "table" in vars(self)
+
+    def _show_preview(self, e: Experiment, preview: Preview | None, problem: str) -> None:
+        if problem and not self.setup.shows_conflict:
+            self.say_problem(problem)
         self._label_empty_board(e, preview)
         if "table" in vars(self) and preview is None:
             self.table.refuse(problem)
@@ -390,9 +403,6 @@ class Lab(Panels):
                 values = None if known is None else known.reindex(range(len(preview.sizes))).tolist()
             self.table.show(e, preview, values, locked=self._locked, metric=metric)
         self.setup.show(preview)
-        self._report_privacy()
-        if self.opened and not self.lesson:
-            self._forecast.follow(preview and self.experiment, settle)
 
     def _label_empty_board(self, e: Experiment, preview: Preview | None) -> None:
         """Shipped data are not loaded for this: until a page shows the lab, their metric is taken to be accuracy."""

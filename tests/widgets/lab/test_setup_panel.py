@@ -2,6 +2,7 @@
 
 import itertools
 import random
+from threading import get_ident
 
 import pytest
 import torch
@@ -105,6 +106,20 @@ def test_an_invalid_number_is_reported_and_changes_nothing(screen, key, value, m
     s = screen(DIGITS)
     assert s.set(**{key: value}) == DIGITS and not s.lab.form.problem
     assert s.notice["kind"] == "error" and message in s.notice["text"]
+
+
+def test_a_preview_that_an_edit_overtakes_is_not_drawn(screen, monkeypatch):
+    s = screen(DIGITS)
+    compute, edits = Preview.of, {get_ident(): lambda: s.set(partition="dirichlet", parameter=0.1)}
+
+    def overtaken(e):
+        edits.pop(get_ident(), lambda: None)()
+        return compute(e)
+
+    monkeypatch.setattr(Preview, "of", overtaken)
+    s.lab._changed()   # as the lab's own thread does when a run ends
+    assert s.lab.experiment.partition.alpha == 0.1
+    assert s.strip["mixes"]["labels"]["counts"] == compute(s.lab.experiment).labels.tolist()
 
 
 def test_the_strip_follows_the_slider(screen):
