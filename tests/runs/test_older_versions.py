@@ -1,9 +1,9 @@
 """Runs that older versions wrote open as they were, and killed ones go on to their end."""
 
-import ast
 import json
 import re
 import runpy
+import shutil
 import zipfile
 from pathlib import Path
 
@@ -20,6 +20,8 @@ from fedlab_widgets.studies.sweep import sweep
 WRITTEN = sorted(Path(__file__).parent.glob("written_by_*/*.zip"))
 NAMES = [f"{path.parent.name}/{path.stem}" for path in WRITTEN]
 FIRST = Path(__file__).parent / "written_by_0_1"
+LATER = Path(__file__).parent / "written_since_0_3"
+ARCHIVES = {f"{path.parent.name}/{path.name.removesuffix('.tar.xz')}": path for path in sorted(LATER.glob("*/*.xz"))}
 NOTE = (f"version 0.1.0 of FedLab Widgets began this run, and version {__version__} resumed it: the last digits "
         "of recomputed rounds may differ")
 # What a notebook of version 0.1.0 imported before it defined parts of its own.
@@ -37,22 +39,18 @@ from fedlab_widgets.types import View
 def scripts():
     """The scripts that wrote the runs, by folder, with their own parts defined as they were then."""
     before = fl.catalogue()
-    yield {path.parent: runpy.run_path(str(path)) for path in FIRST.parent.glob("written_by_*/write.py")}
+    yield {path.parent: runpy.run_path(str(path)) for path in (FIRST / "write.py", LATER / "write.py")}
     _CATALOGUE.clear()
     _CATALOGUE.update(before)
 
 
 @pytest.fixture
 def unpacked(tmp_path, monkeypatch):
-    """unpacked(zip file): the runs in it lie in the current folder."""
+    """unpacked(archive): the runs in it lie in the current folder."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("COLUMNS", "120")   # of the terminal that `fedlab show` printed to
 
-    def unpack(path):
-        with zipfile.ZipFile(path) as file:
-            file.extractall(tmp_path)
-
-    return unpack
+    return lambda path: shutil.unpack_archive(path, tmp_path, **{} if path.suffix == ".zip" else {"filter": "data"})
 
 
 def lines(folder):
@@ -72,6 +70,13 @@ def rewrite(folder, change):
 def figures(text):
     """The numbers in it."""
     return set(re.findall(r"\d(?:[\d.,]*\d)?", text))
+
+
+def built(code, names):
+    """The experiment that exported code builds, given the user's classes."""
+    exec(code.removesuffix("run = fl.run(experiment)\n"), scope := dict(names))
+    assert "run" not in scope
+    return scope["experiment"]
 
 
 def by_this_version(event):
@@ -100,7 +105,7 @@ def assert_whole(run):
 def test_a_run_opens_as_it_was(scripts, unpacked, path, monkeypatch):
     """Every figure and weight; words may say them better."""
     unpacked(path)
-    for folder, then in json.loads(path.with_suffix(".json").read_text("utf-8")).items():
+    for folder, then in json.loads((FIRST / f"said/{path.stem}.json").read_text("utf-8")).items():
         keeps = isinstance(fl.open_run(folder).experiment.distribute, fl.KeepLayers)
         if keeps:   # there is no model of all, and 0.1.0 gave one that nobody had trained
             monkeypatch.setattr(Run, "model",
@@ -108,16 +113,11 @@ def test_a_run_opens_as_it_was(scripts, unpacked, path, monkeypatch):
         now = json.loads(json.dumps(scripts[path.parent]["said"](folder)))
         for text in ("show", "methods_text"):
             assert figures(then.pop(text)) - figures(now.pop(text)) <= {"0"}   # a solver's residual, which went
-        if getattr(fl.open_run(folder).experiment.privatise, "delta", 0) is None:   # the default then, but not now
-            assert '"privatise.delta": None' in now.pop("code") and then.pop("code")
-        if getattr(fl.open_run(folder).experiment.local, "nested", True) is False:   # likewise
-            assert re.search(r'nested(": |=)False', now.pop("code")) and then.pop("code")
-        if fl.open_run(folder).experiment.name == "fedper":   # likewise
-            assert '"3.*"' in now.pop("code") and then.pop("code")
-        if fl.open_run(folder).experiment.name == "private-bandits":   # likewise
-            assert '"shuffle"' in now.pop("code") and then.pop("code")
-        if "code" in now:   # its comments may be worded better
-            assert ast.dump(ast.parse(now.pop("code"))) == ast.dump(ast.parse(then.pop("code")))
+        e, code = fl.open_run(folder).experiment, then.pop("code")
+        assert built(now.pop("code"), scripts[FIRST]) == e
+        if not (getattr(e.privatise, "delta", 0) is None or getattr(e.local, "nested", True) is False
+                or e.name in ("fedper", "private-bandits")):   # their code relied on a default that has changed since
+            assert built(code, scripts[FIRST]) == e
         weights, weights_then = dict(now.pop("weights")), dict(then.pop("weights"))
         if keeps:
             assert now.pop("labels")[1:] == then.pop("labels")[1:] and weights.keys() == weights_then.keys()
@@ -158,6 +158,77 @@ def test_a_killed_run_goes_on_to_its_end(scripts, unpacked, path):
         for column in ("bytes_up", "bytes_down", "trips", "time"):
             assert list(run.history[column]) == list(undisturbed.history[column])
         assert list(run.history.loss) == pytest.approx(list(undisturbed.history.loss), rel=1e-3, nan_ok=True)
+
+
+@pytest.mark.filterwarnings("ignore")
+@pytest.mark.parametrize("name", ARCHIVES)
+def test_a_run_of_a_later_release_opens_as_it_was(scripts, unpacked, name):
+    unpacked(ARCHIVES[name])
+    for folder, then in json.loads(Path("said.json").read_text("utf-8")).items():
+        run, now = fl.open_run(folder), scripts[LATER]["said"](folder)
+        assert now["status"] == then["status"]
+        for table in ("history", "clients"):   # later versions may add columns, or fill empty ones
+            filled = {column: values for column, values in then[table].items() if set(values.values()) != {None}}
+            assert {column: now[table][column] for column in filled} == filled
+        assert now["weights"] == pytest.approx(then["weights"], rel=1e-6, abs=1e-6)
+        assert built(now["code"], scripts[LATER]) == run.experiment
+        if not (name.startswith("0.5") and run.experiment.name == "fedper"):   # its recipe then named the layer "3.*"
+            assert built(then["code"], scripts[LATER]) == run.experiment
+        if name.startswith("0.6"):   # the JSON has not changed since
+            assert json.loads(run.experiment.to_json()) == json.loads(Path(folder, "spec.json").read_text("utf-8"))
+
+
+def assert_like_the_undisturbed(folder):
+    run, undisturbed = fl.open_run(folder), fl.open_run(Path("finished", *folder.parts[1:]))
+    assert_whole(run)
+    assert run.experiment == undisturbed.experiment
+    for column in undisturbed.history.columns.intersection(["bytes_up", "bytes_down", "trips", "time"]):
+        assert list(run.history[column]) == list(undisturbed.history[column])
+    for column in undisturbed.history.columns.intersection(["loss", "update_norm", "epsilon", "norms"]):
+        assert list(run.history[column]) == pytest.approx(list(undisturbed.history[column]), rel=1e-3, nan_ok=True)
+
+
+def runs_in(folder):
+    return sorted(file.parent for file in Path(folder).rglob("events.jsonl"))
+
+
+@pytest.mark.filterwarnings("ignore")
+@pytest.mark.parametrize("name", [name for name in ARCHIVES if "sweep" not in name])
+def test_a_killed_run_of_a_later_release_resumes(scripts, unpacked, name):
+    unpacked(ARCHIVES[name])
+    before = lines("killed")
+    assert fl.open_run("killed").status == "incomplete"
+    fl.open_run("killed").resume(progress=False)
+    assert lines("killed").startswith(before)
+    assert_like_the_undisturbed(Path("killed"))
+
+
+@pytest.mark.filterwarnings("ignore")
+@pytest.mark.parametrize("name", [name for name in ARCHIVES if "sweep" in name])
+def test_the_same_call_reuses_a_finished_sweep(scripts, unpacked, name):
+    unpacked(ARCHIVES[name])
+    before = {folder: lines(folder) for folder in runs_in("finished")}
+    found = scripts[LATER]["work"](name.partition("/")[2], "finished")
+    assert {folder: lines(folder) for folder in runs_in("finished")} == before
+    shown = [*found.data.folder, *(() if found.trials is None else found.trials.folder)]
+    assert sorted(Path("finished", folder) for folder in shown) == [*before]
+
+
+@pytest.mark.filterwarnings("ignore")
+@pytest.mark.parametrize("name", [name for name in ARCHIVES if "sweep" in name])
+def test_the_same_call_resumes_an_interrupted_sweep_from_its_stored_specs(scripts, unpacked, name):
+    """A row that has begun keeps its experiment, also for the seeds that it lacks."""
+    unpacked(ARCHIVES[name])
+    before = {folder: (lines(folder), fl.open_run(folder).status) for folder in runs_in("killed")}
+    assert [status for _, status in before.values()].count("incomplete") == 1
+    found = scripts[LATER]["work"](name.partition("/")[2], "killed")
+    assert set(found.data.status) == {"finished"}
+    assert [run.parts[1:] for run in runs_in("killed")] == [run.parts[1:] for run in runs_in("finished")]
+    for folder, (recorded, status) in before.items():
+        assert lines(folder) == recorded if status == "finished" else lines(folder).startswith(recorded)
+    for folder in runs_in("killed"):
+        if folder.parent in {begun.parent for begun in before}:
+            assert_like_the_undisturbed(folder)
 
 
 def test_what_another_version_recorded_stays_where_the_last_digits_differ(unpacked):

@@ -3,9 +3,8 @@
     python write.py FOLDER
 
 For each family FOLDER gets a zip file with the folders `finished` and `killed` (by SIGKILL in the middle of a line,
-some rounds after its only snapshot), and a JSON file with what `said` finds in each. The package is the one that Python
-finds. The runs of another version belong in a folder of their own, `written_by_<version>`, beside the script that wrote
-them.
+some rounds after its only snapshot), and FOLDER/said a JSON file with what `said` finds in each. The package is the one
+that Python finds. The runs of later versions are in `written_since_0_3`.
 """
 
 import io  # noqa: I001  (modules of this package at their paths in version 0.1.0)
@@ -199,7 +198,7 @@ def write(name, out):
         assert apart(work, name, "finished") == 0, name
         assert apart(killed, name) == -signal.SIGKILL, name
         told = {folder: said(folder) for folder in folders(name)}
-        (out / f"{name}.json").write_text(json.dumps(told, ensure_ascii=False, separators=(",", ":")), "utf-8")
+        (out / f"said/{name}.json").write_text(json.dumps(told, ensure_ascii=False, separators=(",", ":")), "utf-8")
         shutil.make_archive(str(out / name), "zip", place)
         os.chdir(out)
 
@@ -207,7 +206,7 @@ def write(name, out):
 if __name__ == "__main__":
     warnings.simplefilter("ignore")
     target = Path(sys.argv[1]).resolve()
-    target.mkdir(parents=True, exist_ok=True)
+    (target / "said").mkdir(parents=True, exist_ok=True)
     os.environ["COLUMNS"] = "120"
     print(f"version {fl.__version__} in {Path(fl.__file__).parent}")
     for family in sys.argv[2:] or FAMILIES:
