@@ -1,7 +1,7 @@
 site_name: FedLab Widgets
 docs_dir: ../notebooks/docs
 site_dir: ../build/site
-exclude_docs: method_results.toml
+exclude_docs: assets/method_results.toml
 hooks: [docs_hooks.py]
 
 theme:
@@ -69,12 +69,10 @@ nav:
       - special-methods.md
       - split-and-vertical.md
       - k-means-and-trees.md
-      - unequal-devices.md
       - recommendation.md
       - scaling.md
       - runs.md
       - predict-and-export.md
-      - trackers.md
       - coming-from-flower.md
       - teaching.md
   - Reference:

@@ -98,7 +98,7 @@ def student(name: str | None = None) -> AnswerSheet:
 class Look(anywidget.AnyWidget):
     """Takes no room: carries the style of a question, and keeps its keys from the notebook."""
 
-    _esm, _css = files("ask.js"), files("ask.css")
+    _esm, _css = files("course/ask.js"), files("course/ask.css")
 
 
 class Ask(w.VBox):

@@ -30,7 +30,7 @@ class AttackPlayground(anywidget.AnyWidget):
         3
     """
 
-    _esm, _css = files("attack_playground.js"), files("attack_playground.css")
+    _esm, _css = files("course/attack_playground.js"), files("course/attack_playground.css")
     _most_attackers = t.Int(MOST_ATTACKERS).tag(sync=True)
     honest = t.List(HONEST).tag(sync=True)
     attack = t.List(t.Float(), [3.0, -4.5], minlen=2, maxlen=2).tag(sync=True)

@@ -47,7 +47,7 @@ class Result(NamedTuple):
 
 
 def read_results() -> list[Result]:
-    entries = tomllib.loads((DOCS / "method_results.toml").read_text(encoding="utf-8"))["result"]
+    entries = tomllib.loads((DOCS / "assets" / "method_results.toml").read_text(encoding="utf-8"))["result"]
     return [Result(**entry) for entry in entries]
 
 

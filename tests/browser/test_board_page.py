@@ -172,7 +172,7 @@ def test_the_middle_card_has_the_decomposition_and_the_signed_gap(page):
 
 
 def test_before_the_first_round_the_axis_ends_with_the_last_one_planned(page):
-    code = "\n".join((STATIC / name).read_text() for name in ("store.js", "plots.js")).replace("export ", "")
+    code = "\n".join((STATIC / name).read_text() for name in ("store.js", "board/plots.js")).replace("export ", "")
     assert page.evaluate(f"""() => {{ {code}
         const st = makeStore();
         st.say.rounds = 30;

@@ -1,6 +1,6 @@
 """The picture of the lab in the manual and the animation in the README, made anew by
 
-FEDLAB_SHOTS=notebooks/docs pytest -n 0 tests/browser/test_picture.py
+FEDLAB_SHOTS=notebooks/docs/assets pytest -n 0 tests/browser/test_picture.py
 """
 
 import io

@@ -19,8 +19,9 @@ QUOTED = r'"((?:[^"\\]|\\.)*)"'
 
 def scripts():
     """The page's scripts that say something by `translate`."""
-    texts = {path.name: path.read_text(encoding="utf-8") for path in (ROOT / "widgets/static").glob("*.js")}
-    return "\n".join(text for text in texts.values() if "translate(" in text)
+    texts = [path.read_text(encoding="utf-8") for path in (ROOT / "widgets/static").rglob("*.js")
+             if path.parent.name != "uplot"]
+    return "\n".join(text for text in texts if "translate(" in text)
 
 
 @pytest.fixture(scope="module")

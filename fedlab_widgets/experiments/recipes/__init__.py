@@ -3,9 +3,8 @@
 from . import (  # noqa: F401, I001  (the order of groups in the menu)
     basics, client_drift, server_optimisers, personalisation, fewer_bytes, many_clients, seeds, diloco, analytics,
     generative, k_means_and_trees,
-    privacy, disparity, fairness, client_fairness, multiwinner, sampling, streams, domains, robust, attacks,
-    asynchronous, decentralised, distillation, compositions, text, adapters, offsite, shared_weights, extensions,
-    personalised_methods,
+    privacy, disparity, fairness, client_fairness, domains, robust, attacks,
+    asynchronous, decentralised, distillation, compositions, text, adapters, offsite, extensions, personalised_methods,
     capacity, recommendation, incentives, split_learning, label_skew,
 )
 from .book import BOOK, GROUPS, Recipe, arrange, recipe

@@ -150,9 +150,9 @@ class _Shown:
 class Board(anywidget.AnyWidget):
     """All live plots of one lab. Any thread may call it; without a page it only keeps the rows."""
 
-    _esm = files("language.js", "words.js", "uplot/uPlot.iife.min.js", "store.js", "canvas.js", "plots.js", "rewind.js",
-                 "card.js", "board.js")
-    _css = CSS + files("uplot/uPlot.min.css", "board.css", "words.css")
+    _esm = files("language.js", "words.js", "board/uplot/uPlot.iife.min.js", "store.js", "board/canvas.js",
+                 "board/plots.js", "board/rewind.js", "board/card.js", "board/board.js")
+    _css = CSS + files("board/uplot/uPlot.min.css", "board/board.css", "words.css")
     snapshot = traitlets.Bytes(b"").tag(sync=True)     # what a saved notebook shows without a kernel
     told = traitlets.Dict().tag(sync=True)             # what the title of each plot opens
     views = traitlets.List().tag(sync=True)            # the method's own views: key, title, about, html

@@ -33,7 +33,7 @@ BORDER = Word(
 class Plane(anywidget.AnyWidget):
     """The pictures. `scene` is said once a run, `answers` after each round that is read; both are a few kB."""
 
-    _esm, _css = files("language.js", "store.js", "boundary.js"), files("board.css", "boundary.css")
+    _esm, _css = files("language.js", "store.js", "board/boundary.js"), files("board/board.css", "board/boundary.css")
     scene = traitlets.Dict().tag(sync=True)     # {"labels": names, "clients": [{"id", "name", "points"}]}
     answers = traitlets.Dict().tag(sync=True)   # {"round", "model": picture, "clients": {id: [round, picture]}}
     history: traitlets.List = traitlets.List().tag(sync=True)   # the same of every round, once the slider is used

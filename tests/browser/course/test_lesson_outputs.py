@@ -1,6 +1,6 @@
 """Run the lessons in JupyterLab, and store what a reader sees before running them:
 
-FEDLAB_LESSONS=1 pytest -n 0 tests/browser/test_lesson_outputs.py
+FEDLAB_LESSONS=1 pytest -n 0 tests/browser/course/test_lesson_outputs.py
 
 A cell that asks a question stores its text. Any other cell stores its output only if it has the tag "stored".
 `-k questions` refreshes the questions alone, without running anything.
@@ -23,7 +23,7 @@ from fedlab_widgets.course.teacher import asked_in
 pytestmark = [pytest.mark.browser,
               pytest.mark.skipif("FEDLAB_LESSONS" not in os.environ, reason="FEDLAB_LESSONS is not set")]
 
-COURSE = Path(__file__).parents[2] / "notebooks"
+COURSE = Path(__file__).parents[3] / "notebooks"
 every_lesson = pytest.mark.parametrize("path", sorted(COURSE.glob("**/[0-9][0-9]_*.ipynb")), ids=lambda path: path.stem)
 tutorials = runpy.run_path(str(Path(__file__).with_name("test_tutorial_outputs.py")))
 WIDGET = "application/vnd.jupyter.widget-view+json"

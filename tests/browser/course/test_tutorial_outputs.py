@@ -1,6 +1,6 @@
 """Run the tutorials in JupyterLab and save their outputs as text, tables and small images:
 
-FEDLAB_TUTORIALS=1 pytest -n 0 tests/browser/test_tutorial_outputs.py
+FEDLAB_TUTORIALS=1 pytest -n 0 tests/browser/course/test_tutorial_outputs.py
 """
 
 import base64
@@ -16,7 +16,7 @@ from PIL import Image
 pytestmark = [pytest.mark.browser,
               pytest.mark.skipif("FEDLAB_TUTORIALS" not in os.environ, reason="FEDLAB_TUTORIALS is not set")]
 
-TUTORIALS = sorted((Path(__file__).parents[2] / "notebooks" / "tutorials").glob("*.ipynb"))
+TUTORIALS = sorted((Path(__file__).parents[3] / "notebooks" / "tutorials").glob("*.ipynb"))
 CAPTION = "<p><b>Picture of the lab after a run.</b> Its controls do not respond: run the cell for the live lab.</p>"
 PLOTLY = "application/vnd.plotly.v1+json"
 

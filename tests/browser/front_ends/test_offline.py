@@ -28,7 +28,7 @@ def test_everything_works_with_networking_cut():
     here = f"{Path(__file__)}::test_from_opening_to_what_if"
     command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-n", "0", "-s", "-q", "-rs", here]
     done = subprocess.run([*cut_off(), *command], env=os.environ | {"FEDLAB_CUT_OFF": "1"}, capture_output=True,
-                          text=True, timeout=600, cwd=Path(__file__).parents[2])
+                          text=True, timeout=600, cwd=Path(__file__).parents[3])
     print(done.stdout[-3000:])
     assert done.returncode == 0 and "1 passed" in done.stdout, done.stdout[-3000:] + done.stderr[-2000:]
 

@@ -9,7 +9,8 @@ import pytest
 
 import fedlab_widgets as fl
 
-RESULTS = tomllib.loads((Path(__file__).parents[3] / "notebooks/docs/method_results.toml").read_text("utf-8"))["result"]
+ASSETS = Path(__file__).parents[3] / "notebooks/docs/assets"
+RESULTS = tomllib.loads((ASSETS / "method_results.toml").read_text("utf-8"))["result"]
 TEXT = next(result["text"] for result in RESULTS if result.get("title") == "Group fairness on Adult")
 # By recipe: [accuracy, worst client, gap, disparity] for each partition.
 TABLE = {name: np.array([cell.split(", ") for cell in cells.split(" | ")], dtype=float).T

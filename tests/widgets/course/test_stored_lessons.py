@@ -1,4 +1,4 @@
-"""What a reader sees of a lesson that has not run. `tests/browser/test_lesson_outputs.py` refreshes it."""
+"""What a reader sees of a lesson that has not run. `tests/browser/course/test_lesson_outputs.py` refreshes it."""
 
 import json
 import re

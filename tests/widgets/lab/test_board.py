@@ -303,7 +303,7 @@ def test_the_page_half_is_small_alone_and_licensed():
     assert not re.search(loads, code)
     urls = re.findall(r"https?://[^\s\"')]+", code + look)
     assert urls == ["https://github.com/leeoniya/uPlot"], "only uPlot's own comment may name an address"
-    assert "MIT License" in (STATIC / "uplot" / "LICENSE").read_text()
+    assert "MIT License" in (STATIC / "board" / "uplot" / "LICENSE").read_text()
     assert "uPlot (v1.6.32)" in code
 
 

@@ -86,7 +86,7 @@ def test_it_stands_alone(adult):
 
 
 def test_its_colours_are_those_of_the_board():
-    css = (STATIC / "board.css").read_text(encoding="utf-8")
+    css = (STATIC / "board/board.css").read_text(encoding="utf-8")
     light, dark = re.findall(r"\.flb(?:\[data-theme=\"dark\"\])? \{(.*?)\}", css, re.S)[:2]
     for shades, block in ((LIGHT, light), (DARK, dark)):
         for name in set(shades) - {"card", "soft"}:
