@@ -1,6 +1,7 @@
-"""A folder imports only folders above it, and no folders go round in a circle."""
+"""A folder imports only folders above it, no folders go round in a circle, and none is crowded."""
 
 import ast
+import os
 from pathlib import Path
 
 import networkx
@@ -52,3 +53,11 @@ def test_no_circle_between_its_folders(folder):
         for other in imported(path) if other[0] == folder and other[1] in inside])
     links.remove_edges_from([*networkx.selfloop_edges(links)])
     assert [*networkx.simple_cycles(links)] == []
+
+
+def test_no_folder_has_more_than_35_files():
+    checkout = Path(__file__).parents[2]
+    crowded = {folder: len(files) for top in (".ci", "data", "fedlab_widgets", "notebooks", "tests")
+               for folder, _, files in os.walk(checkout / top)
+               if len(files) > 35 and Path(folder).name not in ("__pycache__", ".ipynb_checkpoints")}
+    assert not crowded
