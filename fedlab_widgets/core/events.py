@@ -164,6 +164,12 @@ class Warned(Event):
     round: int
     text: str
     chunk: int | None = None   # clients side by side from here on, where memory was short
+    mark: str = ""             # a clause for the run's row in a comparison, such as "ignores the optimiser"
+
+    @property
+    def topic(self) -> str:
+        """The mark without its figures. A run gives one warning for each."""
+        return self.mark.translate(dict.fromkeys(b"0123456789"))
 
 
 @dataclass(frozen=True)
@@ -205,7 +211,7 @@ def _plain(value: Any) -> Any:
     if isinstance(value, float):
         return value if math.isfinite(value) else None
     if is_dataclass(value):
-        value = vars(value)
+        value = {name: field for name, field in vars(value).items() if name != "mark" or field}
     if isinstance(value, dict):
         return {k: _plain(v) for k, v in value.items()}
     if isinstance(value, (list, tuple)):

@@ -12,6 +12,7 @@ import torch
 from torch import Tensor
 
 from .errors import BadInput
+from .events import Warned
 from .messages import Direction, TransferLog
 from .stages import Point, Stage
 from .types import Cohort, Interrupted, Memory, State, Stop, Trained, never
@@ -58,7 +59,7 @@ class Round:
     buffers: list[Tensor] = field(default_factory=list)           # and their buffers [Q] after training
     scratch: dict[tuple[str, str], dict[str, Any]] = field(default_factory=dict)
     metrics: dict[str, float | None] = field(default_factory=dict)
-    warnings: list[str] = field(default_factory=list)
+    warnings: list[Warned] = field(default_factory=list)
     answered: bool = False                                        # a client has sent a method a message
     _weights: tuple[Cohort, Tensor] | None = None
 
@@ -288,10 +289,10 @@ class RoundContext:
         self._require(not self._stage.point.on_client, "log", "on the server")
         self._round.metrics |= {name: float(value) for name, value in metrics.items()}
 
-    def warn(self, text: str) -> None:
-        """On the server: record a warning for this round."""
+    def warn(self, text: str, mark: str = "") -> None:
+        """On the server: record a warning. With a `mark`, it is given once per run, and a sweep marks the row."""
         self._require(not self._stage.point.on_client, "warn", "on the server")
-        self._round.warnings.append(text)
+        self._round.warnings.append(Warned(self.round, text, mark=mark))
 
     def _require(self, condition: bool, name: str, where: str) -> None:
         if not condition:

@@ -146,7 +146,7 @@ def _summary(round: Round, result: Aggregated | None, results: list[ClientResult
 
 def _warnings(round: Round, result: Aggregated | None) -> Iterator[Event]:
     e, cohort = round.plan.experiment, round.cohort
-    yield from (Warned(cohort.round, text) for text in round.warnings)
+    yield from round.warnings
     if result is None and not len(cohort) and not (e.schedule.idles or round.answered):
         yield Warned(cohort.round, "no client participated in this round: the model is unchanged")
     if result is not None and (note := e.aggregate.warning(len(cohort))):
@@ -180,6 +180,7 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
     for note in plan.notes:
         yield Warned(0, str(note)), None
     fallback: list[Event] = []
+    marked = {event.topic for event in known if isinstance(event, Warned) and event.round <= state.round}
 
     def attempt(work: Callable[[], T], first: bool) -> T:
         """Do a step of a round. If an optimised path fails on a GPU in the `first`, use plain PyTorch from then on."""
@@ -236,7 +237,9 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
             ended, metrics = last, {}
             assert isinstance(ended, RoundEnded)
             for event in events:
-                yield event, None
+                if not (topic := getattr(event, "topic", "")) or topic not in marked:
+                    marked.add(topic)
+                    yield event, None
             if tables is not None:
                 yield ended, None
                 with located(state.round, stage="during evaluation"):

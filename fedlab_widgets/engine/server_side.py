@@ -11,6 +11,7 @@ from torch import Tensor
 
 from ..core import large_tensors
 from ..core.errors import BadInput
+from ..core.events import Warned
 from ..core.messages import BUFFERS, CLIENT_MODEL, UPDATE, nbytes
 from ..core.round_state import Round
 from ..core.stages import ModelState, Point, Upload
@@ -124,7 +125,7 @@ def _deliverable(round: Round, combined: Combined) -> Combined:
                f"{e.distribute.name} does not deliver; set distribute=fl.OwnModels()")
     if round.cohort.round == 1:
         raise BadInput(problem)
-    round.warnings.append(problem)   # the earlier rounds are valid
+    round.warnings.append(Warned(round.cohort.round, problem))   # the earlier rounds are valid
     return replace(combined, rows=None)
 
 

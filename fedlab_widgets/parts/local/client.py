@@ -13,6 +13,7 @@ from torch import Tensor, nn
 from ...core import plain_path
 from ...core.data.model_io import call
 from ...core.errors import BadInput
+from ...core.net_kinds import kinds_of
 from ...core.types import Cohort, Memory
 from ...core.user_code.client_state import Packet, decode
 from ...core.user_code.module_copy import first_changed
@@ -90,7 +91,7 @@ class Client:
     @property
     def head(self) -> frozenset[str]:
         """The names of the tensors of the model's last layer on the way to its prediction."""
-        return self._world.head
+        return self._world.of_kind(int(kinds_of(self._world.net, torch.tensor(self.id))))[0].head
 
     def predict(self, model: nn.Module, x: Any) -> Tensor:
         """Call a model in the run's precision, whatever the structure of its inputs and outputs.

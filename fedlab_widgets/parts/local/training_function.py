@@ -10,6 +10,7 @@ from pydantic import Field
 from torch import Tensor, nn
 
 from ...core.errors import BadInput
+from ...core.net_kinds import net_of
 from ...core.spec.part import part
 from ...core.types import Block, Cohort, Memory, Space, Stop, Tamper, Trained
 from ...core.user_code import client_state
@@ -87,10 +88,11 @@ class TrainingFunction(UserFunction, Local):
                         _refusal="needs code on the server to receive it; write an fl.Method with `train` and `after`")
         loader = ClientLoader(ClientBatches(world, client.id, keys[0], self.batch_size(world), tamper, stop))
         model = world.module(start[0], train=True, share_frozen=False)
+        own = net_of(model, client.id)
         with torch.enable_grad():
-            returned = self.call(model, loader, client) if len(loader) else None
+            returned = self.call(own, loader, client) if len(loader) else None
         end = checked_weights(world, model, self.title)
-        loss, metrics = returned_metrics(None if returned is model else returned, start, self.title)
+        loss, metrics = returned_metrics(None if returned is own else returned, start, self.title)
         return Trained(end[None], loss, own={"state": client_state.encode(client.state)[None]}, metrics=metrics)
 
     def disclosures(self, sent: Collection[str]) -> Iterator[tuple[str, str]]:

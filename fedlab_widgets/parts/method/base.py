@@ -16,6 +16,7 @@ from torch import Tensor, nn
 from ...core.errors import BadInput
 from ...core.layout import named_tensors
 from ...core.messages import MODEL, Message
+from ...core.net_kinds import net_of, nets_in
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.stages import Stage
@@ -193,8 +194,8 @@ class Method(Local):
         return self._has("personal")
 
     def withheld_tensors(self, world: World) -> Collection[str]:
-        if not (self._has("transmitted") or self.needs_columns):
-            return ()
+        if not (self._has("transmitted") or self.needs_columns) or len(nets_in(world.net)) > 1:
+            return ()   # different architectures share no weights anyway
         names = {*self.transmitted(world.net, world.head)}
         every = named_tensors(world.net) | world.net.state_dict(keep_vars=True)   # the latter lacks some buffers
         for name in names - every.keys():
@@ -204,7 +205,7 @@ class Method(Local):
         return [name for name, tensor in named_tensors(world.net).items() if id(tensor) not in sent]
 
     def _shapes(self, world: World) -> dict[str, torch.Size]:
-        return {name: torch.Size(shape) for name, shape in self.summed(world.net).items()}
+        return {name: torch.Size(shape) for name, shape in self.summed(net_of(world.net, 0)).items()}
 
     def gives(self, world: World) -> Space:
         return Space((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),
@@ -242,11 +243,12 @@ class Method(Local):
         client._summed, title = self._shapes(world), type(self).__name__
         loader = ClientLoader(batches := ClientBatches(world, client.id, keys[0], self.batch, tamper, stop))
         model = world.module(start[0], train=True, share_frozen=False)
+        own = net_of(model, client.id)
         with torch.enable_grad():
-            returned = self.train(model, loader, client) if len(loader) else None
+            returned = self.train(own, loader, client) if len(loader) else None
         if not batches.epoch and stop():   # otherwise the loader has checked
             raise Interrupted
-        loss, metrics = returned_metrics(None if returned is model else returned, start, title)
+        loss, metrics = returned_metrics(None if returned is own else returned, start, title)
         sums = {f"sum of {name}": start.new_zeros(1, shape.numel()) for name, shape in client._summed.items()}
         for name in client._summed.keys() & client._sent.keys():
             sums[f"sum of {name}"].copy_(client._sent.pop(name).opened(world.device, copy=False).flatten())
@@ -262,13 +264,14 @@ class Method(Local):
                 key = world.keys("personal", one.round, one.ids)[0]
                 loader = ClientLoader(ClientBatches(world, client.id, key, self.batch, None, never))
                 model = world.module(start, train=True, share_frozen=False)
-                module = self.personal(model, loader, client) if len(loader) else model
+                own = net_of(model, client.id)
+                module = self.personal(own, loader, client) if len(loader) else own
                 if not isinstance(module, nn.Module):
                     raise BadInput(f"{type(self).__name__}.personal returned a {type(module).__name__}; return the "
                                    "module that this client predicts with")
             share_unchanged(model, world.net)
             module.zero_grad()
-            modules.append(module.eval())
+            modules.append((model if module is own else module).eval())
         return modules
 
     def stages(self, e: Experiment) -> Iterator[Stage]:

@@ -1,4 +1,4 @@
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 import torch
 from pydantic import Field
@@ -40,6 +40,12 @@ class FedDF(fl.Method):
             nn.utils.clip_grad_norm_(student.parameters(), 5)
             optimiser.step()
             schedule.step()
+
+    def problems_with_data(self, plan: fl.Plan) -> Iterator[str]:
+        yield from super().problems_with_data(plan)
+        if not plan.world.sent.width:
+            yield fl.Problem(f"local = {self.name} distils into the global model, which no client receives here",
+                             "give all clients one shared architecture, or use the method fedmd", "distribute net")
 
     def example(self) -> dict[str, object]:
         return {"net": fl.MLP(hidden=(8,))}   # the mean logits of linear models are those of their average

@@ -11,6 +11,7 @@ from torch import Tensor, nn
 
 from ...core.errors import BadInput
 from ...core.messages import Direction, Message
+from ...core.net_kinds import net_of
 from ...core.round_state import Round
 from ...core.user_code.client_state import Packet
 from ...core.user_code.user_errors import located
@@ -44,7 +45,7 @@ class ClientReply:
         if self._weights is None:
             raise BadInput("reply.model is not available under secure aggregation, where the server sees only the sum, "
                            "or in a connection; use server.model")
-        return self._world.module(self._weights())
+        return net_of(self._world.module(self._weights()), self.id)
 
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_"):

@@ -17,6 +17,7 @@ from ...core.data.client_data import load_batch
 from ...core.data.model_io import call, map_tensors
 from ...core.errors import BadInput
 from ...core.events import RoundEnded
+from ...core.net_kinds import net_of
 from ...core.plain_path import objective, scores
 from ...core.round_state import Round, Write
 from ...core.types import Cohort, Memory, State, Stop, payload_bytes
@@ -119,6 +120,9 @@ class MethodServer:
             `server.send(lr=0.1 / server.round)`
         """
         self._only_before("server.send can be called")
+        if personalise := self._round.plan.experiment.personalise:
+            raise BadInput(f"server.send cannot be used with personalise = {personalise.name}, whose clients train "
+                           "without the server; set personalise to none, and use the hook `personal`")
         packets = packed(values)
         for i in [None] if to is None else self._valid(to, "server.send: to"):
             self._outbox.setdefault(i, {}).update(packets)
@@ -151,7 +155,8 @@ class MethodServer:
                 one = chunk[i:i + 1]
                 with located(one.round, one.ids), world.seeded(purpose, one.round, int(one.ids)), torch.enable_grad():
                     client = client_of(world, one, state.memory["local"].of(one.ids), "has no effect here; return it")
-                    model = world.module(plan.start_models(state, one.ids)[0], share_frozen=False) if download else None
+                    start = plan.start_models(state, one.ids)[0]
+                    model = net_of(world.module(start, share_frozen=False), client.id) if download else None
                     loader = ClientLoader(ClientBatches(world, client.id, key, method.batch, plan.tamper(one), stop))
                     found.append((Packet.of(function(model, loader, client), f"the result of {name}"),
                                   encode(client.state)))
@@ -198,7 +203,7 @@ class MethodServer:
         side = self._connected[i] = client_of(world, one, state.memory["local"].of(one.ids), "")
         if holds is None:
             weights = plan.start_models(replace(state, model=self._download([i])), one.ids)[0]
-            holds = world.module(weights, train=True, share_frozen=False)
+            holds = net_of(world.module(weights, train=True, share_frozen=False), i)
         key = world.keys(f"connect {self._before}", self.round, 0)
         batches = ClientBatches(world, i, key, self._method.batch, plan.tamper(one), self._round.stop)
         link = Connection(self, side, function(holds, ClientLoader(batches), side))

@@ -14,6 +14,8 @@ from ...core.errors import BadInput
 from ...core.stages import ModelState, Order, Point, Stage
 from ...core.text import listed
 from ...core.types import Cohort
+from ...core.user_code.user_objects import implements
+from ..encode.update import Update
 from ..local.client import has_batches
 from .replies import KINDS, ClientReply, HiddenReplies, record
 from .server import MethodServer
@@ -33,6 +35,8 @@ def stages_of(method: Method, e: Experiment) -> Iterator[Stage]:
     if method.needs_plain or method._has("before"):
         yield Stage(Point.SUM, _count_messages, dp_safe=True)
         yield Stage(Point.AGGREGATE, _count_messages)   # a round has no sum if no tensor is transmitted
+    if any(map(method._has, ("before", "train", "after"))):
+        yield Stage(Point.END, _report_messages)
     if method._has("after"):
         yield Stage(Point.STEP, _keep_blocks, Order.FIRST)
         yield Stage(Point.MODEL, partial(_after_step, method), Order.LAST)
@@ -91,18 +95,27 @@ def _keep_blocks(blocks: dict[str, Tensor], ctx: RoundContext) -> dict[str, Tens
 
 
 def _count_messages(total: Any, ctx: RoundContext) -> Any:
-    if "counted" in ctx.scratch:
-        return total
-    e, ctx.scratch["counted"] = ctx.plan.experiment, True
-    record(ctx._round, "up", ctx._round.outputs)
-    names = [kind.partition(": ")[2] for kind in ctx.transfers.entries if kind.startswith(KINDS["up"])]
-    if names and ctx.round == 1:
-        if e.encode.sums:
-            ctx.warn(f"secure aggregation hides the updates, but not the messages {listed(names)}")
-        if e.attack is not None:
-            ctx.warn(f"model poisoning does not alter the messages {listed(names)}, and a robust aggregator does not "
-                     "filter them; declare them in `summed` for that")
+    if "counted" not in ctx.scratch:
+        ctx.scratch["counted"] = True
+        record(ctx._round, "up", ctx._round.outputs)
     return total
+
+
+def _report_messages(_: None, ctx: RoundContext) -> None:
+    """Warn of the part of this round's upload that the experiment's codec or attack never saw."""
+    e, upload = ctx.plan.experiment, ctx.transfers.totals("up")
+    sizes = {kind.partition(": ")[2]: size for kind, size in upload.items() if kind.startswith(KINDS["up"])}
+    bypassed = []
+    if e.encode.sums:
+        bypassed.append("secure aggregation")
+    elif type(e.encode) is not Update:
+        bypassed.append("the codec")
+    if e.attack is not None:   # poisoned data do alter messages, but a robust aggregator does not filter them
+        bypassed.append("the attack" if implements(e.attack, "lie") else "the aggregator")
+    for what in bypassed if sizes else ():
+        share = f"{max(1, round(100 * sum(sizes.values()) / sum(upload.values())))}%"
+        ctx.warn(f"the messages {listed([*sizes])}, {share} of the upload, bypass {what}; if the server needs only "
+                 "their sum, declare them in `summed`", f"sends {share} of its upload outside {what}")
 
 
 def _received_model(ctx: RoundContext, at: int) -> Tensor:

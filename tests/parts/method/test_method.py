@@ -587,6 +587,7 @@ FAULTS = {
     "a client twice": ("before", lambda _, s: setattr(s, "clients", [1, 1]), {}, "twice"),
     "a client that was not sampled": ("before", lambda _, s: setattr(s, "clients", range(4)),
                                       {"schedule": fl.Lockstep(sampler=fl.Fixed(m=2))}, "sampled"),
+    "sending with fine-tuning": ("before", lambda _, s: s.send(a=1), {"personalise": fl.FineTune()}, "fine_tune"),
     "sending too late": ("after", lambda _, s, r: s.send(a=1), {}, "server.send", "before"),
     "choosing too late": ("after", lambda _, s, r: setattr(s, "clients", [0]), {}, "server.clients", "before"),
     "sending twice": ("train", lambda _, m, loader, c: [c.send(a=i) for i in (1, 2)], {}, "twice"),
@@ -629,7 +630,6 @@ def test_what_cannot_work_is_refused_before_the_run(refused, Highest, Scaffold):
     for changes in (LOCAL, CENTRAL, SECURE, {"personalise": fl.FineTune()}):
         refused(lambda changes=changes: experiment(Personal(), **changes), "personal")
     refused(lambda: experiment(Highest(), schedule="buffer", distribute="last_sent"), "highest", "lockstep")
-    refused(lambda: experiment(Scaffold(), personalise=fl.FineTune()), "scaffold", "fine_tune")
     assert "tail.weight" in experiment(Unknown()).problems()[0]
     refused(lambda: type("Short", (fl.Method,), {"train": lambda self, model, loader: None}), "Short.train", "client")
     with warnings.catch_warnings():
