@@ -13,7 +13,7 @@ import time
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Never
@@ -21,10 +21,10 @@ from typing import TYPE_CHECKING, Any, Never
 from ..core.data.headline import Headline
 from ..core.errors import BadInput
 from ..core.events import Event, Warned
-from ..core.spec.part import Part, Spec, parts_in
+from ..core.spec.part import Part, Spec
 from ..core.text import listed
 from ..core.types import Stop, never
-from ..core.user_code.user_objects import UserObject, refreshed, runs_user_code
+from ..core.user_code.user_objects import UserObject, refreshed
 from ..drawing.chart import Axis, Chart, titled
 from ..drawing.spreadsheet import ENCODING, csv_text
 from ..engine.executors import Executor, OneByOne
@@ -43,15 +43,14 @@ from ..runs.session import folder_for, ready, record, reopened
 from ..runs.store.external_files import check_unchanged
 from ..runs.store.folder_lock import new_folder
 from ..runs.store.placement import resized
-from ..runs.store.run_folder import PARENT, SPEC, RunFolder
-from ..runs.store.stale import holds, is_stale, with_stored_split
+from ..runs.store.run_folder import PARENT, RunFolder
+from ..runs.store.stale import Reuse, holds, same_settings, with_stored_split
 from .compare import Comparison
 from .sweep_chart import heat_map, lines
-from .sweep_methods import ALGORITHM, METHOD, changed, lacking, notices
+from .sweep_methods import METHOD, changed, lacking, notices
 from .sweep_rows import CONDITIONS, exceptions, own_row, row_name
 from .sweep_table import Cell, Names, SweepTable, as_frame, as_latex, cells
-from .sweep_tuning import CANDIDATE, FOLDER, SEED_OFFSET, Search
-from .tune import for_trial, require_validation
+from .sweep_tuning import Choices, Search, tuned_paths
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -303,7 +302,7 @@ class Grid:
     workers: int | None = None
     notes: tuple[str, ...] = ()
     own: frozenset[Names] = frozenset()   # the cells of the user's own methods
-    tuned: Mapping[Names, Names] = field(default_factory=dict)   # a folder for each choice, as a wider grid may differ
+    tuned: Choices = Choices()
 
     @classmethod
     def of(cls, experiment: Experiment, axes: Mapping[str, Any], seeds: int = 3, out: str | Path | None = None,
@@ -356,30 +355,6 @@ class Grid:
                    executor, device, metrics[0], workers, tuple(dict.fromkeys(notes)),
                    frozenset(names for names, name in method_of.items() if name in own_rows))
 
-    def search(self, tune: Mapping[str, Any]) -> Search:
-        """The trials for `sweep(tune=...)`. Raises BadInput for any that cannot run."""
-        for path in tune:
-            if path in self.axes or str(path).partition(".")[0] not in {*ALGORITHM, "net"} - {*CONDITIONS}:
-                raise BadInput(f"tune: {path} must be a setting of a method, such as local.lr, and not also an axis")
-        values = {path: _named(path, each, self.experiment, "tune") for path, each in tune.items()}
-        without = {path: lacking(self.cells, path, self.experiment) for path in tune}
-        cells, candidates = {}, {}
-        if (many := len(self.cells) * math.prod(map(len, values.values()))) > MOST:
-            raise BadInput(f"axes and tune make {many:,} trials, but the limit is {MOST:,}. Use fewer values")
-        for names, cell in self.cells.items():
-            paths = [path for path in tune if names not in without[path]]
-            for chosen in itertools.product(*(values[path] for path in paths)) if paths else ():
-                candidate = dict(zip(paths, chosen, strict=True))
-                trial = (*names, " ".join(map("=".join, candidate.items())))
-                with _blaming(trial):
-                    tried = cell.changed(**{path: values[path][name] for path, name in candidate.items()})
-                    cells[trial], candidates[trial] = _current(for_trial(tried, tried.rounds)), candidate
-        for trial, cell in cells.items():
-            with _blaming(trial):
-                require_validation(ready(cell, self.executor, self.device)[0].world.data)
-        return Search(replace(self, axes=self.axes | {CANDIDATE: ()}, seeds=(self.seeds[0] + SEED_OFFSET,), cells=cells,
-                              own=frozenset(trial for trial in cells if trial[:-1] in self.own)), values, candidates)
-
     def reserved(self) -> Grid:
         """The same sweep in a new folder, which no sweep that starts at the same time can get."""
         return replace(self, path=new_folder(self.path, numbered=True))
@@ -399,20 +374,13 @@ class Grid:
         return [(names, seed) for seed in self.seeds for names in self.cells]
 
     def folder(self, names: tuple[str, ...], seed: int) -> Path:
-        return self._cell_folders[names] / f"seed-{seed}"
+        return self.reuse.folders[names] / f"seed-{seed}"
 
     @cached_property
-    def _cell_folders(self) -> dict[tuple[str, ...], Path]:
-        """Each version of the user's code has its own folder (`name`, `name@2`, …), so earlier runs are kept."""
-        folders = {}
-        for names, cell in self.cells.items():
-            first = folder = self.path.joinpath(*map(_slug, (*names, *self.tuned.get(names, ()))))
-            versions = itertools.count(2)
-            while (names in self.own or runs_user_code(*parts_in(cell))) and any(
-                    _superseded(Run(spec.parent), cell, names in self.own) for spec in folder.glob(f"seed-*/{SPEC}")):
-                folder = first.with_name(f"{first.name}@{next(versions)}")
-            folders[names] = folder
-        return folders
+    def reuse(self) -> Reuse:
+        """Which stored runs may be reused. It is decided once, before any training."""
+        return Reuse(self.cells, {names: self.path.joinpath(*map(_slug, (*names, *self.tuned.folder(names))))
+                                  for names in self.cells}, self.own, CONDITIONS)
 
     def ended(self, names: tuple[str, ...], seed: int) -> Run | None:
         """A run that is there and not to be run again. Raises BadInput where another experiment's is."""
@@ -420,7 +388,7 @@ class Grid:
         if not folder.exists():
             return None
         found = Run(folder)
-        if found.experiment != self.cells[names].changed(seed=seed) or (folder / PARENT).exists():
+        if not same_settings(found.experiment, self.cells[names].changed(seed=seed)) or (folder / PARENT).exists():
             raise BadInput(f"{folder} contains a different experiment than this sweep's; choose another folder for out")
         return found if found.status in KEEP else None
 
@@ -465,14 +433,14 @@ class Grid:
         place = {names: i for i, names in enumerate(self.cells)}
         rows = sorted(rows, key=lambda row: (place[tuple(row[axis] for axis in self.axes)], row["seed"]))
         private = all(cell.privatise is not None or cell.local.protected_unit for cell in self.cells.values())
-        return Sweep(self.experiment, self.axes, self.seeds, pd.DataFrame(rows), self.path, self.metric, self.headlines,
-                     private, self.notes)
+        return self.tuned.added_to(Sweep(self.experiment, self.axes, self.seeds, pd.DataFrame(rows), self.path,
+                                         self.metric, self.headlines, private, self.notes))
 
 
 def sweep(experiment: Experiment, axes: Mapping[str, Any], seeds: int = 3, out: str | Path | None = None,
           executor: Executor | None = None, device: str | None = None, *,
           read: Read | None = None, progress: bool | None = None, workers: int | None = None,
-          tune: Mapping[str, Any] | None = None, **unknown: Never) -> Sweep:
+          tune: Mapping[str, Any] | None = None, tune_seeds: int | None = None, **unknown: Never) -> Sweep:
     """Run an experiment with every combination of changes, each with seeds seed, seed + 1, …
 
     Args:
@@ -489,8 +457,9 @@ def sweep(experiment: Experiment, axes: Mapping[str, Any], seeds: int = 3, out: 
         workers: The number of runs that train at once, each in a process of its own, with the same results. By
             default one per core, once the first runs show that this pays. On GPUs they take turns over the cards
             from `device` upwards.
-        tune: Candidates by setting, as in `{"local.lr": [0.01, 0.1, 1]}`. Each combination first trains all that apply
-            to it with a separate seed, and then uses the one with the best `mean_client`, a validation metric.
+        tune: Candidates by setting, as in `{"local.lr": [0.01, 0.1, 1]}`. Each combination first trains candidates,
+            and then uses the one with the best mean validation metric.
+        tune_seeds: The number of runs of each candidate. Their seeds are never among the reported ones.
 
     Returns:
         A `Sweep`. Its `data` counts each run's warnings in `notes` and says in `reason` why a run failed.
@@ -506,30 +475,21 @@ def sweep(experiment: Experiment, axes: Mapping[str, Any], seeds: int = 3, out: 
     (('mean', 'median'), 8, {'finished'})
     """
     refuse_unknown(sweep, unknown)
-    if not isinstance(tune or {}, Mapping):
-        raise BadInput(f'tune = {tune!r:.60} must map settings to candidates, as in {{"local.lr": [0.01, 0.1, 1]}}')
-    grid = Grid.of(experiment, axes, seeds, out, executor, device, workers, [*map(str, tune or ())])
-    search = grid.search(tune) if tune else None
+    grid = Grid.of(experiment, axes, seeds, out, executor, device, workers, tuned_paths(tune))
+    search = Search.of(grid, tune, tune_seeds)
     grid = grid.reserved() if out is None else grid
-    if search is None:
-        return grid.found(_trained(grid, experiment.name, progress, read))
-    trials = replace(search.grid, path=grid.path / FOLDER)
-    best, table = search.results(_trained(trials, "tuning", progress, may_raise=True))
-    for text in search.doubts(best):
-        warnings.warn(text, stacklevel=2)
-    chosen = {names: search.settings(best[names]) if names in best else {} for names in grid.cells}
-    grid = replace(grid, cells={names: _current(cell.changed(**chosen[names])) for names, cell in grid.cells.items()},
-                   tuned={names: trial[-1:] for names, trial in best.items()},
-                   notes=(*grid.notes, *search.notes(best, grid.cells)))
-    found = grid.found(_trained(grid, experiment.name, progress, read))
-    for i, path in enumerate(search.values, len(grid.axes)):
-        found.data.insert(i, path, [chosen[names].get(path) for names in grid.cells for _ in grid.seeds])
-    return replace(found, trials=table)
+    if search is not None:
+        grid = search.applied(grid, _trained(search.trials(grid), "tuning", progress, may_raise=True))
+        for text in grid.tuned.doubts:
+            warnings.warn(text, stacklevel=2)
+    return grid.found(_trained(grid, experiment.name, progress, read))
 
 
 def _trained(grid: Grid, name: str, progress: bool | None, read: Read | None = None,
              may_raise: bool = False) -> list[dict[str, Any]]:
     """Train the missing runs, and return the rows of all. With `may_raise`, an exception fails only its own run."""
+    for text in grid.reuse.doubts:
+        warnings.warn(text, stacklevel=3)
     rows = []
     with _bar(name, len(grid.runs), progress) as done:
         def add(names: tuple[str, ...], seed: int) -> None:
@@ -561,19 +521,6 @@ def _blaming(names: Names) -> Iterator[None]:
         yield
     except BadInput as error:
         raise BadInput(f"{' with '.join(names)}: {error}") from None
-
-
-def _superseded(run: Run, cell: Experiment, own: bool) -> bool:
-    """Whether a stored run has earlier code or, in a row of the user's `own`, an earlier form of the method."""
-    try:
-        stored = run.experiment
-    except BadInput:   # its class is gone, or no longer has these fields
-        if own:
-            return True
-        raise
-    now = cell.changed(seed=stored.seed)
-    return is_stale(run, now) or own and stored != now and all(
-        getattr(stored, slot) == getattr(now, slot) for slot in CONDITIONS)
 
 
 def _written(path: str | Path | None, text: str, encoding: str) -> str:

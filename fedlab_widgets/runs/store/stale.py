@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import itertools
 import json
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from pathlib import Path
 
 from ...core.errors import BadInput
 from ...core.events import Started
-from ...core.user_code.user_objects import code_versions, map_objects
+from ...core.spec.part import parts_in
+from ...core.user_code.user_objects import code_versions, map_objects, runs_user_code
 from ...experiments.experiment import Experiment
 from ...experiments.supplied import settings_of
 from ...parts.task.arrays import Arrays, same_data
@@ -18,14 +21,53 @@ from .run_folder import SPEC
 DERIVED = ("split", "used", "integer_inputs", "float_labels", "column_labels", "width")   # from the data, since 0.4
 READ = ("sha256", "shape", "labels", "groups", "clients", "favourable", "appended", "target_mean", "target_std",
         "made_by")   # depend on how the data were read
+Names = tuple[str, ...]
 
 
-def is_stale(run: Run, experiment: Experiment) -> bool:
-    """Whether a run has this experiment's settings but other code, or code that it did not record."""
-    if _without_fingerprints(run.experiment) != _without_fingerprints(experiment):
-        return False
-    code = code_versions(experiment)
-    return run.experiment != experiment or any(
+class Reuse:
+    """Decides which stored runs a sweep may reuse. Each version of the user's code has its own folder (`name`,
+    `name@2`, …), so earlier runs are kept.
+
+    Args:
+        cells: The experiment of each combination.
+        first: The folder of its first version.
+        own: The combinations with a method of the user's, whose fields may be edited too.
+        conditions: The slots that no such edit changes.
+
+    Attributes:
+        folders: For each combination, the first folder that holds no run of other code.
+        doubts: Warnings about reused runs whose code may have changed unnoticed.
+    """
+
+    def __init__(self, cells: Mapping[Names, Experiment], first: Mapping[Names, Path], own: Collection[Names],
+                 conditions: Collection[str]):
+        self.folders, self.doubts = dict(first), list[str]()
+        for names, cell in cells.items():
+            versions = itertools.count(2)
+            while (names in own or runs_user_code(*parts_in(cell))) and any(
+                    _superseded(Run(spec.parent), cell, conditions if names in own else ())
+                    for spec in self.folders[names].glob(f"seed-*/{SPEC}")):
+                self.folders[names] = first[names].with_name(f"{first[names].name}@{next(versions)}")
+
+
+def same_settings(stored: Experiment, experiment: Experiment) -> bool:
+    """Whether two experiments differ at most in the user's code, which `Reuse` compares."""
+    return _without_fingerprints(stored) == _without_fingerprints(experiment)
+
+
+def _superseded(run: Run, cell: Experiment, conditions: Collection[str]) -> bool:
+    """Whether a stored run has other code or, if `conditions` are given, another form of the method under them."""
+    try:
+        stored = run.experiment
+    except BadInput:   # its class is gone, or no longer has these fields
+        if conditions:
+            return True
+        raise
+    now = cell.changed(seed=stored.seed)
+    if not same_settings(stored, now):
+        return bool(conditions) and all(getattr(stored, slot) == getattr(now, slot) for slot in conditions)
+    code = code_versions(now)
+    return stored != now or any(
         event.settings.get("code", {}) != code for event in run.events if isinstance(event, Started))
 
 
