@@ -131,6 +131,11 @@ class Part(Spec):
     fair_between: ClassVar[str] = ""   # a remedy says between whom: "groups" of people, or "clients"
     lead: ClassVar[str] = ""  # what stands before the name of a part without a `phrase`, so that its sentence holds
     earlier_defaults: ClassVar[dict[str, Any]] = {}   # what specs that were saved before a field existed mean by it
+    # In the slots local, schedule and net, how a part divides between the setting and the method (see `sharing`):
+    in_setting: ClassVar[bool]   # whether it is the setting's, as SGD is; not inherited, since a subclass is a method
+    from_setting: ClassVar[tuple[str, ...] | None] = None   # makes it a method's: the fields that the setting decides
+    holds_setting: ClassVar[str] = ""   # the field in which a method's part keeps the setting's whole part
+    method_parts: ClassVar[dict[str, Any]] = {}   # by slot, the other parts that it brings when given as `method`
     hook_flags: ClassVar[dict[str, dict[str, bool]]] = {}   # of a slot: the flags that overriding each hook implies
 
     @classmethod

@@ -57,6 +57,7 @@ class LinearStatistics(Net):
     LinUCB (Abbasi-Yadkori et al., NeurIPS 2011).
     """
 
+    from_setting = ()
     label = "Linear bandit statistics"
 
     ridge: float = Field(0.001, gt=0, le=1000,

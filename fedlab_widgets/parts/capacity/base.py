@@ -56,6 +56,7 @@ class PartialTraining(fl.Local):
     The server averages each parameter over the clients that hold it. Subclasses implement `fit`.
     """
 
+    from_setting = ("lr", "epochs", "steps", "batch", "momentum", "weight_decay", "clip")
     needs_plain = True
     alternatives = (("epochs", "steps"),)
 

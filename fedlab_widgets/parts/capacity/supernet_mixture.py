@@ -76,6 +76,7 @@ class SupernetMixture(fl.Net):
     ACL 2024 (arXiv 2306.04845). Differs: the experts start as copies, and the router sees only the width.
     """
 
+    from_setting, holds_setting = (), "of"
     label = "Mixture-of-Supernets"
 
     of: fl.slot(fl.Net) = Field("mlp", description="the model whose layers get experts")   # type: ignore[valid-type]

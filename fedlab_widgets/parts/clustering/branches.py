@@ -41,6 +41,7 @@ class Branches(Net):
     Source: the k cluster models of Ghosh et al. (see LeastLoss).
     """
 
+    from_setting, holds_setting = (), "of"
     label = "Cluster models (IFCA)"
 
     of: slot(Net) = Field(MLP(), description="model of each branch")

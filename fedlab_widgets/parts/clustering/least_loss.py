@@ -36,6 +36,7 @@ class LeastLoss(Local):
     evaluation.
     """
 
+    from_setting = ("lr", "epochs", "batch", "momentum")
     label = "Lowest-loss cluster (IFCA)"
     updates_buffers = False
     when = "when clients form a few unknown clusters"

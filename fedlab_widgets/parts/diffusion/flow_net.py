@@ -57,6 +57,7 @@ class FlowNet(Net):
     Diffusion Models, CVPR 2025, where the router is trained on real samples. The label head is an addition.
     """
 
+    from_setting = ()
     label = "Diffusion model"
     makes = ("samples", "distance")
 

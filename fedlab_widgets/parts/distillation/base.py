@@ -31,6 +31,7 @@ class Distillation(ServerStep):
     Subclasses implement `train_kind` as if all clients had the same architecture.
     """
 
+    from_setting = ("lr", "epochs", "batch")
     heeds_fairness = True
     updates_buffers = False
     sends_answers = True

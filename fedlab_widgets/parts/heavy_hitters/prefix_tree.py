@@ -41,6 +41,8 @@ class PrefixTree(Net):
     2412.14832), as a table.
     """
 
+    from_setting = ()
+
     width: int = Field(40, ge=1, le=4096, description="maximum number of prefixes that are kept, W")
 
     def build(self, inputs, outputs):

@@ -16,6 +16,7 @@ class Adam(AdamW):
     gradient. Raises BadInput for fields out of range. Source: Kingma and Ba, Adam, ICLR 2015.
     """
 
+    in_setting = True
     when = "where a model trains poorly with SGD, as recurrent and attention models often do"
     decoupled = False
 

@@ -31,6 +31,7 @@ class AdamW(Corrected, Adam):
     of Douillard et al., DiLoCo (arXiv 2311.08105), where the learning rate also decays within a round.
     """
 
+    in_setting = True
     label = "AdamW"
     when = "when workers synchronise rarely, and for transformers"
     alternatives = (("epochs", "steps"),)

@@ -33,6 +33,7 @@ class HeadThenBody(Local):
     2102.07078), Algorithm 1 (cited from memory). Differs: there the body takes one gradient step; here `epochs` epochs.
     """
 
+    from_setting = ("lr", "epochs", "batch", "momentum")
     label = "Head, then body (FedRep)"
     when = "when some layers stay local"
     heeds_fairness = True

@@ -55,6 +55,7 @@ class PrivateSGD(Local):
     client in a round as FedAvg's local steps.
     """
 
+    in_setting = True
     label = "DP-SGD"
     when = "when every sample must be protected, including from the server"
     alternatives = (("epochs", "steps"), ("noise_multiplier", "epsilon"))

@@ -39,6 +39,7 @@ class SGD(Corrected):
     in Flower's baseline of it.
     """
 
+    in_setting = True
     label = "SGD"
     when = "as the default"
     sums_gradients = True

@@ -34,6 +34,7 @@ class TrainingFunction(UserFunction, Local):
     Raises BadInput if the function changes the architecture or a frozen parameter. Source: the user.
     """
 
+    from_setting = ("batch",)
     label = "Your training function"
     when = "to use any optimiser, loss or training loop"
     needs_plain = True

@@ -17,8 +17,9 @@ from ...core.errors import BadInput
 from ...core.layout import named_tensors
 from ...core.messages import MODEL, Message
 from ...core.net_kinds import net_of, nets_in
-from ...core.spec.part import part
+from ...core.spec.part import OMIT_DEFAULT, part, slot
 from ...core.spec.problem import Problem
+from ...core.spec.sharing import in_setting, setting_of
 from ...core.stages import Stage
 from ...core.types import Block, Cohort, Interrupted, Memory, Space, Stop, Tamper, Trained, never
 from ...core.user_code.client_state import SERVER_STATE, BytesTable, encode
@@ -68,6 +69,7 @@ class Method(Local):
     """
 
     heeds_fairness = True
+    from_setting, holds_setting = ("lr", "epochs", "batch"), "base_optimiser"
     hook_flags: ClassVar[dict[str, dict[str, bool]]] = {"train": PLAIN, "transmitted": PLAIN, "summed": PLAIN}
     # A method may declare these, so that a privacy setting that it cannot work with is refused before the run.
     sends_messages: ClassVar[bool] = False   # whether clients send more than the update and summed values
@@ -76,6 +78,9 @@ class Method(Local):
     lr: float = Field(0.1, gt=0, le=100, description="learning rate")
     epochs: int = Field(1, ge=1, le=1000, description="local epochs per round")
     batch: int | None = Field(32, ge=1, le=1_000_000, description="batch size; all of a client's samples when empty")
+    base_optimiser: slot(Local) | None = Field(   # type: ignore[valid-type]
+        None, title="optimiser", json_schema_extra=OMIT_DEFAULT,
+        description="the setting's optimiser, which then decides lr, epochs and batch; plain SGD when empty")
 
     def before(self, server: MethodServer) -> Any:
         """On the server, before clients train: choose clients, send them values, or ask them questions."""
@@ -177,6 +182,24 @@ class Method(Local):
             if (value := getattr(self, name)) is not None and value <= 0:
                 raise ValueError(f"needs {name} above 0, not {value}")
         return self
+
+    @model_validator(mode="after")
+    def _follow_optimiser(self) -> Method:
+        """Plain SGD is not stored, so that such an experiment has the same JSON however it was written."""
+        if (base := self.base_optimiser) is None:
+            return self
+        if not (self.holds_setting and in_setting(base)):
+            raise ValueError(f"cannot train with base_optimiser = {base.name}; give SGD, Adam, AdamW or PrivateSGD")
+        values = {"lr": base.lr, "batch": base.batch, "epochs": base.epochs or 1}
+        vars(self).update({name: value for name, value in values.items() if name in type(self).model_fields},
+                          base_optimiser=None)
+        if self._optimiser() != base:
+            vars(self)["base_optimiser"] = base
+        return self
+
+    def _optimiser(self) -> Any:
+        """The optimiser in force."""
+        return setting_of(self, SGD())
 
     def _has(self, hook: str) -> bool:
         return getattr(type(self), hook) is not getattr(Method, hook)
@@ -334,5 +357,6 @@ class Method(Local):
                 yield f"{self.label}.{name} is never called; the hooks are {', '.join(HOOKS)}"
 
     def phrase(self) -> str:
-        settings = [f"{name} = {value}" for name, value in self if name not in self._unused()]
+        settings = [f"{name} = {value}" for name, value in self
+                    if name not in self._unused() and (name != "base_optimiser" or value)]
         return f"{self.label} ({', '.join(settings)})"

@@ -24,6 +24,8 @@ class BoostedTrees(fl.Method):
     cited from memory.
     """
 
+    from_setting, holds_setting = (), ""
+    method_parts = {"net": "fl.tree_ensemble", "aggregate": {"part": "fl.mean", "weights": "uniform"}}
     label = "Gradient-boosted trees"
     when = "with tree_ensemble, for tabular data"
     sends_answers = True   # the server optimiser has nothing to apply

@@ -22,6 +22,8 @@ class KMeans(fl.Method):
     Raises BadInput unless net is `Centres`. Source: Lloyd, IEEE Trans. Inf. Theory 1982, cited from memory.
     """
 
+    from_setting, holds_setting = (), ""
+    method_parts = {"net": "fl.centres", "aggregate": {"part": "fl.mean", "weights": "uniform"}}
     label = "k-means"
     catalogue_name = "k_means"
     when = "with centres, to cluster samples without using labels"

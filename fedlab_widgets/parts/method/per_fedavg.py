@@ -16,6 +16,7 @@ class PerFedAvg(fl.Method):
     Source: Fallah, Mokhtari, Ozdaglar, NeurIPS 2020 (arXiv 2002.07948; cited from memory), and PFLlib's code.
     """
 
+    method_parts = {"aggregate": {"part": "fl.mean", "weights": "uniform"}}
     catalogue_name = "per_fedavg"
     label = "Per-FedAvg"
     when = "when new clients must adapt the model in one step"

@@ -15,6 +15,7 @@ class PFedMe(fl.Method):
     Source: Dinh, Tran, Nguyen, NeurIPS 2020 (arXiv 2006.08848; cited from memory), and the authors' code.
     """
 
+    method_parts = {"aggregate": {"part": "fl.mean", "weights": "uniform"}}
     catalogue_name = "pfedme"
     label = "pFedMe"
     when = "when each client's model should stay close to the global one"

@@ -22,6 +22,7 @@ class PowerOfChoice(fl.Method):
     from memory), strategy pow-d.
     """
 
+    method_parts = {"aggregate": {"part": "fl.mean", "weights": "uniform"}}
     label = "Power-of-Choice"
     when = "when few clients can train in each round"
     sends_messages = True

@@ -14,6 +14,8 @@ from .base import Net
 class FittedNet(Net):
     """A model that only the server changes. A method declares that it fits one by the attribute `fits`."""
 
+    from_setting = ()
+
     fitted_by: ClassVar[str]   # the name of the built-in method
 
     def misfits(self, e: Any) -> Iterator[str]:

@@ -54,6 +54,7 @@ class Joined(Net):
     2018 (arXiv 1812.00564), cited from memory.
     """
 
+    from_setting = ()
     label = "Joined (vertical)"
     when = "with a partition by columns"
 

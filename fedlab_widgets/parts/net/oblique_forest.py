@@ -56,6 +56,8 @@ class ObliqueForest(Net):
     divided by sqrt(F + 1), so that nodes start unsaturated for any number of features.
     """
 
+    from_setting = ()
+
     trees: int = Field(3, ge=1, le=100, description="number of trees, whose predictions are averaged")
     depth: int = Field(4, ge=1, le=8, description="depth of each tree")
 

@@ -48,6 +48,8 @@ class SoftMask(Net):
     for evaluation.
     """
 
+    from_setting, holds_setting = (), "of"
+
     of: slot(Net) = Field(   # type: ignore[valid-type]
         MLP(), description="the model whose weights are masked")
     cut: float = Field(0.001, ge=0, lt=1,

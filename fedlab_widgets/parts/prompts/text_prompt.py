@@ -102,6 +102,7 @@ class TextPrompt(Net):
     does. Source: Hong et al., DP-OPT, ICLR 2024 (arXiv 2312.03724); the copy mechanism is an addition.
     """
 
+    from_setting = ()
     needs_classes = True
     makes = ("prompt", "vote")
     needs_rows = True   # for the names of labels

@@ -53,6 +53,7 @@ class SuperMask(Net):
     absolute scores while clients rank signed ones; here both use the signed scores, which start positive.
     """
 
+    from_setting, holds_setting = (), "of"
     label = "Supermask"
 
     of: slot(Net) = Field(MLP(), description="model whose weights are masked")

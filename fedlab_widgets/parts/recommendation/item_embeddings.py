@@ -38,6 +38,8 @@ class ItemEmbeddings(fl.Net):
     Clustering Enables Parameter Efficiency in Recommender Systems, WWW 2025, and their code.
     """
 
+    from_setting = ()
+
     dim: int = Field(16, ge=1, le=512, description="number of values per embedding")
     hashing: Literal["none", "graph", "random", "frequency"] = Field(
         "none", description="which items share an embedding: none, those of a graph cluster, random or rare ones")

@@ -29,6 +29,8 @@ class ItemScores(fl.Net):
     Raises BadInput without a recommendation task. Source: none; it stores the result of `ClickLogGossip`.
     """
 
+    from_setting = ()
+
     def build(self, inputs: torch.Size, outputs: int) -> nn.Module:
         return Ranking(outputs)
 

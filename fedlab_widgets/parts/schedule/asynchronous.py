@@ -22,6 +22,7 @@ class Asynchronous(Schedule):
     and immediately starts again.
     """
 
+    from_setting = ("spread", "slow", "slow_factor")
     heeds_network = True
 
     spread: Spread = 0.8

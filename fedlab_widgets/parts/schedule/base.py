@@ -52,6 +52,7 @@ class Schedule(LegacySchedule):
     """
 
     slot = "schedule"
+    from_setting: ClassVar[tuple[str, ...]] = ()
     lead = "clients were scheduled by "
     in_step: ClassVar[bool] = False       # whether all of a round start together, and it tells who was asked
     idles: ClassVar[bool] = False         # whether rounds in which nobody reports are a matter of course

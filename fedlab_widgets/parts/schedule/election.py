@@ -54,6 +54,7 @@ class Election(Schedule):
     2306.09835). Having clients rank each other by speed is our adaptation.
     """
 
+    from_setting = ("spread",)
     label = "Multiwinner election"
     when = "when clients rank each other and may be biased against a group"
     fair_between: ClassVar = "groups"

@@ -26,6 +26,7 @@ class Lockstep(Schedule):
     Source: McMahan et al., AISTATS 2017, Algorithm 1. Dropout is our addition.
     """
 
+    in_setting = True
     label = "Synchronous"
     when = "unless some clients are much slower than others"
     in_step = True

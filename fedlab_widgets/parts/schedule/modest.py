@@ -56,6 +56,7 @@ class Modest(Schedule):
     are our addition.
     """
 
+    from_setting = ("spread", "slow", "slow_factor")
     label = "Decentralised sampling (MoDeST)"
     when = "when there is no server and clients decide among themselves who trains next"
     heeds_network: ClassVar = True

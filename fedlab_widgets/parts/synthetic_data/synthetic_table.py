@@ -62,6 +62,7 @@ class SyntheticTable(Net):
     ICML 2023 (arXiv 2306.03257), for the synthetic dataset; the classifier is an addition.
     """
 
+    from_setting = ()
     needs_classes = True
 
     rows: int = Field(500, ge=10, le=20_000, description="number of synthetic samples")

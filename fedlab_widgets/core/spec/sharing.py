@@ -1,0 +1,99 @@
+"""What a method's part shares with the setting: taking the two apart, and putting the part on another setting.
+
+In the slots `local`, `schedule` and `net`, a method's part stands where the setting has its optimiser, its client
+sampling or its model. Parts declare what they take over: see `Part.in_setting`, `from_setting` and `holds_setting`.
+"""
+
+from __future__ import annotations
+
+import inspect
+from contextlib import suppress
+from typing import Any
+
+from ..errors import BadInput
+from ..imports import PARTS
+from .part import Part
+
+LOCAL_WORK = ("epochs", "steps", "batch")   # these mean the same in every optimiser
+
+
+def in_setting(part: Part) -> bool:
+    """Whether a part belongs to the setting as a whole."""
+    return bool(vars(type(part)).get("in_setting", part.from_setting is None))
+
+
+def shared_fields(part: Part) -> tuple[str, ...]:
+    """The fields of a method's part that the setting decides. A subclass of the setting's part shares all of its."""
+    owner = _declaring(part)
+    names = owner.model_fields if vars(owner).get("in_setting") else part.from_setting or ()
+    return tuple(name for name in names if name in type(part).model_fields)
+
+
+def setting_of(part: Part, default: Part) -> Part:
+    """The setting's part for which a part stands. `default` is what the slot holds if the part says nothing of it."""
+    if in_setting(part):
+        return part
+    if part.holds_setting and (held := getattr(part, part.holds_setting)) is not None:
+        return setting_of(held, default)
+    fields = type(part).model_fields
+    values = {name: value for name in shared_fields(part)
+              if (value := getattr(part, name)) is not None or fields[name].default is not None}
+    if vars(owner := _declaring(part)).get("in_setting"):
+        return owner(**values)
+    return _with(default, values)
+
+
+def without_setting(part: Part, default: Part) -> Part | None:
+    """The method's share of a part, with defaults for whatever the setting decides; None if it has none."""
+    if in_setting(part):
+        return None
+    fields = type(part).model_fields
+    blank = {name: fields[name].default for name in shared_fields(part)}
+    if holder := part.holds_setting:
+        blank[holder] = None
+        if fields[holder].default is not None:   # a wrapper, which may hold another one
+            blank[holder] = without_setting(getattr(part, holder), default) or default
+    bare = part.model_copy(update=blank)
+    bare.model_fields_set.difference_update(blank)
+    return bare
+
+
+def on_setting(part: Part, given: Part, default: Part, hold: bool = True) -> Part:
+    """A method's part with the values of the setting's part `given`, but for those that its author has chosen.
+
+    Values for which it has no place are dropped; comparing `setting_of` the result with `given` finds them. Without
+    `hold`, a part that could keep all of `given` takes only its shared fields.
+    """
+    own = {name: getattr(part, name) for name in shared_fields(part) if name in _chosen(part)}
+    if hold and (holder := part.holds_setting):
+        if (held := getattr(part, holder)) is not None and not in_setting(held):
+            given = on_setting(held, given, default)
+        elif held is not None and holder in part.model_fields_set:
+            given = held
+        return _with(part, {holder: _with(given, own)})
+    usual, theirs = type(setting_of(part, default)).model_fields, type(given).model_fields
+    # Of another optimiser, only a field with the same default means the same: Adam's learning rate does not suit SGD.
+    values = {name: getattr(given, name) for name in shared_fields(part) if name in theirs
+              and (name in (*LOCAL_WORK, "correct") or theirs[name].default == usual[name].default)}
+    return _with(_with(part, values), own)
+
+
+def _declaring(part: Part) -> type[Part]:
+    return next(cls for cls in type(part).__mro__ if vars(cls).keys() & {"in_setting", "from_setting"})
+
+
+def _chosen(part: Part) -> set[str]:
+    """The fields that were passed to a part, or that a user's subclass declares again."""
+    classes = type(part).__mro__
+    below = [cls for cls in classes[:classes.index(_declaring(part))] if not cls.__module__.startswith(f"{PARTS}.")]
+    return part.model_fields_set.union(*map(inspect.get_annotations, below))
+
+
+def _with(part: Part, values: dict[str, Any]) -> Part:
+    """A copy with those of the values that the part accepts. A copy stays linked to a user's function."""
+    for name, value in values.items():
+        others = [other for names in part.alternatives if name in names for other in names]
+        if name in type(part).model_fields and getattr(part, name) != value and not (others and value is None):
+            with suppress(BadInput):
+                part = part.model_copy(update=dict(type(part)(**dict(part) | dict.fromkeys(others) | {name: value})))
+    return part
