@@ -85,6 +85,8 @@ from .runs.session import stream
 from .runs.store.run_list import list_runs
 from .studies.sweep import sweep
 
+_METHODS = """FedAvg FedProx Scaffold FedDyn FedNova Moon FedSAM FedAvgM FedAdam FedYogi FedAdagrad FedExP LocalOnly Ditto
+    APFL FedPer FedRep FedBN FedProto IFCA QFedAvg FairFed FedFB FedPAQ FedBuff HeteroFL FjORD""".split()
 # Imported when they are asked for, as parts are: scripts do without widgets, and a lab without most methods.
 _LATER = {"Ray": ".engine.ray_executor", "check_part": ".contracts",
           "attack_success": ".studies.attack_success", "audit_privacy": ".studies.audit_privacy",
@@ -117,6 +119,8 @@ _LATER = {"Ray": ".engine.ray_executor", "check_part": ".contracts",
                            "RunState", "ServerReply", "Stage", "StageOrder", "TrainResult", "UpdateLayout", "Upload",
                            "View", "World", "call_model", "client_batches", "hidden_features", "slot",
                            "training_batches", "Participation", "implements"), ".parts.extension"),
+          "Algorithm": ".experiments.methods.algorithm",
+          **dict.fromkeys(_METHODS, ".experiments.methods.named"),
           "Recommendation": ".parts.task.recommendation", "Recommender": ".parts.recommendation.base",
           "from_interactions": ".parts.task",
           "Oracle": ".parts.oracle", "Topology": ".parts.topology", "from_texts": ".parts.prompts",

@@ -7,6 +7,9 @@ from typing import Any
 from ..core.errors import BadInput
 from ..core.spec.part import Part, Spec, catalogue, catalogue_key
 from ..core.spec.synonyms import our_name
+from ..parts.local.sgd import SGD
+
+OPTIMISER = "base_optimiser"   # the field in which an `fl.Method` holds the setting's optimiser
 
 
 def draft(value: Any) -> Any:
@@ -21,7 +24,9 @@ def put(here: Any, path: str, value: Any, named: dict) -> None:
 
     Naming one of two alternative fields clears the other, unless that is named too.
     """
-    *steps, last = path.split(".")
+    if (inner := _through_method(here, path)) != path:
+        named = {_through_method(here, other): each for other, each in named.items()}
+    *steps, last = (path := inner).split(".")
     for i, step in enumerate(steps):
         follows = (*steps, last)[i + 1]
         inner = _opened(_wrapped(_get(here, step), step), follows)
@@ -38,6 +43,23 @@ def put(here: Any, path: str, value: Any, named: dict) -> None:
                 if other != last and prefix + other not in named:
                     here[other] = None
     _set(here, last, value)
+
+
+def _through_method(here: Any, path: str) -> str:
+    """The path of an optimiser's field where an `fl.Method` holds the optimiser; any other path as it is."""
+    slot, _, rest = path.partition(".")
+    if slot != "local" or not rest or not isinstance(local := _opened(here.get(slot), rest), dict):
+        return path
+    name, cls = rest.partition(".")[0], next((cls for cls in _classes(local) if cls.slot == slot), None)
+    if cls is None or cls.holds_setting != OPTIMISER or name in cls.model_fields.keys() - set(cls.from_setting or ()):
+        return path
+    if local.get(OPTIMISER) is None:
+        if name in cls.model_fields or name not in SGD.model_fields:
+            return path
+        shared = {field: local.get(field, cls.model_fields[field].default)
+                  for field in cls.model_fields.keys() & set(cls.from_setting or ())}
+        here[slot] = local | {OPTIMISER: {"part": catalogue_key(SGD), **shared}}
+    return f"{slot}.{OPTIMISER}.{rest}"
 
 
 def _wrapped(value: Any, slot: str) -> Any:

@@ -8,7 +8,7 @@ import unicodedata
 from collections.abc import Collection
 from contextlib import suppress
 from functools import partial
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import Field, ValidationError, field_validator, model_validator
 from pydantic_core import PydanticCustomError
@@ -28,7 +28,7 @@ from ..core.spec.part import (
     slots,
     worded,
 )
-from ..core.spec.problem import Problem, collected, problems_of
+from ..core.spec.problem import Problem, collected, problems_of, refuse
 from ..core.spec.saved_spec import CUSTOM_PARTS, SavedSpec
 from ..core.spec.spec_help import document_fields
 from ..core.user_code.user_objects import UserObject, implements, map_objects
@@ -124,15 +124,18 @@ class Evaluation(Spec):
 class Experiment(Spec):
     """The immutable specification of a federated learning experiment: one part per slot, plus rounds and seed.
 
-    It holds everything that determines the results. The device and the executor are arguments of `fl.run`.
+    It holds everything that determines the results. The device and the executor are arguments of `fl.run`. The argument
+    `method` takes `fl.FedProx(mu=0.1)` or another named method, a recipe's `.method` or an `fl.Method`, and fills the
+    slots that belong to a method. The data, model, partition, sampling, optimiser and privacy are the setting.
 
     Raises:
         BadInput: If a value is invalid or two parts are incompatible. The message names each field and the fix.
 
     Example:
         >>> import fedlab_widgets as fl
-        >>> fl.Experiment().changed(**{"local.lr": 0.05, "aggregate": fl.Median()}).local.lr
-        0.05
+        >>> setting = fl.Experiment(task=fl.Digits(), local=fl.Adam(lr=0.01))
+        >>> setting.changed(method=fl.FedProx(mu=0.1)).local.lr
+        0.01
     """
 
     name: str = Field("fedavg", min_length=1, max_length=60, description="name of the run")
@@ -163,6 +166,16 @@ class Experiment(Spec):
     deterministic: bool = Field(False, description="on a GPU, use only deterministic kernels, so that a seed gives "
                                                    "bit-identical results; otherwise torch's own setting applies")
 
+    if TYPE_CHECKING:
+        method: Any = None
+    else:
+        @property
+        def method(self):
+            """The experiment's method, as a value that `changed(method=...)` puts on any other setting."""
+            from .methods.swap import method_of
+
+            return method_of(self)
+
     @model_validator(mode="before")
     @classmethod
     def _clients_of_the_data(cls, fields: Any) -> Any:
@@ -178,6 +191,25 @@ class Experiment(Spec):
         if isinstance(fields, dict) and (batch := getattr(fields.get("task"), "batch_size", None)):
             return {"local": SGD(batch=batch)} | fields
         return fields
+
+    @model_validator(mode="before")
+    @classmethod
+    def _with_method(cls, fields: Any) -> Any:
+        """A method may replace the defaults, but no value that is given. Declared last, this runs first."""
+        if not isinstance(fields, dict) or "method" not in fields:
+            return fields
+        from .methods.swap import swap
+
+        given = {name: value for name, value in fields.items() if name != "method"}
+        try:
+            start = _validated(given, cls=Unchecked)
+            named = {name: getattr(start, name) for name in given}
+            new, lost, _ = swap(start, named | {"method": fields["method"]})
+            refuse(problem for problem in lost if problem.paths[-1].partition(".")[0] in named)
+        except BadInput as error:
+            context = {"text": str(error).rstrip("."), "problems": problems_of(error)}
+            raise PydanticCustomError("worded", "{text}", context) from None
+        return new.draft()
 
     @field_validator("name")
     @classmethod
@@ -211,13 +243,13 @@ class Experiment(Spec):
         Args:
             **changes: New values by field name or dotted path. List items are addressed by index, as in
                 `local.correct.0.mu`. Setting one of two alternatives (`local.steps`, `privatise.epsilon`) clears the
-                other.
+                other. `method` replaces the whole method and keeps the setting; `method.mu` sets one of its arguments.
 
         Returns:
             The new experiment.
 
         Raises:
-            BadInput: If a path is unknown or the result is invalid.
+            BadInput: If a path is unknown, the result is invalid, or the method cannot keep a value of the setting.
 
         Example:
             >>> Experiment().changed(rounds=5, **{"local.lr": 0.05}).rounds
@@ -249,6 +281,12 @@ class Experiment(Spec):
             return list(problems_of(error))
 
     def _changed(self, changes: dict[str, Any], cls: type[Experiment]) -> Experiment:
+        if any(path.partition(".")[0] == "method" for path in changes):
+            from .methods.swap import swap
+
+            new, lost, rest = swap(self, changes)
+            refuse(lost)
+            return new._changed(rest, cls)
         fields = self.draft() if is_current(self) else draft(self)   # parts that stay are not validated again
         for path in sorted(changes, key=lambda p: p.count(".")):
             put(fields, path, changes[path], changes)
@@ -352,7 +390,7 @@ class Experiment(Spec):
         return _validated(fields, SavedSpec(custom))
 
     def to_python(self) -> str:
-        """Return Python code that recreates the experiment, naming only what differs from a recipe or the defaults."""
+        """Return Python code that recreates the experiment, naming only what differs from its recipe or the defaults."""
         from .python_code import cell
 
         return cell(self)

@@ -7,6 +7,7 @@ from typing import Any
 
 from ..core.spec.part import Part, Spec
 from ..core.user_code.user_function import UserFunction
+from .changes import OPTIMISER
 
 # Where the parts stand whose slot is not a field of the experiment itself.
 NESTED_SLOTS = {"sampler": "schedule.sampler", "correct": "local.correct", "topology": "aggregate.topology",
@@ -21,11 +22,22 @@ def slot_path(slot: str) -> str:
 def value_at(spec: Any, path: str) -> Any:
     """The value at a dotted path. Raises AttributeError or IndexError where there is none."""
     for step in path.split("."):
+        if getattr(spec, "holds_setting", "") == OPTIMISER and step not in type(spec).model_fields:
+            spec = spec._optimiser() if step in type(spec._optimiser()).model_fields else spec
         if step in (keywords := _keywords(spec)):   # it may have the name of one of the part's methods
             spec = keywords[step]
         else:
             spec = spec[int(step)] if isinstance(spec, tuple) and step.isdigit() else getattr(spec, step)
     return spec
+
+
+def has_path(spec: Any, path: str) -> bool:
+    """Whether there is a value at a dotted path."""
+    try:
+        value_at(spec, path)
+    except (AttributeError, IndexError):
+        return False
+    return True
 
 
 def _keywords(spec: Any) -> dict[str, Any]:

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Sequence
-from functools import lru_cache
+from contextlib import suppress
 from typing import Any
 
+from ..core.errors import BadInput
 from ..core.spec.part import Part, Spec
 from ..core.user_code.user_objects import UserObject
 from ..parts.task.arrays import Arrays
+from .experiment import Experiment, usual_partition
+from .methods.named import FedAvg
+from .methods.swap import separate
 from .supplied import is_supplied, settings_of
 
 WIDTH = 100   # columns that a call may take on one line
@@ -26,7 +30,7 @@ def as_python(experiment, branches: Sequence[tuple[int, Any]] = ()) -> str:
     >>> print(as_python(fl.recipe("fedprox").changed(rounds=5)))
     import fedlab_widgets as fl
     <BLANKLINE>
-    experiment = fl.recipe("fedprox").changed(rounds=5)
+    experiment = fl.Experiment(rounds=5, method=fl.FedProx())
     run = fl.run(experiment)
     <BLANKLINE>
     """
@@ -45,23 +49,30 @@ def cell(experiment) -> str:
 
 
 def expression(experiment) -> str:
-    """One expression: `fl.Experiment(…)` with what differs from the defaults, or a recipe with what was changed in it.
+    """One expression: `fl.Experiment(…)` with what differs from the defaults, or the recipe that it is named after.
 
     `fl` is the package, `task` the task where the rows are the user's own, and own parts go by their class.
     """
-    from .recipes import BOOK  # they are made of experiments
+    from .recipes import BOOK  # imports every part
 
-    best = _made(experiment)
-    length = {name: len(_source(getattr(experiment, name), 0)) for name in type(experiment).model_fields}
-    for name, entry in sorted(BOOK.items(), key=lambda item: item[0] != experiment.name):
-        differ = _differ(entry.experiment, experiment)
-        least = len(f"fl.recipe({name})") + sum(len(field) + (1 if _alike(*pair) else length[field])
-                                                for field, pair in differ.items())
-        if least < len(best):   # else there is no need to write it down
-            for deep in (False, True):
-                changes = dict(_changes(entry.experiment, experiment, deep))
-                best = min(best, f"fl.recipe({_plain(name)})" + (_changed(changes) if changes else ""), key=len)
-    return best
+    written = [_with_method(experiment) or _made(experiment)]
+    if (entry := BOOK.get(experiment.name)) and separate(entry.experiment)[1] != Experiment(name=entry.name):
+        for deep in (False, True):
+            changes = dict(_changes(entry.experiment, experiment, deep))
+            written.append(f"fl.recipe({_plain(entry.name)})" + (_changed(changes) if changes else ""))
+    return min(written, key=len)
+
+
+def _with_method(experiment: Any) -> str:
+    """The setting and `method=`, if the method has a name and that gives the same experiment; otherwise ""."""
+    method = experiment.method
+    given = _given(separate(experiment)[1]) | {"method": method}
+    named = {"name": experiment.name} | given
+    for fields in ({name: value for name, value in given.items() if name != "name"}, named):
+        with suppress(BadInput):
+            if type(method) is not FedAvg and Experiment(**fields) == experiment:
+                return _call("fl.Experiment", fields, 0)
+    return ""
 
 
 def _before(experiment) -> list[str]:
@@ -130,16 +141,11 @@ def _described(part: Part) -> str:
 
 
 def _made(spec: Spec, indent: int = 0) -> str:
-    """`_constructor`, cached unless the cache would keep the user's data, models or classes alive."""
-    own = any(is_supplied(part) or not _house(type(part)) for part in _parts(spec))
-    return (_constructor.__wrapped__ if own else _constructor)(spec, indent)
-
-
-@lru_cache(256)   # each recipe is told with the same parts
-def _constructor(spec: Spec, indent: int) -> str:
     """The constructor with the fields that differ from their defaults."""
-    from .experiment import Experiment, usual_partition
+    return _call(("fl." if _house(type(spec)) else "") + type(spec).__name__, _given(spec), indent)
 
+
+def _given(spec: Spec) -> dict[str, Any]:
     cls = type(spec)
     usual = {name: field.get_default(call_default_factory=True) for name, field in cls.model_fields.items()}
     if isinstance(spec, Experiment) and usual_partition(spec.task) != usual["partition"]:
@@ -148,7 +154,7 @@ def _constructor(spec: Spec, indent: int) -> str:
              if name not in usual or getattr(spec, name) != usual[name]}
     if isinstance(spec, Arrays):   # what identifies the data comes first
         given = {name: given[name] for name in ("title", "sha256") if name in given} | given
-    return _call(("fl." if _house(cls) else "") + cls.__name__, _tidy(cls, given), indent)
+    return _tidy(cls, given)
 
 
 def _changes(old: Spec, new: Spec, deep: bool, prefix: str = ""):

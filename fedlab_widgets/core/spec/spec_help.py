@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import inspect
 import textwrap
+from collections.abc import Collection
 
 from pydantic import BaseModel
 from pydantic.fields import FieldInfo
 
 
-def document_fields(cls: type[BaseModel]) -> None:
+def document_fields(cls: type[BaseModel], skip: Collection[str] = ()) -> None:
     """Insert each field's description and default after the first paragraph of a docstring without an Args section."""
-    if not cls.__doc__ or "Args:" in cls.__doc__ or not cls.model_fields:
+    fields = {name: field for name, field in cls.model_fields.items() if name not in skip}
+    if not cls.__doc__ or "Args:" in cls.__doc__ or not fields:
         return
     summary, _, rest = inspect.cleandoc(cls.__doc__).partition("\n\n")
-    arguments = "\n".join(("Args:", *(_argument(name, field) for name, field in cls.model_fields.items())))
+    arguments = "\n".join(("Args:", *(_argument(name, field) for name, field in fields.items())))
     cls.__doc__ = "\n\n".join(filter(None, (summary, arguments, rest)))
 
 

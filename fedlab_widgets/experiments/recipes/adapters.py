@@ -39,7 +39,7 @@ def novels(lr: float) -> dict:
 
 enter(
     "lora", "A frozen language model learns capitals and punctuation through low-rank adapters.", FS_LLM,
-    label="LoRA",
+    label="LoRA", defines="net",
     differences=("The paper is a benchmark package; this is its baseline on a small character-level model, without its "
                  "datasets, dropout, quantisation or offloading."),
     net=Lora(of=AustenTransformer()), probe=AveragingError(), **novels(0.025),
@@ -48,7 +48,7 @@ enter(
 enter(
     "ffa-lora", "LoRA that trains only B: half the bytes, and averaging is exact.",
     "Sun et al., Improving LoRA in Privacy-preserving Federated Learning, ICLR 2024 (arXiv 2403.12313)",
-    label="FFA-LoRA",
+    label="FFA-LoRA", defines="net",
     differences="A is drawn uniformly, as in peft. No differential privacy by default. Written from the abstract.",
     net=Lora(of=AustenTransformer(), freeze_a=True), **novels(0.05),
 )
@@ -56,7 +56,7 @@ enter(
 enter(
     "fedex-lora", "LoRA with exact aggregation: clients also download what averaging A and B separately loses.",
     "Singhal et al., FedEx-LoRA, ACL 2025 (arXiv 2410.09432)",
-    label="FedEx-LoRA",
+    label="FedEx-LoRA", defines="net",
     differences=("The residual is stored as low-rank factors beside the frozen weights instead of being added to them, "
                  "and clients are weighted by their samples."),
     net=ExactLora(of=AustenTransformer()), **novels(0.025),
@@ -64,7 +64,7 @@ enter(
 
 enter(
     "adapters", "A frozen language model learns through small bottleneck layers.", FS_LLM,
-    label="Bottleneck adapters",
+    label="Bottleneck adapters", defines="net",
     differences=("The paper is a benchmark package; this is its baseline on a small character-level model. The "
                  "up-projection starts at zero, and LayerNorm stays frozen."),
     net=Bottleneck(of=AustenTransformer(), layers=("@outputs",)), **novels(0.01),
@@ -73,7 +73,7 @@ enter(
 enter(
     "prompt-tuning", "Clients learn only 8 prompt vectors, 1 kB each. It needs a larger model than this default.",
     FS_LLM,
-    label="Prompt tuning",
+    label="Prompt tuning", defines="net",
     differences=("The paper is a benchmark package; this is its baseline on a small character-level model, which "
                  "ignores any prompt. Set net.of to a Hugging Face model to see a gain."),
     net=SoftPrompt(of=AustenTransformer()), **novels(0.05),
@@ -82,7 +82,7 @@ enter(
 enter(
     "mos", "LoRA whose matrices come from a shared pool of shards: a quarter of its bytes.",
     "Wang et al., MoS (Mixture of Shards), ICLR 2025 (arXiv 2410.00938)",
-    label="MoS", differences="The paper is not federated. Written from summaries of its abstract and code.",
+    label="MoS", defines="net", differences="The paper is not federated. Written from summaries of its abstract and code.",
     net=MixtureOfShards(of=AustenTransformer()), **novels(0.06),
 )
 
@@ -90,7 +90,7 @@ enter(
 enter(
     "mhr", "Clients share four LoRA modules, and each learns its own mixture of them.",
     "Caccia et al., Multi-Head Adapter Routing for Cross-Task Generalization, NeurIPS 2023 (arXiv 2211.03831)",
-    label="MHR",
+    label="MHR", defines="net",
     differences=("The paper's tasks are clients here. The recipe is its multi-task training; personalise=few_shot adds "
                  "the transfer to unseen clients. Written from summaries of its abstract and code."),
     task=Digits(), partition=Rotated(turns=4, of=IID(clients=12)), distribute=KeepLayers(layers=(ROUTING,)),
@@ -101,7 +101,7 @@ enter(
 enter(
     "scalearn", "Clients with 50 samples each learn 8 local scales for four adapters that others trained.",
     "Frohmann et al., ScaLearn, Findings of ACL 2024 (arXiv 2310.01217)",
-    label="ScaLearn",
+    label="ScaLearn", defines="net",
     differences=("The paper's tasks are clients here. Scales start at 1 / S instead of 2 / S, without dropout. Its "
                  "text tasks and AdapterFusion baseline are missing."),
     task=Digits(), partition=Distorted(kinds=1, of=IID(clients=12)), distribute=KeepLayers(),

@@ -16,7 +16,7 @@ enter(
 enter(
     "fedsgd", "One full-batch gradient step per client and round: distributed gradient descent.",
     "McMahan et al., Communication-Efficient Learning of Deep Networks from Decentralized Data, AISTATS 2017",
-    label="FedSGD", differences=SAME,
+    label="FedSGD", defines="local.steps local.batch", differences=SAME,
     local=SGD(lr=0.5, steps=1, batch=None),
 )
 
@@ -31,7 +31,7 @@ enter(
 enter(
     "centralised", "Baseline that pools all data in one place. No model is transmitted.",
     "baseline",
-    label="Centralised training", differences=UNPUBLISHED,
+    label="Centralised training", defines="partition", differences=UNPUBLISHED,
     partition=IID(clients=1),
     distribute=KeepLayers(layers=("*",)),
 )

@@ -27,6 +27,7 @@ class Recipe:
         differences: Where the algorithm departs from the paper.
         label: The published spelling of the method's name.
         scenario: A comparison in which the method matters. The lab's menu features the recipes that have one.
+        defines: The paths of its setting that are part of what it is, as one local step is of FedSGD.
     """
 
     experiment: Experiment
@@ -36,6 +37,7 @@ class Recipe:
     differences: str = ""
     label: str = ""
     scenario: Scenario | None = field(default=None, compare=False, repr=False)
+    defines: str = ""
 
     @property
     def name(self) -> str:
@@ -53,10 +55,11 @@ GROUPS: dict[str, str] = {}   # of the menu, in its order, and when to use each
 
 
 def enter(name: str, says: str, paper: str, tag: str = "", differences: str = "", label: str = "",
-          scenario: Scenario | None = None, **fields: Any) -> Recipe:
+          scenario: Scenario | None = None, defines: str = "", **fields: Any) -> Recipe:
     """Register a recipe. An existing recipe of the same name is replaced and keeps its group."""
     tag = tag or (BOOK[name].tag if name in BOOK else "")
-    BOOK[name] = Recipe(Experiment(name=name, **fields), says, paper, tag, differences, label or name, scenario)
+    BOOK[name] = Recipe(Experiment(name=name, **fields), says, paper, tag, differences, label or name, scenario,
+                        defines)
     return BOOK[name]
 
 

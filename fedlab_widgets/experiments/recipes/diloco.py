@@ -34,7 +34,7 @@ READINGS = (Accuracy(), Writing())
 enter(
     "data-parallel", "Baseline that averages the workers' gradients at every step.",
     "Goyal et al., Accurate, Large Minibatch SGD: Training ImageNet in 1 Hour, arXiv 1706.02677",
-    label="Data-parallel training",
+    label="Data-parallel training", defines="local.steps",
     differences="Adam at the server, without the paper's learning-rate scaling and warm-up.",
     **NOVELS, local=SGD(lr=1.0, steps=1, batch=16), server=Adaptive(lr=3e-3, beta2=0.99, tau=1e-8),
     evaluate=Evaluation(every=60, clients=2, readings=READINGS), rounds=300,

@@ -74,7 +74,7 @@ enter(
 enter(
     "stable-rps", "Every four weights share one parameter: almost 4 times less upload and download.",
     "Desai and Shrivastava, In defense of parameter sharing for model-compression, ICLR 2024 (arXiv 2310.11611)",
-    label="STABLE-RPS",
+    label="STABLE-RPS", defines="net",
     differences="The paper is not federated. The shared array starts from the model's initial weights, folded onto it.",
     scenario=Scenario(
         "At 64 times compression, shared weights beat a narrow model that has more parameters.", "Narrow model",

@@ -20,7 +20,7 @@ enter = partial(
 enter(
     "offsite", "Clients tune the ends of a language model around a compressed emulator of its middle.",
     "Xiao et al., Offsite-Tuning: Transfer Learning without Full Model, 2023 (arXiv 2302.04870)",
-    label="Offsite-Tuning",
+    label="Offsite-Tuning", defines="net",
     differences="The emulator is distilled on hidden states alone, and several clients tune it.",
     net=Offsite(distil=300),
 )
@@ -29,7 +29,7 @@ enter(
     "crash", "Offsite-Tuning in which one block replaces each cluster of similar blocks.",
     "Zhang et al., CRaSh: Clustering, Removing, and Sharing Enhance Fine-tuning without Full Large Language Model, "
     "EMNLP 2023 (arXiv 2310.15477)",
-    label="CRaSh",
+    label="CRaSh", defines="net",
     differences="Several clients tune only the blocks at the ends. The analysis of linear connectivity is missing.",
     net=Offsite(choose="clustered", repeat=True),
 )

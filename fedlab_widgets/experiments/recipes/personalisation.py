@@ -159,7 +159,7 @@ enter(
 enter(
     "fedins", "Instance-adaptive inference: each sample selects a few adapters on a frozen model.",
     "Feng et al., Towards Instance-adaptive Inference for Federated Learning, ICCV 2023 (arXiv 2308.06051)",
-    label="FedIns",
+    label="FedIns", defines="net",
     differences="Chosen adapters are weighted by similarity, and keys do not learn through the paper's pull term.",
     task=Mnist(), partition=Distorted(kinds=3, of=IID(clients=4)),
     net=AdapterPool(of=WarmStart(of=MLP(hidden=(128,)), rows=1000, steps=300), entries=16, chosen=3),

@@ -112,7 +112,7 @@ enter(
 enter(
     "signsgd-majority", "Clients send gradient signs and the majority decides. Tolerates a Byzantine minority.",
     "Bernstein et al., signSGD with Majority Vote is Communication Efficient and Fault Tolerant, ICLR 2019",
-    label="signSGD with majority vote",
+    label="signSGD with majority vote", defines="local.steps",
     differences="The server takes the signs, so updates are transmitted and counted in full unless a codec is set.",
     local=SGD(steps=1, batch=512),
     aggregate=MajoritySign(step=0.01),

@@ -1,0 +1,117 @@
+"""Recipes as methods: what a recipe's name puts on another experiment, and which recipe has a given method."""
+
+from __future__ import annotations
+
+import difflib
+import re
+from functools import cache
+from typing import Any
+
+from ...core.errors import BadInput
+from ..experiment import Experiment
+from ..labels import method_label
+from ..paths import value_at
+from ..recipes import BOOK
+from .algorithm import Algorithm, as_method
+from .swap import METHOD, separate
+
+DEFAULT = Experiment()
+
+
+def recipe_named(text: Any) -> str:
+    """The recipe with this name or published spelling. Raises BadInput unless there is one and it is a method.
+
+    >>> recipe_named("SCAFFOLD"), recipe_named("trimmed mean")
+    ('scaffold', 'trimmed-mean')
+    """
+    known = {_key(method_label(name)): name for name in BOOK} | {_key(name): name for name in BOOK}
+    name = known.get(_key(text)) if isinstance(text, str) else None
+    if name is None:
+        near = [method_label(known[key]) for key in difflib.get_close_matches(_key(str(text)), known, 1)]
+        raise BadInput(f"method = {text!r:.60} is not the name of a recipe; "
+                       + (f"did you mean {near[0]}?" if near else "`fedlab list` names them all"))
+    if not is_method(name):
+        raise BadInput(f"method = {text!r} is a dataset, partition or attack scenario rather than a method; load it "
+                       f'with fl.recipe("{name}"), or use task, partition or attack as the axis of a sweep')
+    return name
+
+
+def is_method(name: str) -> bool:
+    """Whether a recipe defines an algorithm, as opposed to a scenario for FedAvg."""
+    return name in BOOK and BOOK[name].tag != "attacks" and bool(
+        name == DEFAULT.name or _method(name).parts or defining(name))
+
+
+def method_named(text: str) -> Algorithm:
+    """The method of a recipe. Raises BadInput for one that is also defined by its setting, as DP-FedAvg is."""
+    name = recipe_named(text)
+    if paths := defining(name):
+        raise BadInput(f"method = {text!r} would change {', '.join(paths)}, which the setting decides; start from "
+                       f'fl.recipe("{name}"), or set that yourself and use fl.recipe("{name}").method')
+    return _method(name)
+
+
+def recipe_with(method: Algorithm) -> str:
+    """The first recipe with this method, or "". One that needs its setting counts only by its own local training."""
+    return next((name for name in BOOK if _method(name) == method and is_method(name)
+                 and (not defining(name) or "local" in method.parts)), "")
+
+
+def defining(name: str) -> dict[str, Any]:
+    """The values of its setting that make a recipe what it is: its privacy, its network, and those that it declares."""
+    setting = _setting(name)
+    found = {slot: part for slot in ("privatise", "encode", "aggregate", "network")
+             if (part := getattr(setting, slot)) != getattr(DEFAULT, slot)}
+    if setting.local.protected_unit:
+        found["local"] = setting.local
+    return found | {path: value_at(setting, path) for path in BOOK[name].defines.split()}
+
+
+def recipe_changes(e: Experiment, name: str) -> dict[str, Any]:
+    """The changes that put a recipe on an experiment: its name, its method and its `defining` values.
+
+    >>> import fedlab_widgets as fl
+    >>> recipe_changes(fl.Experiment(), "fedsgd")
+    {'name': 'fedsgd', 'method': FedAvg(), 'local.steps': 1, 'local.batch': None}
+    """
+    changes = {"name": name, METHOD: _method(name), **defining(name)}
+    if "net" in changes:   # an adapter, which goes around the experiment's model
+        changes["net"] = changes["net"].model_copy(update={"of": _unadapted(e)})
+    if "partition" in changes and changes["partition"].splits_columns and e.partition.splits_columns:
+        del changes["partition"]
+    return changes
+
+
+def without_recipe(e: Experiment) -> dict[str, Any]:
+    """The changes that take out the `defining` values of the recipe that an experiment is named after."""
+    paths = defining(e.name) if is_method(e.name) else {}
+    changes = {path: value_at(DEFAULT, path) for path in paths}
+    if "local.steps" in changes:
+        changes["local.epochs"] = DEFAULT.local.epochs
+    if "partition" in changes and e.partition.splits_columns:
+        del changes["partition"]   # it names the user's columns
+    return changes | ({"net": _unadapted(e)} if "net" in changes else {})
+
+
+def _unadapted(e: Experiment) -> Any:
+    """The setting's model, without an adapter that a recipe would bring."""
+    net = separate(e)[1].net
+    adapters = {type(_setting(name).net) for name, entry in BOOK.items() if "net" in entry.defines.split()}
+    return net.of if type(net) in adapters else net
+
+
+def _method(name: str) -> Algorithm:
+    return _split(BOOK[name].experiment)[0]
+
+
+def _setting(name: str) -> Experiment:
+    return _split(BOOK[name].experiment)[1]
+
+
+@cache
+def _split(e: Experiment) -> tuple[Algorithm, Experiment]:
+    return as_method(e.method), separate(e)[1]
+
+
+def _key(text: str) -> str:
+    return re.sub(r"[\s_,-]+", "", text.lower())

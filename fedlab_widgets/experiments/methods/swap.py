@@ -1,0 +1,185 @@
+"""The one rule for exchanging methods, which `Experiment.changed`, sweeps, the lab, requests and exported code share.
+
+A swap replaces the whole method and keeps every value of the setting. A value that it cannot keep is a `Problem`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple
+
+from ...core.errors import BadInput
+from ...core.spec.problem import PrivacyProblem, Problem
+from ...core.spec.sharing import in_setting, on_setting, setting_of, shared_fields, without_setting
+from ...parts.method.base import Method
+from ..conflicts import BOUNDED_MEAN
+from ..experiment import Experiment, Unchecked
+from ..labels import table, value_label
+from ..paths import differences, has_path, value_at
+from .algorithm import DEFAULTS, METHOD_SLOTS, SHARED_SLOTS, Algorithm, as_method, combined, is_mean, named
+
+METHOD = "method"
+
+
+class Swap(NamedTuple):
+    """An experiment with another method.
+
+    Attributes:
+        experiment: Its parts need not fit together.
+        lost: One problem for each value of the setting that the method has no place for.
+        rest: The changes that remain to be applied, because their paths lead into the method.
+    """
+
+    experiment: Experiment
+    lost: list[Problem]
+    rest: dict[str, Any]
+
+
+def separate(e: Experiment) -> tuple[dict[str, Any], Experiment]:
+    """The parts of an experiment's method by slot, and its setting: the same experiment with FedAvg, not validated."""
+    parts = {slot: without_setting(getattr(e, slot), _default(e, slot)) for slot in SHARED_SLOTS}
+    plain = {slot: setting_of(getattr(e, slot), _default(e, slot)) for slot in SHARED_SLOTS}
+    if correct := plain["local"].corrections:
+        parts["correct"], plain["local"] = correct, plain["local"].model_copy(update={"correct": ()})  # type: ignore
+    for slot in METHOD_SLOTS:
+        plain[slot] = _kept(e, slot)
+        if getattr(e, slot) != plain[slot]:
+            parts[slot] = getattr(e, slot)
+    return {slot: part for slot, part in parts.items() if part is not None}, e.model_copy(update=plain)
+
+
+def method_of(e: Experiment) -> Any:
+    """What `Experiment.method` returns."""
+    parts = separate(e)[0]
+    if (local := parts.get("local")) and isinstance(local, Method):
+        alone = as_method(local).parts
+        if parts == {slot: part for slot, part in alone.items() if not (_central(e) and is_mean(part))}:
+            return local
+    return named(parts, bounded=_central(e))
+
+
+def swap(e: Experiment, changes: Mapping[str, Any], hold: bool = True) -> Swap:
+    """Replace an experiment's method with that under the key "method", after the changes to the setting.
+
+    Args:
+        e: The experiment.
+        changes: As `Experiment.changed` takes them. A method's parts among them are added to the new method.
+        hold: False for an `fl.Method` that cannot train with the setting's optimiser, which is then lost.
+    """
+    paths = {path: value for path, value in changes.items() if path != METHOD}
+    dotted = {path: value for path, value in paths.items() if "." in path}
+    setting = separate(e)[1]._changed({path: paths[path] for path in paths.keys() - dotted.keys()}, Unchecked)
+    first = {path: value for path, value in dotted.items() if is_setting_path(path) and has_path(setting, path)}
+    new, lost = put_on(setting._changed(first, Unchecked), _method_in(changes, e), hold)
+    rest = {path: value for path, value in dotted.items() if (path not in first or has_path(new, path))
+            and (METHOD in changes or not path.startswith(f"{METHOD}."))}
+    if "name" not in changes and _has_default_name(e) and separate(new)[0] != separate(e)[0]:
+        new = new.model_copy(update={"name": name_for(as_method(new.method))})
+    return Swap(new, [problem for problem in lost if problem.paths[-1] not in rest], rest)
+
+
+def put_on(e: Experiment, method: Algorithm, hold: bool = True) -> tuple[Experiment, list[Problem]]:
+    """An experiment with a method beside any parts that it has already, and the values that are lost."""
+    added, setting = separate(e)
+    parts, clashes = combined(method.parts, added)
+    correct = parts.pop("correct", ())
+    if _central(e) and is_mean(parts.get("aggregate")):
+        del parts["aggregate"]
+    given = {slot: getattr(setting, slot) for slot in SHARED_SLOTS}
+    if correct:
+        given["local"] = given["local"].model_copy(update={"correct": correct})
+    for slot, part in given.items():
+        parts[slot] = on_setting(parts[slot], part, _default(e, slot), hold) if slot in parts else part
+    new = setting._changed(parts, Unchecked)
+    if any(each not in separate(new)[0].get("correct", ()) for each in correct):
+        raise BadInput(f"method = {method.label} has corrections, which local = {new.local.name} cannot apply; "
+                       "remove one of them")
+    lost = [Problem(f"method = {method.label} has its own {slot}, so it cannot keep {slot} = "
+                    f"{value_label(getattr(e, slot))}", "remove one of them", (METHOD, slot)) for slot in clashes]
+    return new, [*lost, *_lost(method, setting, separate(new)[1])]
+
+
+def setting_differences(setting: Experiment, other: Experiment) -> Iterator[tuple[str, Any]]:
+    """(path, value in `other`) of what differs between two settings, but for their names and seeds."""
+    for slot in (slot for slot in Experiment.model_fields if slot not in ("name", "seed")):
+        yield from differences(getattr(setting, slot), getattr(other, slot), slot)
+
+
+def loses_privacy(setting: Experiment, other: Experiment, path: str) -> bool:
+    """Whether the part at a path protects clients in one setting, and not in the other."""
+    def protects(e: Experiment) -> bool:
+        part = getattr(e, slot)
+        return bool(part is not None and (part.protected_unit or slot == "encode" and part.sums))
+
+    slot = path.partition(".")[0]
+    return slot in ("local", "encode", "privatise") and protects(setting) and not protects(other)
+
+
+def replaced(e: Experiment) -> list[str]:
+    """The slots in which a method has its own optimiser, schedule or model, whatever the setting's is."""
+    return [slot for slot in SHARED_SLOTS if not in_setting(part := getattr(e, slot)) and not part.holds_setting
+            and {"lr", "sampler"}.isdisjoint(shared_fields(part))]
+
+
+def is_setting_path(path: str) -> bool:
+    """Whether a dotted path can lead into the setting, and not only into a method."""
+    return path.partition(".")[0] not in (METHOD, *METHOD_SLOTS) and not path.startswith("local.correct")
+
+
+def name_for(method: Algorithm) -> str:
+    """The default name of an experiment with a method: its recipe's, or else its label."""
+    names = {label: name for name, label in table("methods")["methods"].items()}
+    return names.get(method.label) or folder_name(method.label)
+
+
+def folder_name(label: str) -> str:
+    return re.sub(r"\W+", " ", label)[:60].strip(" _") or METHOD
+
+
+def _has_default_name(e: Experiment) -> bool:
+    return e.name in table("methods")["methods"] or e.name == name_for(as_method(e.method))
+
+
+def _method_in(changes: Mapping[str, Any], e: Experiment) -> Algorithm:
+    """The method that the changes name, or the experiment's own with new values for paths such as "method.mu"."""
+    from .recipes import method_named
+
+    if METHOD in changes:
+        value = changes[METHOD]
+        return method_named(value) if isinstance(value, str) else as_method(value)
+    method = e.method
+    values = {path.partition(".")[2]: value for path, value in changes.items() if path.startswith(f"{METHOD}.")}
+    given = {name: value for name, value in method if name in method.model_fields_set}
+    return as_method(type(method)(**given | values))
+
+
+def _lost(method: Algorithm, setting: Experiment, kept: Experiment) -> Iterator[Problem]:
+    for path, now in setting_differences(setting, kept):
+        text = f"method = {method.label} cannot keep {path} = {value_label(value_at(setting, path))}"
+        if loses_privacy(setting, kept, path):
+            yield PrivacyProblem(f"{text}, so it would run without that protection", "choose another method, or "
+                                 f"change {path} first", (METHOD, path), [{path: now}])
+        else:
+            yield Problem(text, f"set {path} to {value_label(now)}, or choose another method", (METHOD, path),
+                          [{path: now}])
+
+
+def _default(e: Experiment, slot: str) -> Any:
+    """What a slot holds where nobody has chosen: a task made from DataLoaders brings their batch size."""
+    if slot == "local" and (batch := getattr(e.task, "batch_size", None)):
+        return DEFAULTS[slot].model_copy(update={"batch": batch})
+    return DEFAULTS[slot]
+
+
+def _central(e: Experiment) -> bool:
+    return e.privatise is not None and e.privatise.central
+
+
+def _kept(e: Experiment, slot: str) -> Any:
+    """What the setting has in a method's slot: FedAvg's part, or the one that its privacy depends on."""
+    if slot == "encode" and e.encode.sums:
+        return e.encode
+    if slot == "aggregate" and _central(e):   # the noise is calibrated to a bound on each client's weight
+        return e.aggregate if is_mean(e.aggregate) else DEFAULTS[slot].model_copy(update=BOUNDED_MEAN)
+    return DEFAULTS[slot]
