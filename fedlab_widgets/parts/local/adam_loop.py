@@ -9,15 +9,17 @@ from pydantic import Field
 from torch import Tensor
 
 from ...core.text import listed
-from ...core.types import Block, Cohort, Interrupted, Memory, Space, Stop, Table, Tamper
+from ...core.types import Cohort, Interrupted, Memory, Stop, Table, Tamper
 from ...core.world import World
 from .base import POLL
 from .batches import batches
 from .corrected import Corrections
-from .lr_schedule import Decay, FinalFactor, Interval, Scheduled, ScheduleName
+from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
+from .optimiser import Optimiser
+from .step_loop import clipped
 
 
-class Adam(Scheduled):
+class Adam(Optimiser):
     """Base class of local training with Adam or AdamW. Subclasses decide what is stored and what is sent."""
 
     decoupled: ClassVar[bool] = True   # whether weight decay shrinks the weights (AdamW) or joins the gradient (Adam)
@@ -35,9 +37,6 @@ class Adam(Scheduled):
     lr_decay: Decay = 0.9
     lr_every: Interval = 10
 
-    def gives(self, world):
-        return Space((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
-
     def steps_of(self, sizes, largest):
         return torch.where(sizes > 0, self.steps, 0)
 
@@ -46,6 +45,22 @@ class Adam(Scheduled):
         zero = torch.zeros(world.layout.total, dtype=world.dtype, device=world.device)
         return Memory({"m": Table(world.clients, zero), "v": Table(world.clients, zero),
                        "age": Table(world.clients, zero[:1])})
+
+    @property
+    def _keeps_state(self):
+        return True
+
+    def _state(self, start, mine):
+        zeros = start.new_zeros(()).expand_as(start)
+        return {name: mine.own.get(name, zero) for name, zero in (("m", zeros), ("v", zeros), ("age", zeros[:, :1]))}
+
+    def _torch(self, weights, **options):
+        settings = {"betas": (self.beta1, self.beta2), "eps": self.eps, "weight_decay": self.weight_decay}
+        return (torch.optim.AdamW if self.decoupled else torch.optim.Adam)(weights, **settings | options)
+
+    def _torch_state(self, world, state):
+        m, v, age = world.layout.views(state["m"][0]), world.layout.views(state["v"][0]), float(state["age"])
+        return {name: {"step": torch.tensor(age), "exp_avg": m[name], "exp_avg_sq": v[name]} for name in m}
 
     def walk(self, world: World, w: Tensor, mine: dict[str, Tensor], cohort: Cohort, keys: Tensor,
              tamper: Tamper | None, stop: Stop, before: Callable[[int, Tensor, Tensor], None] | None = None,
@@ -84,8 +99,7 @@ class Adam(Scheduled):
 
     def step(self, w, g, m, v, age, alive, lr):
         """Take one step in place for the clients where `alive` [C, 1] is 1."""
-        if self.clip is not None:
-            g = g * (self.clip / g.norm(dim=1, keepdim=True).clamp(min=1e-30)).clamp(max=1)
+        g = clipped(g, self.clip)
         if not self.decoupled:
             g = g + self.weight_decay * w
         age += alive
@@ -102,7 +116,7 @@ class Adam(Scheduled):
         count, unit = (self.steps, "step") if self.steps else (self.epochs, "epoch")
         more = [f"weight decay {self.weight_decay:g}"] if self.weight_decay else []
         more += [f"gradients clipped to norm {self.clip:g}"] if self.clip else []
-        more += (part.phrase() for part in getattr(self, "correct", ()))
+        more += (part.phrase() for part in self.corrections)
         return (f"{count} {unit}{'s' * (count != 1)} of Adam{'W' * self.decoupled} on {rows}, with a learning rate of "
                 f"{self.lr:g}{self._schedule_phrase()}"
                 + (f" and {listed(more)}" if more else ""))

@@ -1,7 +1,6 @@
 from dataclasses import replace
 from functools import partial
 
-import torch
 from pydantic import Field
 
 from ...core.spec.part import part, slots
@@ -10,14 +9,13 @@ from ...core.types import Memory
 from ..correct.base import Correct
 from .adam_loop import Adam
 from .batches import step_counts
-from .client_batches import ClientBatches
-from .corrected import Corrected, Corrections
-from .plain_loop import client_by_client, optimise
+from .corrected import Corrections
+from .plain_loop import client_by_client
 from .stacked_loop import optimise_stacked
 
 
 @part
-class AdamW(Corrected, Adam):
+class AdamW(Adam):
     """Train each client with AdamW, keeping its moment estimates between rounds (DiLoCo).
 
     Maps weights [C, P] to trained weights [C, P] and sends their difference. Each client reshuffles its samples every
@@ -52,7 +50,11 @@ class AdamW(Corrected, Adam):
         return step_counts(sizes, self.batch or max(largest, 1), self.epochs, self.steps)
 
     def init(self, world):
-        return Corrected.init(self, world) | (self.moments(world) if self.keep else Memory())
+        return super().init(world) | (self.moments(world) if self.keep else Memory())
+
+    @property
+    def _keeps_state(self):
+        return self.keep
 
     def train(self, world, start, cohort, mine, keys, tamper, stop):
         if "m" not in mine.own:
@@ -69,23 +71,6 @@ class AdamW(Corrected, Adam):
         taken = (moments["age"] - mine.own["age"])[:, 0]
         done = corrections(slice(None)).finish(end, loss, self.rate(cohort.round, world.rounds), taken)
         return replace(done, own=done.own | moments) if self.keep else done
-
-    def _train_plain(self, world, start, cohort, mine, keys, tamper, stop):
-        world = replace(world, buffers=None)   # extra passes of a correction do not update running statistics
-        lr, model = self.rate(cohort.round, world.rounds), world.module(start[0], train=True)
-        weights = {name: p for name, p in model.named_parameters() if p.requires_grad}
-        optimiser = (torch.optim.AdamW if self.decoupled else torch.optim.Adam)(
-            weights.values(), lr, (self.beta1, self.beta2), self.eps, self.weight_decay)
-        m, v, age = (mine.own[name].clone() for name in ("m", "v", "age"))
-        first, second, step = world.layout.views(m[0]), world.layout.views(v[0]), float(age)
-        for name, weight in weights.items():   # the optimiser updates m and v through these views
-            optimiser.state[weight] = {"step": torch.tensor(step), "exp_avg": first[name], "exp_avg_sq": second[name]}
-        data = ClientBatches(world, int(cohort.ids[0]), keys[0], self.batch, tamper, stop)
-        corrections = Corrections(self.correct, world, start, mine)
-        steps = int(self.steps_of(cohort.sizes.clamp(max=data.count * data.batch), world.shards.largest))
-        end, loss, taken = optimise(model, optimiser, data, steps, corrections, self.clip, cohort.told)
-        done = corrections.finish(end, loss, lr, taken)
-        return replace(done, own=done.own | {"m": m, "v": v, "age": age + taken}) if self.keep else done
 
     def train_stacked(self, world, start, cohort, mine, keys, tamper, stop):
         lr, corrections = self.rate(cohort.round, world.rounds), Corrections(self.correct, world, start, mine)

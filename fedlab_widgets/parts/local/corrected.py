@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from torch import Tensor
 
@@ -71,31 +71,28 @@ def effective_steps(steps: Tensor, momentum: float) -> Tensor:
 
 
 class Corrected(Scheduled):
-    """Local training with a field `correct`: passes the server-side hooks on to each correction."""
-
-    if TYPE_CHECKING:
-        correct: tuple[Correct, ...] = ()
+    """Local training that may have a field `correct`: passes the server-side hooks on to each correction."""
 
     def gives(self, world: World) -> Space:
-        extra = [block for correct in self.correct for block in correct.blocks(world)]
+        extra = [block for correct in self.corrections for block in correct.blocks(world)]
         return Space((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)), *extra))
 
     def init(self, world: World) -> Memory:
         memory = Memory()
-        for i, correct in enumerate(self.correct):
+        for i, correct in enumerate(self.corrections):
             memory |= correct.init(world).prefixed(str(i))
         return memory
 
     def stages(self, e: Any) -> Iterable[Stage]:
-        if any(implements(correct, "settle", "fold") for correct in self.correct):
+        if any(implements(correct, "settle", "fold") for correct in self.corrections):
             yield server_stage(self)
 
     def settle(self, world: World, value: dict[str, Tensor], memory: Memory, share: float) -> dict[str, Tensor]:
-        for i, correct in enumerate(self.correct):
+        for i, correct in enumerate(self.corrections):
             value = correct.settle(world, value, memory.under(str(i)), share)
         return value
 
     def fold(self, world: World, value: dict[str, Tensor], memory: Memory, share: float) -> Memory:
-        for i, correct in enumerate(self.correct):
+        for i, correct in enumerate(self.corrections):
             memory |= correct.fold(world, value, memory.under(str(i)), share).prefixed(str(i))
         return memory

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import partial
-from itertools import chain, islice, repeat
+from itertools import chain, islice, repeat, starmap
+from typing import TYPE_CHECKING, Any
 
 import torch
 from torch import Tensor, nn
@@ -13,17 +15,22 @@ from torch.nn.utils.rnn import pad_sequence
 
 from ...core import plain_path
 from ...core.activity import track
+from ...core.errors import BadInput
 from ...core.fast.allocator import reuse_freed_memory
 from ...core.random.rng import seeded
-from ...core.types import Beside, Cohort, Memory, Stop, Tamper, Trained
+from ...core.types import Cohort, Memory, Stop, Tamper, Trained
 from ...core.user_code.user_errors import located
-from ...core.user_code.user_objects import implements, runs_user_code
+from ...core.user_code.user_objects import runs_user_code
 from ...core.world import World, seed_of
 from .base import Local
 from .client_batches import ClientBatches
-from .corrected import Corrections
+from .step_loop import Batch, Training, clipped, descend
+
+if TYPE_CHECKING:
+    from .optimiser import Optimiser
 
 Train = Callable[[World, Tensor, Cohort, Memory, Tensor, Tamper | None, Stop], Trained]
+Backward = Callable[[Batch, list[Tensor]], Tensor]   # sets the gradients of these weights, and returns the loss
 
 
 def train_locally(local: Local, world: World, start: Tensor, cohort: Cohort, state: Memory, keys: Tensor,
@@ -63,67 +70,126 @@ def client_by_client(train: Train, world: World, start: Tensor, cohort: Cohort, 
                    tuple(output for t in each for output in t.outputs))
 
 
-@torch.enable_grad()
-def optimise(model: nn.Module, optimiser: torch.optim.Optimizer, batches: ClientBatches, steps: int,
-             corrections: Corrections, clip: float | None, told: Tensor | None) -> tuple[Tensor, Tensor, Tensor]:
-    """Train one client's module in place.
+class ClientRound(Training):
+    """One client's round on a module: the context of `Optimiser.minimise`, which `finish` turns into a result.
 
     Args:
-        model: The module, in train mode.
-        optimiser: An optimiser of its trainable parameters, in the order of the layout.
-        batches: The client's batches.
-        steps: The number of optimiser steps.
-        corrections: Changes to each gradient.
-        clip: The maximum gradient norm, or None.
-        told: The server's message [1, T] for the fairness parts, or None.
+        model: The client's module, in train mode.
+        optimiser: The optimiser whose `minimise` is called.
+        world: With `others`, the arguments of `Local.train` for this client alone.
 
-    Returns:
-        The flat model [1, P], the mean loss [1] and the number of steps taken [1].
+    Attributes:
+        lr: The round's learning rate.
+        taken: The number of steps so far that trained weights of the model.
     """
-    world, weights = batches.world, optimiser.param_groups[0]["params"]
-    summed, steps = corrections.start.new_zeros(1), steps if batches.count else 0
-    told = summed.new_zeros(1, 0) if told is None else told
-    weighted = any(implements(f, "rows") for f in world.fairness)
-    penalised = any(implements(f, "penalty") for f in world.fairness)
-    backward = (_explicit_backward(world, weights) if world.traced else
-                partial(plain_path.backward, world, world.tuned(model)))
-    for indices, x, y in track(islice(chain.from_iterable(repeat(batches)), steps), "training", steps):
-        share = beside = None
-        if weighted:
-            share = world.sample_weights(summed.new_full((1, len(indices)), 1 / len(indices)), indices[None], told)[0]
-        if penalised:
-            beside = Beside(world.shards.group[indices][None], told)
+
+    def __init__(self, model: nn.Module, optimiser: Optimiser, world: World, start: Tensor, cohort: Cohort,
+                 mine: Memory, *others: Any):
+        # Without buffers, the extra passes of a correction do not update running statistics.
+        super().__init__(optimiser, replace(world, buffers=None), start, cohort, mine, *others)
+        self.model, self.taken, self.spent = model, 0, False   # `spent`: whether DP-SGD has used the round's noise
+        self.weights = {name: weight for name, weight in model.named_parameters() if weight.requires_grad}
+        self.state = {name: rows.clone() for name, rows in optimiser._state(start, mine).items()}
+        self.torch_state: defaultdict[Tensor, Any] = defaultdict(dict, {
+            self.weights[name]: state for name, state in optimiser._torch_state(world, self.state).items()})
+
+    def finish(self, end: Tensor, loss: Tensor) -> Trained:
+        """The result for the flat model `end` [1, P] and the loss [1], with the blocks and state to send and keep."""
+        taken = torch.full_like(loss, self.taken)
+        if self.corrections.parts and not self.taken and not torch.equal(*map(self.world.layout.real.take,
+                                                                              (end, self.start))):
+            raise BadInput("local.correct was not applied, because the model was not trained with the optimiser; "
+                           "train the model itself with self.sgd, or remove the correction")
+        aged = {"age": self.state["age"] + taken} if "age" in self.state else {}   # torch counts for each weight
+        return self.result(end, loss, taken, self.state | aged)
+
+    def train(self, batches: Callable[[Iterator[Batch]], Iterator[Batch]] = iter) -> Trained:
+        """Train on the task's loss. `batches` may wrap the batches, to act between two steps."""
+        world, optimiser, zero = self.world, self.optimiser, self.start.new_zeros(1)
+        data = ClientBatches(world, int(self.cohort.ids[0]), self.keys[0], optimiser.batch, self.tamper, self.stop)
+        sizes = self.cohort.sizes.clamp(max=data.count * data.batch)
+        steps = int(optimiser._steps_taken(world, self.cohort, sizes)) if data.count else 0
+        stepper = optimiser._torch([*self.weights.values()], lr=self.lr)
+        stepper.state = self.torch_state
+        drawn = track(islice(chain.from_iterable(repeat(data)), steps), "training", steps)
+        with torch.enable_grad():
+            losses = descend_tensors(stepper, batches(starmap(self._batch, drawn)), self._backward(), optimiser.clip,
+                                     self)
+        return self.finish(world.flattened(self.model)[None], sum(losses, zero) / max(steps, 1))
+
+    def _batch(self, indices: Tensor, x: Any, y: Any) -> Batch:
+        share = self.world.sample_weights(self._uniform(indices), indices[None], self.told) if self.weighted else None
+        return Batch(x, y, share, self.beside(indices[None]))
+
+    def _uniform(self, samples: Any) -> Tensor:
+        return self.start.new_full((1, len(samples)), 1 / len(samples))
+
+    def _backward(self) -> Backward:
+        """The backward pass of the task's loss, through the traced layers if there are any."""
+        world = self.world
+        if not world.traced:
+            model = world.tuned(self.model)
+            return lambda b, _: plain_path.backward(world, model, b.x, b.y, None if b.share is None else b.share[0],
+                                                    b.beside)
+        layers, flat = world.traced.layers, torch.zeros_like(self.start[0])
+        gradients, values = world.layout.views(flat), {name: w.detach() for name, w in self.weights.items()}
+
+        def backward(batch: Batch, weights: list[Tensor]) -> Tensor:
+            share = self._uniform(batch.y) if batch.share is None else batch.share
+            flat.zero_()
+            for weight, gradient in zip(weights, gradients.values(), strict=True):
+                weight.grad = gradient
+            penalty = batch.beside and partial(world.penalty, batch.y[None], share, batch.beside)
+            return layers.add(values, gradients, batch.x, batch.y, share[0], 1.0, penalty)
+
+        return backward
+
+    def correct(self, g: Tensor, w: Tensor, batch: Batch) -> Tensor:
+        x, y, share = batch[:3]
+        if self.corrections.general and x is not None:   # they expect a leading axis of clients
+            x, y, share = x[None], y[None] if isinstance(y, Tensor) else y, self._uniform(x) if share is None else share
+        return self.corrections.apply(g, w, x, y, share)
+
+
+def descend_tensors(stepper: torch.optim.Optimizer, batches: Iterable[Batch], backward: Backward, clip: float | None,
+                    context: Any) -> list[Tensor]:
+    """Step a torch optimiser on each batch, and return the losses. `context` is a `ClientRound` or None."""
+    weights = [weight for group in stepper.param_groups for weight in group["params"]]
+    trained, losses = set(weights), list[Tensor]()
+    named = {name: weight for name, weight in context.weights.items() if weight in trained} if context else {}
+
+    def gradient(batch: Batch) -> tuple[Tensor | None, Tensor | None]:
         for weight in weights:
             weight.grad = None
-        loss = backward(x, y, share, beside)
-        if corrections.active or clip is not None:
-            share = summed.new_full((len(indices),), 1 / len(indices)) if share is None else share
-            g = corrections.apply(plain_path.flat_gradient(world, model)[None],
-                                  world.layout.flatten(model, world.dtype, world.device)[None],
-                                  x[None], y[None] if isinstance(y, Tensor) else y, share[None])[0]
-            if clip is not None:
-                g = g * (clip / world.layout.real.take(g).norm().clamp(min=1e-30)).clamp(max=1)
-            for weight, grad in zip(weights, world.layout.views(g).values(), strict=True):
-                if corrections.active or weight.grad is not None:
-                    weight.grad = grad
-        optimiser.step()
-        summed += loss
-    return world.flattened(model)[None], summed / max(steps, 1), torch.full_like(summed, steps)
+        losses.append(backward(batch, weights))
+        if not (named and context.corrections.active):
+            return None, None
+        world, model = context.world, context.model
+        return (world.layout.flatten(model, world.dtype, world.device)[None],
+                plain_path.flat_gradient(world, model)[None])
+
+    def update(w: Tensor | None, g: Tensor | None, batch: Batch) -> None:
+        for name, grad in () if g is None else context.world.layout.views(g[0]).items():
+            if name in named:
+                named[name].grad = grad
+        if clip is not None:
+            free = [weight for weight in weights if weight.requires_grad]
+            grads = clipped(packed([torch.zeros_like(t) if t.grad is None else t.grad for t in free]), clip)
+            for weight, grad in zip(free, unpacked(grads, free), strict=True):
+                weight.grad = None if weight.grad is None else grad
+        stepper.step()
+
+    descend(batches, gradient, context and context.correct, update)
+    if named:
+        context.taken += len(losses)
+    return losses
 
 
-def _explicit_backward(world: World, weights: list[Tensor]) -> Callable[..., Tensor]:
-    """A function like `plain_path.backward` that sets the gradients of `weights` from the traced layers."""
-    layers, flat = world.layers, torch.zeros(world.layout.total, dtype=world.dtype, device=world.device)
-    assert layers is not None
-    gradients = world.layout.views(flat)
-    values = dict(zip(gradients, (weight.detach() for weight in weights), strict=True))
+def packed(tensors: Iterable[Tensor]) -> Tensor:
+    """The tensors as one vector."""
+    return torch.cat([tensor.to_dense().flatten() for tensor in tensors])
 
-    def backward(x: Tensor, y: Tensor, share: Tensor | None, beside: Beside | None) -> Tensor:
-        share = flat.new_full((len(y),), 1 / len(y)) if share is None else share
-        flat.zero_()
-        for weight, gradient in zip(weights, gradients.values(), strict=True):
-            weight.grad = gradient
-        return layers.add(values, gradients, x, y, share, 1.0,
-                          None if beside is None else partial(world.penalty, y[None], share[None], beside))
 
-    return backward
+def unpacked(vector: Tensor, like: list[Tensor]) -> list[Tensor]:
+    """The inverse of `packed`."""
+    return [piece.view(t.shape).to(t) for piece, t in zip(vector.split([t.numel() for t in like]), like, strict=True)]

@@ -1,18 +1,25 @@
 """Poisson lots: which rows each client takes in a step, each by a coin of its own, and the gradients of single rows."""
 
+from collections.abc import Iterator
 from dataclasses import replace
+from typing import Any
 
 import torch
 from torch import Tensor
 
+from ...core.activity import track
 from ...core.data.client_data import Shards
 from ...core.data.device_copies import upload
+from ...core.data.lazy_inputs import LazyInputs
 from ...core.data.model_io import map_tensors
 from ...core.fast.batched_mlp import add, back, forward, top
 from ...core.fast.per_sample import HELD, clipped_gradient
 from ...core.fast.stacked_module import StackedModule
 from ...core.random import seeds
+from ...core.types import Interrupted
 from ...core.world import World
+from .base import POLL
+from .step_loop import Batch, Training, clipped
 
 SPREAD = 4      # deviations of a lot's size that one pass through the net holds; what is beyond comes in another pass
 TOGETHER = 8    # rows of a client whose gradients are held at once, of nets that are not written out by hand
@@ -56,6 +63,40 @@ def lots(shards: Shards, ids: Tensor, keys: Tensor, batch: int, width: int) -> t
     there = torch.arange(passes * width) < count[:, None]
     fold = lambda t: t.view(len(ids), passes, width).transpose(0, 1)   # noqa: E731
     return fold(rows), fold(there)
+
+
+def poisson_steps(run: Training, batch: int, total: Tensor) -> Iterator[Batch]:
+    """The steps of clients that take `total` [C] steps, most first, with an expected batch size of `batch`.
+
+    A step's `source` holds its keys [A] and its passes (x, y, there). It has no other samples, so no correction can
+    read them.
+    """
+    world, shards, tamper = run.world, run.world.shards, run.tamper
+    width, alone = wide(min(batch, shards.largest), shards.largest), loads_alone(world)
+    who, keys = torch.arange(len(total), device=world.device), run.keys.cpu()
+
+    def passes(rows: Tensor, there: Tensor) -> Iterator[tuple[Any, Any, Tensor]]:
+        for i, (some, here) in enumerate(zip(upload(rows, world.device), there, strict=True)):
+            x, y = shards.gather(some)
+            if tamper is not None and alone:   # attacks pick their samples by position in the batch
+                copies = slice(None), [0] * (1 + i % width)
+                x, y = (values[:, -1:] for values in tamper(x[copies], y[copies], who))
+            elif tamper is not None:
+                x, y = tamper(x, y, who[:len(some)])
+            yield x, y, here.to(world.dtype)
+
+    for t in track(range(int(total.max())), "training"):
+        if t % POLL == 0 and run.stop():
+            raise Interrupted
+        a = max(int((total > t).sum()), min(2, len(total)))   # two at least: products of one take other kernels
+        step, alive = seeds.fold(keys[:a], t), upload((total[:a] > t).to(world.dtype), world.device)
+        drawn = lots(shards, run.cohort.ids[:a], seeds.fold(step, 0), batch, 1 if alone else width)
+        yield Batch(None, None, clients=slice(a), alive=alive, source=(step, passes(*drawn)))
+
+
+def loads_alone(world: World) -> bool:
+    """Whether each sample is loaded alone: collated together, one could change the others, as padding does."""
+    return world.revision > 0 and isinstance(world.shards.x, LazyInputs)
 
 
 def clipped_sum(world, w: Tensor, x: Tensor, y: Tensor, there: Tensor, clip: float) -> tuple[Tensor, Tensor]:
@@ -114,7 +155,6 @@ def _one_by_one(gradient, together, w, x, y, there, clip):
         C, b = real.shape
         each = w.unsqueeze(1).expand(C, b, -1).reshape(C * b, -1)
         g, loss = gradient(each, *map_tensors(lambda t: t.flatten(0, 1)[:, None], (some, labels, real)))
-        g = g * (clip / g.norm(dim=1, keepdim=True).clamp(min=1e-30)).clamp(max=1)
-        total += g.view(C, b, -1).sum(1)
+        total += clipped(g, clip).view(C, b, -1).sum(1)
         losses += loss.view(C, b).sum(1)
     return total, losses

@@ -9,6 +9,7 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
+from ...core import mixed_precision
 from ...core.activity import track
 from ...core.data.device_copies import upload
 from ...core.data.lazy_inputs import LazyInputs
@@ -17,24 +18,28 @@ from ...core.fast.stacked_module import StackedModule
 from ...core.random import seeds
 from ...core.random.noise import normals
 from ...core.spec.guarantee import Guarantee
-from ...core.spec.part import part
+from ...core.spec.part import OMIT_DEFAULT, part
 from ...core.spec.problem import Problem
 from ...core.spec.scenario import Scenario
-from ...core.types import Block, Interrupted, Space, Trained
+from ...core.types import Interrupted, Trained
 from ..fairness.base import sends_statistics
 from ..privatise.clipping import OUTSIDE
 from ..privatise.worst_client import noise_for_worst, worst_epsilon
 from ..shared_scenarios import DIGITS
 from ..task.preprocessing import pooled_statistics
-from .base import POLL, Local
+from .base import POLL
 from .class_weights import KeepClassWeights
-from .plain_loop import client_by_client
-from .poisson_batches import clipped_sum, clipped_sum_stacked, lots, wide
+from .client_batches import ClientLoader
+from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
+from .optimiser import Optimiser
+from .plain_loop import client_by_client, packed, unpacked
+from .poisson_batches import clipped_sum, clipped_sum_stacked, lots, poisson_steps, wide
 from .stacked_loop import mask_generators
+from .step_loop import clipped
 
 
 @part
-class PrivateSGD(Local):
+class PrivateSGD(Optimiser):
     """Train with DP-SGD on each client: sample-level differential privacy, also against the server.
 
     Maps weights [C, P] to trained weights [C, P]. In each step, every one of client k's n_k samples is included with
@@ -76,9 +81,10 @@ class PrivateSGD(Local):
                                   description="target epsilon that no client exceeds, instead of a noise multiplier")
     delta: float = Field(1e-5, gt=0, lt=1,
                          description="delta of each client's guarantee; keep it well below 1 / its number of samples")
-
-    def gives(self, world):
-        return Space((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
+    schedule: ScheduleName = Field("constant", json_schema_extra=OMIT_DEFAULT)
+    lr_end: FinalFactor = Field(0.0, json_schema_extra=OMIT_DEFAULT)
+    lr_decay: Decay = Field(0.9, json_schema_extra=OMIT_DEFAULT)
+    lr_every: Interval = Field(10, json_schema_extra=OMIT_DEFAULT)
 
     def calibrated(self, sizes: Tensor, rounds: int) -> Self:
         """Return a copy with the noise multiplier that meets the target epsilon for clients of these sizes [N]."""
@@ -93,7 +99,9 @@ class PrivateSGD(Local):
         return self.model_copy(update={"noise_multiplier": noise, "epsilon": None})
 
     def depends_on_rounds(self) -> str:
-        return "" if self.epsilon is None else "its noise is calibrated for the planned number of rounds"
+        if self.epsilon is None:
+            return super().depends_on_rounds()
+        return "its noise is calibrated for the planned number of rounds"
 
     def steps_of(self, sizes, largest):
         per_epoch = (sizes + self.batch - 1) // self.batch
@@ -223,17 +231,43 @@ class PrivateSGD(Local):
                     summed, losses = sum_of(w[:a], x, y, here.to(w.dtype), self.clip)
                 g += summed
                 loss[:a] += losses / size[:a] * alive
-            w[:a].addcmul_(g, (alive / size[:a])[:, None], value=-self.lr)
+            w[:a].addcmul_(g, (alive / size[:a])[:, None], value=-self.rate(cohort.round, world.rounds))
             taken[:a] += alive
         return Trained(w[back], (loss / taken.clamp(min=1))[back])
 
     train_stacked = train
+
+    def _closure_steps(self, loader, loss, epochs, context):
+        accounted = isinstance(loader, ClientLoader) and epochs in (None, self.epochs)
+        if context is None or context.spent or not accounted:
+            raise BadInput("local = private_sgd accounts for its own steps on a client's loader, once per round, so "
+                           "epsilon would not hold; call self.sgd once in `train`, with the loader and without epochs")
+        world, sizes, context.spent = context.world, context.cohort.sizes, True
+        noise = self.calibrated(world.shards.train, world.rounds).noise_multiplier * self.clip
+        size = min(self.batch, int(sizes))
+
+        def backward(batch, weights):
+            (step, passes), weights = batch.source, [weight for weight in weights if weight.requires_grad]
+            g = normals(seeds.fold(step, 1), sum(weight.numel() for weight in weights), context.start)[0].mul_(noise)
+            summed = g.new_zeros(())
+            for x, y in ((x[0, i:i + 1], y[0, i:i + 1]) for x, y, there in passes for i in range(int(there.sum()))):
+                with KeepClassWeights():
+                    value = loss(x, y)
+                # Not by `backward`, which would leave gradients without noise on the tensors that are not trained.
+                g += clipped(packed(mixed_precision.gradients(world, value, weights)), self.clip)
+                summed += value.detach().sum()
+            for weight, grad in zip(weights, unpacked(g / size, weights), strict=True):
+                weight.grad = grad
+            return summed / size
+
+        return poisson_steps(context, self.batch, self.steps_of(sizes, world.shards.largest)), backward, None
 
     def phrase(self):
         return (f"{self.epochs} epoch" if self.epochs else f"{self.steps} step") + "s" * (
             (self.epochs or self.steps) != 1
         ) + (
             f" of DP-SGD (Abadi et al., CCS 2016) on Poisson-sampled batches of expected size {self.batch:,}, with a "
-            f"learning rate of {self.lr:g}, per-sample gradients clipped to norm {self.clip:g}, and "
+            f"learning rate of {self.lr:g}{self._schedule_phrase()}, per-sample gradients clipped to norm "
+            f"{self.clip:g}, and "
         ) + (f"a noise multiplier of {self.noise_multiplier:g}" if self.epsilon is None else
              f"noise calibrated to an epsilon of {self.epsilon:g} for the worst client")

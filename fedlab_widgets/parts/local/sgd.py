@@ -14,16 +14,16 @@ from ...core.types import Memory, Table, Trained
 from ..correct.base import Correct
 from .base import POLL
 from .batches import Steps, batches, step_counts
-from .client_batches import ClientBatches
-from .corrected import Corrected, Corrections
+from .corrected import Corrections
 from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
-from .plain_loop import client_by_client, optimise
+from .optimiser import Optimiser
+from .plain_loop import client_by_client
 from .sgd_loop import Walk
 from .stacked_loop import optimise_stacked
 
 
 @part
-class SGD(Corrected):
+class SGD(Optimiser):
     """Train each client with mini-batch stochastic gradient descent, as in FedAvg.
 
     Maps weights [C, P] to trained weights [C, P] and sends their difference, with any blocks that corrections add. Each
@@ -65,6 +65,10 @@ class SGD(Corrected):
     def keeps_momentum(self):
         return self.keep_momentum and self.momentum > 0
 
+    @property
+    def _keeps_state(self):
+        return self.keeps_momentum
+
     def moot(self, e):
         return super().moot(e) | ({} if self.momentum else {"keep_momentum": False})
 
@@ -93,13 +97,28 @@ class SGD(Corrected):
     def steps_per_poll(self, world):
         return POLL if world.traced else super().steps_per_poll(world)
 
-    def _steps_taken(self, world, cohort, sizes):
-        """The steps [C] of this round: those of `steps_of`, and fewer for stragglers."""
-        total, units = self.steps_of(sizes, world.shards.largest), self.epochs or self.steps
-        if not self.stragglers:
-            return total
+    def _work(self, world, cohort):
+        units = self.epochs or self.steps
         late, done = seeds.uniforms(world.keys("stragglers", cohort.round, cohort.ids), 2, torch.float64).unbind(1)
-        return torch.where(late < self.stragglers, total // units * (1 + (done * (units - 1)).long()), total)
+        return torch.where(late < self.stragglers, 1 + (done * (units - 1)).long(), units)
+
+    def _steps_taken(self, world, cohort, sizes):
+        total = self.steps_of(sizes, world.shards.largest)
+        return total // (self.epochs or self.steps) * self._work(world, cohort) if self.stragglers else total
+
+    @property
+    def _momentum(self):
+        return self.momentum
+
+    def _state(self, start, mine):
+        return {"momentum": mine.own["momentum"]} if self.keeps_momentum and "momentum" in mine.own else {}
+
+    def _torch(self, weights, **options):
+        return torch.optim.SGD(weights, **{"momentum": self.momentum, "weight_decay": self.weight_decay} | options)
+
+    def _torch_state(self, world, state):
+        views = world.layout.views(state["momentum"][0]) if state else {}
+        return {name: {"momentum_buffer": view} for name, view in views.items()}
 
     def train(self, world, start, cohort, mine, keys, tamper, stop):
         if world.plain:
@@ -135,21 +154,6 @@ class SGD(Corrected):
             return done
         return Trained(done.end[back], done.loss[back],
                        *({name: rows[back] for name, rows in named.items()} for named in (done.extras, done.own)))
-
-    def _train_plain(self, world, start, cohort, mine, keys, tamper, stop):
-        world = replace(world, buffers=None)   # extra passes of a correction do not update running statistics
-        lr, model = self.rate(cohort.round, world.rounds), world.module(start[0], train=True)
-        weights = {name: p for name, p in model.named_parameters() if p.requires_grad}
-        optimiser = torch.optim.SGD(weights.values(), lr, self.momentum, weight_decay=self.weight_decay)
-        kept = {"momentum": mine.own["momentum"].clone()} if self.keeps_momentum and "momentum" in mine.own else {}
-        for name, view in world.layout.views(kept["momentum"][0]).items() if kept else ():
-            optimiser.state[weights[name]] = {"momentum_buffer": view}   # the optimiser updates `kept` through it
-        data = ClientBatches(world, int(cohort.ids[0]), keys[0], self.batch, tamper, stop)
-        corrections = Corrections(self.correct, world, start, mine)
-        steps = int(self._steps_taken(world, cohort, cohort.sizes.clamp(max=data.count * data.batch)))
-        end, loss, taken = optimise(model, optimiser, data, steps, corrections, self.clip, cohort.told)
-        done = corrections.finish(end, loss, lr, taken, self.momentum)
-        return replace(done, own=done.own | kept)
 
     def train_stacked(self, world, start, cohort, mine, keys, tamper, stop):
         lr, corrections = self.rate(cohort.round, world.rounds), Corrections(self.correct, world, start, mine)

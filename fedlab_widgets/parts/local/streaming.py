@@ -3,7 +3,6 @@ from __future__ import annotations
 import warnings
 from collections.abc import Iterator
 from dataclasses import replace
-from itertools import count
 from typing import TYPE_CHECKING, Any, ClassVar
 
 import torch
@@ -21,10 +20,8 @@ from ..distribute.changes import Changes
 from ..schedule.lockstep import Lockstep
 from ..schedule.samplers import Full
 from .adam_loop import Adam
-from .client_batches import ClientBatches
-from .corrected import Corrections
 from .fragments import fragment_tensors, layer_names, sent_columns
-from .plain_loop import client_by_client, optimise
+from .plain_loop import ClientRound, client_by_client
 
 if TYPE_CHECKING:
     from ...core.round_state import RoundContext
@@ -153,28 +150,19 @@ class Streaming(Adam):
 
     def _train_plain(self, world, start, cohort, mine, keys, tamper, stop):
         """One client with torch's optimiser on one module, so that a step copies neither weights nor gradients."""
-        model = world.module(mine.own["w"][0], train=True)
-        weights = {name: p for name, p in model.named_parameters() if p.requires_grad}
-        optimiser = torch.optim.AdamW(weights.values(), self.rate(cohort.round, world.rounds),
-                                      (self.beta1, self.beta2), self.eps, self.weight_decay)
-        m, v, age = (mine.own[name].clone() for name in ("m", "v", "age"))
-        first, second, received = (world.layout.views(rows[0]) for rows in (m, v, start))
-        for name, weight in weights.items():   # the optimiser updates m and v through these views
-            optimiser.state[weight] = {"step": torch.tensor(float(age)), "exp_avg": first[name],
-                                       "exp_avg_sq": second[name]}
-        step = count()
+        client = ClientRound(world.module(mine.own["w"][0], train=True), self, world, start, cohort, mine, keys, tamper,
+                             stop)
 
-        def merge(*_):
-            for name in self._names(world, cohort.round - 1) if next(step) == self.overlap else ():
-                weights[name].detach().lerp_(received[name], 1 - self.mix)
+        def merging(batches):
+            for t, batch in enumerate(batches):
+                for name in self._names(world, cohort.round - 1) if t == self.overlap else ():
+                    client.weights[name].detach().lerp_(received[name], 1 - self.mix)
+                yield batch
 
-        merge()
-        optimiser.register_step_post_hook(merge)
-        data = ClientBatches(world, int(cohort.ids[0]), keys[0], self.batch, tamper, stop)
-        w, loss, taken = optimise(model, optimiser, data, self.steps, Corrections((), world, start, mine), self.clip,
-                                  None)
-        w = w if cohort.sizes[0] else start
-        return Trained(w, loss, own={"w": w, "m": m, "v": v, "age": age + taken})
+        received = world.layout.views(start[0])
+        done = client.train(merging)
+        w = done.end if cohort.sizes[0] else start
+        return Trained(w, done.loss, own=done.own | {"w": w})
 
     def views(self, plan, state, cohort):
         """Plot each fragment's drift from the global model and its age."""

@@ -1,0 +1,131 @@
+"""What SGD, Adam, AdamW and DP-SGD have in common."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from itertools import islice
+from typing import TYPE_CHECKING, Any
+
+import torch
+from torch import Tensor, nn
+
+from ...core.errors import BadInput
+from ...core.types import Cohort, Memory, Trained
+from ...core.user_code.user_objects import user_defines
+from ...core.world import World
+from .client_batches import ClientLoader
+from .corrected import Corrected
+from .plain_loop import Backward, ClientRound, descend_tensors
+from .step_loop import Batch
+
+Loss = Callable[[Any, Any], Tensor]
+
+
+class Optimiser(Corrected):
+    """Base class of local training whose steps `step_loop.descend` takes. The defaults are those of plain SGD."""
+
+    if TYPE_CHECKING:
+        epochs: int | None = None
+        steps: int | None = None
+        batch: int | None = None
+        clip: float | None = None
+
+    @property
+    def can_minimise(self) -> bool:
+        """Whether `minimise` takes this optimiser's steps, which it cannot if a subclass has redefined them."""
+        return not user_defines(self, "train", "step", "steps_of")
+
+    def minimise(self, parameters: nn.Module | Iterable[Any], loader: Iterable[Any], loss: Loss,
+                 epochs: int | None = None, *, context: ClientRound | None = None, **options: Any) -> Tensor:
+        """Train tensors in place on a loss of your own, with this optimiser's settings.
+
+        The loss is used as it is, without the sample weights or penalties of fairness parts. DP-SGD calls it on one
+        sample at a time. It needs the client's loader and a context, and may be called once per round.
+
+        Args:
+            parameters: A module, or the tensors to train.
+            loader: A client's loader, or any list of pairs (x, y).
+            loss: `loss(x, y)` returns the mean loss of a batch.
+            epochs: The exact number of passes over the loader, instead of the optimiser's epochs or steps.
+            context: The client's round. It adds the schedule, stragglers and the corrections of its model's weights,
+                and carries momentum and Adam's moments from call to call. Without it, each call starts afresh.
+            **options: Replace arguments of the torch optimiser. An `lr` is not scheduled, and a `momentum` starts
+                from zero.
+
+        Returns:
+            The mean of the steps' losses, or NaN if there was no step.
+
+        Raises:
+            BadInput: If an option is unknown, or the call would invalidate a correction or DP-SGD's epsilon.
+
+        Example:
+            >>> import fedlab_widgets as fl
+            >>> w = torch.zeros(1, requires_grad=True)
+            >>> fl.SGD(lr=0.5, clip=1).minimise([w], [(1, 4)], lambda x, y: (w * x - y).square().sum()), w.item()
+            (tensor(16.), 0.5)
+        """
+        if not self.can_minimise:
+            raise BadInput(f"{type(self).__name__} defines its own steps, so it cannot minimise another loss; use "
+                           "fl.SGD, fl.Adam, fl.AdamW or fl.PrivateSGD")
+        if options and any(c.divides_by_path or c.plain_steps for c in self.corrections):
+            raise BadInput(f"local.correct derives gradients from the optimiser's settings, which {options} would "
+                           "replace; set them on the optimiser instead")
+        groups = [*(parameters.parameters() if isinstance(parameters, nn.Module) else parameters)]
+        try:
+            stepper = self._torch(groups, **{"lr": context.lr if context else self.lr} | options)
+        except TypeError as error:
+            raise BadInput(f"local = {self.name} cannot train these tensors with the options {options}: {error}; pass "
+                           "tensors, and only options of its torch optimiser") from None
+        if context and "momentum" not in options:
+            stepper.state = context.torch_state
+        losses = descend_tensors(stepper, *self._closure_steps(loader, loss, epochs, context), context)
+        return torch.stack(losses).mean() if losses else torch.tensor(torch.nan)
+
+    def _closure_steps(self, loader: Iterable[Any], loss: Loss, epochs: int | None,
+                       context: ClientRound | None) -> tuple[Iterable[Batch], Backward, float | None]:
+        """The batches of `minimise`, its backward pass, and the norm to which a batch's gradient is clipped."""
+        def backward(batch: Batch, weights: list[Tensor]) -> Tensor:
+            value = loss(batch.x, batch.y)
+            if isinstance(loader, ClientLoader):
+                loader.backward(value, weights)
+            else:
+                value.backward()
+            return value.detach()
+
+        work = epochs
+        if work is None:
+            work = int(self._work(context.world, context.cohort)) if context else self.steps or self.epochs or 0
+        batches = (Batch(x, y) for _ in range(work)
+                   for x, y in (loader.pairs() if isinstance(loader, ClientLoader) else loader))
+        return islice(batches, work if epochs is None and self.steps else None), backward, self.clip
+
+    def _train_plain(self, world: World, start: Tensor, *others: Any) -> Trained:
+        return ClientRound(world.module(start[0], train=True), self, world, start, *others).train()
+
+    def _work(self, world: World, cohort: Cohort) -> Tensor:
+        """The epochs or steps [C], whichever the optimiser counts, that clients complete in this round."""
+        return torch.full_like(cohort.sizes, self.steps or self.epochs or 0)
+
+    def _steps_taken(self, world: World, cohort: Cohort, sizes: Tensor) -> Tensor:
+        """The steps [C] of this round, for clients that have `sizes` [C] samples in an epoch."""
+        return self.steps_of(sizes, world.shards.largest)
+
+    @property
+    def _momentum(self) -> float:
+        return 0.0
+
+    @property
+    def _keeps_state(self) -> bool:
+        return False
+
+    def _state(self, start: Tensor, mine: Memory) -> dict[str, Tensor]:
+        """The optimiser's tensors [C, ...] before the first step. They must be copied before they are changed."""
+        return {}
+
+    def _torch(self, weights: list[Any], **options: Any) -> torch.optim.Optimizer:
+        """The torch optimiser that takes the same steps, apart from clipping."""
+        return torch.optim.SGD(weights, **options)
+
+    def _torch_state(self, world: World, state: dict[str, Tensor]) -> dict[str, dict[str, Tensor]]:
+        """That optimiser's state for each named weight, as views that let it update one client's `state`."""
+        return {}
