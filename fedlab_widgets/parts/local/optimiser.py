@@ -122,6 +122,10 @@ class Optimiser(Corrected):
         """The optimiser's tensors [C, ...] before the first step. They must be copied before they are changed."""
         return {}
 
+    def _update(self, w: Tensor, g: Tensor, alive: Any, lr: float, /, **state: Any) -> None:
+        """Clip the gradients g [A, P], and step the weights w and the state in place where `alive` [A, 1] is 1."""
+        w.addcmul_(g, alive, value=-lr)
+
     def _torch(self, weights: list[Any], **options: Any) -> torch.optim.Optimizer:
         """The torch optimiser that takes the same steps, apart from clipping."""
         return torch.optim.SGD(weights, **options)

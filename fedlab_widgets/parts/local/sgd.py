@@ -1,25 +1,24 @@
-from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 
 import torch
 from pydantic import Field
-from torch import Tensor
 
 from ...core.random import seeds
 from ...core.spec.part import part, slots
 from ...core.spec.problem import Problem
 from ...core.text import listed
-from ...core.types import Memory, Table, Trained
+from ...core.types import Memory, Table
 from ..correct.base import Correct
 from .base import POLL
-from .batches import Steps, batches, step_counts
+from .batches import step_counts
 from .corrected import Corrections
 from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
 from .optimiser import Optimiser
 from .plain_loop import client_by_client
-from .sgd_loop import Walk
+from .sgd_loop import SGDRound
 from .stacked_loop import optimise_stacked
+from .step_loop import clipped
 
 
 @part
@@ -120,40 +119,20 @@ class SGD(Optimiser):
         views = world.layout.views(state["momentum"][0]) if state else {}
         return {name: {"momentum_buffer": view} for name, view in views.items()}
 
+    def _update(self, w, g, alive, lr, momentum=None):
+        g = clipped(g, self.clip)
+        if self.weight_decay:
+            g = g + self.weight_decay * w
+        w.addcmul_(g if momentum is None else momentum.mul_(self.momentum).add_(g), alive, value=-lr)
+
     def train(self, world, start, cohort, mine, keys, tamper, stop):
         if world.plain:
             train = self._train_flat if world.traced else self._train_plain
             return client_by_client(train, world, start, cohort, mine, keys, tamper, stop)
         return self._train_flat(world, start, cohort, mine, keys, tamper, stop)
 
-    def _train_flat(self, world, start, cohort, mine, keys, tamper, stop):
-        lr, shards = self.rate(cohort.round, world.rounds), world.shards
-        # A full batch is as wide as the largest client of all, so that shapes, and bits, do not depend on the chunk.
-        batch = min(self.batch or shards.largest, max(shards.largest, 1))
-        total = self._steps_taken(world, cohort, cohort.sizes)
-        order = total.argsort(descending=True, stable=True)   # who rests first stands last: those at work are a prefix
-        who, back = order.to(world.device), order.argsort().to(world.device)
-        mixed = bool((total.diff() > 0).any())                # else nothing moves, and nothing is copied
-        mine = replace(mine, own={name: rows[who] if mixed else rows for name, rows in mine.own.items()})
-        start = start[who] if mixed and start.stride(0) else start
-        corrections = Corrections(self.correct, world, start, mine)
-        told = None if cohort.told is None else cohort.told[who]
-        walk = Walk(self, world, start, corrections, lr, told)
-        lies = None if tamper is None else lambda x, y: tamper(x, y, who[:len(x)])
-        kept = mine.own.get("momentum") if self.keeps_momentum else None
-        pieces = batches(shards, cohort.ids[order], keys.cpu()[order], batch, total[order], world.dtype,
-                         1 if kept is not None and len(total.unique()) > 1 else POLL)
-        if kept is not None:
-            kept = kept.clone()
-            pieces = _keeping_momentum(pieces, walk.speed, kept, total[order].to(world.device))
-        walk.go(pieces, lies, stop)
-        done = corrections.finish(walk.w, walk.loss / walk.taken.clamp(min=1), lr, walk.taken, self.momentum)
-        if kept is not None:
-            done = replace(done, own=done.own | {"momentum": kept})
-        if not mixed:
-            return done
-        return Trained(done.end[back], done.loss[back],
-                       *({name: rows[back] for name, rows in named.items()} for named in (done.extras, done.own)))
+    def _train_flat(self, *arguments):
+        return SGDRound(self, *arguments).train()
 
     def train_stacked(self, world, start, cohort, mine, keys, tamper, stop):
         lr, corrections = self.rate(cohort.round, world.rounds), Corrections(self.correct, world, start, mine)
@@ -185,16 +164,3 @@ class SGD(Optimiser):
             f"{self.lr:g}{fall}"
             + (f", with {listed(more)}" if more else "")
         )
-
-
-def _keeping_momentum(pieces: Iterator[Steps], buffer: Tensor, kept: Tensor, total: Tensor) -> Iterator[Steps]:
-    """Pass the steps on, starting `buffer` [C, P] from `kept` and copying it back after each client's last step.
-
-    A client that has done its `total` [C] steps may still be stepped beside the others, which decays its buffer.
-    """
-    buffer.copy_(kept)
-    done = 0
-    for piece in pieces:
-        yield piece
-        done += len(piece.at_work)
-        kept[total == done] = buffer[total == done]

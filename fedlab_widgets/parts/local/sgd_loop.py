@@ -1,121 +1,104 @@
-"""Local steps of C clients: straight into the weights where net and corrections allow it, else by a gradient."""
+"""Shortcuts of SGD on flat weights: a step that is affine in the gradient goes straight into the weights."""
 
+from __future__ import annotations
+
+from collections.abc import Iterator
 from functools import cached_property, partial
+from typing import Any
 
 import torch
+from torch import Tensor
 
-from ...core.types import Beside, Interrupted
-from ...core.user_code.user_objects import implements
+from .base import POLL
+from .batches import Steps
+from .flat_loop import FlatRound
 from .fused_sgd import by_kernel, dense_kernel, quickest
+from .step_loop import Batch
 
 
-class Walk:
-    """Where C clients stand between two steps: weights w [C, P], steps taken [C] and summed losses [C]."""
+class SGDRound(FlatRound):
+    """Takes the quickest shortcut that the model and the settings allow, and otherwise the steps of `FlatRound`."""
 
-    def __init__(self, sgd, world, start, corrections, lr, told=None):
-        self.sgd, self.world, self.corrections, self.lr = sgd, world, corrections, lr
-        self.told = start.new_zeros(len(start), 0) if told is None else told
-        self.weighing = any(implements(f, "rows") for f in world.fairness)
-        self.penalised = any(implements(f, "penalty") for f in world.fairness)
-        self.w = start.clone(memory_format=torch.contiguous_format)
-        self.taken, self.loss = (start.new_zeros(len(start)) for _ in range(2))
-        self.speed = torch.zeros_like(self.w) if sgd.momentum else None
-        self.general, self.pull, self.push = corrections.general, corrections.pull, corrections.push
-        # Steps that are affine in the gradient of a net written out by hand go straight into the weights.
-        self.fused = world.stack is not None and not (self.general or self.penalised) and sgd.clip is None
-        if self.fused and self.push is not None:   # once, not for every few steps
+    def __init__(self, sgd: Any, *arguments: Any):
+        super().__init__(sgd, *arguments)
+        world, corrections = self.world, self.corrections
+        self.speed, self.counted = self.state.get("momentum"), torch.zeros_like(self.loss)   # for `fused_sgd`
+        self.pull, self.push = corrections.pull + sgd.weight_decay, corrections.push
+        self.affine = not corrections.general and sgd.clip is None
+        self.bare = self.affine and world.stack is None and not (corrections.active or sgd.weight_decay or sgd.momentum)
+        self.fusable = self.affine and self.tamper is None and not self.penalised
+        self.alone = len(self.w) == 1 and world.by_hand
+        if self.fusable and world.stack is not None and self.push is not None:   # once, not for every few steps
             self.push = self.push.contiguous()
-        self.bare = world.stack is None and not (self.general or self.pull or sgd.weight_decay or sgd.momentum) and (
-            self.push is None and sgd.clip is None)   # w <- w - lr g: no row of gradients is needed
 
-    def go(self, pieces, tamper, stop):
-        """The steps of `batches.Steps`, piece by piece. tamper(x, y) is what liars do to the rows of the first A
-        clients. Raises Interrupted when `stop` says so."""
-        by_hand = self.fused and tamper is None
-        alone = len(self.w) == 1 and self.world.by_hand
-        for steps in pieces:
-            if stop():
-                raise Interrupted
-            sizes = steps.share.count_nonzero((1, 2)).tolist() if alone else []
-            if self.weighing:
-                steps = steps._replace(share=self.world.sample_weights(steps.share, steps.rows, self.told))
-            if alone:
-                self._alone(steps, sizes, tamper)
-            elif by_hand:
-                quickest(list(self.world.stack.layers), self.w, self.world.shards.x, self.world.shards.y, *steps,
-                         self.lr, self.pull + self.sgd.weight_decay, self.push, self.speed, self.sgd.momentum,
-                         self.taken, self.loss)
-            else:
-                for rows, share, alive, a in zip(*steps, strict=True):
-                    x, y = self.world.shards.gather(rows[:a])
-                    beside = Beside(self.world.shards.group[rows[:a]], self.told[:a]) if self.penalised else None
-                    self.step(*(tamper(x, y) if tamper else (x, y)), share[:a], alive[:a], beside)
-
-    def _alone(self, steps, sizes, tamper):
-        """The steps of a single client with traced layers. Its batches are not padded: they have `sizes` samples."""
-        world, shards = self.world, self.world.shards
-        stack, affine = world.traced and world.traced.stack, not self.general and self.sgd.clip is None
-        if stack and affine and tamper is None and not self.penalised and (
-                compiled := dense_kernel(stack.layers, self.w, shards.x, shards.y, steps.rows.shape[2])):
-            by_kernel(compiled, stack.layers, self.w, shards.x, shards.y, *steps[:3], self.lr,
-                      self.pull + self.sgd.weight_decay, self.push, self.speed, self.sgd.momentum, self.taken,
-                      self.loss, stack.masks(sizes, steps.rows.shape[2], self.w))
+    def pieces(self, most: int = POLL) -> Iterator[Steps]:
+        if self.speed is None or not self.optimiser._keeps_state or len(self.total.unique()) == 1:
+            yield from super().pieces(most)
             return
-        for rows, share, size in zip(steps.rows[:, 0], steps.share[:, 0], sizes, strict=True):
-            if size < steps.rows.shape[2]:
-                rows, share = rows[:size], share[:size]
-            x, y = shards.batch(rows) if tamper is None else (t[0] for t in tamper(*shards.gather(rows[None])))
-            beside = Beside(shards.group[rows][None], self.told) if self.penalised else None
-            self.loss += (self._affine_step(x, y, share, beside) if affine else
-                          self._row(self.w, x[None], y[None], share[None], steps.alive[0], beside))
-        self.taken += len(sizes)
+        # A client that has finished may still be computed beside the others, which decays its momentum.
+        kept, total = self.speed.clone(), self.total.to(self.w.device)
+        for done, piece in enumerate(super().pieces(1), 1):
+            yield piece
+            kept[total == done] = self.speed[total == done]
+        self.speed.copy_(kept)
 
-    def _affine_step(self, x, y, share, beside):
+    def batches_in(self, steps: Steps) -> Iterator[Batch]:
+        """The batches of the steps that are left to the loop: none, if `fused_sgd` can take them all."""
+        world, shards = self.world, self.world.shards
+        settings = self.lr, self.pull, self.push, self.speed, self.optimiser._momentum, self.counted, self.loss
+        if not self.alone:
+            if self.fusable and world.stack is not None:
+                quickest(list(world.stack.layers), self.w, shards.x, shards.y, steps.rows, self.shares(steps),
+                         steps.alive, steps.at_work, *settings)
+            else:
+                yield from super().batches_in(steps)
+            return
+        sizes, width = steps.share.count_nonzero((1, 2)).tolist(), steps.rows.shape[2]
+        stack = world.traced and world.traced.stack
+        if stack and self.fusable and (compiled := dense_kernel(stack.layers, self.w, shards.x, shards.y, width)):
+            by_kernel(compiled, stack.layers, self.w, shards.x, shards.y, steps.rows, self.shares(steps), steps.alive,
+                      *settings, stack.masks(sizes, width, self.w))
+            return
+        for rows, share, size in zip(steps.rows, self.shares(steps), sizes, strict=True):
+            if size < width:   # a single client's batches need no padding
+                rows, share = rows[:, :size], share[:, :size]
+            yield Batch(*self.load(rows, slice(1)), share, self.beside(rows), alive=steps.alive[0])
+
+    def gradient(self, batch: Batch) -> tuple[Any, Any]:
+        world, (x, y, share, beside, clients, alive, _) = self.world, batch
+        if self.alone and self.affine:
+            self.loss += self._affine_step(x[0], y[0], share[0], beside and partial(world.penalty, y, share, beside))
+            return None, None
+        if not self.bare or world.decoder is not None:
+            return super().gradient(batch)
+        w = self.w[clients]
+        if world.by_hand and beside is None:   # the samples of a client at rest have no weight
+            losses = world.add_gradient(w, w, x, y, share, -self.lr)
+        else:
+            found, losses = world.gradients(w, x, y, share, beside)
+            for name, weight in world.layout.views(w).items():
+                weight.addcmul_(found[name], alive.view(-1, *[1] * (weight.dim() - 1)), value=-self.lr)
+        self.loss[clients].add_(losses * alive)
+        return None, None
+
+    def _affine_step(self, x: Tensor, y: Tensor, share: Tensor, penalty: Any) -> Tensor:
         """One step in which the layers add their gradient to the weights, or to the rest of the step's direction."""
-        penalty = None if beside is None else partial(self.world.penalty, y[None], share[None], beside)
-        (weights, direction, into), pull = self._views, self.pull + self.sgd.weight_decay
+        layers, (weights, direction, into) = self.world.layers, self._views
+        assert layers is not None
         if self.bare:
-            return self.world.layers.add(weights, weights, x, y, share, -self.lr, penalty)
-        direction.mul_(self.sgd.momentum)
-        if pull:
-            direction.add_(self.w, alpha=pull)
+            return layers.add(weights, weights, x, y, share, -self.lr, penalty)
+        direction.mul_(self.optimiser._momentum)
+        if self.pull:
+            direction.add_(self.w, alpha=self.pull)
         if self.push is not None:
             direction.add_(self.push)
-        loss = self.world.layers.add(weights, into, x, y, share, 1.0, penalty)
+        loss = layers.add(weights, into, x, y, share, 1.0, penalty)
         self.w.add_(direction, alpha=-self.lr)
         return loss
 
     @cached_property
-    def _views(self):
+    def _views(self) -> tuple[dict[str, Tensor], Tensor, dict[str, Tensor]]:
         """The single client's named weights, and the direction of its steps, flat and by name."""
-        direction = self.w if self.bare else torch.zeros_like(self.w) if self.speed is None else self.speed
+        direction = self.w if self.bare else self.speed
+        direction = torch.zeros_like(self.w) if direction is None else direction
         return self.world.layout.views(self.w[0]), direction, self.world.layout.views(direction[0])
-
-    def step(self, x, y, share, alive, beside=None):
-        """One step of the first A clients on x [A, B, ...], by the gradient of each."""
-        count = len(x)
-        w = self.w[:count]
-        if self.bare and self.world.by_hand and beside is None:   # rows of a client at rest count for nothing
-            losses = self.world.add_gradient(w, w, x, y, share, -self.lr)
-        elif self.bare and self.world.decoder is None:
-            found, losses = self.world.gradients(w, x, y, share, beside)
-            for name, mine in self.world.layout.views(w).items():
-                mine.addcmul_(found[name], alive.view(-1, *[1] * (mine.dim() - 1)), value=-self.lr)
-        else:
-            losses = self._row(w, x, y, share, alive, beside)
-        self.taken[:count] += alive
-        self.loss[:count] += losses * alive
-
-    def _row(self, w, x, y, share, alive, beside):
-        """A step with the gradient as a row [A, P] in hand, for whatever is done to it; returns the losses."""
-        count = len(x)
-        g, losses = self.world.gradient(w, x, y, share, beside)
-        g = self.corrections.apply(g, w, x, y, share)
-        if self.sgd.clip is not None:
-            g = g * (self.sgd.clip / g.norm(dim=1, keepdim=True).clamp(min=1e-30)).clamp(max=1)
-        if self.sgd.weight_decay:
-            g = g + self.sgd.weight_decay * w
-        if self.speed is not None:
-            g = self.speed[:count].mul_(self.sgd.momentum).add_(g)
-        w.addcmul_(g, alive[:, None], value=-self.lr)
-        return losses

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+import torch
 from torch import Tensor
 
 from ...core.types import Beside, Cohort, Memory, Stop, Tamper, Trained
@@ -66,6 +67,13 @@ class Training:
         self.told = start.new_zeros(len(start), 0) if cohort.told is None else cohort.told
         self.weighted, self.penalised = (any(implements(f, hook) for f in world.fairness)
                                          for hook in ("rows", "penalty"))
+
+    def load(self, indices: Tensor, clients: Any) -> tuple[Any, Any]:
+        """Inputs and targets of the samples [A, B] of the clients at these positions, after any poisoning."""
+        x, y = self.world.shards.gather(indices)
+        if self.tamper is None:
+            return x, y
+        return self.tamper(x, y, torch.arange(len(self.start), device=self.world.device)[clients])
 
     def beside(self, indices: Tensor) -> Beside | None:
         """What fairness penalties need for the samples [A, B] of the first A clients, if there are any penalties."""
