@@ -396,7 +396,8 @@ class Grid:
               on_event: Callable[[Job, Event | None], None], stop: Stop = never) -> None:
         """Train these runs, several at once where that is asked for or pays. A job's `name` is its (names, seed)."""
         jobs = [Job((names, seed), self.folder(names, seed), self.cells[names], seed) for names, seed in runs]
-        Runs(here, on_event, self.executor, self.device, self.workers, stop=stop).train(jobs)
+        with self.reuse.recording(job.name[0] for job in jobs):
+            Runs(here, on_event, self.executor, self.device, self.workers, stop=stop).train(jobs)
 
     def events(self, names: tuple[str, ...], seed: int, stop: Stop = never,
                workers: int | None = None) -> Iterator[Event]:

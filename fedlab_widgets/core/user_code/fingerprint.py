@@ -10,6 +10,7 @@ import sysconfig
 from collections.abc import Iterator
 from enum import Enum
 from functools import cached_property, lru_cache, partial
+from importlib.machinery import ModuleSpec
 from pathlib import PurePath
 from types import BuiltinFunctionType, CellType, CodeType, FunctionType, MethodType, ModuleType, SimpleNamespace
 from typing import Any
@@ -51,12 +52,12 @@ def code_fingerprint(value: Any) -> str:
     return _Hasher(values=False).of(value)
 
 
-def is_user_code(module_name: str | None) -> bool:
-    """Whether a module is a notebook, script or project file rather than an installed library."""
+def is_user_code(module_name: str | None, spec: ModuleSpec | None = None) -> bool:
+    """Whether a module is a notebook, script or project file. `spec` locates one that has not been imported."""
     name = module_name or "__main__"
     if name.partition(".")[0] in (PACKAGE, "torch", *sys.builtin_module_names):
         return False
-    file = getattr(sys.modules.get(name), "__file__", None) or ""
+    file = getattr(sys.modules.get(name), "__file__", spec and spec.origin) or ""
     return name == "__main__" or not (file.startswith(STDLIB) or re.search(r"(site|dist)-packages", file))
 
 

@@ -24,7 +24,7 @@ ADVICE = ("It is not reset between runs, saved in checkpoints or counted in byte
 
 
 class Variable(NamedTuple):
-    key: tuple[int, Any]   # the same for all code that uses the variable
+    key: tuple[Any, Any]   # the same for all code that uses the variable
     description: str
     value: Any
     assignable: bool = True   # false if only other code, such as another cell, can bind the name to a new object

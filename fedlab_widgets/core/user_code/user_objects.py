@@ -111,6 +111,11 @@ class UserObject(Part):
     def value(self) -> Any:
         return self.require()
 
+    @property
+    def captured(self) -> Any:
+        """The object from which a sweep follows references, to notice edits."""
+        return self.value
+
     def refreshed(self) -> Self:
         """The part for the object as it is now, after any edits."""
         source = self._link.source if self.has_source else self.value

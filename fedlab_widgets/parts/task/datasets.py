@@ -50,6 +50,10 @@ class Datasets(UserObject, Supervised):
         """The number of workers is not a field: it changes no result, so a run may resume with another."""
         return super().batching._replace(workers=self.value.source.workers if self.available else 0)
 
+    @property
+    def captured(self) -> str:
+        return self.sha256   # of the samples themselves, whatever code and values made them
+
     def load(self) -> Data:
         contents: Contents = self.value
         train, test = (mask.nonzero()[:, 0] for mask in contents.split(self.test_share, self.disjoint_test))

@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
+import hashlib
 import itertools
 import json
-from collections.abc import Collection, Mapping
-from contextlib import suppress
+import threading
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from ...core.errors import BadInput
+from pydantic import BaseModel
+
+from ...core.errors import BadInput, DiskProblem
 from ...core.events import Started
-from ...core.spec.part import parts_in
-from ...core.user_code.user_objects import code_versions, map_objects, runs_user_code
+from ...core.files import write_whole
+from ...core.text import listed
+from ...core.user_code.captured_values import CONSTANT, Value, captured_values
+from ...core.user_code.user_objects import code_versions, map_objects
 from ...experiments.experiment import Experiment
 from ...experiments.supplied import settings_of
 from ...parts.task.arrays import Arrays, same_data
@@ -21,7 +27,17 @@ from .run_folder import SPEC
 DERIVED = ("split", "used", "integer_inputs", "float_labels", "column_labels", "width")   # from the data, since 0.4
 READ = ("sha256", "shape", "labels", "groups", "clients", "favourable", "appended", "target_mean", "target_std",
         "made_by")   # depend on how the data were read
+VALUES = "values.json"   # beside the runs of a combination
 Names = tuple[str, ...]
+_BEFORE: dict[tuple[str, str, int], str] = {}   # the digest before training, of each value that training has changed
+
+
+class Record(BaseModel):
+    """What a combination's code could reach before its first run. Names are hashed too, as keys may be data."""
+
+    digests: dict[str, str] = {}
+    changing: set[str] = set()   # those that change during training, such as logs and counters
+    late: bool = False           # whether some runs are older than the record
 
 
 class Reuse:
@@ -41,13 +57,94 @@ class Reuse:
 
     def __init__(self, cells: Mapping[Names, Experiment], first: Mapping[Names, Path], own: Collection[Names],
                  conditions: Collection[str]):
-        self.folders, self.doubts = dict(first), list[str]()
+        self.folders, self._cells, self._values = dict(first), cells, captured_values(cells)
+        doubts: dict[str, list[str]] = {}
         for names, cell in cells.items():
-            versions = itertools.count(2)
-            while (names in own or runs_user_code(*parts_in(cell))) and any(
-                    _superseded(Run(spec.parent), cell, conditions if names in own else ())
-                    for spec in self.folders[names].glob(f"seed-*/{SPEC}")):
+            versions, values = itertools.count(2), self._values[names]
+            while (names in own or values) and _superseded(
+                    self.folders[names], cell, values, conditions if names in own else ()):
                 self.folders[names] = first[names].with_name(f"{first[names].name}@{next(versions)}")
+            if values and _runs(self.folders[names]) and (unknown := _unknown(self.folders[names], values)):
+                what = listed(unknown if len(unknown) <= 3 else [*unknown[:3], "other values"])
+                doubts.setdefault(what, []).append(" with ".join(names))
+        self.doubts = [f"The stored runs of {listed(rows)} are reused, but the sweep cannot check {what}. If you have "
+                       "edited that since, choose a new folder for out" for what, rows in doubts.items()]
+
+    @contextmanager
+    def recording(self, trained: Iterable[Names]) -> Iterator[None]:
+        """Record the values of these combinations before they train, and afterwards which of them training changed."""
+        records = {names: _record(self.folders[names]) for names in trained if self._values[names]}
+        for names, record in records.items():
+            for name, value in self._values[names].items() if not record.digests else ():
+                record.digests[_key(name)] = _BEFORE.get(_state(name, value), value.digest)
+                record.changing |= {_key(name)} if _state(name, value) in _BEFORE else set()
+            _write(self.folders[names], record)
+        try:
+            yield
+        finally:
+            for names, after in captured_values(self._cells).items() if records else ():
+                _note_changes(self._values[names], after, records.get(names, Record()))
+                if names in records:
+                    _write(self.folders[names], records[names])
+
+
+def _note_changes(before: Mapping[str, Value], after: Mapping[str, Value], record: Record) -> None:
+    # Beside a panel's thread, the user may run cells. What they assign is an edit; other changes are in doubt.
+    alone = threading.current_thread() is threading.main_thread()
+    assigned = {value.variable.key for value in before.values() if value.variable.assignable}
+    for name, old in before.items():
+        if (new := after.get(name, old)).digest != old.digest:
+            if alone:
+                _BEFORE[_state(name, new)] = _BEFORE.get(_state(name, old), old.digest)
+            if alone or old.variable.key in assigned or old.variable.value is new.variable.value:
+                record.changing.add(_key(name))
+            else:
+                record.digests[_key(name)] = "edited during training"
+
+
+def _key(name: str) -> str:
+    return hashlib.sha256(name.encode(errors="replace")).hexdigest()[:16]
+
+
+def _state(name: str, value: Value) -> tuple[str, str, int]:
+    return name, value.digest, id(value.variable.value)
+
+
+def _runs(folder: Path) -> list[Run]:
+    return [Run(spec.parent) for spec in folder.glob(f"seed-*/{SPEC}")]
+
+
+def _record(folder: Path) -> Record:
+    if not _runs(folder):
+        return Record()
+    try:
+        return Record.model_validate_json((folder / VALUES).read_bytes())
+    except (OSError, ValueError):   # an earlier version wrote none, and a damaged one says as little
+        return Record(late=True)
+
+
+def _write(folder: Path, record: Record) -> None:
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+        write_whole(folder / VALUES, [record.model_dump_json().encode()])
+    except OSError as error:
+        raise DiskProblem.of(error, folder, "check its permissions, or choose another folder with out=") from None
+
+
+def _differing(record: Record, values: Mapping[str, Value]) -> list[str]:
+    """Values that are new or gone need no check: they change the digest of what holds them."""
+    return [name for name, value in values.items() if (stored := record.digests.get(_key(name), value.digest))
+            != value.digest and not (_key(name) in record.changing and _BEFORE.get(_state(name, value)) == stored)]
+
+
+def _unknown(folder: Path, values: Mapping[str, Value]) -> list[str]:
+    """What may have been edited since the runs in a folder that is reused."""
+    record = _record(folder)
+    found = [f"{name.strip()} (which training modifies)" for name in _differing(record, values)]
+    found += [name.strip() for name, value in values.items() if value.unchecked]
+    found += [f"{each.description} (which was not recorded)" for _, each, _ in values.values()
+              if record.late and (not isinstance(each.value, CONSTANT) or each.key[0] == "import")]
+    return [*dict.fromkeys(found)]
 
 
 def same_settings(stored: Experiment, experiment: Experiment) -> bool:
@@ -55,20 +152,25 @@ def same_settings(stored: Experiment, experiment: Experiment) -> bool:
     return _without_fingerprints(stored) == _without_fingerprints(experiment)
 
 
-def _superseded(run: Run, cell: Experiment, conditions: Collection[str]) -> bool:
-    """Whether a stored run has other code or, if `conditions` are given, another form of the method under them."""
-    try:
-        stored = run.experiment
-    except BadInput:   # its class is gone, or no longer has these fields
-        if conditions:
+def _superseded(folder: Path, cell: Experiment, values: Mapping[str, Value], conditions: Collection[str]) -> bool:
+    """Whether a folder has runs of other code or, if `conditions` are given, of another form of the method."""
+    record = _record(folder)
+    edited = any(_key(name) not in record.changing for name in _differing(record, values))
+    for run in _runs(folder):
+        try:
+            stored = run.experiment
+        except BadInput:   # its class is gone, or no longer has these fields
+            if conditions:
+                return True
+            raise
+        now = cell.changed(seed=stored.seed)
+        if not same_settings(stored, now):
+            return bool(conditions) and all(getattr(stored, slot) == getattr(now, slot) for slot in conditions)
+        codes = (event.settings.get("code", {}) for event in run.events if isinstance(event, Started))
+        # Fingerprints cannot leave out what training changes.
+        if edited or not record.changing and (stored != now or any(code != code_versions(now) for code in codes)):
             return True
-        raise
-    now = cell.changed(seed=stored.seed)
-    if not same_settings(stored, now):
-        return bool(conditions) and all(getattr(stored, slot) == getattr(now, slot) for slot in conditions)
-    code = code_versions(now)
-    return stored != now or any(
-        event.settings.get("code", {}) != code for event in run.events if isinstance(event, Started))
+    return False
 
 
 def with_stored_split(experiment: Experiment, folder: Path) -> Experiment:
