@@ -460,7 +460,7 @@ def sweep(experiment: Experiment, axes: Mapping[str, Any], seeds: int = 3, out: 
             from `device` upwards.
         tune: Candidates by setting, as in `{"local.lr": [0.01, 0.1, 1]}`. Each combination first trains candidates,
             and then uses the one with the best mean validation metric.
-        tune_seeds: The number of runs of each candidate. Their seeds are never among the reported ones.
+        tune_seeds: The number of runs of each candidate, by default 3. Their seeds are never among the reported ones.
 
     Returns:
         A `Sweep`. Its `data` counts each run's warnings in `notes` and says in `reason` why a run failed.

@@ -1,10 +1,12 @@
-"""Tuning inside a sweep: each combination gets the candidate with the best validation metric on a separate seed."""
+"""Tuning inside a sweep: each combination gets the candidate with the best validation metric on separate seeds."""
 
 from __future__ import annotations
 
 import itertools
 import math
+import random
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from numbers import Real
@@ -12,20 +14,24 @@ from typing import TYPE_CHECKING, Any
 
 from ..core.errors import BadInput
 from ..core.text import listed
+from ..core.threads import one_thread
+from ..engine.evaluation import accuracies, measure
+from ..engine.scoring import spread
 from ..experiments.labels import path_label
 from ..runs.report.headline_metric import PERSONAL
-from ..runs.session import ready
+from ..runs.session import ready, reopened
+from ..runs.store.run_folder import RunFolder
 from .sweep_methods import METHOD, lacking
 from .sweep_table import Names
-from .tune import NOT_COVERED, for_trial, require_validation
+from .tune import NOT_COVERED, SEEDS, excludes_clients, for_trial, require_validation, separate_seeds, trial_seeds
 
 if TYPE_CHECKING:
     import pandas as pd
 
     from .sweep import Grid, Sweep
 
-SEED_OFFSET = 1000   # a sweep has at most 1,000 seeds, so this one is never reported
-CANDIDATE, FOLDER, EDGE = "candidate", "tuning", "†"
+CANDIDATE, EDGE = "candidate", "†"
+FOLDER, TRIALS = "tuning", "tuning/trials"   # earlier versions put their trials, with one seed, into FOLDER itself
 TUNABLE = ("net", "schedule", "distribute", "fairness", "local", "personalise", "encode", "privatise", "aggregate",
            "server", METHOD)
 
@@ -73,19 +79,24 @@ class Search:
         grid: Their runs, with the candidate's name as a last axis.
         values: The values of each tuned path, by name.
         candidates: For each cell of `grid`, the names of its values by path. A method has only its own settings.
+        folder: Where they lie inside the sweep's.
+        partly_eligible: The trials in which some clients may not take part.
+        as_earlier: Whether this is a search that an earlier version began.
     """
 
     grid: Grid
     values: Mapping[str, Mapping[str, Any]]
     candidates: Mapping[Names, Mapping[str, str]]
+    folder: str
+    partly_eligible: frozenset[Names]
+    as_earlier: bool
 
     @classmethod
     def of(cls, grid: Grid, tune: Mapping[str, Any] | None, seeds: int | None = None) -> Search | None:
         """The trials for `sweep(tune=, tune_seeds=)`, if any. Raises BadInput for one that cannot run."""
         from .sweep import MOST, _blaming, _current, _named  # which imports this module
 
-        if seeds is not None and (type(seeds) is not int or not 1 <= seeds <= 1000):
-            raise BadInput(f"tune_seeds = {seeds!r} is not allowed: expected an integer from 1 to 1000")
+        numbers = trial_seeds(grid.experiment, SEEDS if seeds is None else seeds)
         if not tune:
             return None
         for path in tune:
@@ -93,37 +104,44 @@ class Search:
                 raise BadInput(f"tune: {path} must be a setting of a method, such as local.lr, and not also an axis")
         values = {path: _named(path, each, grid.experiment, "tune") for path, each in tune.items()}
         without = {path: lacking(grid.cells, path, grid.experiment) for path in tune}
-        cells, candidates, seeds = {}, {}, seeds or 1
-        if (many := seeds * len(grid.cells) * math.prod(map(len, values.values()))) > MOST:
-            raise BadInput(f"axes and tune make {many:,} trials, but the limit is {MOST:,}. Use fewer values")
-        for names, cell in grid.cells.items():
-            paths = [path for path in tune if names not in without[path]]
-            for chosen in itertools.product(*(values[path] for path in paths)) if paths else ():
-                candidate = dict(zip(paths, chosen, strict=True))
+        if (many := len(grid.cells) * math.prod(map(len, values.values()))) > MOST:
+            raise BadInput(f"axes and tune make {many:,} candidates, but the limit is {MOST:,}. Use fewer values")
+        options = {names: [dict(zip(paths, each, strict=True)) for each in itertools.product(*map(values.get, paths))]
+                   for names in grid.cells if (paths := [path for path in tune if names not in without[path]])}
+        begun = any(each.is_dir() and each != grid.path / TRIALS for each in (grid.path / FOLDER).glob("*"))
+        as_earlier, budget = begun and seeds is None, min(map(len, options.values()), default=0)
+        cells, candidates, partly_eligible = {}, {}, set()
+        for names, own in options.items():
+            for candidate in own if as_earlier else evenly(own, budget):
                 trial = (*names, " ".join(map("=".join, candidate.items())))
                 with _blaming(trial):
-                    tried = cell.changed(**{path: values[path][name] for path, name in candidate.items()})
+                    tried = grid.cells[names].changed(**{path: values[path][name] for path, name in candidate.items()})
                     cells[trial], candidates[trial] = _current(for_trial(tried, tried.rounds)), candidate
         for trial, cell in cells.items():
             with _blaming(trial):
-                require_validation(ready(cell, grid.executor, grid.device)[0].world.data)
-        first = grid.seeds[0] + SEED_OFFSET
-        return cls(replace(grid, axes=grid.axes | {CANDIDATE: ()}, seeds=tuple(range(first, first + seeds)),
-                           cells=cells, own=frozenset(trial for trial in cells if trial[:-1] in grid.own)),
-                   values, candidates)
+                plan = ready(cell, grid.executor, grid.device)[0]
+                require_validation(plan.world.data)
+            if excludes_clients(plan):
+                partly_eligible.add(trial)
+                if not begun and len(plan.panel) < (clients := plan.world.clients):   # enough must remain to rank on
+                    wider = math.ceil(len(plan.panel) * clients / len(plan.world.eligible))
+                    cells[trial] = cell.changed(**{"evaluate.clients": min(wider, 100_000)})
+        trials = replace(grid, axes=grid.axes | {CANDIDATE: ()}, seeds=numbers[:1] if as_earlier else numbers,
+                         cells=cells, own=frozenset(trial for trial in cells if trial[:-1] in grid.own))
+        return cls(trials, values, candidates, FOLDER if begun else TRIALS, frozenset(partly_eligible), as_earlier)
 
     def trials(self, grid: Grid) -> Grid:
         """The runs to train first, inside the folder of the sweep `grid`."""
-        return replace(self.grid, path=grid.path / FOLDER)
+        return replace(self.grid, path=grid.path / self.folder)
 
     def applied(self, grid: Grid, rows: list[dict[str, Any]]) -> Grid:
         """The sweep `grid` with the best candidates, given the rows of all runs of `trials`."""
-        best, table = self.results(rows)
+        best, table = self.results(self.trials(grid), rows)
         chosen = {names: self.settings(trial) for names, trial in best.items()}
         values = {path: {names: each.get(path) for names, each in chosen.items()} for path in self.values}
         return replace(grid, cells={names: cell.changed(**chosen.get(names, {})) for names, cell in grid.cells.items()},
                        tuned=Choices(best, values, table, tuple(self.doubts(best))),
-                       notes=(*grid.notes, *self.notes(best, grid.cells))).refreshed()
+                       notes=(*grid.notes, *self.notes(best, grid.cells, table))).refreshed()
 
     def settings(self, trial: Names) -> dict[str, Any]:
         return {path: self.values[path][name] for path, name in self.candidates[trial].items()}
@@ -136,28 +154,48 @@ class Search:
                 return True
         return False
 
-    def results(self, rows: list[dict[str, Any]]) -> tuple[dict[Names, Names], pd.DataFrame]:
+    def _score(self, trials: Grid, row: Mapping[str, Any]) -> float:
+        """A run's mean validation metric over the clients that may take part."""
+        trial = tuple(row[axis] for axis in trials.axes)
+        if trial not in self.partly_eligible or row["status"] != "finished":
+            return row.get(PERSONAL, math.nan)
+        folder = RunFolder.open(trials.folder(trial, row["seed"]))
+        plan, state, _ = reopened(folder, folder.events(), trials.executor, trials.device, here=True,
+                                  experiment=trials.cells[trial].changed(seed=row["seed"]))
+        with one_thread():   # events leave out the clients' values if there are many classes
+            tables = measure(plan, state)
+        values = zip(plan.panel.tolist(), tables.by_client or accuracies(tables.counts.numpy()), strict=True)
+        return spread([value for client, value in values if client in plan.world.eligible])[0]
+
+    def results(self, trials: Grid, rows: list[dict[str, Any]]) -> tuple[dict[Names, Names], pd.DataFrame]:
         """The best trial of each combination that has one, and a table of all trials without their test metrics."""
-        data = self.grid.found(rows).data
-        scores = data.get(PERSONAL, data.seed * math.nan).to_numpy(float).reshape(len(self.candidates), -1).mean(1)
-        data = data[data.seed == self.grid.seeds[0]].reset_index(drop=True)
+        runs = trials.found(rows).data
+        runs["score"] = [self._score(trials, row) for row in runs.to_dict("records")]
+        by_trial = runs.score.astype(float).groupby(runs.index // len(trials.seeds))
+        scores = by_trial.agg(lambda each: each.mean(skipna=False))   # one seed that diverges rules a candidate out
+        # A trial is described by its first failed run, else by its first.
+        data = runs.loc[(runs.status != "finished").groupby(runs.index // len(trials.seeds)).idxmax()].reset_index()
         ranks = {trial: (self.grid.metric.sign * score, not self.at_edge(trial))   # ties go to the inside of the grid
                  for trial, score in zip(self.candidates, scores, strict=True) if math.isfinite(score)}
         best = {trial[:-1]: trial for trial in sorted(ranks, key=ranks.__getitem__)}
         tried = {path: [self.settings(trial).get(path) for trial in self.candidates] for path in self.values}
         return best, data[[*self.grid.axes][:-1]].assign(
-            **tried, validation=scores, chosen=[trial in best.values() for trial in self.candidates],
-            status=data.status, reason=data.reason, folder=f"{FOLDER}/" + data.folder)
+            **tried, validation=scores, validation_std=by_trial.std().where(scores.notna()),
+            chosen=[trial in best.values() for trial in self.candidates],
+            status=data.status, reason=data.reason, folder=f"{self.folder}/" + data.folder)
 
     def doubts(self, best: Mapping[Names, Names]) -> Iterator[str]:
-        """Warnings about combinations for which the grid should be wider."""
+        """Warnings about combinations for which the search should be wider."""
+        if self.as_earlier:
+            yield ("tuning continues as an earlier version began it, with one seed and every combination of "
+                   f"candidates; pass tune_seeds={SEEDS} for several seeds and equal budgets")
         combinations = dict.fromkeys(trial[:-1] for trial in self.candidates)
         if edge := [" with ".join(names) for names in combinations if names in best and self.at_edge(best[names])]:
             yield f"the best value lies at the edge of the grid for {listed(edge)}; add values to tune"
         if failed := [" with ".join(names) for names in combinations if names not in best]:
             yield f"every candidate failed for {listed(failed)}, so its settings are not tuned; see results.trials"
 
-    def notes(self, best: Mapping[Names, Names], cells: Iterable[Names]) -> Iterator[str]:
+    def notes(self, best: Mapping[Names, Names], cells: Iterable[Names], table: pd.DataFrame) -> Iterator[str]:
         """Sentences for the caption, with each method's values in the order of the table's settings."""
         at, rows = [*self.grid.axes].index(METHOD) if METHOD in self.grid.axes else 0, dict[str, list[str]]()
         for names in cells:
@@ -168,11 +206,29 @@ class Search:
         grids = [f"{path_label(self.grid.experiment, path)} in {{{', '.join(map(_short, each))}}}"
                  for path, each in self.values.items()]
         chosen = listed([f"{row} ({', '.join(texts)})" for row, texts in rows.items()])
-        yield f"{listed(grids)}, chosen per setting on validation samples with a separate seed: {chosen}."
+        yield (f"{listed(grids)}, chosen per setting on validation samples with "
+               f"{separate_seeds(len(self.grid.seeds))}: {chosen}.")
+        counts = sorted({*Counter(trial[:-1] for trial in self.candidates).values()})
+        budget = f"Candidates per tuned combination: {' or '.join(map(str, counts))}"
+        if any(math.prod(len(self.values[path]) for path in each) > counts[-1] for each in self.candidates.values()):
+            budget += ", drawn evenly from the grid where a method has more"
+        yield f"{budget}."
+        if math.isfinite(largest := table.validation_std[table.chosen].max()):
+            yield (f"The validation {self.grid.metric.label} of the chosen candidates has a standard deviation of at "
+                   f"most {self.grid.metric.format(largest)} over these seeds.")
         if any(map(self.at_edge, best.values())):
             yield f"{EDGE} marks the edge of the grid."
         if any(cell.privatise is not None or cell.local.protected_unit for cell in self.grid.cells.values()):
             yield NOT_COVERED
+
+
+def evenly(options: list[dict[str, str]], budget: int) -> list[dict[str, str]]:
+    """So many candidates of a grid, in its order, with each value of each setting about equally often."""
+    left, used = random.Random(0).sample(range(len(options)), len(options)), Counter[tuple[str, str]]()
+    for _ in range(budget):
+        left.remove(taken := min(left, key=lambda i: sum(used[item] for item in options[i].items())))
+        used.update(options[taken].items())
+    return [option for i, option in enumerate(options) if i not in left]
 
 
 def _short(name: str) -> str:

@@ -9,19 +9,24 @@ from __future__ import annotations
 import itertools
 import math
 import random
+import statistics
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from html import escape
 from typing import Any, Never
 
+import torch
+
 from ..core.data.client_data import Data
 from ..core.errors import BadInput
 from ..core.events import Evaluated, Failed, RoundEnded, Started
+from ..core.random.seeds import subset
 from ..core.text import listed, size
 from ..core.types import Stop, never
 from ..core.user_code.user_objects import refreshed
 from ..engine.executors import Executor
+from ..engine.plan import Plan
 from ..experiments.experiment import Evaluation, Experiment
 from ..experiments.paths import value_at
 from ..parts.evaluate.accuracy import Accuracy
@@ -29,9 +34,10 @@ from ..runs.keywords import refuse_unknown
 from ..runs.quick_try import cut
 from ..runs.report.headline_metric import headlines_of, personalises
 from ..runs.report.primary_metric import PrimaryMetric
-from ..runs.session import ready, stream
+from ..runs.session import _events, ready
 
 CANDIDATES, ETA, RUNGS = 18, 3, 3
+SEEDS, SEED_OFFSET = 3, 1000   # a sweep has at most 1,000 seeds, so those of trials are never reported
 NOT_COVERED = "Epsilon covers one run, not this search."
 CALLED = {"lr": "learning rate", "epochs": "local epochs", "steps": "local steps", "hidden": "width", "width": "width"}
 
@@ -39,7 +45,8 @@ CALLED = {"lr": "learning rate", "epochs": "local epochs", "steps": "local steps
 @dataclass(frozen=True)
 class Trial:
     """Some settings after some rounds. `held_out` is the mean client's primary metric on its held-out rows, `score`
-    that on the test set, and `accuracy` the test accuracy of a task that has one; NaN where `problem` says why."""
+    that on the test set, and `accuracy` the test accuracy of a task that has one; NaN where `problem` says why. All are
+    means over the seeds, and `held_out_std` is the standard deviation."""
 
     settings: dict[str, Any]
     rounds: int
@@ -49,6 +56,7 @@ class Trial:
     bytes: int = 0
     problem: str = ""
     score: float = math.nan
+    held_out_std: float = math.nan
 
 
 @dataclass(frozen=True, repr=False)
@@ -60,6 +68,7 @@ class Tuning:
     trials: tuple[Trial, ...] = ()
     seconds: float = 0.0
     metric: PrimaryMetric = PrimaryMetric()
+    seeds: int = 1
 
     @property
     def best(self) -> Trial | None:
@@ -94,8 +103,9 @@ class Tuning:
         result = f"personalised {result}" if personal else result
         said = [f"Best of {len(self.trials)} trials in {self.seconds:.0f} s: {found}.",
                 f"After round {best.rounds} {result} {samples} samples{against if self.changes else ''}.",
-                "Settings were selected on the clients' validation samples with one seed, so small differences may be "
-                "due to chance."]
+                f"Settings were selected on the clients' validation samples with {separate_seeds(self.seeds)}.",
+                f"The best one's standard deviation there is {self.metric.format(best.held_out_std)}."
+                if self.seeds > 1 else "Small differences may be due to chance."]
         if best.rounds < cut(self.start).rounds:
             said.append(f"The search ended before it compared all {self.start.rounds} rounds.")
         if self.start.privatise is not None or hasattr(self.start.local, "noise_multiplier"):
@@ -104,9 +114,9 @@ class Tuning:
 
     def rows(self) -> list[list[str]]:
         """The table of trials: a header, then one row per trial."""
-        return [["trial", *map(_called, self.yours), "rounds", "validation", "test", "sent", "note"], *(
+        return [["trial", *map(_called, self.yours), "rounds", "validation", "std", "test", "sent", "note"], *(
             [str(i), *map(_spelled, t.settings.values()), str(t.rounds),
-             *map(self.metric.format, (t.held_out, t.score)), size(t.bytes),
+             *map(self.metric.format, (t.held_out, t.held_out_std, t.score)), size(t.bytes),
              ", ".join(["yours"] * (t.settings == self.yours) + ["failed"] * bool(t.problem))]
             for i, t in enumerate(self.trials, 1))]
 
@@ -134,7 +144,7 @@ class Tuning:
 
 
 def tune(experiment: Experiment, seconds: float = 30.0, executor: Executor | None = None, device: str | None = None,
-         *, fixed: tuple[str, ...] = (), **unknown: Never) -> Tuning:
+         *, fixed: tuple[str, ...] = (), tune_seeds: int = SEEDS, **unknown: Never) -> Tuning:
     """Tune the learning rate, local epochs or steps and model width by successive halving. Nothing is written to disk.
 
     Args:
@@ -142,6 +152,7 @@ def tune(experiment: Experiment, seconds: float = 30.0, executor: Executor | Non
         seconds: The time budget.
         executor: As in `fl.run`, like `device`.
         fixed: Dotted paths that are not tuned, such as `("net",)`.
+        tune_seeds: The number of runs that each trial averages. Their seeds begin at the experiment's plus 1,000.
 
     Returns:
         A `Tuning`: `experiment` has the best settings, and `trials` lists every trial.
@@ -154,12 +165,12 @@ def tune(experiment: Experiment, seconds: float = 30.0, executor: Executor | Non
         >>> fl.run(fl.tune(fl.recipe("fedavg"), seconds=30).experiment)  # doctest: +SKIP
     """
     refuse_unknown(tune, unknown)
-    *_, last = search(experiment, seconds, executor, device, fixed)
+    *_, last = search(experiment, seconds, executor, device, fixed, tune_seeds=tune_seeds)
     return last
 
 
 def search(experiment: Experiment, seconds: float, executor: Executor | None = None, device: str | None = None,
-           fixed: tuple[str, ...] = (), stop: Stop = never) -> Iterator[Tuning]:
+           fixed: tuple[str, ...] = (), stop: Stop = never, tune_seeds: int = SEEDS) -> Iterator[Tuning]:
     """`tune` as it goes: the search before the first try, after each, and at its end."""
     if not isinstance(seconds, (int, float)) or not 0 < seconds <= 86_400:
         raise BadInput(f"seconds = {seconds!r} is not allowed: expected a number above 0 and at most 86400")
@@ -173,10 +184,11 @@ def search(experiment: Experiment, seconds: float, executor: Executor | None = N
 
     data = ready(e, executor, device)[0].world.data
     require_validation(data)
+    seeds = trial_seeds(e, tune_seeds)
     metric = PrimaryMetric.of_task(e.net.own_task or e.task, data)
     del data   # a GPU holds one seed's data at a time
     yours, *others = candidates(e, fixed)
-    yield (found := Tuning(experiment, yours, metric=metric))
+    yield (found := Tuning(experiment, yours, metric=metric, seeds=len(seeds)))
     rungs = sorted({math.ceil(e.rounds / ETA**i) for i in range(RUNGS)})
     for rung, rounds in enumerate(rungs, 1):
         # The last rung has twice the time of another: it alone says what a whole run comes to.
@@ -184,7 +196,7 @@ def search(experiment: Experiment, seconds: float, executor: Executor | None = N
         for place, settings in enumerate([yours, *others]):
             if over() or place > ETA and spent() > until:
                 break
-            if trial := _trial(e, settings, rounds, executor, device, over):
+            if trial := _trial(e, settings, rounds, executor, device, over, seeds):
                 yield (found := replace(found, trials=(*found.trials, trial), seconds=spent()))
         good = [t for t in found.trials if t.rounds == rounds and t.settings != yours and not t.problem]
         good.sort(key=lambda t: -metric.sign * t.held_out)
@@ -233,8 +245,45 @@ def require_validation(data: Data) -> None:
                        "it above 0, for example to 0.2")
 
 
+def trial_seeds(e: Experiment, count: int) -> tuple[int, ...]:
+    if type(count) is not int or not 1 <= count <= 1000:
+        raise BadInput(f"tune_seeds = {count!r} is not allowed: expected an integer from 1 to 1000")
+    return tuple(range(e.seed + SEED_OFFSET, e.seed + SEED_OFFSET + count))
+
+
+def separate_seeds(count: int) -> str:
+    return "a separate seed" if count == 1 else f"{count} separate seeds"
+
+
+def excludes_clients(plan: Plan) -> bool:
+    """Whether some clients with samples of their own may never take part. They are often kept to test on."""
+    return len(plan.world.eligible) < plan.world.clients and not plan.world.data.client_columns
+
+
+def _among_eligible(plan: Plan) -> Plan:
+    if not excludes_clients(plan):
+        return plan
+    world, ids = plan.world, torch.tensor(plan.world.eligible)
+    return replace(plan, panel=ids[subset(world.keys("panel", 0, 0), len(ids), min(len(plan.panel), len(ids)))])
+
+
 def _trial(e: Experiment, settings: dict[str, Any], rounds: int, executor: Executor | None, device: str | None,
-           stop: Stop) -> Trial | None:
+           stop: Stop, seeds: tuple[int, ...]) -> Trial | None:
+    """The mean over the seeds, or the first failure. None if stopped."""
+    runs = []
+    for seed in seeds:
+        run = _one_seed(e.changed(seed=seed), settings, rounds, executor, device, stop)
+        if run is None or run.problem:
+            return run
+        runs.append(run)
+    held_out, score, accuracy, sent = (statistics.fmean(getattr(run, name) for run in runs)
+                                       for name in ("held_out", "score", "accuracy", "bytes"))
+    return replace(runs[0], held_out=held_out, score=score, accuracy=accuracy, bytes=round(sent),
+                   held_out_std=statistics.stdev(run.held_out for run in runs) if len(runs) > 1 else math.nan)
+
+
+def _one_seed(e: Experiment, settings: dict[str, Any], rounds: int, executor: Executor | None, device: str | None,
+              stop: Stop) -> Trial | None:
     """The first rounds of the whole run, so that noise and falling step sizes are the whole run's. None if stopped."""
     trial, read = Trial(settings, rounds), False
 
@@ -242,8 +291,8 @@ def _trial(e: Experiment, settings: dict[str, Any], rounds: int, executor: Execu
         return read or stop()
 
     try:
-        e = for_trial(e.changed(**settings), rounds)
-        for event in stream(e, executor, device, enough):
+        plan, executor = ready(refreshed(for_trial(e.changed(**settings), rounds)), executor, device)
+        for event in _events(_among_eligible(plan), executor, enough):
             if read:
                 continue
             if isinstance(event, Started):

@@ -1,16 +1,21 @@
-"""`fl.sweep(tune=...)` chooses each combination's settings on validation samples, with a seed that is not reported."""
+"""`fl.sweep(tune=...)` chooses each combination's settings on validation samples, with seeds that are not reported."""
 
+import itertools
 import math
+import shutil
+from collections import Counter
 
 import numpy as np
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.studies.sweep_tuning import evenly
 from fedlab_widgets.studies.tune import NOT_COVERED
 
 BASE = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.Dirichlet(clients=3), rounds=2,
                      local=fl.SGD(batch=128), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
 RATES = [0.001, 1, 100]
+CALLS = itertools.count()
 pytestmark = pytest.mark.filterwarnings("ignore:the best value")
 
 
@@ -22,8 +27,9 @@ class Fragile(fl.Method):
             raise ValueError("diverged")
 
 
-def tuned(out, methods=("fedavg",), rates=RATES, base=BASE, **more):
-    return fl.sweep(base, {"method": methods}, seeds=1, out=out, progress=False, tune={"local.lr": rates, **more})
+def tuned(out, methods=("fedavg",), rates=RATES, base=BASE, tune_seeds=1, **more):
+    return fl.sweep(base, {"method": methods}, seeds=1, out=out, progress=False, tune={"local.lr": rates, **more},
+                    tune_seeds=tune_seeds)
 
 
 def test_each_method_and_setting_gets_the_best_candidate_of_an_independent_search(tmp_path):
@@ -32,15 +38,16 @@ def test_each_method_and_setting_gets_the_best_candidate_of_an_independent_searc
     assert set(found.data.seed) == {0, 1} and "accuracy" not in found.trials
     for i, row in enumerate(found.data.to_dict("records")[::2]):
         e = fl.open_run(found.path / row["folder"]).experiment
-        scores = [fl.run(e.changed(seed=1000, **{"local.lr": lr}), tmp_path / f"{i}-{lr}", progress=False)
-                  .history.mean_client.iloc[-1] for lr in RATES]
-        assert found.trials.validation[3 * i:3 * i + 3].tolist() == scores
+        each = np.array([[fl.run(e.changed(seed=seed, **{"local.lr": lr}), tmp_path / f"{i}-{lr}-{seed}", progress=False
+                                 ).history.mean_client.iloc[-1] for seed in (1000, 1001, 1002)] for lr in RATES])
+        scores, trials = each.mean(1), found.trials[3 * i:3 * i + 3]
+        assert np.allclose([trials.validation, trials.validation_std], [scores, each.std(1, ddof=1)], rtol=1e-12)
         assert e.local.lr == row["local.lr"] == RATES[np.argmax(scores)] and e.evaluate == BASE.evaluate
     chosen = found.trials[found.trials.chosen]
     assert chosen["local.lr"].tolist() == found.data["local.lr"][::2].tolist()
     assert fl.open_run(found.path / chosen.folder.iloc[0]).experiment.seed == 1000
     assert all(note in found.summary().caption and note in found.methods_text() for note in found.notes)
-    assert NOT_COVERED not in found.notes
+    assert NOT_COVERED not in found.notes and f"{100 * chosen.validation_std.max():.1f}%" in found.summary().caption
 
 
 def test_the_test_set_has_no_say(tmp_path):
@@ -81,9 +88,75 @@ def test_candidates_may_diverge_or_raise(tmp_path):
     assert found.data.status[0] == "finished" and not found.trials.chosen.any() and "untuned" in found.notes[0]
 
 
-def test_a_method_tries_only_its_own_settings(tmp_path):
+def test_a_method_tries_only_its_own_settings_and_as_many_candidates_as_any_other(tmp_path):
     found = tuned(tmp_path, ["fedavg", Fragile], [0.1, 1], **{"local.mu": [0, 1]})
-    assert found.trials.method.tolist() == ["FedAvg"] * 2 + ["Fragile"] * 4 and math.isnan(found.data["local.mu"][0])
+    assert found.trials.method.tolist() == ["FedAvg"] * 2 + ["Fragile"] * 2 and math.isnan(found.data["local.mu"][0])
+    assert found.trials["local.lr"].tolist() == [0.1, 1] * 2 and set(found.trials["local.mu"][2:]) == {0, 1}
+
+
+@pytest.mark.parametrize("rates, others", [(3, 3), (5, 2), (4, 7), (6, 3)])
+def test_a_sample_of_a_grid_has_every_value_about_equally_often(rates, others):
+    sample = evenly([{"a": str(a), "b": str(b)} for a in range(rates) for b in range(others)], rates)
+    counts = Counter(each["b"] for each in sample)
+    assert [each["a"] for each in sample] == [*map(str, range(rates))]
+    assert len(counts) == min(rates, others) and max(counts.values()) - min(counts.values()) <= 1
+
+
+class Unlucky(fl.Method):
+    def before(self, server):
+        if self.lr == 1 and next(CALLS) == 1:   # in its second seed
+            raise ValueError("diverged")
+
+
+@pytest.mark.filterwarnings("ignore")
+def test_one_seed_that_fails_rules_a_candidate_out(tmp_path):
+    found = tuned(tmp_path, [Unlucky], [0.001, 1], BASE.changed(rounds=1), tune_seeds=2)
+    assert found.trials.status.tolist() == ["finished", "failed"] and found.data["local.lr"][0] == 0.001
+    assert found.trials.folder[1].endswith("seed-1001") and math.isnan(found.trials.validation[1])
+
+
+@pytest.mark.parametrize("seeds", [0, 1001, 2.0, True, "3"])
+def test_the_number_of_seeds_is_checked(tmp_path, seeds):
+    with pytest.raises(fl.BadInput, match="tune_seeds"):
+        tuned(tmp_path, tune_seeds=seeds)
+
+
+def excluding_a_client(flipped, kind):
+    """Three clients, of which 0 never takes part. The inputs of one have the opposite sign."""
+    x, client = np.random.default_rng(0).normal(size=(400, 4)).astype("float32"), np.arange(300) % 3
+    y = {"regression": x[:, 0], "many classes": x[:, 0].argsort().argsort() // 4}.get(kind, (x[:, 0] > 0).astype(int))
+    inputs = np.where((client == flipped)[:, None], -x[:300], x[:300])
+    task = fl.from_arrays(inputs, y[:300], client=client, test=(x[300:], y[300:]))
+    changes = {"personalised": {"personalise": fl.FineTune()}, "few evaluated": {"evaluate.clients": 1}}.get(kind, {})
+    return fl.Experiment(task=task, net=fl.Logistic(), schedule=fl.Lockstep(clients=(1, 2))).changed(
+        rounds=1, **changes)
+
+
+@pytest.mark.long
+@pytest.mark.filterwarnings("ignore:test has labels")
+@pytest.mark.parametrize("kind", ["classes", "many classes", "regression", "personalised", "few evaluated"])
+def test_a_client_that_takes_no_part_has_no_say(tmp_path, kind):
+    def scores(flipped):
+        base = excluding_a_client(flipped, kind)
+        swept = fl.sweep(base, {"rounds": [1]}, 1, tmp_path / str(flipped), tune={"local.lr": [base.local.lr]},
+                         tune_seeds=2)
+        alone = fl.tune(base, 600, fixed=("net", "local.epochs"), tune_seeds=2)
+        found = [swept.trials.validation[0], *(trial.held_out for trial in alone.trials)]
+        assert np.isfinite(found).all() and (kind == "few evaluated" or found[0] == pytest.approx(found[1], rel=1e-12))
+        return found
+
+    assert scores(0) == scores(None) != scores(1)
+
+
+def test_a_search_of_an_earlier_version_continues_as_it_began_unless_seeds_are_given(tmp_path):
+    tuned(tmp_path, rates=[0.1, 1])
+    shutil.move(tmp_path / "tuning/trials/FedAvg", tmp_path / "tuning")
+    written = {path: path.read_bytes() for path in tmp_path.rglob("events.jsonl")}
+    with pytest.warns(match="tune_seeds"):
+        assert tuned(tmp_path, rates=[0.1, 1], tune_seeds=None).trials.validation_std.isna().all()
+    assert written == {path: path.read_bytes() for path in tmp_path.rglob("events.jsonl")}
+    assert tuned(tmp_path, rates=[0.1, 1], tune_seeds=2).trials.validation_std.notna().all()
+    assert len([*tmp_path.glob("tuning/**/events.jsonl")]) == 4
 
 
 def test_the_caption_lists_values_by_method_wherever_its_axis_is(tmp_path):

@@ -46,10 +46,13 @@ def test_a_private_search_says_what_epsilon_leaves_out(pretended):
 
 @pytest.mark.long
 def test_the_figures_are_those_of_a_run(tmp_path):
-    found = fl.tune(BAD.changed(rounds=3), 600, fixed=("net", "local.epochs"))
-    history = fl.run(found.experiment, tmp_path / "run", progress=False).history
+    found = fl.tune(BAD.changed(rounds=3), 600, fixed=("net", "local.epochs"), tune_seeds=2)
+    a, b = (fl.run(found.experiment.changed(seed=seed), tmp_path / str(seed), progress=False).history.iloc[[0, 2]]
+            for seed in (1000, 1001))
     its = [t for t in found.trials if t.settings == found.best.settings]
-    assert [*found.changes] == ["local.lr"] and [t.accuracy for t in its] == [*history.accuracy.iloc[[0, 2]]]
+    assert [*found.changes] == ["local.lr"] and [t.accuracy for t in its] == [*(a.accuracy + b.accuracy) / 2]
+    assert [t.held_out_std for t in its] == pytest.approx([*abs(a.mean_client - b.mean_client) / 2**0.5])
+    assert found.experiment.seed == BAD.seed and found.seeds == 2
     assert found.best.bytes == 3 * 2 * 2 * 4 * (3 * 64 + 65 * 2)   # rounds, clients, ways, bytes, weights of 2-64-2
 
 
@@ -61,7 +64,7 @@ def test_a_try_that_is_stopped_does_not_count():
 
 @pytest.mark.parametrize(("given", "said"), [
     ({"seconds": 0}, "seconds = 0"), ({"seconds": "soon"}, "seconds = 'soon'"), ({"experiment": 3}, "an Experiment"),
-    ({"fixed": ("local", "net")}, "width to tune")])
+    ({"tune_seeds": 0}, "tune_seeds"), ({"fixed": ("local", "net")}, "width to tune")])
 def test_bad_input(given, said):
     with pytest.raises(fl.BadInput, match=said):
         fl.tune(**{"experiment": BAD} | given)
