@@ -1,4 +1,4 @@
-"""Steps of AdamW of C clients side by side, as torch.optim.AdamW takes them: for every part that trains with it."""
+"""The update of Adam and AdamW, as torch.optim takes it, for every part that trains with them."""
 
 import math
 from collections.abc import Callable
@@ -9,11 +9,10 @@ from pydantic import Field
 from torch import Tensor
 
 from ...core.text import listed
-from ...core.types import Cohort, Interrupted, Memory, Stop, Table, Tamper
+from ...core.types import Cohort, Memory, Stop, Table, Tamper
 from ...core.world import World
-from .base import POLL
-from .batches import batches
 from .corrected import Corrections
+from .flat_loop import FlatRound
 from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
 from .optimiser import Optimiser
 from .step_loop import clipped
@@ -73,29 +72,21 @@ class Adam(Optimiser):
         Returns:
             The weights [C, P], the mean losses [C], and the new moments and step counts.
         """
-        shards, lr = world.shards, self.rate(cohort.round, world.rounds)
-        total = self.steps_of(cohort.sizes, shards.largest)
-        order = total.argsort(descending=True, stable=True)   # who has no rows stands last: those at work are a prefix
-        who, back = order.to(world.device), order.argsort().to(world.device)
-        w, m, v, age = (rows[who].contiguous() for rows in (w, *(mine[name] for name in ("m", "v", "age"))))
-        # A full batch is as wide as the largest client of all, so that shapes, and bits, do not depend on the chunk.
-        batch = min(self.batch or shards.largest, max(shards.largest, 1))
-        loss, t, corrections = w.new_zeros(len(w)), 0, correct and correct(who)
-        for steps in batches(shards, cohort.ids[order], keys.cpu()[order], batch, total[order], world.dtype, POLL):
-            if stop():
-                raise Interrupted
-            for rows, share, alive, a in zip(*steps, strict=True):
+        run = FlatRound(self, world, w, cohort, Memory(mine), keys, tamper, stop)
+        if correct is not None:
+            run.corrections = correct(run.who)
+
+        def batches():
+            for t, batch in enumerate(run.batches()):
                 if before is not None:
-                    before(t, w, who)
-                x, y = shards.gather(rows[:a])
-                x, y = (x, y) if tamper is None else tamper(x, y, who[:a])
-                g, losses = world.gradient(w[:a], x, y, share[:a])
-                g = corrections.apply(g, w[:a], x, y, share[:a]) if corrections else g
-                self.step(w[:a], g, m[:a], v[:a], age[:a], alive[:a, None], lr)
-                loss[:a] += losses * alive[:a]
-                t += 1
-        loss /= total[order].clamp(min=1).to(loss)
-        return w[back], loss[back], {"m": m[back], "v": v[back], "age": age[back]}
+                    before(t, run.w, run.who)
+                yield batch
+
+        done, back = run.train(batches()), run.who.argsort()
+        return done.end, done.loss, {name: rows[back] for name, rows in run.state.items()}
+
+    def _update(self, w, g, alive, lr, m, v, age):
+        self.step(w, g, m, v, age, 1 if alive is None else alive, lr)
 
     def step(self, w, g, m, v, age, alive, lr):
         """Take one step in place for the clients where `alive` [C, 1] is 1."""

@@ -10,6 +10,7 @@ from ..correct.base import Correct
 from .adam_loop import Adam
 from .batches import step_counts
 from .corrected import Corrections
+from .flat_loop import FlatRound
 from .plain_loop import client_by_client
 from .stacked_loop import optimise_stacked
 
@@ -30,6 +31,7 @@ class AdamW(Adam):
     """
 
     in_setting = True
+    heeds_fairness = True
     label = "AdamW"
     when = "when workers synchronise rarely, and for transformers"
     alternatives = (("epochs", "steps"),)
@@ -57,20 +59,9 @@ class AdamW(Adam):
         return self.keep
 
     def train(self, world, start, cohort, mine, keys, tamper, stop):
-        if "m" not in mine.own:
-            zeros = start.new_zeros(()).expand_as(start)
-            mine |= Memory({"m": zeros, "v": zeros, "age": zeros[:, :1]})
         if world.plain and type(self).step is Adam.step:   # torch's optimiser would skip an overridden step
             return client_by_client(self._train_plain, world, start, cohort, mine, keys, tamper, stop)
-
-        def corrections(who):
-            return Corrections(self.correct, world, start[who],
-                               replace(mine, own={name: rows[who] for name, rows in mine.own.items() if "." in name}))
-
-        end, loss, moments = self.walk(world, start, mine.own, cohort, keys, tamper, stop, correct=corrections)
-        taken = (moments["age"] - mine.own["age"])[:, 0]
-        done = corrections(slice(None)).finish(end, loss, self.rate(cohort.round, world.rounds), taken)
-        return replace(done, own=done.own | moments) if self.keep else done
+        return FlatRound(self, world, start, cohort, mine, keys, tamper, stop).train()
 
     def train_stacked(self, world, start, cohort, mine, keys, tamper, stop):
         lr, corrections = self.rate(cohort.round, world.rounds), Corrections(self.correct, world, start, mine)

@@ -68,6 +68,7 @@ class Streaming(Adam):
     label = "Streaming DiLoCo"
     when = "with distribute = changes, when bandwidth is low and all workers are always available"
     in_turn = True
+    heeds_fairness = True
     earlier_defaults: ClassVar[dict[str, Any]] = {"nested": False}
 
     fragments: int = Field(3, ge=1, le=1000, description="number of groups of layers; one is transmitted per round")
