@@ -1,5 +1,3 @@
-from dataclasses import replace
-from functools import partial
 
 from pydantic import Field
 
@@ -9,10 +7,9 @@ from ...core.types import Memory
 from ..correct.base import Correct
 from .adam_loop import Adam
 from .batches import step_counts
-from .corrected import Corrections
 from .flat_loop import FlatRound
 from .plain_loop import client_by_client
-from .stacked_loop import optimise_stacked
+from .stacked_loop import StackedRound
 
 
 @part
@@ -64,14 +61,7 @@ class AdamW(Adam):
         return FlatRound(self, world, start, cohort, mine, keys, tamper, stop).train()
 
     def train_stacked(self, world, start, cohort, mine, keys, tamper, stop):
-        lr, corrections = self.rate(cohort.round, world.rounds), Corrections(self.correct, world, start, mine)
-        zeros = start.new_zeros(()).expand_as(start)
-        moments = {name: mine.own.get(name, zero) for name, zero in (("m", zeros), ("v", zeros), ("age", zeros[:, :1]))}
-        end, loss, taken, moments = optimise_stacked(
-            corrections, cohort, keys, tamper, stop, self.batch, partial(self.steps_of, largest=world.shards.largest),
-            partial(self.step, alive=1, lr=lr), moments)
-        done = corrections.finish(end, loss, lr, taken)
-        return replace(done, own=done.own | moments) if self.keep else done
+        return StackedRound(self, world, start, cohort, mine, keys, tamper, stop).train()
 
     def phrase(self):
         moments = "each client kept between rounds" if self.keep else "were reset every round"

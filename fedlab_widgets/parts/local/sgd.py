@@ -1,5 +1,3 @@
-from dataclasses import replace
-from functools import partial
 
 import torch
 from pydantic import Field
@@ -12,12 +10,11 @@ from ...core.types import Memory, Table
 from ..correct.base import Correct
 from .base import POLL
 from .batches import step_counts
-from .corrected import Corrections
 from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
 from .optimiser import Optimiser
 from .plain_loop import client_by_client
 from .sgd_loop import SGDRound
-from .stacked_loop import optimise_stacked
+from .stacked_loop import StackedRound
 from .step_loop import clipped
 
 
@@ -121,6 +118,10 @@ class SGD(Optimiser):
 
     def _update(self, w, g, alive, lr, momentum=None):
         g = clipped(g, self.clip)
+        if alive is None:   # fewer kernel launches, but other rounding
+            g = g.add_(w, alpha=self.weight_decay) if self.weight_decay else g
+            w.sub_(g if momentum is None else torch.add(g, momentum, alpha=self.momentum, out=momentum), alpha=lr)
+            return
         if self.weight_decay:
             g = g + self.weight_decay * w
         w.addcmul_(g if momentum is None else momentum.mul_(self.momentum).add_(g), alive, value=-lr)
@@ -135,20 +136,7 @@ class SGD(Optimiser):
         return SGDRound(self, *arguments).train()
 
     def train_stacked(self, world, start, cohort, mine, keys, tamper, stop):
-        lr, corrections = self.rate(cohort.round, world.rounds), Corrections(self.correct, world, start, mine)
-
-        def update(w, g, momentum=None):
-            if self.clip is not None:
-                g *= (self.clip / g.norm(dim=1, keepdim=True).clamp(min=1e-30)).clamp(max=1)
-            if self.weight_decay:
-                g.add_(w, alpha=self.weight_decay)
-            w.sub_(g if momentum is None else torch.add(g, momentum, alpha=self.momentum, out=momentum), alpha=lr)
-
-        state = {"momentum": mine.own.get("momentum", start.new_zeros(()).expand_as(start))} if self.momentum else {}
-        end, loss, taken, state = optimise_stacked(corrections, cohort, keys, tamper, stop, self.batch,
-                                                   partial(self._steps_taken, world, cohort), update, state)
-        done = corrections.finish(end, loss, lr, taken, self.momentum)
-        return replace(done, own=done.own | state) if self.keeps_momentum else done
+        return StackedRound(self, world, start, cohort, mine, keys, tamper, stop).train()
 
     def phrase(self):
         long = f"{self.epochs} epoch" if self.epochs else f"{self.steps} step"

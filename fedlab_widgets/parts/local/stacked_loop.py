@@ -1,10 +1,11 @@
-"""The steps of `plain_loop.optimise` for several clients at once, on a GPU. See `core.fast.stacked_module`."""
+"""The steps of `plain_loop` for several clients at once, on a GPU. See `core.fast.stacked_module`."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
+from contextlib import contextmanager
 from itertools import count
-from typing import Protocol, runtime_checkable
+from typing import Any, Protocol, runtime_checkable
 
 import torch
 from torch import Tensor
@@ -16,7 +17,9 @@ from ...core.random import noise, seeds
 from ...core.types import Cohort, Interrupted, Memory, Stop, Tamper, Trained
 from ...core.world import World, seed_of
 from .client_batches import ClientBatches
-from .corrected import Corrections
+from .flat_loop import FlatRound
+from .optimiser import Optimiser
+from .step_loop import Batch
 
 
 @runtime_checkable
@@ -33,59 +36,63 @@ def mask_generators(keys: Tensor, device: torch.device) -> list[torch.Generator]
     return [noise.generator_for(device).manual_seed(seed_of(key)) for key in keys.cpu()]
 
 
-def optimise_stacked(corrections: Corrections, cohort: Cohort, keys: Tensor, tamper: Tamper | None, stop: Stop,
-                     batch: int | None, steps_of: Callable[[Tensor], Tensor], update: Callable[..., None],
-                     state: dict[str, Tensor]) -> tuple[Tensor, Tensor, Tensor, dict[str, Tensor]]:
-    """Train C clients from `corrections.start`. `cohort`, `keys`, `tamper` and `stop` are those of `Local.train`.
+class StackedRound(FlatRound):
+    """Batches are not padded, so a step takes any clients whose batches have one size. Corrections must be affine."""
 
-    Args:
-        corrections: Affine changes to each gradient.
-        batch: The batch size, or None for all of a client's samples.
-        steps_of: The numbers of steps [C] for the numbers of samples in an epoch [C].
-        update: `update(w, g, **state)` takes one step in place, for the clients that it is given.
-        state: The optimiser's tensors [C, ...]. They are not modified.
+    def __init__(self, *arguments: Any):
+        super().__init__(*arguments)
+        layout, self.module = self.world.layout, StackedModule(self.world)
+        self.buffers, self.generators = self.module.buffers(self.w), mask_generators(self.keys, self.world.device)
+        self.width = layout.buffers[0].offset if layout.buffers else layout.total   # the optimiser must not see buffers
 
-    Returns:
-        The flat models [C, P], the mean losses [C], the numbers of steps [C] and the optimiser's new state.
-    """
-    world, start, layout = corrections.world, corrections.start, corrections.world.layout
-    data = [ClientBatches(world, int(client), key, batch, None, stop)
-            for client, key in zip(cohort.ids, keys, strict=True)]
-    total = steps_of(cohort.sizes.minimum(torch.tensor([client.count * client.batch for client in data])))
-    order = total.argsort(descending=True, stable=True)   # most steps then involve a prefix, which needs no copy
-    positions, module = upload(order, world.device), StackedModule(world)
-    w, summed, generators = start[positions], start.new_zeros(len(start)), mask_generators(keys[order], world.device)
-    state, buffers = {name: values[positions] for name, values in state.items()}, module.buffers(w)
-    push = None if corrections.push is None else corrections.push.expand_as(start)[positions]
-    width = layout.buffers[0].offset if layout.buffers else layout.total   # the optimiser must not see the buffers
+    def epoch_sizes(self, optimiser: Optimiser, world: World, cohort: Cohort) -> Tensor:
+        counts = [ClientBatches.count_of(world, size, optimiser.batch) for size in cohort.sizes.tolist()]
+        return cohort.sizes.minimum(torch.tensor(counts) * (optimiser.batch or cohort.sizes))
 
-    steps = _steps([data[i] for i in order], total[order].tolist())
-    for clients, indices in track(steps, "training", int(total.max())):
-        if stop():
-            raise Interrupted
-        adjacent = clients[-1] - clients[0] < len(clients)
-        some = slice(clients[0], clients[-1] + 1) if adjacent else upload(torch.tensor(clients), world.device)
-        x, y = world.shards.gather(upload(indices, world.device))
-        if tamper is not None:
-            x, y = tamper(x, y, positions[some])
-        weights, sums = w[some], summed[some]
-        their_buffers, their_state = ({name: t[some] for name, t in named.items()} for named in (buffers, state))
-        g, losses = module.gradient(weights, their_buffers, x, y, [generators[i] for i in clients])
-        if push is not None:
-            g += push[some]
-        if corrections.pull:
-            g.add_(weights, alpha=corrections.pull)
-        update(weights[:, :width], g[:, :width], **{name: values[:, :width] for name, values in their_state.items()})
-        sums += losses
-        if not adjacent:
-            for whole, piece in zip((w, summed, *buffers.values(), *state.values()),
-                                    (weights, sums, *their_buffers.values(), *their_state.values()), strict=True):
-                whole[some] = piece
+    def batches(self) -> Iterator[Batch]:
+        world = self.world
+        data = [ClientBatches(world, int(client), key, self.optimiser.batch, None, self.stop)
+                for client, key in zip(self.cohort.ids, self.keys, strict=True)]
+        for clients, indices in track(_steps(data, self.total.tolist()), "training", int(self.total.max())):
+            if self.stop():
+                raise Interrupted
+            adjacent = clients[-1] - clients[0] < len(clients)   # most steps take a prefix, which needs no copy
+            some = slice(clients[0], clients[-1] + 1) if adjacent else upload(torch.tensor(clients), world.device)
+            yield Batch(*self.load(upload(indices, world.device), some), clients=some,
+                        source=[self.generators[i] for i in clients])
 
-    if layout.buffers:
-        w[:, width:] = torch.cat([buffers[name].reshape(len(w), -1).to(w.dtype) for name in layout.buffer_names], dim=1)
-    back, taken = upload(order.argsort(), world.device), upload(total.to(w.dtype), world.device)
-    return w[back], summed[back] / taken.clamp(min=1), taken, {name: values[back] for name, values in state.items()}
+    def gradient(self, batch: Batch) -> tuple[Any, Any]:
+        w = self.w[batch.clients]
+        with _rows_of(self.buffers, batch.clients) as buffers:
+            g, losses = self.module.gradient(w, buffers, batch.x, batch.y, batch.source)
+        self.loss[batch.clients] += losses
+        return w, g
+
+    def correct(self, g: Tensor, w: Tensor, batch: Batch) -> Tensor:
+        """`Corrections.apply` for any of the clients, and in place, which saves kernel launches."""
+        if self.corrections.push is not None:
+            g += self.corrections.push.expand_as(self.w)[batch.clients]
+        return g.add_(w, alpha=self.corrections.pull) if self.corrections.pull else g
+
+    def update(self, w: Tensor, g: Any, batch: Batch) -> None:
+        with _rows_of(self.state, batch.clients) as state:
+            self.optimiser._update(w[:, :self.width], g[:, :self.width], None, self.lr,
+                                   **{name: rows[:, :self.width] for name, rows in state.items()})
+        if isinstance(batch.clients, Tensor):
+            self.w[batch.clients] = w
+
+    def trained(self) -> Tensor:
+        if names := self.world.layout.buffer_names:
+            self.w[:, self.width:] = torch.cat([self.buffers[n].reshape(len(self.w), -1).to(self.w) for n in names], 1)
+        return self.w
+
+
+@contextmanager
+def _rows_of(named: dict[str, Tensor], clients: slice | Tensor) -> Iterator[dict[str, Tensor]]:
+    """The entries of some clients in tensors [C, ...], to be changed in place."""
+    yield (some := {name: rows[clients] for name, rows in named.items()})
+    for name in named if isinstance(clients, Tensor) else ():   # indexing has made copies
+        named[name][clients] = some[name]
 
 
 def _steps(data: list[ClientBatches], left: list[int]) -> Iterator[tuple[list[int], Tensor]]:
