@@ -18,7 +18,7 @@ class LocalStep(NamedTuple):
 
     `weights` are the current weights [C, P] and `start` those at the beginning of the round. `x` [C, B, ...] and `y`
     [C, B] are the batch, `share` [C, B] is each sample's weight in its client's mean loss (0 for padding), and `state`
-    is the correction's own.
+    is the correction's own. Under DP-SGD, `x`, `y` and `share` are None.
     """
 
     world: World
@@ -47,6 +47,7 @@ class Correct(LegacyCorrect):
     rescales: ClassVar[bool] = False      # whether updates end longer or shorter than their steps
     equal_weights: ClassVar[bool] = False   # whether its server half assumes an unweighted mean
     divides_by_path: ClassVar[bool] = False   # whether it takes update / path as the mean gradient of SGD
+    supports_dp_sgd: ClassVar[bool] = False   # whether it reads no samples; not inherited
     # For older programs, which may read these flags.
     hook_flags = {"step_gradient": {"linear": False}, "grad": {"linear": False},
                   "batch": {"linear": False, "sees_rows": True}}

@@ -30,6 +30,7 @@ class ControlVariate(Correct):
 
     label = "Control variates (SCAFFOLD)"
     tag = "clients remember"
+    supports_dp_sgd = True
     divides_by_path = True
 
     weighted: bool = Field(False, description="weight the control variates like the updates instead of equally")

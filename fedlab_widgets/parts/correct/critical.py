@@ -32,6 +32,7 @@ class Critical(Correct):
 
     label = "Critical parameters (FedCAC)"
     tag = "models of their own"
+    supports_dp_sgd = True
 
     tau: float = Field(0.5, ge=0, le=1, description="fraction of each tensor's parameters that are critical")
 

@@ -26,6 +26,7 @@ class DynamicRegulariser(Correct):
 
     label = "Dynamic regulariser (FedDyn)"
     tag = "clients remember"
+    supports_dp_sgd = True
     equal_weights = True
 
     alpha: float = Field(0.1, ge=1e-6, le=100, description="regularisation strength")

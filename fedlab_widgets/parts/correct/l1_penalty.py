@@ -31,6 +31,7 @@ class L1Penalty(ExtraLoss):
     """
 
     tag = "nothing remembered"
+    supports_dp_sgd = True
 
     strength: float = Field(0.001, ge=0, le=100, description="strength of the L1 penalty")
     layers: tuple[str, ...] = Field(("*",), min_length=1,

@@ -27,6 +27,7 @@ class NormaliseSteps(Correct):
 
     label = "Normalised averaging (FedNova)"
     tag = "nothing remembered"
+    supports_dp_sgd = True
     rescales = True
     divides_by_path = True
 

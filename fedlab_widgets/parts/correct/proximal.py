@@ -20,6 +20,7 @@ class Proximal(Correct):
 
     label = "Proximal term (FedProx)"
     tag = "nothing remembered"
+    supports_dp_sgd = True
 
     mu: float = Field(0.01, ge=0, le=100, description="strength of the proximal term")
 

@@ -32,6 +32,9 @@ class SharpnessAware(fl.Correct):
         if next(iter(e.local.corrections), self) != self:
             yield fl.Problem("local.correct = sharpness_aware replaces the gradient that earlier corrections changed",
                              "put it first")
+        if e.local.needs_plain:
+            yield fl.Problem(f"local.correct = sharpness_aware would drop the loss of local = {e.local.name}",
+                             "remove one", "local")
         for f in e.fairness:
             if fl.implements(f, "penalty"):
                 yield fl.Problem(f"local.correct = sharpness_aware would drop the penalty of fairness = {f.name}",

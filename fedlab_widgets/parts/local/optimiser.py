@@ -124,7 +124,7 @@ class Optimiser(Corrected):
 
     def _update(self, w: Tensor, g: Tensor, alive: Any, lr: float, /, **state: Any) -> None:
         """Clip the gradients g [A, P], and step the weights w and the state in place, where `alive` [A, 1] is not 0."""
-        w.addcmul_(g, alive, value=-lr)
+        raise NotImplementedError
 
     def _torch(self, weights: list[Any], **options: Any) -> torch.optim.Optimizer:
         """The torch optimiser that takes the same steps, apart from clipping."""

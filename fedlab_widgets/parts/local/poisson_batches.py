@@ -1,7 +1,9 @@
 """Poisson lots: which rows each client takes in a step, each by a coin of its own, and the gradients of single rows."""
 
 from collections.abc import Iterator
+from contextlib import nullcontext
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 import torch
@@ -11,14 +13,18 @@ from ...core.activity import track
 from ...core.data.client_data import Shards
 from ...core.data.device_copies import upload
 from ...core.data.lazy_inputs import LazyInputs
-from ...core.data.model_io import map_tensors
+from ...core.data.model_io import Inputs, map_tensors
 from ...core.fast.batched_mlp import add, back, forward, top
 from ...core.fast.per_sample import HELD, clipped_gradient
 from ...core.fast.stacked_module import StackedModule
 from ...core.random import seeds
-from ...core.types import Interrupted
+from ...core.random.noise import normals
+from ...core.types import Beside, Interrupted
 from ...core.world import World
 from .base import POLL
+from .class_weights import KeepClassWeights
+from .flat_loop import FlatRound
+from .stacked_loop import mask_generators
 from .step_loop import Batch, Training, clipped
 
 SPREAD = 4      # deviations of a lot's size that one pass through the net holds; what is beyond comes in another pass
@@ -68,14 +74,14 @@ def lots(shards: Shards, ids: Tensor, keys: Tensor, batch: int, width: int) -> t
 def poisson_steps(run: Training, batch: int, total: Tensor) -> Iterator[Batch]:
     """The steps of clients that take `total` [C] steps, most first, with an expected batch size of `batch`.
 
-    A step's `source` holds its keys [A] and its passes (x, y, there). It has no other samples, so no correction can
-    read them.
+    A step's `source` holds its keys [A] and its passes (indices, x, y, there). It has no other samples, so no
+    correction can read them.
     """
     world, shards, tamper = run.world, run.world.shards, run.tamper
     width, alone = wide(min(batch, shards.largest), shards.largest), loads_alone(world)
     who, keys = torch.arange(len(total), device=world.device), run.keys.cpu()
 
-    def passes(rows: Tensor, there: Tensor) -> Iterator[tuple[Any, Any, Tensor]]:
+    def passes(rows: Tensor, there: Tensor) -> Iterator[tuple[Tensor, Any, Any, Tensor]]:
         for i, (some, here) in enumerate(zip(upload(rows, world.device), there, strict=True)):
             x, y = shards.gather(some)
             if tamper is not None and alone:   # attacks pick their samples by position in the batch
@@ -83,7 +89,7 @@ def poisson_steps(run: Training, batch: int, total: Tensor) -> Iterator[Batch]:
                 x, y = (values[:, -1:] for values in tamper(x[copies], y[copies], who))
             elif tamper is not None:
                 x, y = tamper(x, y, who[:len(some)])
-            yield x, y, here.to(world.dtype)
+            yield some, x, y, here.to(world.dtype)
 
     for t in track(range(int(total.max())), "training"):
         if t % POLL == 0 and run.stop():
@@ -92,6 +98,49 @@ def poisson_steps(run: Training, batch: int, total: Tensor) -> Iterator[Batch]:
         step, alive = seeds.fold(keys[:a], t), upload((total[:a] > t).to(world.dtype), world.device)
         drawn = lots(shards, run.cohort.ids[:a], seeds.fold(step, 0), batch, 1 if alone else width)
         yield Batch(None, None, clients=slice(a), alive=alive, source=(step, passes(*drawn)))
+
+
+class PrivateRound(FlatRound):
+    """DP-SGD on flat weights. Its gradient is the noisy sum, and corrections see only that sum's mean."""
+
+    def __init__(self, private, *arguments):
+        super().__init__(private, *arguments)
+        world = self.world
+        self.noise, self.module = private._noise(world), StackedModule(world) if world.stacking else None
+        self.size = upload(self.cohort.sizes.clamp(min=1, max=private.batch).to(world.dtype), world.device)
+
+    def batches(self):
+        return poisson_steps(self, self.optimiser.batch, self.total)
+
+    def gradient(self, batch):
+        world, clip, (step, passes) = self.world, self.optimiser.clip, batch.source
+        w, real = self.w[batch.clients], world.layout.real
+        g = real.put(normals(seeds.fold(step, 1), real.width, w)).mul_(self.noise)
+        sum_of = partial(clipped_sum, world) if self.module is None else partial(
+            clipped_sum_stacked, self.module, mask_generators(seeds.fold(step, 2), world.device))
+        for indices, x, y, there in passes:
+            with KeepClassWeights() if world.revision > 0 and world.plain and not world.traced else nullcontext():
+                if self.weighted or self.penalised:
+                    summed, losses = _one_by_one(self._fair_gradient, TOGETHER, w, x, Inputs((y, indices)), there, clip)
+                else:
+                    summed, losses = sum_of(w, x, y, there, clip)
+            g += summed
+            self.loss[batch.clients] += losses / self.size[batch.clients] * batch.alive
+        return w, g
+
+    def _fair_gradient(self, w, x, labelled, there):
+        """The gradients of single samples, each with its own weight and penalty."""
+        world, (y, indices), told = self.world, labelled.value, w[:, :0]
+        beside = Beside(world.shards.group[indices], told) if self.penalised else None
+        g, losses = world.gradient(w, x, y, world.sample_weights(there, indices, told), beside)
+        return g.masked_fill_(there == 0, 0), losses
+
+    def correct(self, g, w, batch):
+        size = self.size[batch.clients, None]
+        return super().correct(g / size, w, batch) * size if self.corrections.active else g
+
+    def update(self, w, g, batch):
+        w.addcmul_(g, (batch.alive / self.size[batch.clients])[:, None], value=-self.lr)
 
 
 def loads_alone(world: World) -> bool:

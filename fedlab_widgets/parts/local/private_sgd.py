@@ -1,8 +1,6 @@
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import nullcontext
 from dataclasses import replace
-from functools import partial
 from typing import Any, Self
 
 import torch
@@ -10,18 +8,16 @@ from pydantic import Field
 from torch import Tensor
 
 from ...core import mixed_precision
-from ...core.activity import track
-from ...core.data.device_copies import upload
 from ...core.data.lazy_inputs import LazyInputs
 from ...core.errors import BadInput
-from ...core.fast.stacked_module import StackedModule
 from ...core.random import seeds
 from ...core.random.noise import normals
 from ...core.spec.guarantee import Guarantee
-from ...core.spec.part import OMIT_DEFAULT, part
-from ...core.spec.problem import Problem
+from ...core.spec.part import OMIT_DEFAULT, part, slots
+from ...core.spec.problem import Problem, refuse
 from ...core.spec.scenario import Scenario
-from ...core.types import Interrupted, Trained
+from ...core.user_code.user_objects import implements
+from ..correct.base import Correct
 from ..fairness.base import sends_statistics
 from ..privatise.clipping import OUTSIDE
 from ..privatise.worst_client import noise_for_worst, worst_epsilon
@@ -33,8 +29,7 @@ from .client_batches import ClientLoader
 from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
 from .optimiser import Optimiser
 from .plain_loop import client_by_client, packed, unpacked
-from .poisson_batches import clipped_sum, clipped_sum_stacked, lots, poisson_steps, wide
-from .stacked_loop import mask_generators
+from .poisson_batches import PrivateRound, loads_alone, poisson_steps
 from .step_loop import clipped
 
 
@@ -46,7 +41,8 @@ class PrivateSGD(Optimiser):
     probability `q_k = min(1, batch / n_k)` (Poisson sampling). Per-sample gradients are clipped to norm `clip` and
     summed, Gaussian noise of standard deviation `noise_multiplier * clip` is added, and the result is divided by the
     expected batch size `min(batch, n_k)`. An epoch is `ceil(n_k / batch)` steps. Each sample is loaded, collated and
-    scored alone, and its loss is multiplied by its class weight before clipping.
+    scored alone, and its loss is multiplied by its class weight before clipping. Corrections such as FedProx
+    then change the noisy gradient, which is post-processing and costs no privacy.
 
     Neighbouring datasets differ in one sample of one client, and n_k is treated as public. Each client has its own
     epsilon (see `fl.client_epsilons`), which is larger for smaller clients. Since each sample belongs to one client,
@@ -54,13 +50,15 @@ class PrivateSGD(Optimiser):
     sets one noise multiplier for all clients, calibrated for the worst client as if it participated in every round.
 
     Raises BadInput if the model uses BatchNorm, a sample is used more than once, the partition transforms samples with
-    each other's statistics, or a fairness method sends unprotected statistics.
+    each other's statistics, a correction reads samples, or a fairness method sends unprotected statistics or lets one
+    sample's loss depend on others.
 
     Source: Abadi et al., Deep Learning with Differential Privacy, CCS 2016 (arXiv 1607.00133), Algorithm 1, run by each
     client in a round as FedAvg's local steps.
     """
 
     in_setting = True
+    heeds_fairness = True
     label = "DP-SGD"
     when = "when every sample must be protected, including from the server"
     alternatives = (("epochs", "steps"), ("noise_multiplier", "epsilon"))
@@ -85,6 +83,7 @@ class PrivateSGD(Optimiser):
     lr_end: FinalFactor = Field(0.0, json_schema_extra=OMIT_DEFAULT)
     lr_decay: Decay = Field(0.9, json_schema_extra=OMIT_DEFAULT)
     lr_every: Interval = Field(10, json_schema_extra=OMIT_DEFAULT)
+    correct: slots(Correct) = Field((), description="corrections for client drift", json_schema_extra=OMIT_DEFAULT)
 
     def calibrated(self, sizes: Tensor, rounds: int) -> Self:
         """Return a copy with the noise multiplier that meets the target epsilon for clients of these sizes [N]."""
@@ -111,11 +110,29 @@ class PrivateSGD(Optimiser):
         return POLL
 
     def misfits(self, e):
-        for f in e.fairness:
+        return self._unprotected(e.fairness)
+
+    def _unprotected(self, fairness):
+        """The corrections and fairness parts with which epsilon would not hold."""
+        for i, correct in enumerate(self.corrections):
+            if not declares_dp_sgd(correct):
+                yield Problem(f"local.correct = {correct.name} may read samples, which local = private_sgd does not "
+                              "protect outside its gradients, so no epsilon would hold",
+                              "remove it, or set supports_dp_sgd = True in its class if it reads none",
+                              f"local.correct.{i}")
+        for f in fairness:
             if sends_statistics(f):
                 yield Problem(f"fairness = {f.name} makes clients send statistics of their samples that local = "
                               "private_sgd does not protect, so no epsilon would hold", "remove one of them",
                               "fairness")
+            elif implements(f, "rows", "penalty") and (implements(f, "answer") or not declares_dp_sgd(f)):
+                yield Problem(f"fairness = {f.name} lets a sample's loss depend on other samples, so the epsilon of "
+                              "local = private_sgd would not hold", "remove one of them", "fairness local")
+
+    def _noise(self, world):
+        """The standard deviation of the noise in a step's summed gradient."""
+        refuse(self._unprotected(world.fairness))   # again, since a subclass may have replaced `misfits`
+        return self.calibrated(world.shards.train, world.rounds).noise_multiplier * self.clip
 
     def problems_with_data(self, plan):
         if plan.world.min_batch > 1:
@@ -194,46 +211,9 @@ class PrivateSGD(Optimiser):
                    "length, and a collate_fn or loss cannot use other samples. Evaluation uses ordinary batches")
 
     def train(self, world, start, cohort, mine, keys, tamper, stop):
-        shards, device, C = world.shards, world.device, len(cohort)
-        # Collating samples together would let one change the others, by padding or in a collate_fn.
-        alone = world.revision > 0 and isinstance(shards.x, LazyInputs)
-        if alone and C > 1:
+        if loads_alone(world) and len(cohort) > 1:
             return client_by_client(self.train, world, start, cohort, mine, keys, tamper, stop)
-        weighted = world.revision > 0 and world.plain and not world.traced
-        noise = self.calibrated(shards.train, world.rounds).noise_multiplier
-        total = self.steps_of(cohort.sizes, shards.largest)
-        order = total.argsort(descending=True, stable=True)   # who rests first stands last: those at work are a prefix
-        who, back, total = upload(order, device), upload(order.argsort(), device), total[order]
-        module = StackedModule(world) if world.stacking else None
-        ids, keys, real = cohort.ids[order], keys.cpu()[order], world.layout.real
-        w = start[who].contiguous()
-        width = wide(min(self.batch, shards.largest), shards.largest)
-        size = upload(cohort.sizes[order].clamp(min=1, max=self.batch).to(world.dtype), device)
-        taken, loss = (w.new_zeros(C) for _ in range(2))
-        for t in track(range(int(total.max())), "training"):
-            if t % POLL == 0 and stop():
-                raise Interrupted
-            a = max(int((total > t).sum()), min(2, C))   # two at least: products of one take other kernels
-            alive = upload((total[:a] > t).to(world.dtype), device)
-            step = seeds.fold(keys[:a], t)
-            rows, there = lots(shards, ids[:a], seeds.fold(step, 0), self.batch, 1 if alone else width)
-            g = real.put(normals(seeds.fold(step, 1), real.width, w)).mul_(noise * self.clip)
-            sum_of = partial(clipped_sum, world) if module is None else partial(
-                clipped_sum_stacked, module, mask_generators(seeds.fold(step, 2), device))
-            for i, (some, here) in enumerate(zip(upload(rows, device), there, strict=True)):
-                x, y = shards.gather(some)
-                if tamper is not None and alone:   # attacks pick their samples by position in the batch
-                    copies = slice(None), [0] * (1 + i % width)
-                    x, y = (values[:, -1:] for values in tamper(x[copies], y[copies], who))
-                elif tamper is not None:
-                    x, y = tamper(x, y, who[:a])
-                with KeepClassWeights() if weighted else nullcontext():
-                    summed, losses = sum_of(w[:a], x, y, here.to(w.dtype), self.clip)
-                g += summed
-                loss[:a] += losses / size[:a] * alive
-            w[:a].addcmul_(g, (alive / size[:a])[:, None], value=-self.rate(cohort.round, world.rounds))
-            taken[:a] += alive
-        return Trained(w[back], (loss / taken.clamp(min=1))[back])
+        return PrivateRound(self, world, start, cohort, mine, keys, tamper, stop).train()
 
     train_stacked = train
 
@@ -243,14 +223,13 @@ class PrivateSGD(Optimiser):
             raise BadInput("local = private_sgd accounts for its own steps on a client's loader, once per round, so "
                            "epsilon would not hold; call self.sgd once in `train`, with the loader and without epochs")
         world, sizes, context.spent = context.world, context.cohort.sizes, True
-        noise = self.calibrated(world.shards.train, world.rounds).noise_multiplier * self.clip
-        size = min(self.batch, int(sizes))
+        noise, size = self._noise(world), min(self.batch, int(sizes))
 
         def backward(batch, weights):
             (step, passes), weights = batch.source, [weight for weight in weights if weight.requires_grad]
             g = normals(seeds.fold(step, 1), sum(weight.numel() for weight in weights), context.start)[0].mul_(noise)
             summed = g.new_zeros(())
-            for x, y in ((x[0, i:i + 1], y[0, i:i + 1]) for x, y, there in passes for i in range(int(there.sum()))):
+            for x, y in ((x[0, i:i + 1], y[0, i:i + 1]) for _, x, y, on in passes for i in range(int(on.sum()))):
                 with KeepClassWeights():
                     value = loss(x, y)
                 # Not by `backward`, which would leave gradients without noise on the tensors that are not trained.
@@ -270,4 +249,10 @@ class PrivateSGD(Optimiser):
             f"learning rate of {self.lr:g}{self._schedule_phrase()}, per-sample gradients clipped to norm "
             f"{self.clip:g}, and "
         ) + (f"a noise multiplier of {self.noise_multiplier:g}" if self.epsilon is None else
-             f"noise calibrated to an epsilon of {self.epsilon:g} for the worst client")
+             f"noise calibrated to an epsilon of {self.epsilon:g} for the worst client") + "".join(
+            f", with {correct.phrase()}" for correct in self.corrections)
+
+
+def declares_dp_sgd(part: Any) -> bool:
+    """Whether a part's own class sets `supports_dp_sgd`. It is not inherited, since a subclass may read samples."""
+    return vars(type(part)).get("supports_dp_sgd") is True

@@ -11,6 +11,8 @@ from .base import KeepsModel
 class Anchored(Correct):
     """Pull local weights to a row that is given: g' = g + mu w - mu anchor, anchor [C, P] from memory."""
 
+    supports_dp_sgd = True
+
     mu: float = Field(1.0, ge=0, description="strength of the proximal term")
 
     def affine(self, world, start, mine):
