@@ -116,8 +116,8 @@ class PrivateSGD(Optimiser):
         """The corrections and fairness parts with which epsilon would not hold."""
         for i, correct in enumerate(self.corrections):
             if not declares_dp_sgd(correct):
-                yield Problem(f"local.correct = {correct.name} may read samples, which local = private_sgd does not "
-                              "protect outside its gradients, so no epsilon would hold",
+                yield Problem(f"local.correct = {type(correct).__name__} may read samples, which local = private_sgd "
+                              "protects only in its gradients, so no epsilon would hold",
                               "remove it, or set supports_dp_sgd = True in its class if it reads none",
                               f"local.correct.{i}")
         for f in fairness:
