@@ -97,12 +97,15 @@ def test_each_epoch_has_exactly_the_clients_samples_in_a_new_order():
 
 
 ADAM = {"lr": 0.01, "eps": 1e-3, "weight_decay": 0.1}
+# A bias before BatchNorm has no gradient but the proximal term's, so Adam is a descent of rate lr * mu / eps on it.
+# Above 2 that oscillates, and amplifies rounding errors, which depend on the processor.
+STABLE = ADAM | {"eps": 0.1}
 EPOCHS = {"batch": BATCH, "epochs": 2}
 PLAIN_SGD = partial(torch.optim.SGD, lr=0.1)
 OPTIMISERS = {
     "adam": (fl.Adam(**ADAM, **EPOCHS), {"optimizer": partial(torch.optim.Adam, **ADAM)}),
-    "adamw with fedprox": (fl.AdamW(**ADAM, **EPOCHS, keep=False, correct=[fl.Proximal(mu=2)]),
-                           {"optimizer": partial(torch.optim.AdamW, **ADAM), "mu": 2}),
+    "adamw with fedprox": (fl.AdamW(**STABLE, **EPOCHS, keep=False, correct=[fl.Proximal(mu=2)]),
+                           {"optimizer": partial(torch.optim.AdamW, **STABLE), "mu": 2}),
     "fedprox": (fl.SGD(**EPOCHS, correct=[fl.Proximal(mu=2)]), {"optimizer": PLAIN_SGD, "mu": 2}),
     "step decay": (fl.SGD(**EPOCHS, schedule="step", lr_decay=0.1, lr_every=2),
                    {"optimizer": PLAIN_SGD, "decay": {1: 1, 2: 1, 3: 0.1}.get}),
