@@ -88,7 +88,7 @@ def waits_in(card, *files):
 def test_some_recipes(compare, name, shortened):
     card = compare(shortened(name))
     assert not card.unordered
-    assert not waits_in(card, "sgd_loop")
+    assert not any(waits_in(card, file) for file in ("sgd_loop", "flat_loop", "step_loop"))
 
 
 @pytest.mark.slow
