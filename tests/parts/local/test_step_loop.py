@@ -125,7 +125,7 @@ def by_hand(net, name, changes):
         for client, (model, optimiser) in enumerate(zip(models, optimisers, strict=True)):
             nn.utils.vector_to_parameters(start.clone(), model.parameters())
             optimiser.param_groups[0]["lr"] = LR * DECAY**round if "schedule" in changes else LR
-            samples = (CLIENT == client).nonzero()
+            samples = (client == CLIENT).nonzero()
             for _ in range(STEPS):
                 w = flat(model.parameters())
                 if name == "private":
