@@ -58,6 +58,7 @@ def _mechanisms(e: Experiment) -> dict[str, Any]:
     for path, part in paths_in(e):
         if part.protected_unit:
             free = {"lr"} if part.depends_on_rounds() else {"lr", "clip"}
+            free.add("base_optimiser")   # it is compared under its own path
             if path == "privatise" and "noise_multiplier" in dict(part):
                 free |= {"epsilon", "noise_multiplier"}
             found[path] = type(part), {name: value for name, value in part if name not in free}

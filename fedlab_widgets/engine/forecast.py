@@ -130,7 +130,7 @@ def forecast(e: Experiment, device: str | None = None) -> Forecast:
                     described.relation if described else None, None if ledger is None else ledger.noise_multiplier,
                     round(expected * sum(t.width for t in tables)), largest * sum(t.width for t in tables),
                     gettempdir() if any(largest * t.width > budget for t in tables) else None,
-                    record.scope() or Forecast.covers, e.local.own_account, stops_early, budget,
+                    record.scope() or Forecast.covers, e.local.optimiser_in_force.own_account, stops_early, budget,
                     tuple(kind for kind, m in plan.pipeline.messages.items()
                           if m.expected is None and kind not in plan.pipeline.standard))
 

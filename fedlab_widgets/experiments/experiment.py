@@ -440,8 +440,8 @@ def _between(e: Experiment):
                 by, fix = repr(e.aggregate.weights), f"set aggregate.weights to 'uniform'{other}"
             yield Problem(f"local.correct = {name} assumes equal aggregation weights, but aggregate weights clients by "
                           f"{by}", fix, f"local.correct.{corrections.index(correct)} aggregate")
-        if correct.plain_steps and getattr(e.local, "momentum", 0):
-            yield Problem(f"local.momentum = {e.local.momentum} with {name}, whose formula assumes SGD without "
+        if correct.plain_steps and (momentum := getattr(e.local.optimiser_in_force, "momentum", 0)):
+            yield Problem(f"local.momentum = {momentum} with {name}, whose formula assumes SGD without "
                           "momentum", "set local.momentum to 0", "local.momentum")
     if len({type(c) for c in corrections}) < len(corrections):
         yield Problem("local.correct contains the same correction twice", "list each once", "local.correct")
@@ -453,7 +453,8 @@ def _between(e: Experiment):
         if f.decides and e.evaluate.monitored:
             yield Problem(f"fairness = {f.name} is applied after the last planned round, so an earlier model would "
                           "lack it", "clear evaluate.patience, evaluate.target and evaluate.keep_best", "fairness")
-        if implements(f, "penalty", "rows") and not e.local.heeds_fairness:
+        if implements(f, "penalty", "rows") and not all(
+                local.heeds_fairness for local in (e.local, e.local.optimiser_in_force)):
             yield Problem(f"fairness = {f.name} changes the clients' loss, which local = {e.local.name} does not "
                           "support", "set local to 'sgd'", "fairness local")
         if e.privatise is not None and sends_statistics(f):

@@ -23,7 +23,7 @@ def value_at(spec: Any, path: str) -> Any:
     """The value at a dotted path. Raises AttributeError or IndexError where there is none."""
     for step in path.split("."):
         if getattr(spec, "holds_setting", "") == OPTIMISER and step not in type(spec).model_fields:
-            spec = spec._optimiser() if step in type(spec._optimiser()).model_fields else spec
+            spec = spec.optimiser_in_force if step in type(spec.optimiser_in_force).model_fields else spec
         if step in (keywords := _keywords(spec)):   # it may have the name of one of the part's methods
             spec = keywords[step]
         else:

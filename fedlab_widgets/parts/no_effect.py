@@ -52,7 +52,7 @@ def local_steps(plan: Plan) -> Tensor:
 def single_step(part: Part, plan: Plan) -> Iterator[Problem]:
     """The warning of a correction for client drift, if clients take only one step and so cannot drift."""
     if local_steps(plan).max() == 1:
-        unit = "local.epochs" if dict(plan.experiment.local).get("epochs") else "local.steps"
+        unit = "local.epochs" if dict(plan.experiment.local.optimiser_in_force).get("epochs") else "local.steps"
         yield no_effect(part, "with one local step per round", f"raise {unit}", {unit: 5})
 
 

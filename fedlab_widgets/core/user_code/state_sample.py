@@ -30,9 +30,9 @@ class Sampler(_Hasher):
         super().__init__(values=True)
         self._on_gpu = WeakIdKeyDictionary()   # tensor -> its version, and its summary at that version
 
-    def sample(self, value: Any) -> list[Any]:
+    def sample(self, value: Any, limit: int = MAX_OBJECTS, closed: tuple[type, ...] = CODE) -> list[Any]:
         """A list that differs from an earlier one if the value has changed."""
-        return [self._summary(item) for item in self.reachable(value, MAX_OBJECTS, CODE)]
+        return [self._summary(item) for item in self.reachable(value, limit, closed)]
 
     def forget(self) -> None:
         """Read GPU tensors again. Until then only their version counters are read, which miss writes to `.data`."""

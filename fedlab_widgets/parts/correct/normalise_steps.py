@@ -57,7 +57,8 @@ class NormaliseSteps(Correct):
                           f"= {e.privatise.name} would clip and noise both together", "remove one of them", "privatise")
 
     def remarks(self, plan):
-        if len(local_steps(plan).unique()) == 1 and not dict(plan.experiment.local).get("stragglers"):
+        stragglers = dict(plan.experiment.local.optimiser_in_force).get("stragglers")
+        if len(local_steps(plan).unique()) == 1 and not stragglers:
             yield no_effect(self, "when all clients take the same number of local steps",
                             "train by epochs on clients of different sizes, or set local.stragglers")
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from abc import abstractmethod
 from collections.abc import Callable, Collection, Iterator
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Self
 
 from torch import Tensor
 
@@ -55,6 +55,15 @@ class Local(LegacyLocal):
     @property
     def protected_unit(self) -> str:
         return "sample" if self.own_account or type(self).guarantees is not Local.guarantees else ""
+
+    @property
+    def optimiser_in_force(self) -> Any:
+        """The part whose settings decide the steps: this one, or the optimiser that an `fl.Method` trains with."""
+        return self
+
+    def with_settings(self, **values: Any) -> Self:
+        """Return a copy, not validated, with those of the values for which it has a setting."""
+        return self.model_copy(update={name: value for name, value in values.items() if hasattr(self, name)})
 
     @property
     def chunk_trainer(self) -> Callable[..., Trained]:

@@ -71,6 +71,7 @@ class Client:
             arrays, numbers, strings, and lists or dicts of them, such as `optimizer.state_dict()`.
         device: The device of the model and of the batches.
         received: What the server has sent, by name. The client has its own copy.
+        steps: In a `Method`'s `train`, the number of steps that `self.sgd` has taken on the model so far.
     """
 
     id: int
@@ -82,6 +83,7 @@ class Client:
     _refusal: str = field(default="", repr=False)     # why it cannot send
     _summed: Mapping[str, torch.Size] = field(default_factory=dict, repr=False)
     _sent: dict[str, Packet] = field(default_factory=dict, repr=False)
+    steps: int = 0
 
     @property
     def samples(self) -> int:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from difflib import get_close_matches
 from functools import partial
 from inspect import isfunction, signature
 from traceback import walk_stack
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar, Self
 
 import torch
 from pydantic import Field, model_validator
@@ -15,26 +16,28 @@ from torch import Tensor, nn
 
 from ...core.errors import BadInput
 from ...core.layout import named_tensors
-from ...core.messages import MODEL, Message
+from ...core.messages import MODEL, Message, Protection
 from ...core.net_kinds import net_of, nets_in
 from ...core.spec.part import OMIT_DEFAULT, part, slot
 from ...core.spec.problem import Problem
-from ...core.spec.sharing import in_setting, setting_of
+from ...core.spec.sharing import in_setting
 from ...core.stages import Stage
 from ...core.types import Block, Cohort, Interrupted, Memory, Space, Stop, Tamper, Trained, never
 from ...core.user_code.client_state import SERVER_STATE, BytesTable, encode
-from ...core.user_code.code_names import names_in_class
 from ...core.user_code.module_copy import share_unchanged
 from ...core.user_code.signatures import accepts
 from ...core.user_code.user_errors import located
+from ...core.user_code.user_objects import is_custom_class
 from ...core.world import World
+from ..correct.base import Correct
 from ..local.base import Local
 from ..local.client import UNPROTECTED, Client, checked_weights, client_of, returned_metrics
 from ..local.client_batches import ClientBatches, ClientLoader
-from ..local.plain_loop import Train, client_by_client
+from ..local.plain_loop import ClientRound, Train, client_by_client, train_locally
 from ..local.sgd import SGD
-from ..no_effect import no_effect
-from .replies import KINDS, ClientReply
+from .hook_call import HookCall, TrainCall, current_call
+from .private_call import PrivateCall, SamplesExposed, refuse
+from .replies import ClientReply, Outcome
 from .server import MethodServer
 from .stages import stages_of
 
@@ -44,20 +47,23 @@ if TYPE_CHECKING:
 
 HOOKS = {"before": "server", "train": "model, loader, client", "after": "server, replies",
          "personal": "model, loader, client", "transmitted": "model, head", "summed": "model"}
+BASE, PLAIN_SGD = "local.base_optimiser", SGD()
 PLAIN = {"needs_plain": True, "heeds_fairness": False}
 
 
 class Method(Local):
-    """Base class of federated methods that are written in plain PyTorch. Pass an instance as `local`.
+    """Base class of federated methods that are written in plain PyTorch. Pass an instance as `method`.
 
     Override any of `before`, `train`, `after` and `personal`; without them it is FedAvg. Annotated attributes are
     settings, which are validated and can be swept. A method stores nothing on `self`: use `server.state` and
-    `client.state`. The trained model passes through the experiment's attack, privacy mechanism, codec and aggregator.
+    `client.state`. It trains with the experiment's optimiser, and the trained model passes through the experiment's
+    attack, privacy mechanism, codec and aggregator. `local=Mine(lr=0.05)` is the same as that method on plain SGD.
 
     Args:
-        lr: The learning rate of `sgd`.
-        epochs: Local epochs per round.
+        lr: The optimiser's learning rate. Inside a round's hooks, `self.lr` is that round's scheduled rate.
+        epochs: Local epochs per round. Inside `train`, `self.epochs` is lower for a straggler.
         batch: The loader's batch size; None for all of a client's samples.
+        base_optimiser: The setting's optimiser, which decides the other three; `changed(method=...)` sets it.
 
     Example:
         >>> import fedlab_widgets as fl
@@ -65,15 +71,18 @@ class Method(Local):
         ...     count: int = 2
         ...     def before(self, server):
         ...         server.clients = sorted(server.clients, key=lambda i: server.samples[i])[-self.count:]
-        >>> run = fl.run(fl.Experiment(local=Largest(count=3)))  # doctest: +SKIP
+        >>> setting = fl.Experiment(task=fl.Digits(), local=fl.SGD(lr=0.05, momentum=0.9))
+        >>> run = fl.run(setting.changed(method=Largest(count=3)))  # doctest: +SKIP
     """
 
     heeds_fairness = True
     from_setting, holds_setting = ("lr", "epochs", "batch"), "base_optimiser"
     hook_flags: ClassVar[dict[str, dict[str, bool]]] = {"train": PLAIN, "transmitted": PLAIN, "summed": PLAIN}
-    # A method may declare these, so that a privacy setting that it cannot work with is refused before the run.
-    sends_messages: ClassVar[bool] = False   # whether clients send more than the update and summed values
+    # A method may declare these, so that a setting that it cannot work with is refused before the run.
+    sends_messages: ClassVar[bool] = False   # whether clients send more than the update; unless declared, they may
     reads_replies: ClassVar[bool] = False    # whether `after` reads the clients' models
+    reads_samples: ClassVar[bool] = False    # whether it uses samples outside one `sgd` per round, as DP-SGD forbids
+    has_own_steps: ClassVar[bool] = False    # whether its update rule leaves no place for the setting's optimiser
 
     lr: float = Field(0.1, gt=0, le=100, description="learning rate")
     epochs: int = Field(1, ge=1, le=1000, description="local epochs per round")
@@ -86,7 +95,7 @@ class Method(Local):
         """On the server, before clients train: choose clients, send them values, or ask them questions."""
 
     def train(self, model: Any, loader: ClientLoader, client: Client) -> Any:
-        """On each client: train `model`, a copy of the global model, in place. By default, SGD on the task's loss.
+        """On each client: train `model`, a copy of the global model, in place. By default, sgd on the task's loss.
 
         Returns:
             None, the loss, or a dict of numbers, which the history shows as `train_<name>`.
@@ -121,34 +130,25 @@ class Method(Local):
 
     def sgd(self, parameters: nn.Module | Iterable[Tensor], loader: Iterable[Any], loss: Callable[[Any, Any], Tensor],
             epochs: int | None = None, **options: Any) -> Tensor:
-        """Minimise a loss with `torch.optim.SGD`.
+        """Minimise a loss with the setting's optimiser: SGD, Adam, AdamW or DP-SGD, with its clipping and schedule.
+
+        In `train`, corrections and stragglers apply too, and momentum carries over from call to call. Under DP-SGD,
+        `train` may call it once, on the client's loader; `loss` then gets one sample at a time.
 
         Args:
             parameters: A module, or the tensors to train.
             loader: A client's loader, or any list of pairs (x, y).
-            loss: `loss(x, y)` returns the loss of a batch.
-            epochs: Passes over the loader; by default `self.epochs`.
-            **options: For the optimiser, such as `momentum`. The learning rate `lr` is `self.lr` by default.
+            loss: `loss(x, y)` returns the mean loss of a batch.
+            epochs: Passes over the loader; by default the optimiser's epochs or steps.
+            **options: Replace arguments of the torch optimiser, such as `lr` or `momentum`.
 
         Returns:
-            The mean of the batches' losses.
+            The mean of the batches' losses. Under DP-SGD it has no noise, so `train` can only return it.
 
         Example:
             `self.sgd(model, loader, lambda x, y: cross_entropy(model(x), y, label_smoothing=0.1))`
         """
-        weights = [*(parameters.parameters() if isinstance(parameters, nn.Module) else parameters)]
-        optimiser, losses = torch.optim.SGD(weights, **{"lr": self.lr} | options), []
-        for _ in range(self.epochs if epochs is None else epochs):
-            for x, y in loader.pairs() if isinstance(loader, ClientLoader) else loader:
-                optimiser.zero_grad()
-                value = loss(x, y)
-                if isinstance(loader, ClientLoader):
-                    loader.backward(value, weights)
-                else:
-                    value.backward()
-                optimiser.step()
-                losses.append(value.detach())
-        return torch.stack(losses).mean() if losses else torch.tensor(torch.nan)
+        return (current_call(self) or HookCall(self)).sgd(parameters, loader, loss, epochs, options)
 
     # The rest maps these hooks onto the engine.
 
@@ -170,6 +170,14 @@ class Method(Local):
         for name, default in (("label", cls.__name__), ("phrase", Method.phrase)):
             setattr(cls, name, vars(cls).get(name, default))
         part(cls)
+
+    if not TYPE_CHECKING:   # editors would accept any attribute
+        def __getattribute__(self, name):
+            if name in ("lr", "epochs") and (call := current_call(self)):
+                call.used.add(name)
+                if name in call.values:
+                    return call.values[name]
+            return super().__getattribute__(name)
 
     def __setattr__(self, name: str, value: Any) -> None:
         raise BadInput(f"{type(self).__name__} sets self.{name}, which would be neither saved nor reset between runs; "
@@ -193,20 +201,34 @@ class Method(Local):
         values = {"lr": base.lr, "batch": base.batch, "epochs": base.epochs or 1}
         vars(self).update({name: value for name, value in values.items() if name in type(self).model_fields},
                           base_optimiser=None)
-        if self._optimiser() != base:
+        if self.optimiser_in_force != base:
             vars(self)["base_optimiser"] = base
         return self
 
-    def _optimiser(self) -> Any:
-        """The optimiser in force."""
-        return setting_of(self, SGD())
+    @property
+    def optimiser_in_force(self) -> Any:
+        read = partial(object.__getattribute__, self)   # not recorded as a hook's use. k-means has no learning rate
+        return self.base_optimiser or PLAIN_SGD.with_settings(lr=read("lr") or 0.0, epochs=read("epochs"),
+                                                              batch=self.batch)
+
+    def with_settings(self, **values: Any) -> Self:
+        held = self.base_optimiser and self.base_optimiser.with_settings(**values)
+        return super().with_settings(**values, base_optimiser=held)
 
     def _has(self, hook: str) -> bool:
         return getattr(type(self), hook) is not getattr(Method, hook)
 
-    def _uses(self, *names: str) -> bool:
-        """Whether the method's code mentions one of these names."""
-        return not names_in_class(type(self), Method).isdisjoint(names)
+    @property
+    def _private(self) -> bool:
+        return bool(self.base_optimiser and self.base_optimiser.protected_unit)
+
+    @property
+    def protected_unit(self) -> str:
+        return self.optimiser_in_force.protected_unit or super().protected_unit
+
+    @property
+    def corrections(self) -> tuple[Correct, ...]:
+        return self.optimiser_in_force.corrections or super().corrections
 
     @property
     def common_rows(self) -> int:
@@ -231,32 +253,34 @@ class Method(Local):
         return {name: torch.Size(shape) for name, shape in self.summed(net_of(world.net, 0)).items()}
 
     def gives(self, world: World) -> Space:
-        return Space((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),
-                      *(Block(f"sum of {name}", shape.numel()) for name, shape in self._shapes(world).items())))
+        sums = (Block(f"sum of {name}", shape.numel()) for name, shape in self._shapes(world).items())
+        return Space((*self.optimiser_in_force.gives(world).blocks, *sums))
 
     def init(self, world: World) -> Memory:
-        return Memory({"state": BytesTable(world.clients)}, {SERVER_STATE: torch.empty(0, dtype=torch.uint8)})
+        return self.optimiser_in_force.init(world) | Memory({"state": BytesTable(world.clients)},
+                                                            {SERVER_STATE: torch.empty(0, dtype=torch.uint8)})
 
     def steps_of(self, sizes: Tensor, largest: int) -> Tensor:
-        return self.epochs * -(-sizes // (self.batch or max(largest, 1)))
+        return self.optimiser_in_force.steps_of(sizes, largest)
 
     @property
     def chunk_trainer(self) -> Train:
         if self.needs_plain:
             return self._train_client
-        return partial(self._train_fast, SGD.train)
+        return partial(self._train_fast, self.optimiser_in_force.train)
 
     @property
     def train_stacked(self) -> Train:
-        return partial(self._train_fast, SGD.train_stacked)
+        return partial(self._train_fast, self.optimiser_in_force.train_stacked)
 
     def _train_fast(self, train: Callable[..., Trained], world: World, start: Tensor, cohort: Cohort, mine: Memory,
                     *others: Any) -> Trained:
-        """Without its own `train`, a method runs on the fast paths of `SGD`."""
-        done = train(SGD(lr=self.lr, epochs=self.epochs, batch=self.batch), world, start, cohort, Memory(), *others)
+        """Without its own `train`, a method runs on the optimiser's fast paths."""
+        own = {name: rows for name, rows in mine.own.items() if name != "state"}
+        done = train(world, start, cohort, replace(mine, own=own), *others)
         changed = [(cohort.inputs or {}).get(i, (None, None))[1] for i in cohort.ids.tolist()]
         states = [old if new is None else new.cpu() for old, new in zip(mine.own["state"].cpu(), changed, strict=True)]
-        return replace(done, own={"state": nn.utils.rnn.pad_sequence(states, batch_first=True)})
+        return replace(done, own=done.own | {"state": nn.utils.rnn.pad_sequence(states, batch_first=True)})
 
     def _train_client(self, world: World, start: Tensor, one: Cohort, mine: Memory, keys: Tensor,
                       tamper: Tamper | None, stop: Stop) -> Trained:
@@ -264,19 +288,23 @@ class Method(Local):
             return client_by_client(self._train_client, world, start, one, mine, keys, tamper, stop)
         client = client_of(world, one, mine, world.private_by and UNPROTECTED.format(world.private_by))
         client._summed, title = self._shapes(world), type(self).__name__
-        loader = ClientLoader(batches := ClientBatches(world, client.id, keys[0], self.batch, tamper, stop))
-        model = world.module(start[0], train=True, share_frozen=False)
-        own = net_of(model, client.id)
-        with torch.enable_grad():
-            returned = self.train(own, loader, client) if len(loader) else None
+        # A loader polls before it yields any sample, and DP-SGD draws its own.
+        batches = ClientBatches(world, client.id, keys[0], self.batch, tamper, refuse if self._private else stop)
+        model, loader = world.module(start[0], train=True, share_frozen=False), ClientLoader(batches)
+        context = ClientRound(model, self.optimiser_in_force, world, start, one, mine, keys, tamper, stop)
+        call, own = (PrivateCall if self._private else TrainCall)(self, context, client), net_of(model, client.id)
+        with torch.enable_grad(), call.active():
+            returned = call.unsealed(self.train(own, loader, client)) if len(loader) else None
         if not batches.epoch and stop():   # otherwise the loader has checked
             raise Interrupted
         loss, metrics = returned_metrics(None if returned is own else returned, start, title)
         sums = {f"sum of {name}": start.new_zeros(1, shape.numel()) for name, shape in client._summed.items()}
         for name in client._summed.keys() & client._sent.keys():
             sums[f"sum of {name}"].copy_(client._sent.pop(name).opened(world.device, copy=False).flatten())
-        return Trained(checked_weights(world, model, title)[None], loss, sums, {"state": encode(client.state)[None]},
-                       metrics, (client._sent,))
+        done, ignored = context.finish(checked_weights(world, model, title)[None], loss), call.ignored()
+        outcome = Outcome(client._sent, ignored, bool(ignored) and not torch.equal(done.end, start))
+        return Trained(done.end, loss, done.extras | sums, done.own | {"state": encode(client.state)[None]}, metrics,
+                       (outcome,))
 
     def personal_modules(self, world: World, weights: Tensor, cohort: Cohort, mine: Memory) -> list[nn.Module]:
         modules, world = [], replace(world, shared_random=True)
@@ -298,30 +326,39 @@ class Method(Local):
         return modules
 
     def stages(self, e: Experiment) -> Iterator[Stage]:
-        return stages_of(self, e)
+        yield from self.optimiser_in_force.stages(e)
+        yield from stages_of(self, e)
 
     def messages(self, e: Experiment) -> Iterator[Message]:
-        if self._uses("clients"):   # only the run shows who is chosen
+        if self._has("before"):   # only the run shows who is chosen
             yield Message(MODEL, "down", exact=False)
-        if self._uses("send", "ask", "connect"):   # or what is sent, which it records by name
-            yield Message("the method's messages", "down")
+        # or what is sent. A class can rule out messages for its own hooks, but not for those of a subclass.
+        unknown = "sends_messages" not in vars(type(self)) and any(map(self._has, ("before", "train", "after")))
+        if (self.sends_messages or unknown) and e.privatise is None:   # which refuses them when they are sent
+            yield Message("messages", "up", f"any values that {self.label} lets clients send; a run lists them by name",
+                          protection=frozenset([Protection.PRIVATE_TRAINING] if self._private else []))
 
-    def disclosures(self, sent: Collection[str]) -> Iterator[tuple[str, str]]:
-        if self._uses("send", "ask", "connect") and not any(kind.startswith(KINDS["up"]) for kind in sent):
-            yield "messages", f"any values that {self.label} lets clients send, which a run lists by name"
-        if self._has("train"):
+    def disclosures(self, sent: Collection[str]) -> Iterator[tuple[str, ...]]:
+        if self._private and self.has_personal_modules:
+            yield "personalised models", f"whatever {self.label}.personal takes from the samples", "each client"
+        if self._has("train") and not self._private:   # else all that leaves it derives from noised gradients
             yield "returned values", f"any loss or other numbers that {self.label}.train returns"
 
     def misfits(self, e: Experiment) -> Iterator[str]:
         if type(self) is Method:
             yield Problem("local = fl.Method() is a base class", "subclass it, or use fl.SGD()", "local")
             return
-        who = f"local = {self.name}"
+        who, base = f"local = {self.name}", self.base_optimiser
         if self._has("before") and not e.schedule.in_step:
             yield Problem(f"{who} acts before each round, but the clients of schedule = {e.schedule.name} start at "
                           "different times", "set schedule to 'lockstep'", "schedule local")
-        needs_server = self._uses("received") or self._has("transmitted")
-        if e.personalise is not None and (self.has_personal_modules or needs_server):
+        if base and (self.has_own_steps or self.needs_plain and not base.can_minimise):
+            yield Problem(f"{who} takes its own steps, so it cannot train with {base.phrase()}",
+                          "use plain SGD, with only lr, epochs and batch", BASE, [{BASE: None}])
+        elif self._private and (self.reads_samples or self.needs_columns):
+            yield Problem(f"{who} uses the clients' samples outside DP-SGD's steps, so epsilon would not hold",
+                          "choose another method or optimiser", BASE, [{BASE: None}])
+        if e.personalise is not None and (self.has_personal_modules or self._has("transmitted")):
             yield Problem(f"{who} defines each client's model or needs the server to train, so personalise = "
                           f"{e.personalise.name} cannot apply", "set personalise to none, and use the hook `personal`",
                           "personalise local")
@@ -336,27 +373,34 @@ class Method(Local):
             yield Problem(f"{who} reads each client's model, and with encode = {e.encode.name} the server sees only "
                           "their sum", "remove one of them", "encode local")
 
-    def moot(self, e: Experiment) -> dict[str, Any]:
-        return self._unused()
-
-    def _unused(self) -> dict[str, Any]:
-        if not self._has("train") or self._uses("sgd", "super"):
-            return {}
-        return {name: field.default for name, field in type(self).model_fields.items()
-                if name in ("lr", "epochs") and not self._uses(name)}
+    def problems_with_data(self, plan: Plan) -> Iterator[str]:
+        """Under DP-SGD, try a user's `train` for one small step, to find any other use of the samples."""
+        if not (self._private and self._has("train") and is_custom_class(self)):
+            return
+        world, ids = plan.world, plan.world.shards.train.argmax()[None]
+        quick = self.optimiser_in_force.with_settings(steps=1, batch=8, epsilon=None, noise_multiplier=1.0)
+        trial = self.model_copy(update={"base_optimiser": quick})
+        start, one = world.flattened(world.net)[None], Cohort(1, ids, world.shards.train[ids], torch.ones(1), ids, 1, 0)
+        try:
+            train_locally(trial, world, start, one, trial.init(world).of(ids), world.keys("trial", 0, ids), None, never)
+        except SamplesExposed as error:
+            yield Problem(f"local = {self.name}: {error}", paths=BASE, changes=[{BASE: None}])
+        except Exception:   # it may need the server's messages; a real error recurs in the first round
+            return
 
     def remarks(self, plan: Plan) -> Iterator[str]:
-        for name, default in self._unused().items():
-            if getattr(self, name) != default:
-                yield no_effect(self, f"on training through {name} = {getattr(self, name)}, which its code never reads",
-                                f"use self.{name} or self.sgd in `train`", {f".{name}": default})
         # Only a function that takes a hook's arguments: others may be meant for callers outside the class.
         for name, member in vars(type(self)).items():
-            if (isfunction(member) and not hasattr(Method, name) and not self._uses(name)
-                    and {"server", "replies", "loader"} & signature(member).parameters.keys()):
-                yield f"{self.label}.{name} is never called; the hooks are {', '.join(HOOKS)}"
+            if isfunction(member) and not hasattr(Method, name) and not name.startswith("_"):
+                takes = signature(member).parameters.keys() & {"server", "replies", "loader"}
+                callers = HOOKS if takes == {"loader"} else ("before", "after")
+                misspelt = get_close_matches(name, [hook for hook in HOOKS if not self._has(hook)], cutoff=0.75)
+                if takes and (misspelt or not any(map(self._has, callers))):
+                    yield f"{self.label}.{name} is not a hook, so a run does not call it; they are {', '.join(HOOKS)}"
 
     def phrase(self) -> str:
-        settings = [f"{name} = {value}" for name, value in self
-                    if name not in self._unused() and (name != "base_optimiser" or value)]
-        return f"{self.label} ({', '.join(settings)})"
+        held = self.base_optimiser
+        shown = [f"{name} = {value}" for name, value in self
+                 if name != "base_optimiser" and not (held and name in ("lr", "epochs", "batch"))]
+        text = f"{self.label} ({', '.join(shown)})" if shown else self.label
+        return f"{text} with {held.phrase()}" if held else text

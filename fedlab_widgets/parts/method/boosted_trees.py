@@ -28,6 +28,7 @@ class BoostedTrees(fl.Method):
     method_parts = {"net": "fl.tree_ensemble", "aggregate": {"part": "fl.mean", "weights": "uniform"}}
     label = "Gradient-boosted trees"
     when = "with tree_ensemble, for tabular data"
+    sends_messages = False
     sends_answers = True   # the server optimiser has nothing to apply
     epochs: ClassVar[int] = 1   # type: ignore[misc]  # these two are not settings here
     batch: ClassVar[None] = None   # type: ignore[misc]

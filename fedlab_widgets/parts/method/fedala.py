@@ -21,6 +21,7 @@ class FedALA(fl.Method):
     catalogue_name = "fedala"
     label = "FedALA"
     when = "under label skew, when clients take part repeatedly"
+    reads_samples, sends_messages = True, False
 
     eta: float = Field(1.0, gt=0, le=1e4, title="mixing learning rate", description="learning rate of the shares")
     fraction: float = Field(0.8, gt=0, le=1, title="mixing data fraction", description="part of an epoch in each pass")

@@ -18,6 +18,7 @@ class FedBABU(fl.Method):
     catalogue_name = "fedbabu"
     label = "FedBABU"
     when = "under label skew, when clients fine-tune the model before they use it"
+    sends_messages = False
 
     tune_epochs: int = Field(5, ge=1, le=100, title="fine-tuning epochs", description="epochs before each evaluation")
 

@@ -18,6 +18,7 @@ class FedDF(fl.Method):
 
     catalogue_name = "feddf"
     when = "when the server has unlabelled data and the clients' models drift apart"
+    sends_messages = False
     needs_classes = reads_replies = True
 
     public_samples: int = Field(300, ge=2, title="unlabelled samples", description="taken from the training data")

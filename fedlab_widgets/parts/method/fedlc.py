@@ -18,6 +18,7 @@ class FedLC(fl.Method):
 
     catalogue_name = "fedlc"
     when = "when clients lack some classes"
+    reads_samples, sends_messages = True, False
     needs_classes = True
 
     tau: float = Field(1.0, gt=0, le=100, title="calibration τ", description="strength of the calibration")

@@ -19,6 +19,7 @@ class FedNTD(fl.Method):
 
     catalogue_name = "fedntd"
     when = "when clients forget the classes that they lack"
+    sends_messages = False
     needs_classes = True
 
     beta: float = Field(1.0, gt=0, le=100, title="distillation weight β", description="weight of the distillation loss")

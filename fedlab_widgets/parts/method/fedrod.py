@@ -19,6 +19,7 @@ class FedRoD(fl.Method):
     catalogue_name = "fedrod"
     label = "FedRoD"
     when = "under label skew, when both a global and personalised models are needed"
+    has_own_steps, sends_messages = True, False
     needs_classes = True
 
     def train(self, model: nn.Module, loader: fl.ClientLoader, client: fl.Client) -> Tensor:

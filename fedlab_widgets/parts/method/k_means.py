@@ -27,6 +27,7 @@ class KMeans(fl.Method):
     label = "k-means"
     catalogue_name = "k_means"
     when = "with centres, to cluster samples without using labels"
+    sends_messages = False
     sends_answers = True   # the server optimiser has nothing to apply
     lr: ClassVar[None] = None   # type: ignore[misc, assignment]  # these three are not settings here
     epochs: ClassVar[int] = 1   # type: ignore[misc]

@@ -17,6 +17,7 @@ class LGFedAvg(fl.Method):
     catalogue_name = "lg_fedavg"
     label = "LG-FedAvg"
     when = "when clients have enough data to learn their own features, and communication is scarce"
+    sends_messages = False
     has_global_model = False
 
     def transmitted(self, model: nn.Module, head: frozenset[str]) -> frozenset[str]:

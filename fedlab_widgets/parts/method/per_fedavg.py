@@ -20,6 +20,7 @@ class PerFedAvg(fl.Method):
     catalogue_name = "per_fedavg"
     label = "Per-FedAvg"
     when = "when new clients must adapt the model in one step"
+    has_own_steps, sends_messages = True, False
 
     alpha: float = Field(0.1, gt=0, le=100, title="adaptation learning rate", description="size of the adaptation step")
 

@@ -19,6 +19,7 @@ class PFedMe(fl.Method):
     catalogue_name = "pfedme"
     label = "pFedMe"
     when = "when each client's model should stay close to the global one"
+    has_own_steps, sends_messages = True, False
 
     mu: float = Field(2.0, gt=0, le=1e4, title="proximal weight", description="pull between the two models")
     inner_steps: int = Field(5, ge=1, le=1000, title="inner steps", description="personalised steps on each batch")

@@ -25,7 +25,7 @@ class PowerOfChoice(fl.Method):
     method_parts = {"aggregate": {"part": "fl.mean", "weights": "uniform"}}
     label = "Power-of-Choice"
     when = "when few clients can train in each round"
-    sends_messages = True
+    sends_messages = reads_samples = True
 
     candidates: int = Field(6, ge=1, title="candidates d", description="clients that report their loss in each round")
     selected: int = Field(2, ge=1, title="selected clients m", description="candidates that train in each round")

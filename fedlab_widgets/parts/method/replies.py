@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import torch
 from torch import Tensor, nn
@@ -21,6 +21,14 @@ if TYPE_CHECKING:
     from .server import MethodServer
 
 KINDS = {"up": "client message", "down": "server message"}
+
+
+class Outcome(NamedTuple):
+    """What a client's `train` leaves for the server's stages, besides the update."""
+
+    packets: Mapping[str, Packet]
+    ignored: set[str]   # see `TrainCall.ignored`
+    trained: bool       # whether it changed the model in spite of that
 
 
 class ClientReply:

@@ -25,6 +25,8 @@ from ...core.user_code.client_state import SERVER_STATE, Packet, decode, encode
 from ...core.user_code.user_errors import located
 from ..local.client import UNPROTECTED, Client, Inbox, Values, checked_weights, client_of, has_batches
 from ..local.client_batches import ClientBatches, ClientLoader, LabelBatches
+from .hook_call import HookCall
+from .private_call import refuse
 from .replies import ClientReply, Connection, packed, record, refuse_central_dp
 
 if TYPE_CHECKING:
@@ -55,6 +57,7 @@ class MethodServer:
         self._outbox: dict[int | None, dict[str, Packet]] = {}
         self._states = {i: row for write in round.writes if (write.place, write.name) == ("local", "state")
                         for i, row in zip(write.ids.tolist(), write.rows, strict=True)}
+        self._call = HookCall(method, self.round, self.rounds)
         self._asked, self._connected = set[int](), dict[int, Client]()
         self._downloads: list[tuple[Tensor, set[int]]] = []   # each version of the model, and who has received it
 
@@ -158,8 +161,9 @@ class MethodServer:
                     start = plan.start_models(state, one.ids)[0]
                     model = net_of(world.module(start, share_frozen=False), client.id) if download else None
                     loader = ClientLoader(ClientBatches(world, client.id, key, method.batch, plan.tamper(one), stop))
-                    found.append((Packet.of(function(model, loader, client), f"the result of {name}"),
-                                  encode(client.state)))
+                    with HookCall(method, one.round, world.rounds).active():
+                        result = Packet.of(function(model, loader, client), f"the result of {name}")
+                    found.append((result, encode(client.state)))
             return found
 
         if not ids:
@@ -170,6 +174,7 @@ class MethodServer:
         answers, states = zip(*(pair for chunk in chunks for pair in chunk), strict=True)
         self._states |= zip(ids, states, strict=True)
         self._asked.update(ids)
+        self._call.used |= {"lr", "epochs"}   # the function may have read them, in another process
         record(round, "down", [packets] * len(ids))
         record(round, "up", [{name: packet} for packet in answers])
         opened = {i: packet.opened(self.device, copy=False) for i, packet in zip(ids, answers, strict=True)}
@@ -286,6 +291,8 @@ class MethodServer:
     def _check_function(self, function: Any, caller: str) -> None:
         if privatise := self._round.plan.experiment.privatise:
             raise BadInput(f"the answer to {caller} {UNPROTECTED.format(privatise.name)}")
+        if self._method._private:
+            refuse(f"the answer to {caller}")
         if not callable(function):
             raise BadInput(f"{caller} needs a function (model, loader, client), not {function!r:.60}")
         used = inspect.getclosurevars(function).nonlocals if inspect.isfunction(function) else {}

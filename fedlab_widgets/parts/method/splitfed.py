@@ -22,7 +22,7 @@ class SplitFed(fl.Method):
 
     catalogue_name = "splitfed"
     when = "when clients cannot hold or train the whole model"
-    sends_messages = True
+    sends_messages = has_own_steps = True
 
     cut: int | str = Field(1, title="cut layer", description="number of layers with a weight matrix that clients "
                                                              "run, or the name of the server's first layer")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -17,7 +18,8 @@ from ...core.types import Cohort
 from ...core.user_code.user_objects import implements
 from ..encode.update import Update
 from ..local.client import has_batches
-from .replies import KINDS, ClientReply, HiddenReplies, record
+from .hook_call import OPTIMISER
+from .replies import KINDS, ClientReply, HiddenReplies, Outcome, record
 from .server import MethodServer
 
 if TYPE_CHECKING:
@@ -37,6 +39,8 @@ def stages_of(method: Method, e: Experiment) -> Iterator[Stage]:
         yield Stage(Point.AGGREGATE, _count_messages)   # a round has no sum if no tensor is transmitted
     if any(map(method._has, ("before", "train", "after"))):
         yield Stage(Point.END, _report_messages)
+    if method._has("train"):
+        yield Stage(Point.END, partial(_report_ignored, method))
     if method._has("after"):
         yield Stage(Point.STEP, _keep_blocks, Order.FIRST)
         yield Stage(Point.MODEL, partial(_after_step, method), Order.LAST)
@@ -47,11 +51,18 @@ def _before(method: Method, cohort: Cohort, ctx: RoundContext) -> Cohort:
     round, privatise = ctx._round, ctx.plan.experiment.privatise
     server = MethodServer(method, round, round.state.model)
     if server._sampled or privatise is not None and privatise.central:   # which must not reveal an empty round
-        with ctx.world.seeded("before", ctx.round, 0), torch.enable_grad():
+        with _running(method, "before", ctx, server):
             _in_place(method, "before", method.before(server), "assign server.clients, or call server.send")
     weights, cohort = server._finish()
     round.state = replace(round.state, model=weights)
     return cohort
+
+
+@contextmanager
+def _running(method: Method, hook: str, ctx: RoundContext, server: MethodServer) -> Iterator[None]:
+    with ctx.world.seeded(hook, ctx.round, 0), torch.enable_grad(), server._call.active():
+        yield
+    ctx.scratch.setdefault("used", set()).update(server._call.used)
 
 
 def _in_place(method: Method, hook: str, returned: Any, fix: str) -> None:
@@ -74,12 +85,12 @@ def _after(method: Method, weights: Tensor, ctx: RoundContext) -> Tensor:
             for name, shape in method._shapes(world).items()}
     server = MethodServer(method, round, weights, sums)
     replies = HiddenReplies(round) if central else [
-        ClientReply(server, i, round.outputs[at] if round.outputs else {}, weight,
+        ClientReply(server, i, round.outputs[at].packets if round.outputs else {}, weight,
                     None if e.encode.sums else partial(_received_model, ctx, at))
         for at, (i, weight) in enumerate(zip(ctx.cohort.ids.tolist(), ctx.weights.tolist(), strict=True))
         if has_batches(method, world, i)]
     if central or replies:
-        with world.seeded("after", ctx.round, 0), torch.enable_grad():
+        with _running(method, "after", ctx, server):
             _in_place(method, "after", method.after(server, replies), "assign server.model, or call server.log")
     return server._finish()[0]
 
@@ -97,7 +108,7 @@ def _keep_blocks(blocks: dict[str, Tensor], ctx: RoundContext) -> dict[str, Tens
 def _count_messages(total: Any, ctx: RoundContext) -> Any:
     if "counted" not in ctx.scratch:
         ctx.scratch["counted"] = True
-        record(ctx._round, "up", ctx._round.outputs)
+        record(ctx._round, "up", [outcome.packets for outcome in ctx._round.outputs])
     return total
 
 
@@ -116,6 +127,19 @@ def _report_messages(_: None, ctx: RoundContext) -> None:
         share = f"{max(1, round(100 * sum(sizes.values()) / sum(upload.values())))}%"
         ctx.warn(f"the messages {listed([*sizes])}, {share} of the upload, bypass {what}; if the server needs only "
                  "their sum, declare them in `summed`", f"sends {share} of its upload outside {what}")
+
+
+def _report_ignored(method: Method, _: None, ctx: RoundContext) -> None:
+    """Warn of settings that clients trained without. A round without training counts only if it is the last."""
+    outcomes: list[Outcome] = ctx._round.outputs
+    found = [outcome.ignored for outcome in outcomes if outcome.trained]
+    if ctx.round == ctx.world.rounds and outcomes:
+        found.append(set.intersection(*(outcome.ignored for outcome in outcomes)))
+    for name in sorted(set().union(*found) - ctx.scratch.get("used", set())):
+        what = name if name == OPTIMISER else f"local.{name}"
+        value = method.optimiser_in_force.phrase() if name == OPTIMISER else getattr(method.optimiser_in_force, name)
+        ctx.warn(f"{method.label}.train ignores {what} = {value}; train with self.sgd(model, loader, loss), and "
+                 "count its steps with client.steps", f"ignores {what}")
 
 
 def _received_model(ctx: RoundContext, at: int) -> Tensor:

@@ -24,7 +24,7 @@ class Vertical(fl.Method):
     method_parts = {"net": "fl.joined"}
     label = "Vertical FL"
     when = "when clients hold different columns of the same samples"
-    needs_columns = sends_messages = True
+    needs_columns = sends_messages = has_own_steps = True
 
     noise: float = Field(0.0, ge=0, le=1000, title="gradient noise", description="norm of the Gaussian noise on each "
                          "returned gradient, relative to the largest gradient in its batch")

@@ -42,9 +42,8 @@ class FineTune(Personalise):
 
     def models(self, world, local, rows, cohort, mine, keys):
         # Not by the schedule of the rounds: after the last one its steps may be of no length.
-        plain = {"schedule": "constant", "correct": (), "steps": None}
-        solver = local.model_copy(update={name: v for name, v in plain.items() if hasattr(local, name)} | {
-            "lr": local.lr * self.scale, "epochs": self.epochs})
+        solver = local.with_settings(schedule="constant", correct=(), steps=None, lr=local.lr * self.scale,
+                                     epochs=self.epochs)
         return solver.chunk_trainer(world, rows.expand(len(cohort), -1), cohort, solver.init(world).of(cohort.ids),
                                     keys, None, never).end
 

@@ -34,8 +34,7 @@ class Mixture(KeepsModel):
 
     def learn(self, world, local, start, end, cohort, mine, keys, stop):
         rest = (1 - self.alpha) * end
-        solver = local.model_copy(update={"lr": local.lr * self.alpha**2} | ({"correct": ()} if hasattr(
-            local, "correct") else {}))
+        solver = local.with_settings(lr=local.lr * self.alpha**2, correct=())
         done = solver.chunk_trainer(world, self.alpha * mine.own["model"] + rest, cohort,
                                     solver.init(world).of(cohort.ids), keys, None, stop)
         return {"model": (done.end - rest) / self.alpha, "seen": torch.ones_like(mine.own["seen"])}

@@ -55,7 +55,7 @@ def client_epsilons(run) -> pd.DataFrame:
     from ...parts.privatise.local_noise import LocalNoise
 
     e, table = run.experiment, run.clients
-    per_sample = isinstance(e.local, PrivateSGD)
+    per_sample = isinstance(local := e.local.optimiser_in_force, PrivateSGD)
     if not (per_sample or isinstance(e.privatise, LocalNoise)):
         raise BadInput(f"{run.path} has no per-client privacy accounting: it has local = {e.local.name} and privatise "
                        f"= {e.privatise.name if e.privatise else 'none'}; run it with local=fl.PrivateSGD() or "
@@ -68,9 +68,9 @@ def client_epsilons(run) -> pd.DataFrame:
         rounds=len(ended) if whole else run.clients.trips)
     start = next(event for event in run.events if isinstance(event, Started))
     if per_sample:
-        sizes = {} if e.local.epsilon is None else PrivacyRecord(e, [start]).training_sizes()
+        sizes = {} if local.epsilon is None else PrivacyRecord(e, [start]).training_sizes()
         unit, _ = e.task.privacy_unit(lambda: rows_of(e.task))
-        return _of_rows(e.local.calibrated(torch.tensor([*sizes.values()]), e.rounds), table, unit)
+        return _of_rows(local.calibrated(torch.tensor([*sizes.values()]), e.rounds), table, unit)
     settings = start.settings
     ledger = LocalLedger(e.privatise.mechanism, settings["noise_multiplier"], settings["delta"])
     spent = {n: ledger.epsilon(int(n)) for n in table.rounds.unique()}

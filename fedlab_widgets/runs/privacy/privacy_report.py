@@ -175,7 +175,8 @@ def _uploaded(e: Experiment, events: Sequence[Event]) -> Counter[str] | None:
 
 def _messages(e: Experiment, sent: Counter[str] | None, training: list[Guarantee], void: bool) -> Iterator[Disclosure]:
     known = declared_messages(e) | {m.kind: m for m in BUFFER_MESSAGES}
-    by_code = (Message(kind, content=f"what local = {e.local.name} sends under this name")
+    alike = known.get("messages", Message(""))   # how a method declares those that it names only when it sends them
+    by_code = (Message(kind, content=f"what local = {e.local.name} sends under this name", protection=alike.protection)
                for kind in sent or () if kind not in known)
     for m in (*known.values(), *by_code):
         # The engine's optional messages are listed only if they occurred.

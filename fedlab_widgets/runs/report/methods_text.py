@@ -113,8 +113,8 @@ def _guarded(run, start):
     for probe in e.probe:
         yield f"{_capital(probe.phrase())}."
     guarantees = {guarantee.slot: guarantee for guarantee in privacy_guarantees(run)}
-    if e.local.own_account:
-        yield f"{_capital(e.local.own_account)}."
+    if promise := e.local.own_account or e.local.optimiser_in_force.own_account:
+        yield f"{_capital(promise)}."
     if (own := guarantees.get("local")) and own.delta and own.epsilon is not None and 0 < own.epsilon < math.inf:
         yield (f"The largest epsilon of any {own.unit} is {own.epsilon:.3g} at delta = {own.delta:.2g} (neighbouring "
                f"datasets: {own.relation}). Assumptions: {own.assumes}.")

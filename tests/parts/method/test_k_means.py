@@ -160,4 +160,5 @@ def test_what_cannot_work_is_refused_before_the_run(changes):
 @pytest.mark.parametrize("method", [fl.KMeans, fl.BoostedTrees])
 def test_the_methods_use_only_public_names(method):
     source = inspect.getsource(inspect.getmodule(method))
-    assert {*re.findall(r"\bfl\.(\w+)", source)} <= {*fl.__all__} and not re.search(r"from \.|\._[a-z]", source)
+    names = re.findall(r'(?<!")\bfl\.(\w+)', source)   # in quotes it is a key of the catalogue
+    assert {*names} <= {*fl.__all__} and not re.search(r"from \.|\._[a-z]", source)
