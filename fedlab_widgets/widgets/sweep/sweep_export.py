@@ -1,23 +1,56 @@
-"""Exports what a sweep's panel shows: the table as CSV and LaTeX, the figure, and a text for a methods section."""
+"""Exports what a sweep's panel shows: the table as CSV and LaTeX, the figure, a methods text and code."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from functools import partial
 from html import escape
 from pathlib import Path
+from typing import Any
 
 import ipywidgets as w
+import numpy as np
 
 from ...core.language import language, speaking, translate
+from ...core.spec.part import Spec
 from ...drawing.figure import write_files
 from ...drawing.spreadsheet import ENCODING, csv_text
-from ...studies.sweep import Sweep
+from ...experiments.python_code import _source, cell
+from ...studies.sweep import Grid, Sweep, _named
+from ...studies.sweep_tuning import Search
 from ..data.file_chooser import Status
 from ..kit.download import file_link
 from ..runs.page_export import page_button
 from ..runs.take_home import figures_folder, paragraphs, save_figures
 
 MOST_BYTES = 1_000_000   # of a file that is also offered as a download, which stays in the page
+
+
+def sweep_code(grid: Grid, axes: Mapping[str, Any], search: Search | None) -> str:
+    """A cell that runs the same sweep with `fl.sweep`. The user's own objects appear under their names."""
+    named = {path: _named(path, values, grid.experiment) for path, values in axes.items()}
+    lines = ["results = fl.sweep(experiment, {", *(f"    {path!r}: {_code(each)}," for path, each in named.items())]
+    tuning = f", tune={_code(search.values)}, tune_seeds={len(search.grid.seeds)}" if search else ""
+    text = cell(grid.experiment) + "\n".join([*lines, f"}}, seeds={len(grid.seeds)}{tuning})", ""])
+    return f"import functools\n{text}" if "functools.partial(" in text else text
+
+
+def _code(value: Any) -> str:
+    if isinstance(value, Mapping):
+        if value and all(key == str(item) for key, item in value.items()):   # the names that a list would give
+            return _code([*value.values()])
+        return "{" + ", ".join(f"{key!r}: {_code(item)}" for key, item in value.items()) + "}"
+    if isinstance(value, list):
+        return f"[{', '.join(map(_code, value))}]"
+    if isinstance(value, partial):
+        keywords = (f"{key}={_code(item)}" for key, item in value.keywords.items())
+        return f"functools.partial({', '.join([*map(_code, (value.func, *value.args)), *keywords])})"
+    if isinstance(value, type) and value.__module__.startswith("fedlab_widgets."):
+        return f"fl.{value.__name__}"
+    if callable(value) and not isinstance(value, Spec):
+        name = getattr(value, "__name__", "")
+        return name if name.isidentifier() else f"your_{type(value).__name__}"
+    return _source(value.item() if isinstance(value, np.generic) else value, 4)
 
 
 class SweepExport:
@@ -28,7 +61,7 @@ class SweepExport:
     """
 
     def __init__(self, shown: Callable[[], tuple[Sweep, str, str]]):
-        self._shown, self.status, self.methods = shown, Status(), w.HTML()
+        self._shown, self.status, self.methods, self.code = shown, Status(), w.HTML(), w.HTML()
         self.button = w.Button(description=translate("Export"), icon="download", disabled=True,
                                tooltip=translate("Save the table as CSV and LaTeX, and the plot as PDF"),
                                layout={"width": "auto"})
@@ -36,11 +69,13 @@ class SweepExport:
         self.button.on_click(lambda _: self.status.work(self.save, exporting))
         self.page = page_button(self.save_page, self.status)
 
-    def offer(self, sweep: Sweep | None) -> None:
+    def offer(self, sweep: Sweep | None, code: Callable[[], str]) -> None:
         """Enable the export of a sweep that is at rest, or disable it."""
         self.button.disabled = self.page.disabled = sweep is None
         self.methods.value = "" if sweep is None else (
             f"<details><summary>{translate('Methods text')}</summary>{paragraphs(sweep.methods_text())}</details>")
+        self.code.value = "" if sweep is None else (
+            f"<details><summary>{translate('Python code')}</summary><pre tabindex=0>{escape(code())}</pre></details>")
 
     def save(self) -> None:
         """Write the files into the sweep's folder, and link to them."""

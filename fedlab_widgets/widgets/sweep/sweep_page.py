@@ -17,6 +17,7 @@ from ..kit.explain import explained, files
 from ..kit.field_texts import Word
 from ..kit.menu import Menu
 from .sweep_settings import Setting, prepared, settings_of
+from .tune_control import TuneControl
 
 if TYPE_CHECKING:
     from .sweep_panel import SweepPanel
@@ -103,11 +104,12 @@ class SweepPage(w.VBox):
         self.button = w.Button(description=translate("Run sweep"), icon="play", button_style="primary",
                                layout={"width": "auto"}, tooltip=translate("Train every combination with every seed"))
         self.button.on_click(lambda _: self.run())
-        self.said = w.HTML()
+        self.said, self.tuning = w.HTML(), TuneControl()
         self.panel: SweepPanel | None = None
         self._folders: list[tuple[Any, Path]] = []   # by experiment and axes, so that a wider sweep reuses its runs
-        self.form = w.VBox([*self.axes, w.HBox([explained(self.seeds, "seed"), self.button, self.said]).add_class(
-            "fl-sweep-row"), w.HTML(f"<style>{files('sweep.css')}</style>", layout={"display": "none"})])
+        self.form = w.VBox([*self.axes, self.tuning,
+                            w.HBox([explained(self.seeds, "seed"), self.button, self.said]).add_class("fl-sweep-row"),
+                            w.HTML(f"<style>{files('sweep.css')}</style>", layout={"display": "none"})])
         super().__init__([self.form])
         self.add_class("fl-compare")
 
@@ -132,7 +134,9 @@ class SweepPage(w.VBox):
             e = prepared(self.experiment(), list(changes))
             key = (e, list(changes))
             out = next((folder for known, folder in self._folders if known == key), None) or self._new_folder()
-            panel = SweepPanel(e, changes, self.seeds.value, out, device=self.device() if self.device else None)
+            panel = SweepPanel(e, changes, self.seeds.value, out, device=self.device() if self.device else None,
+                               tune=self.tuning.arguments()[0])
+            panel.children = tuple(each for each in panel.children if each is not panel.tuning)   # the form has one
         except BadInput as error:
             self.said.value = f'<p role="alert">{escape(str(error))}</p>'
             return False

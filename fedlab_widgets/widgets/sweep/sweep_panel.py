@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 from html import escape
 from pathlib import Path
 from typing import Any
@@ -27,15 +28,17 @@ from ...parts.attack.backdoor import Backdoor
 from ...runs.report.run_metrics import NO_METRICS, column_of, in_order
 from ...studies.attack_success import attack_success
 from ...studies.sweep import Grid, Read, Sweep
+from ...studies.sweep_tuning import Search, tuned_paths
 from ..kit.explain import explained, files
 from ..kit.field_texts import Word
 from ..kit.ipywidgets_7 import show
 from ..kit.style import Names
 from ..runs.runner import AT_WORK, Phase
 from .shared_settings import shared_settings
-from .sweep_export import SweepExport
+from .sweep_export import SweepExport, sweep_code
 from .sweep_grid import SweepGrid, table_html
 from .sweep_runner import SweepRunner
+from .tune_control import TuneControl
 
 TICK = 1.0         # seconds between two looks at the runs; each sends five messages at most
 PATIENCE = 5.0     # seconds between two pictures for the saved notebook
@@ -74,6 +77,7 @@ class SweepPanel(w.VBox):
         executor: The executor, as in `fl.run`.
         device: The device, as in `fl.run`.
         workers: The number of runs that train at once, as in `fl.sweep`.
+        tune: Candidates by setting, as in `fl.sweep`, like `tune_seeds`. Without it, a control tunes the learning rate.
 
     Example:
         >>> import fedlab_widgets as fl
@@ -82,14 +86,17 @@ class SweepPanel(w.VBox):
 
     def __init__(self, experiment: Experiment, changes: Mapping[str, Any], seeds: int = 3,
                  out: str | Path | None = None, *, executor: Executor | None = None, device: str | None = None,
-                 workers: int | None = None):
-        grid = Grid.of(experiment, changes, seeds, out, executor, device, workers)
+                 workers: int | None = None, tune: Mapping[str, Any] | None = None, tune_seeds: int | None = None):
+        self._grid_of = partial(Grid.of, experiment, changes, seeds, out, executor, device, workers)
+        grid = self._grid_of(tuned_paths(tune))
+        search = Search.of(grid, tune, tune_seeds)
         before = _former(grid, out)
         if before is not None and out is None:
             grid = replace(grid, path=before.grid.path)
         self._reserved: bool = out is not None or before is not None and before._reserved
-        self.grid: Grid = grid
-        self.runner: SweepRunner = SweepRunner(grid, _reader(grid), after=before.runner if before else None)
+        self._untuned, self._changes = grid, changes
+        self.runner: SweepRunner = SweepRunner(grid, _reader(grid), before.runner if before else None, search)
+        self.tuning = TuneControl(tune, tune_seeds)
         self._shown: tuple[Any, ...] | None = None
         self._still: Any = None
         self._loop: Any = None
@@ -113,19 +120,46 @@ class SweepPanel(w.VBox):
         controls = [explained(w.HBox([*self.buttons.values()]), WORDS["start and stop"], name="Start and Stop"),
                     explained(self.metric, WORDS["metric"], name="the metric"),
                     explained(self.kind, WORDS["plot"], name="the plot"), self.export.button, self.export.page]
-        super().__init__([w.HBox(controls).add_class("fl-sweep-row"), self.bar, self.export.status,
+        super().__init__([w.HBox(controls).add_class("fl-sweep-row"), self.tuning, self.bar, self.export.status,
                           w.HBox([self.table, self.plot]).add_class("fl-sweep-results"), self.told,
-                          w.HTML(self._shared), self.status, self.export.methods, Names()])
+                          w.HTML(self._shared), self.status, self.export.methods, self.export.code, Names()])
         self.add_class("fl-what-if").add_class("fl-sweep")
         self.metric.observe(self._choose_metric, "value")
         self.kind.observe(lambda _: self._flush(), "value")
         self.table.observe(lambda _: self._tell(), "chosen")
+        for control in (self.tuning.tick, self.tuning.box):
+            control.observe(self._choose_tuning, "value")
         _LIVE.append(self)
-        if grid.path.is_dir():
+        self._look()
+
+    @property
+    def grid(self) -> Grid:
+        """The reported runs; with their tuned values, once these are chosen."""
+        return self.runner.grid
+
+    def code(self) -> str:
+        """Python code that reproduces the sweep, tuning included."""
+        return sweep_code(self.grid, self._changes, self.runner.search)
+
+    def _look(self) -> None:
+        if self.grid.path.is_dir():
             self.runner.look()
             self._follow()
         else:
             self._flush()
+
+    def _choose_tuning(self, _: Any) -> None:
+        try:
+            tune, seeds = self.tuning.arguments()
+            grid = replace(self._grid_of(tuned_paths(tune)), path=self.grid.path)
+            search = Search.of(grid, tune, seeds)
+        except BadInput as error:
+            self.status.value, self.buttons["start"].disabled = _alert(str(error)), True
+            return
+        with self._lock:
+            self.runner.plan(grid, search)
+            self._untuned, self.runner.phase, self.status.value = grid, Phase.IDLE, ""
+        self._look()
 
     @property
     def sweep(self) -> Sweep:
@@ -137,12 +171,11 @@ class SweepPanel(w.VBox):
     def start(self) -> None:
         """Train the missing runs in the background."""
         if self.runner.phase not in AT_WORK:   # code may have been edited since the last start
-            before, self.grid = self.grid, self.grid.refreshed()
+            self._untuned = self._untuned.refreshed()
             if not self._reserved:
-                self.grid, self._reserved = self.grid.reserved(), True
-            self.runner.grid, self._shown = self.grid, None
-            self.runner.rows = {job: row for job, row in self.runner.rows.items()
-                                if self.grid.folder(*job) == before.folder(*job)}
+                self._untuned, self._reserved = self._untuned.reserved(), True
+            with self._lock:
+                self.runner.plan(self._untuned, self.runner.search)
         if self.runner.start():
             self._follow()
 
@@ -206,14 +239,14 @@ class SweepPanel(w.VBox):
 
     def _draw(self) -> None:
         runner, phase = self.runner, self.runner.phase
-        running = now[0][0] if (now := runner.now) else None
+        running = now[0][0] if (now := runner.now) and not runner.tuning else None
         if self.bar.value != (bar := self._progress(phase)):
             self.bar.value = bar
         rows = list(runner.rows.values())
-        if (len(rows), running, self.metric.value, self.kind.value) != self._shown:
-            found = self.grid.found(rows)
+        if (grid := self.grid, len(rows), running, self.metric.value, self.kind.value) != self._shown:
+            found = grid.found(rows)
             self._offer(found)
-            self._shown = (len(rows), running, self.metric.value, self.kind.value)
+            self._shown = (grid, len(rows), running, self.metric.value, self.kind.value)
             if rows and self.metric.value not in found.data:   # all runs so far have failed
                 found.data[self.metric.value] = math.nan
             self.table.html = table_html(found.summary(self.metric.value), running)
@@ -222,10 +255,12 @@ class SweepPanel(w.VBox):
         if self.status.value != (status := self._said(phase)):
             self.status.value = status
             self.buttons["start"].disabled = phase in AT_WORK or phase is Phase.DONE
-            self.buttons["start"].description = translate("Resume" if rows and phase is not Phase.DONE else "Start")
+            self.buttons["start"].description = translate(
+                "Resume" if runner.ended and phase is not Phase.DONE else "Start")
+            self.tuning.lock(phase in AT_WORK)
             self.buttons["stop"].disabled = phase not in AT_WORK or phase is Phase.STOPPING
             self._pictured = 0.0
-            self.export.offer(self.sweep if phase not in AT_WORK and rows else None)
+            self.export.offer(self.sweep if phase not in AT_WORK and rows else None, self.code)
         if self._still is not None and time.monotonic() - self._pictured > PATIENCE:
             self._pictured = time.monotonic()
             self._loop.call_soon_threadsafe(self._still.update, HTML(self.picture()))
@@ -264,20 +299,23 @@ class SweepPanel(w.VBox):
                            f"{table.metric.title}; the table has the numbers", width, scroll=True) for chart in charts)
 
     def _progress(self, phase: Phase) -> str:
-        runner, whole = self.runner, len(self.grid.runs)
-        text = translate("{done:,} of {n:,} runs", done=len(runner.rows), n=whole)
-        if now := runner.now:
+        runner, stage = self.runner, self.runner.stage
+        whole = len(stage.runs)
+        text = translate("{done:,} of {n:,} runs", done=len(runner.ended), n=whole)
+        if runner.tuning:
+            text = translate("Tuning: {runs}", runs=text)
+        if (now := runner.now) and now[0][0] in stage.cells:   # the stage may have just changed
             (names, seed), done = now
             text += "; " + translate("now {run}, seed {seed}, round {done:,} of {rounds:,}", run=_together(names),
-                                     seed=seed, done=done, rounds=self.grid.cells[names].rounds)
+                                     seed=seed, done=done, rounds=stage.cells[names].rounds)
         if (left := runner.left) is not None:
             text += "; " + translate("about {time} left", time=span(left))
-        share = (len(runner.rows) + runner.share) / whole
+        share = (len(runner.ended) + runner.share) / whole
         return f'<progress max=1 value="{share:.3f}" aria-label="{translate("Runs done")}"></progress>{escape(text)}'
 
     def _said(self, phase: Phase) -> str:
         """Where the sweep stands, said anew only when that changes."""
-        done, whole = len(self.runner.rows), len(self.grid.runs)
+        done, whole = len(self.runner.ended), sum(len(grid.runs) for grid in {self.grid, self.runner.stage})
         if phase is Phase.FAILED:
             return _alert(translate("The sweep has stopped: {problem}", problem=self.runner.problem))
         failed = sum(row["status"] == "failed" for row in self.runner.rows.values()) if phase not in AT_WORK else 0
@@ -292,7 +330,7 @@ class SweepPanel(w.VBox):
                       translate("Press Start: {n:,} runs in {folder}.", n=whole, folder=folder))
         if failed:
             text += " " + translate("{n:,} failed; select a cell to see why.", n=failed)
-        return f"<div role=status>{text}</div>"
+        return f"<div role=status>{text}</div>" + "".join(map(_alert, self.runner.doubts))
 
     def _tell(self) -> None:
         if self.table.chosen:
@@ -344,7 +382,7 @@ def _former(grid: Grid, out: str | Path | None) -> SweepPanel | None:
     found = None
     for panel in list(_LIVE):
         like = panel.grid.path.resolve() == grid.path.resolve() if out is not None else (
-            panel.grid.cells == grid.cells and panel.grid.seeds[0] == grid.seeds[0])
+            panel._untuned.cells == grid.cells and panel.grid.seeds[0] == grid.seeds[0])
         if like:
             panel.stop()
             _LIVE.remove(panel)

@@ -12,6 +12,7 @@ from ...core.events import Event, RoundEnded, Stopped
 from ...runs import parallel
 from ...runs.run import Run
 from ...studies.sweep import Grid, Read
+from ...studies.sweep_tuning import Search
 from ..runs.runner import AT_WORK, Phase
 
 Job = tuple[tuple[str, ...], int]   # the names of a cell, and a seed
@@ -22,12 +23,16 @@ class SweepRunner:
 
     What is in the folder already is read first, on `look`; a run that was stopped in the middle goes on at the next
     `start`. read: as in `sweep`. after: a runner of the same folder that was told to stop, and is waited for.
+    With a `search`, its trials come first and `grid` then takes the chosen values. `stage` is the grid at work, and
+    `ended` has its rows.
     """
 
-    def __init__(self, grid: Grid, read: Read | None = None, after: SweepRunner | None = None):
-        self.grid, self.read, self.after = grid, read, after
-        self.phase = Phase.IDLE
+    def __init__(self, grid: Grid, read: Read | None = None, after: SweepRunner | None = None,
+                 search: Search | None = None):
+        self.read, self.after, self.phase = read, after, Phase.IDLE
         self.rows: dict[Job, dict] = {}
+        self.grid = grid
+        self.plan(grid, search)
         self.now: tuple[Job, int] | None = None
         self.trained, self.share = 0, 0.0   # runs of this sitting, and how much of those at work is done
         self.problem = ""                   # what ended it, in words
@@ -36,6 +41,17 @@ class SweepRunner:
         self._lock = threading.Lock()
         self._stop = self._train = False
         self._began, self._rounds = 0.0, dict[Job, int]()   # of the runs at work
+
+    def plan(self, grid: Grid, search: Search | None) -> None:
+        """Take up another form of the sweep while at rest. Results stay only if their folder does."""
+        self.rows = {job: row for job, row in self.rows.items()
+                     if search is None and grid.folder(*job) == self.grid.folder(*job)}
+        self.grid, self.search, self.doubts = grid, search, list[str]()
+        self.stage, self.ended = (search.trials(grid).refreshed(), {}) if search else (grid, self.rows)
+
+    @property
+    def tuning(self) -> bool:
+        return self.stage is not self.grid
 
     def look(self) -> bool:
         """Read the runs that are there already, and train none."""
@@ -61,7 +77,7 @@ class SweepRunner:
         done = self.trained + self.share
         if self.phase is not Phase.RUNNING or not done:
             return None
-        return (time.monotonic() - self._began) / done * (len(self.grid.runs) - len(self.rows) - self.share)
+        return (time.monotonic() - self._began) / done * (len(self.stage.runs) - len(self.ended) - self.share)
 
     def _start(self, train: bool) -> bool:
         with self._lock:
@@ -79,18 +95,34 @@ class SweepRunner:
         try:
             if self.after is not None:
                 self.after.join()
-            for job in self._missing():
-                its = self.grid.ended(*job)
-                if its is not None:
-                    self.rows[job] = self.grid.row(*job, its, self.read)
-            if self._turn(Phase.IDLE) is Phase.RUNNING:
-                self.trained, self._began, self._rounds = 0, time.monotonic(), {}
-                self.grid.train(self._missing(), self._here, self._note, lambda: self._stop)
-                self._turn(Phase.STOPPED)
+            while True:
+                self.doubts = [*self.grid.tuned.doubts, *self.stage.reuse.doubts]
+                for job in self._missing():
+                    if (its := self.stage.ended(*job)) is not None:
+                        self._add(job, its)
+                if not self._chosen():
+                    if self._turn(Phase.IDLE) is not Phase.RUNNING:
+                        return
+                    self.trained, self._began, self._rounds = 0, time.monotonic(), {}
+                    self.stage.train(self._missing(), self._here, self._note, lambda: self._stop)
+                    if not self._chosen():
+                        self._turn(Phase.STOPPED)
+                        return
         except Exception as error:   # noqa: BLE001  (nobody sees what a thread raises)
             self.details = traceback.format_exc()
             self.problem = str(error) if isinstance(error, (BadInput, OSError)) else f"{type(error).__name__}: {error}"
             self._turn(Phase.FAILED)
+
+    def _chosen(self) -> bool:
+        """Go on from the trials to the reported runs, if all trials have just ended."""
+        if self.search is None or not self.tuning or len(self.ended) < len(self.stage.runs):
+            return False
+        tuned = self.search.applied(self.grid, [*self.ended.values()])
+        self.now, self.grid, self.stage, self.ended = None, tuned, tuned, self.rows
+        return True
+
+    def _add(self, job: Job, run: Run) -> None:
+        self.ended[job] = self.stage.row(*job, run, None if self.tuning else self.read)
 
     def _turn(self, phase: Phase) -> Phase:
         """Into another phase, or one that fits better: training where it was asked for, done where nothing is left."""
@@ -106,22 +138,22 @@ class SweepRunner:
 
     def _missing(self) -> Iterator[Job]:
         """What has not ended yet, until somebody presses Stop."""
-        for job in self.grid.runs:
+        for job in self.stage.runs:
             if self._stop:
                 return
-            if job not in self.rows:
+            if job not in self.ended:
                 yield job
 
     def _note(self, job: parallel.Job, event: Event | None) -> None:
         """Follow a run's progress. None is its end."""
         if event is None:
-            self.rows[job.name] = self.grid.row(job.name[0], job.seed, Run(job.path), self.read)
+            self._add(job.name, Run(job.path))
             self._rounds.pop(job.name, None)
             self.trained += 1
         elif isinstance(event, RoundEnded):
             self._rounds[job.name] = event.round
         self.now = next(iter(self._rounds.items()), None)
-        self.share = sum(done / self.grid.cells[names].rounds for (names, _), done in self._rounds.items())
+        self.share = sum(done / self.stage.cells[names].rounds for (names, _), done in self._rounds.items())
 
     def _here(self, job: parallel.Job, workers: int | None) -> None:
         """Train a run in this thread. One that fails has ended, whatever it raised: the next may work."""
@@ -129,7 +161,7 @@ class SweepRunner:
             return
         self._rounds, self.now, last = {job.name: 0}, (job.name, 0), None
         try:
-            for last in self.grid.events(job.name[0], job.seed, lambda: self._stop, workers):
+            for last in self.stage.events(job.name[0], job.seed, lambda: self._stop, workers):
                 self._note(job, last)
         except Exception:
             if not job.path.exists() or Run(job.path).status != "failed":   # it never began, or could not be recorded
