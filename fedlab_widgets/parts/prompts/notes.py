@@ -74,9 +74,9 @@ def from_texts(texts: Any, labels: Any = None, client: Any = None, name: str = "
         test: The fraction of the samples to split off (default 0.2), a boolean mask, or texts in the same form as
             `texts`. If labels, responses or groups were given as lists, a tuple such as `(texts, labels)`.
         validation: The fraction of each client's samples that is held out; may be 0.
-        **options: `group`, as values or a column; `favourable` and `metrics` for classification, as in `from_arrays`;
-            the `encoding` of files; `names`, the columns of tables without a header; and `end_token=True`, which
-            appends the end-of-text token to each plain text.
+        **options: `group`, as values or a column; `favourable`, `metrics` and `unlabelled` for classification, as in
+            `from_arrays`; the `encoding` of files; `names`, the columns of tables without a header; and
+            `end_token=True`, which appends the end-of-text token to each plain text.
 
     Returns:
         The task, for `fl.Experiment(task=...)`.
@@ -91,7 +91,7 @@ def from_texts(texts: Any, labels: Any = None, client: Any = None, name: str = "
         ('bad', 'good')
     """
     if tokenizer is not None:
-        columns = Columns(column, responses, labels, client, options.pop("group", None))
+        columns = Columns(column, responses, labels, client, *(options.pop(n, None) for n in ("group", "unlabelled")))
         return tokenised_task(texts, tokenizer, columns, name, keep_rows, test, validation, context, **options)
     if labels is None or isinstance(labels, str) or any(value is not None for value in (responses, column, context)):
         raise BadInput('tokenizer is missing; give the hub name or folder of the model, as in '

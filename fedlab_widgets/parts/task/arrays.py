@@ -22,6 +22,7 @@ from ...core.identifiers import MOST_NAMES
 from ...core.spec.part import part
 from ...readers import splits
 from ...readers.report import REPORTS, Report
+from ...readers.unlabelled import is_unlabelled, marker_notes
 from . import array_fields
 from .array_fields import encoded, per_sample
 from .base import NODE
@@ -128,7 +129,8 @@ class Arrays(Supervised):
 def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favourable=None, keep_rows: bool = True, *,
                 test: Any = None, validation: float = 0.2, kind: str | None = None, loss: Any = None,
                 metrics: Any = None, higher_is_better: bool | None = None, scale_targets: bool | None = None,
-                output: Any = None, probabilities: bool | None = None, class_axis: int | None = None) -> Arrays:
+                output: Any = None, probabilities: bool | None = None, class_axis: int | None = None,
+                unlabelled: Any = None) -> Arrays:
     """Create a task from arrays or tensors.
 
     Class labels, groups and clients may be numbers or strings. Their sorted values become their names; an ordered
@@ -154,6 +156,8 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
         output: Selects the prediction among a model's outputs, as in `from_datasets`.
         probabilities: Whether the model returns probabilities instead of logits.
         class_axis: The class axis of per-token outputs, 1 or -1, if their shape is ambiguous.
+        unlabelled: The label of samples that have none, such as -1. They are left out. By default every label is a
+            class, with a warning for -1 beside two or more others; False confirms that it is one.
 
     Returns:
         The task, for `fl.Experiment(task=...)`.
@@ -172,26 +176,29 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
     x, integer = array_fields.features("X", X)
     given = {"x": x, "y": np.zeros(len(x)) if y is None else per_sample("y", y, len(x), scalar=False),
              "group": np.zeros(len(x), int) if group is None else per_sample("group", group, len(x))}
+    holder = None if client is None else per_sample("client", client, len(x))
+    if not (used := ~is_unlabelled(given["y"], unlabelled)).all():
+        given = {field: values[used] for field, values in given.items()}
+        x, holder = given["x"], None if holder is None else holder[used]
     if x.ndim < 2 or len(x) < 10:
         raise BadInput(f"X has shape {x.shape}; pass at least 10 samples, as [samples, features]")
     rows, names = {}, {}
-    holder = per_sample("client", client, len(x)) if client is not None and test is None else np.empty(0)
-    marks, notes = splits.marked(dict.fromkeys(holder.tolist()), None)
+    marks, notes = splits.marked(dict.fromkeys(holder.tolist() if holder is not None and test is None else ()), None)
     if marks:
         rows["test"] = np.isin(holder, marks)
     elif splits.is_pair(test):
-        given = _with_test_set(given, test, grouped=group is not None)
+        given = _with_test_set(given, test, group is not None, unlabelled)
         rows["test"] = np.arange(len(given["x"])) >= len(x)
     elif not splits.is_share(test):
-        rows["test"] = splits.mask_of(test, len(x), "(X, y), ")
+        rows["test"] = splits.mask_of(test, len(used), "(X, y), ")[used]
     rows["x"] = given["x"]
-    unlabelled = given["y"], (), {"kind": "other", "metrics": ("loss",), "width": 1}
-    rows["y"], names["y"], fields = unlabelled if y is None else array_fields.targets(given["y"], options)
+    no_targets = given["y"], (), {"kind": "other", "metrics": ("loss",), "width": 1}
+    rows["y"], names["y"], fields = no_targets if y is None else array_fields.targets(given["y"], options)
     rows["group"], names["group"] = encoded(given["group"])
     if client is not None:
         train = np.flatnonzero(~rows["test"]) if "test" in rows else slice(None)
         rows["client"] = np.full(len(rows["y"]), -1, dtype=np.int64)
-        rows["client"][train], names["client"] = encoded(per_sample("client", client, len(x))[train])
+        rows["client"][train], names["client"] = encoded(holder[train])
         notes += [] if test is None else splits.marked(names["client"], test)[1]
     if marks and all(map(splits.is_split, names["client"])):
         del rows["client"], names["client"]
@@ -203,6 +210,7 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
         raise BadInput(f"y contains only one class, {names['y'][0]}; a task needs at least two")
     if names["y"] and "test" in rows:
         array_fields.check_test_classes(rows["y"], rows["test"], names["y"])
+    notes = [*notes, *marker_notes(names["y"], unlabelled)]
     for note in (*notes, *(splits.repeated(rows["x"], rows["y"], rows["test"]) if "test" in rows else ())):
         warnings.warn(f"{name}: {note}", stacklevel=2)
     if x.ndim == 2 and (far := float(max(x.max(), -x.min()))) > FAR:
@@ -211,7 +219,8 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
                       + " (token IDs need no scaling)" * integer, stacklevel=2)
     task = task_of(rows, names, name, keep_rows, array_fields.favourable_index(favourable, names["y"]),
                    ("all",) if group is None else names["group"], validation=validation, integer_inputs=integer,
-                   test_share=splits.share_of(test), appended=len(rows["x"]) - len(x), **fields)
+                   test_share=splits.share_of(test), appended=len(rows["x"]) - len(x),
+                   used="" if used.all() else splits.packed(used), **fields)
     if names != untidy[1]:
         earlier_read_as(task, lambda: task_of(*untidy, name, keep_rows).sha256)
     if marks:
@@ -221,17 +230,19 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
     return task.model_copy(update=array_fields.scaling(rows["y"][~task._test_mask().numpy()])) if scaled else task
 
 
-def _with_test_set(train: dict[str, np.ndarray], test: Any, grouped: bool) -> dict[str, np.ndarray]:
+def _with_test_set(train: dict[str, np.ndarray], test: Any, grouped: bool, unlabelled: Any) -> dict[str, np.ndarray]:
     """x, y and group with those of the test set appended."""
     if len(test) != 2 + grouped:
         raise BadInput(f"test has {len(test)} entries. Give (X, y, group) if the task has groups, else (X, y).")
     x = array_fields.features("test X", test[0])[0]
     more = {"x": x, "y": per_sample("test y", test[1], len(x), scalar=False),
             "group": per_sample("test group", test[2], len(x)) if grouped else np.zeros(len(x), int)}
+    used = ~is_unlabelled(more["y"], unlabelled)
+    more = more if used.all() else {field: values[used] for field, values in more.items()}
     for field, values in more.items():
         if values.shape[1:] != train[field].shape[1:] or not len(values):
             raise BadInput(f"test {field} has shape {values.shape}, but the training data have {train[field].shape}. "
-                           "Give at least one sample, prepared in the same way.")
+                           "Give at least one labelled sample, prepared in the same way.")
     return {field: np.concatenate([train[field], values]) for field, values in more.items()}
 
 

@@ -21,6 +21,7 @@ from ...readers import splits
 from ...readers.torch_data.dataset_reader import Reader, is_dataset, is_hugging_face
 from ...readers.torch_data.dataset_source import DatasetSource
 from ...readers.torch_data.sample_origins import origins
+from ...readers.unlabelled import marker_among
 from . import array_fields
 from .arrays import telling
 from .dataset_scan import Scan, spot_check
@@ -190,6 +191,9 @@ class Contents:
             if kind != "classification" or self.request.classes is not None:
                 raise BadInput(f"The targets are strings such as {names[0]!r}, which become classes in sorted order. "
                                "Convert them to numbers to set kind or classes, or choose another target=.")
+            if marker := marker_among(names):
+                self.notes.append(f"The label {marker!r} is a class of its own. If it marks unlabelled samples, leave "
+                                  "them out with torch.utils.data.Subset.")
             classes, source.format = len(names), replace(source.format, class_names=names)
         elif kind in ("classification", "segmentation"):
             array_fields.check_classes(kind, scan.lowest, scan.highest, classes)

@@ -22,6 +22,7 @@ from ...readers.images.picture_folder import files_in, read_pictures
 from ...readers.images.picture_layout import KINDS
 from ...readers.images.pictures import File, Pictures, ReadOptions, name_of
 from ...readers.report import REPORTS
+from ...readers.unlabelled import is_unlabelled, marker_notes
 from .array_fields import check_test_classes
 from .arrays import Arrays, earlier_read_as, rows_of, task_of
 from .objective import Options
@@ -34,7 +35,7 @@ TABLES = {".csv", ".tsv", ".data", ".xls", ".xlsx", ".parquet"}
 def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, colour: bool | None = None,
                 name: str | None = None, keep_rows: bool = False, *, test: str | Path | float | None = None,
                 validation: float = 0.2, label: str | None = None, client: str | None = None, bits: int | None = None,
-                **options: Any) -> Arrays:
+                unlabelled: Any = None, **options: Any) -> Arrays:
     """Create a task from a folder of images with one subfolder per class, as in `cats/1.png`.
 
     With one more level, as in `hospital A/cats/1.png`, the upper folders are the clients. Folders with names such as
@@ -58,6 +59,7 @@ def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, col
         label: The label column of Parquet files, or "coarse_label" for CIFAR-100.
         client: The column of Parquet files that names each image's client.
         bits: The bits in use in 16-bit images, 8 to 16. By default, those that the brightest pixel needs.
+        unlabelled: The label or folder name of images that have no class, such as -1, as in `from_arrays`.
         **options: `loss`, `metrics`, `higher_is_better`, `output` and `probabilities`, as in `from_datasets`.
 
     Returns:
@@ -93,7 +95,7 @@ def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, col
         raise BadInput(f"bits = {bits!r} must be an integer from 8 to 16.")
     fields = Options("classification", **options).fields("classification", 0)
     reading = ReadOptions(sides, colour, bits, label, client)
-    found, given_test = _with_test_set(folder, reading, test), test
+    found, given_test = _labelled(_with_test_set(folder, reading, test), unlabelled), test
     test = test if splits.is_share(test) else Path(str(test)).name
     report = found.report()
     title = folder.name if name is None else name
@@ -107,10 +109,21 @@ def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, col
         warnings.warn(f"{title}: {report.text()}", stacklevel=2)
     REPORTS[task.sha256] = report
     given = {"size": size, "colour": colour, "name": name, "test": test, "label": label, "client": client, "bits": bits,
-             "validation": None if validation == 0.2 else validation}
+             "validation": None if validation == 0.2 else validation, "unlabelled": unlabelled}
     how = "".join(f", {key}={value!r}" for key, value in given.items() if value is not None)
     how += "".join(f", {key}={key}" for key in options)
     return task.model_copy(update={"made_by": f"fl.from_folder({folder.name!r}{how})"})
+
+
+def _labelled(found: Pictures, unlabelled: Any) -> Pictures:
+    if not (used := ~is_unlabelled(found.label, unlabelled)).all():
+        found = replace(found, x=found.x[used], label=[*compress(found.label, used)],
+                        client=None if found.client is None else [*compress(found.client, used)],
+                        test=found.test[used] if found.test is not None and found.test[used].any() else None,
+                        classes=tuple(compress(found.classes, ~is_unlabelled(found.classes, unlabelled))),
+                        notes=[*found.notes, f"{(~used).sum():,} unlabelled samples are left out."])
+    return replace(found, notes=[*found.notes, *(f"{note[0].upper()}{note[1:]}."
+                                                 for note in marker_notes({*found.label}, unlabelled))])
 
 
 def _with_test_set(folder: Path, options: ReadOptions, test: Any, as_earlier: bool = False) -> Pictures:

@@ -40,6 +40,7 @@ from ...readers.tables.read_table import load_table
 from ...readers.tables.split_column import split_column
 from ...readers.tables.table import Table
 from ...readers.tables.table_limits import require_memory
+from ...readers.unlabelled import is_unlabelled, marker_notes
 from . import earlier_tables
 from .array_fields import is_continuous
 from .arrays import Arrays, earlier_read_as, from_arrays, put_schema, schema_of
@@ -51,7 +52,7 @@ if TYPE_CHECKING:
 MOST_LABELS = 50
 FEWEST_ROWS = 10
 SOME = 12   # names of columns or clients in a sentence
-PLANNED = ("outcome", "favourable", "sensitive", "client", "exclude", "missing", "withhold")
+PLANNED = ("outcome", "favourable", "sensitive", "client", "exclude", "missing", "withhold", "unlabelled")
 FEATURE_BYTES = 8   # a float32 in the task, and another once it is split for a run
 
 
@@ -134,7 +135,7 @@ class Plan:
 def from_frame(frame: pd.DataFrame, outcome, favourable=None, sensitive=None, client=None, exclude: Sequence = (),
                missing: str = "category", withhold: bool = True, name: str = "my data",
                keep_rows: bool = False, *, test: Any = None, validation: float = 0.2, kind: str | None = None,
-               scale_targets: bool = True, **options: Any) -> Arrays:
+               scale_targets: bool = True, unlabelled: Any = None, **options: Any) -> Arrays:
     """Create a task from a pandas DataFrame with one row per sample and one outcome column.
 
     Numbers and dates (as days) are standardised. Text and boolean columns are one-hot encoded, or become a single
@@ -161,6 +162,7 @@ def from_frame(frame: pd.DataFrame, outcome, favourable=None, sensitive=None, cl
         validation: The fraction of each client's samples that is held out; may be 0.
         kind: "classification" or "regression". By default, fractional outcomes with over 50 values are regression.
         scale_targets: Train on standardised regression targets; metrics and predictions stay in the outcome's units.
+        unlabelled: The outcome of rows that have none, such as -1, as in `from_arrays`.
         **options: `loss`, `metrics`, `higher_is_better`, `output` and `probabilities`, as in `from_datasets`.
 
     Returns:
@@ -182,7 +184,7 @@ def from_frame(frame: pd.DataFrame, outcome, favourable=None, sensitive=None, cl
     """
     choices = {"outcome": outcome, "favourable": favourable, "sensitive": sensitive, "client": client,
                "exclude": exclude, "missing": missing, "withhold": withhold, "test": test, "validation": validation,
-               "kind": kind, "scale_targets": scale_targets, **options}
+               "kind": kind, "scale_targets": scale_targets, "unlabelled": unlabelled, **options}
     several = isinstance(frame, (Mapping, list, tuple))
     earlier = None if several else partial(earlier_tables.of_frame, frame)
     task = from_table(partial(_table_of, frame, test), earlier, choices, name, keep_rows,
@@ -304,8 +306,8 @@ def _task(planned: Plan, name: str, keep_rows: bool, choices: Mapping[str, Any])
         x *= scale
         schema = schema | {"columns": [column | {"scale": scale} for column in schema["columns"]]}
     if tables := _test_tables(test):
-        sets = [_test_set(table_schema.read(each, schema), schema, planned, choices.get("missing") == "drop")
-                for each in tables]
+        sets = [_test_set(table_schema.read(each, schema), schema, planned, choices.get("missing") == "drop",
+                          choices.get("unlabelled")) for each in tables]
         test = tuple(map(np.concatenate, zip(*sets, strict=True)))
     elif not splits.is_share(test):
         test = splits.mask_of(test, len(planned.used), "a frame, ")[planned.used]
@@ -313,7 +315,7 @@ def _task(planned: Plan, name: str, keep_rows: bool, choices: Mapping[str, Any])
     group, holder = (None if values is None else values.ordered for values in (planned.group, planned.client))
     options = {"scale_targets": True} | {key: value for key, value in choices.items() if key not in PLANNED}
     task = from_arrays(x, y, group, holder, name, choices.get("favourable"), keep_rows,
-                       **options | {"test": test, "kind": planned.kind})
+                       **options | {"test": test, "kind": planned.kind, "unlabelled": False})
     return task.model_copy(update={"labels": task.labels or (schema["roles"]["outcome"],),
                                    "used": "" if planned.used.all() else splits.packed(planned.used)}), schema
 
@@ -327,7 +329,7 @@ def _test_tables(test: Any) -> list[Any]:
     return given if tables else []
 
 
-def _test_set(frame: pd.DataFrame, schema: dict, planned: Plan, drop: bool) -> tuple[np.ndarray, ...]:
+def _test_set(frame: pd.DataFrame, schema: dict, planned: Plan, drop: bool, unlabelled: Any) -> tuple[np.ndarray, ...]:
     """(X, y) or (X, y, group) of a test frame. `drop`: rows with a missing feature are left out too."""
     import pandas as pd
 
@@ -345,6 +347,7 @@ def _test_set(frame: pd.DataFrame, schema: dict, planned: Plan, drop: bool) -> t
     except BadInput as error:
         raise BadInput(f"test: {error}") from None
     gaps = np.any([*map(gaps_of, columns), *([table_schema.incomplete(frame, schema)] if drop else [])], axis=0)
+    gaps |= is_unlabelled(columns[0], unlabelled)
     if gaps.all():
         raise BadInput(f"test has no usable rows. Each needs a value in {' and '.join(map(repr, roles.values()))}.")
     values = [values_of(pd.Series(column.array[~gaps])) for column in columns]
@@ -367,7 +370,8 @@ def _test_values(frame: pd.DataFrame, schema: dict, role: str, trained: Values) 
 
 
 def plan(frame: pd.DataFrame | Table, outcome, favourable=None, sensitive=None, client=None, exclude: Sequence = (),
-         missing: str = "category", withhold: bool = True, kind: str | None = None, test: Any = None) -> Plan:
+         missing: str = "category", withhold: bool = True, kind: str | None = None, test: Any = None,
+         unlabelled: Any = None) -> Plan:
     """All that `from_frame` decides before it makes features; quick, so that a form can follow. Raises BadInput."""
     table = _table_of(frame)
     if missing not in ("category", "drop"):
@@ -400,6 +404,7 @@ def plan(frame: pd.DataFrame | Table, outcome, favourable=None, sensitive=None, 
     used, dropped = np.ones(len(frame), dtype=bool), {}
     for role, name in named.items():
         _drop(used, gaps[name], dropped, f"no value in {name} (the {role} column)")
+    _drop(used, is_unlabelled(columns["outcome"], unlabelled), dropped, f"unlabelled ({outcome} is {unlabelled})")
     gaps |= {c: gaps_of(frame[c]) for c in others}
     if missing == "drop":
         _drop(used, np.any([gaps[c] for c in others], axis=0) if others else ~used, dropped,
@@ -418,6 +423,7 @@ def plan(frame: pd.DataFrame | Table, outcome, favourable=None, sensitive=None, 
     converted = {*others, *([outcome] if kind == "regression" else [])}
     notes = (*table.notes, *split_notes, *(note for name, note in table.column_notes.items() if name in converted),
              *_total_row(outcome, y), *_lost_clients(table, used),
+             *(marker_notes([*map(str, y.different)], unlabelled) if kind == "classification" else ()),
              *(note for role, name in text.items() for note in _doubts(role, name, values[role], columns[role])))
     found, refused = {}, {}
     for name in others:
@@ -541,7 +547,7 @@ def made_by(task: Arrays, start: str, choices: dict, name: str) -> Arrays:
     """The task with the call that makes it again, for whoever resumes a run without its rows."""
     usual = {"favourable": None, "sensitive": None, "client": None, "exclude": (), "missing": "category",
              "withhold": True, "keep_rows": False, "test": None, "validation": 0.2, "kind": None,
-             "scale_targets": True, "loss": None, "metrics": None}
+             "scale_targets": True, "loss": None, "metrics": None, "unlabelled": None}
     written = {k: k if k in ("test", "loss", "metrics", "output") and not _is_literal(v) else repr(v)
                for k, v in {**choices, "name": name}.items()}   # objects appear as variables
     given = [f"{k}={text}" for k, text in written.items() if k not in usual or text != repr(usual[k])]

@@ -30,6 +30,7 @@ class Columns(NamedTuple):
     labels: Any = None
     client: Any = None
     group: Any = None
+    unlabelled: Any = None
 
     @property
     def text_columns(self) -> list[str]:
@@ -37,7 +38,7 @@ class Columns(NamedTuple):
 
     @property
     def named(self) -> tuple[str, ...]:
-        return tuple(folded(name) for name in (*self.text_columns, *self[1:]) if isinstance(name, str))
+        return tuple(folded(name) for name in (*self.text_columns, *self[1:-1]) if isinstance(name, str))
 
 
 @dataclass(frozen=True)

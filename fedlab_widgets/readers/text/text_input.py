@@ -13,6 +13,7 @@ from ...core.identifiers import NUMBER, identifiers, spell
 from .. import splits
 from ..tables.split_column import split_column
 from ..tables.table import Table
+from ..unlabelled import is_unlabelled, marker_notes
 from .text_corpus import Columns, Corpus, corpus_of, structured
 from .text_formats import Format
 from .text_records import Reading, Records, records_of
@@ -40,7 +41,7 @@ def read_corpus(texts: Any, columns: Columns, test: Any = None, format: Format =
         given = _test_set(records.test, columns_of_test(records.test, columns)[1])
     corpus = corpus.with_test_set(given) if given else corpus
     for role in corpus.values:
-        _settle(corpus, role)
+        _settle(corpus, role, columns.unlabelled)
     if corpus.test:
         trained = {hash(str(text)) for text, held in zip(corpus.texts, corpus.test, strict=True) if not held}
         tested = [text for text, held in zip(corpus.texts, corpus.test, strict=True) if held and text]
@@ -100,7 +101,7 @@ def _use_split_column(corpus: Corpus, records: Records, test: Any) -> None:
             corpus.values.pop(name, None)
 
 
-def _settle(corpus: Corpus, role: str) -> None:
+def _settle(corpus: Corpus, role: str, unlabelled: Any) -> None:
     """Turn labels, clients or groups into names by the rules for tables, and drop the texts that have none."""
     import pandas as pd
 
@@ -113,18 +114,19 @@ def _settle(corpus: Corpus, role: str) -> None:
     names = [None if pd.isna(name) else str(name) for name in identifiers(written, merge=role != "client")]
     test = corpus.test or [False] * len(names)
     if role == "labels":
+        names = [None if mark else name for name, mark in zip(names, is_unlabelled(names, unlabelled), strict=True)]
         trained = {name for name, held in zip(names, test, strict=True) if name and not held}
         names = [None if name in UNLABELLED and name not in trained else name for name in names]
         if any(test) and not any(name for name, held in zip(names, test, strict=True) if held):
             raise BadInput("the test set has no labels (they are missing or -1); give a labelled test=, such as the "
                            "validation split, or a fraction")
-        corpus.notes += _doubts([name for name in names if name])
+        corpus.notes += _doubts([name for name in names if name], unlabelled)
     corpus.values[role] = names
     corpus.drop((i for i, name in enumerate(names) if name is None and not (role == "client" and test[i])),
                 f"as their {role.removesuffix('s')} is missing")
 
 
-def _doubts(labels: list[str]) -> Iterator[str]:
+def _doubts(labels: list[str], unlabelled: Any) -> Iterator[str]:
     """Notes on labels that may not be meant as classes. Raises BadInput if they cannot be."""
     distinct = sorted(set(labels))
     numbers = np.array([float(name.replace(",", ".")) for name in distinct if NUMBER.fullmatch(name)])
@@ -135,5 +137,6 @@ def _doubts(labels: list[str]) -> Iterator[str]:
         yield f"labels has {some}, and each is a separate class; bin them if they are scores"
     words = [name for name in distinct if not NUMBER.fullmatch(name)]
     odd = words if len(words) <= len(distinct) / 3 else []
-    for name in (*odd[:3], *(name for name in UNLABELLED if 0 < labels.count(name) < len(labels) / 20)):
+    yield from marker_notes(distinct, unlabelled)
+    for name in odd[:3]:
         yield f"the label {name!r} is a class of its own; clear it if it marks texts without a label"
