@@ -85,8 +85,8 @@ from .runs.session import stream
 from .runs.store.run_list import list_runs
 from .studies.sweep import sweep
 
-_METHODS = """FedAvg FedProx Scaffold FedDyn FedNova Moon FedSAM FedAvgM FedAdam FedYogi FedAdagrad FedExP LocalOnly Ditto
-    APFL FedPer FedRep FedBN FedProto IFCA QFedAvg FairFed FedFB FedPAQ FedBuff HeteroFL FjORD""".split()
+_METHODS = """FedAvg FedProx Scaffold FedDyn FedNova Moon FedSAM FedAvgM FedAdam FedYogi FedAdagrad FedExP LocalOnly
+    Ditto APFL FedPer FedRep FedBN FedProto IFCA QFedAvg FairFed FedFB FedPAQ FedBuff HeteroFL FjORD""".split()
 # Imported when they are asked for, as parts are: scripts do without widgets, and a lab without most methods.
 _LATER = {"Ray": ".engine.ray_executor", "check_part": ".contracts",
           "attack_success": ".studies.attack_success", "audit_privacy": ".studies.audit_privacy",
@@ -128,6 +128,15 @@ _LATER = {"Ray": ".engine.ray_executor", "check_part": ".contracts",
                           ".parts.task"),
           **dict.fromkeys(("max_sum_by_trees", "max_sum_recomputed", "max_sum_selected", "prefix_sums"),
                           ".parts.privatise")}
+_FRONT = """Experiment Evaluation run open_run list_runs sweep compare tune reproduce recipe wish audit privacy_report
+    Lab SweepPanel catalogue part check_part BadInput Problem Method
+    FedALA FedBABU FedDF FedLC FedNTD FedRoD LGFedAvg PerFedAvg PFedMe PowerOfChoice SplitFed
+    from_arrays from_datasets from_file from_folder from_frame Adult Digits Mnist Cifar10
+    Logistic MLP CNN ResNet18 HuggingFace Lora IID Dirichlet Shards Natural SGD Adam AdamW PrivateSGD
+    Lockstep Fixed Poisson Mean Median TrimmedMean Krum TopK Quantise SecureSum Gaussian LocalNoise SignFlip LabelFlip
+    Backdoor Reweigh Ray
+    aggregate attack correct distribute encode evaluate fairness local net network partition personalise privatise probe
+    schedule server task""".split()
 _FOLDERS = [found.name for found in pkgutil.iter_modules(sys.modules[_imports.PARTS].__path__) if found.ispkg]
 
 
@@ -147,7 +156,8 @@ def __getattr__(name: str) -> typing.Any:
 
 
 def __dir__() -> list[str]:
-    return sorted({*globals(), *_FOLDERS, *__getattr__("__all__")})
+    """What `fl.<Tab>` offers. The other parts complete under their slot, as in `fl.aggregate.<Tab>`."""
+    return sorted({*_FRONT, *_METHODS, *(name for name in globals() if name.startswith("__"))})
 
 
 _AT_ONCE = [

@@ -390,7 +390,7 @@ class Experiment(Spec):
         return _validated(fields, SavedSpec(custom))
 
     def to_python(self) -> str:
-        """Return Python code that recreates the experiment, naming only what differs from its recipe or the defaults."""
+        """Return Python code that recreates the experiment, naming what differs from its recipe or the defaults."""
         from .python_code import cell
 
         return cell(self)

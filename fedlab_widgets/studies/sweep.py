@@ -11,9 +11,9 @@ import re
 import sys
 import time
 import warnings
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Never
@@ -22,6 +22,7 @@ from ..core.data.headline import Headline
 from ..core.errors import BadInput
 from ..core.events import Event, Warned
 from ..core.spec.part import Part, Spec
+from ..core.spec.problem import problems_of
 from ..core.text import listed
 from ..core.types import Stop, never
 from ..core.user_code.user_objects import UserObject, refreshed
@@ -29,6 +30,7 @@ from ..drawing.chart import Axis, Chart, titled
 from ..drawing.spreadsheet import ENCODING, csv_text
 from ..engine.executors import Executor, OneByOne
 from ..engine.plan import begin
+from ..experiments.changes import OPTIMISER
 from ..experiments.experiment import Experiment
 from ..experiments.labels import path_label
 from ..runs.keywords import refuse_unknown
@@ -44,13 +46,14 @@ from ..runs.store.external_files import check_unchanged
 from ..runs.store.folder_lock import new_folder
 from ..runs.store.placement import resized
 from ..runs.store.run_folder import PARENT, RunFolder
-from ..runs.store.stale import Reuse, holds, same_settings, with_stored_split
+from ..runs.store.stale import Reuse, same_settings, with_stored_split
 from .compare import Comparison
 from .sweep_chart import heat_map, lines
-from .sweep_methods import METHOD, changed, lacking, notices
-from .sweep_rows import CONDITIONS, exceptions, own_row, row_name
-from .sweep_table import Cell, Names, SweepTable, as_frame, as_latex, cells
-from .sweep_tuning import Choices, Search, tuned_paths
+from .sweep_marks import marks_of, shared_setting, unused_parts
+from .sweep_methods import CONDITIONS, METHOD, changed, has_named_method, lacking, row_name, varied_parts
+from .sweep_stored import earlier_row
+from .sweep_table import MARK, Cell, Names, SweepTable, as_frame, as_latex, cells
+from .sweep_tuning import FOLDER, Choices, Search, tuned_paths
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -73,7 +76,10 @@ class Sweep:
             failed run).
         path: The folder of the runs.
         metric: The task's primary metric, which tables and figures show by default unless a method personalises.
-        notes: Sentences that end the captions: the tuned values, and any row whose conditions differ.
+        notes: Sentences that end the captions: the tuned values, and how each marked row differs.
+        marks: By the name of each row that departs from the shared setting, how it does. Tables and figures add a * to
+            these names, and `data` has a column `marks`.
+        shared: With a method axis, a sentence on the setting that its rows share.
         trials: With `tune`, one row per candidate, with its `validation` metric and whether it was `chosen`.
     """
 
@@ -87,6 +93,8 @@ class Sweep:
     private: bool = False   # whether all runs have differential privacy
     notes: tuple[str, ...] = ()
     trials: pd.DataFrame | None = None
+    marks: Mapping[str, str] = field(default_factory=dict)
+    shared: str = ""
 
     def __repr__(self) -> str:
         shape = " x ".join(f"{len(names)} {axis}" for axis, names in self.axes.items())
@@ -117,7 +125,10 @@ class Sweep:
         if formatted:
             return as_frame(self._summaries(read))
         if read is None or isinstance(read, str):
-            return cells(self.data, tuple(self.axes), read or self.default_metric)
+            table = cells(self.data, tuple(self.axes), read or self.default_metric)
+            if not self.marks:
+                return table
+            return table.assign(marks=self.data.groupby([*self.axes], sort=False).marks.max().to_numpy())
         tables = {table.metric.name: self.table(table.metric.name) for table in self._summaries(read)}
         return pd.concat(tables, names=["metric"]).reset_index("metric").reset_index(drop=True)
 
@@ -209,7 +220,7 @@ class Sweep:
     def summary(self, read: str | None = None) -> SweepTable:
         """What the exports, the figures and the lab's table are made from."""
         read = read or self.default_metric
-        rows = self.table(read).itertuples(index=False, name=None) if len(self.data) else ()
+        rows = cells(self.data, tuple(self.axes), read).itertuples(index=False, name=None) if len(self.data) else ()
         results = {row[:-4]: Cell(*row[-4:]) for row in rows}
         titles = ["Method" if path == METHOD else path_label(self.experiment, path) for path in self.axes]
         titles = [path if titles.count(title) > 1 else title for path, title in zip(self.axes, titles, strict=True)]
@@ -220,7 +231,16 @@ class Sweep:
             after += " with differential privacy"
         methods = [*self.axes].index(METHOD) if METHOD in self.axes else None
         return SweepTable(dict(zip(titles, self.axes.values(), strict=True)), results, self.describe(read),
-                          len(self.seeds), after, self.notes, methods)
+                          len(self.seeds), after, self.statements, methods, self.marks)
+
+    @property
+    def statements(self) -> tuple[str, ...]:
+        """What the rows share, and where they differ."""
+        return (self.shared, *self.notes) if self.shared else self.notes
+
+    def label(self, axis: str, name: str) -> str:
+        """The name of an axis's value as tables and figures show it."""
+        return name + MARK if axis == METHOD and name in self.marks else name
 
     def _summaries(self, read: str | Sequence[str] | None) -> list[SweepTable]:
         names = [*read] if isinstance(read, Iterable) and not isinstance(read, str) else [read]
@@ -236,8 +256,8 @@ class Sweep:
         return replace(metric, unit="%") if is_share else metric
 
     def _title(self, values: Mapping[str, str]) -> str:
-        return ", ".join(values[path] if path == METHOD else f"{path_label(self.experiment, path)} {values[path]}"
-                         for path in self.axes if path in values)
+        return ", ".join(self.label(path, values[path]) if path == METHOD else
+                         f"{path_label(self.experiment, path)} {values[path]}" for path in self.axes if path in values)
 
     def _runs(self) -> tuple[dict[str, Run], dict[str, dict[str, str]]]:
         """The finished runs of each combination, and its values, by title."""
@@ -259,7 +279,9 @@ class Sweep:
                 title({compared: name}): title(setting | {compared: name}) for name in self.axes[compared]})
             rows += [row | cell_of[row["run"]] for row in numbers]
         limits = [end for chart in panels.values() if chart.legend for end in chart.y.limits]
-        return {name: replace(chart, y=Axis((min(limits), max(limits)), chart.y.title))
+        marks = [note for note in self.notes if note.startswith(MARK)]
+        return {name: replace(chart, y=Axis((min(limits), max(limits)), chart.y.title),
+                              note=" ".join([chart.note, *marks]).strip())
                 for name, chart in panels.items()}, sorted(rows, key=lambda row: [*runs].index(row["run"]))
 
     def methods_text(self) -> str:
@@ -303,6 +325,8 @@ class Grid:
     notes: tuple[str, ...] = ()
     own: frozenset[Names] = frozenset()   # the cells of the user's own methods
     tuned: Choices = Choices()
+    marks: Mapping[Names, tuple[str, ...]] = field(default_factory=dict)   # those that are known before training
+    shared: str = ""
 
     @classmethod
     def of(cls, experiment: Experiment, axes: Mapping[str, Any], seeds: int = 3, out: str | Path | None = None,
@@ -325,18 +349,19 @@ class Grid:
         many = seeds * math.prod(map(len, axes.values()))
         if many > MOST:
             raise BadInput(f"axes and seeds make {many:,} runs, but the limit is {MOST:,}. Use fewer values")
-        cells: dict[tuple[str, ...], Experiment] = {}
-        metrics, methods = [], axes.get(METHOD, {})
-        own_rows = [name for name, value in methods.items() if not isinstance(value, str)]
-        for names in itertools.product(*axes.values()):
+        methods, tune = axes.get(METHOD, {}), [*tune]
+        common = varied_parts(experiment, axes, methods.values()) if methods else {}
+        changes = {names: common | {path: axes[path][name] for path, name in zip(axes, names, strict=True)}
+                   for names in itertools.product(*axes.values())}
+        cells, metrics, notes, marks = {}, [], [], {}
+        for names, each in changes.items():
             with _blaming(names):
-                changes = {path: values[name] for (path, values), name in zip(axes.items(), names, strict=True)}
-                cells[names] = _current(cut((own_row if own_rows else changed)(experiment, changes)))
+                cells[names] = _cell(experiment, each, methods.values(), executor, device)
                 if out is not None:
-                    cells[names] = _as_stored(cells[names], experiment, changes, Path(out).expanduser(), names)
+                    cells[names] = _as_stored(cells[names], experiment, each, Path(out).expanduser(), names, tune)
+                if methods:
+                    marks[names] = _marks(experiment, each, cells[names], methods.values(), tune)
         method_of = {names: names[[*axes].index(METHOD)] for names in cells if methods}
-        notes = [note for names, name in method_of.items()
-                 for note in exceptions(experiment, name, methods[name], cells[names], [*axes, *tune])]
         for path in [path for path in axes if methods and path != METHOD]:
             if without := lacking(cells, path, experiment):
                 notes.append(f"{path_label(experiment, path)} does not apply to "
@@ -348,12 +373,16 @@ class Grid:
         if len(judged := sorted({each.label for each in metrics})) > 1 and (tune or methods and "task" not in axes):
             raise BadInput(f"the runs have different primary metrics ({listed(judged)}), so they cannot be ranked or "
                            "tuned together; use one sweep for each")
-        for text in notices(experiment, axes, cells.values(), bool(own_rows)) if methods else ():
+        said = [f"{slot} stays in the rows of the method axis, so they are not the published methods alone"
+                for slot in common]
+        said += [f"{method_of[names]} {mark}, so its row is marked" for names in marks for mark in marks[names]]
+        for text in dict.fromkeys([*said, *unused_parts(experiment, cells.values(), axes)]) if methods else ():
             warnings.warn(text, stacklevel=3)
+        own = frozenset(names for names, name in method_of.items() if not isinstance(methods[name], str))
         return cls(experiment, {path: tuple(values) for path, values in axes.items()},
                    tuple(range(experiment.seed, experiment.seed + seeds)), cells, folder_for(experiment, out),
-                   executor, device, metrics[0], workers, tuple(dict.fromkeys(notes)),
-                   frozenset(names for names, name in method_of.items() if name in own_rows))
+                   executor, device, metrics[0], workers, tuple(notes), own, marks=marks,
+                   shared=shared_setting(experiment, [*axes, *tune]) if methods else "")
 
     def reserved(self) -> Grid:
         """The same sweep in a new folder, which no sweep that starts at the same time can get."""
@@ -421,8 +450,10 @@ class Grid:
         finished = its.status == "finished"
         last = {**its.history.iloc[-1], **final_values(its)} if finished else {}
         last = {name: value for name, value in last.items() if name not in APART}
+        warned = [event.mark for event in its.events if isinstance(event, Warned)]
         return {**dict(zip(self.axes, names, strict=True)), "seed": seed, "status": its.status, "reason": its.reason,
-                "notes": sum(isinstance(event, Warned) for event in its.events), **last, "round": len(its.history),
+                "notes": len(warned), "marks": (*self.marks.get(names, ()), *filter(None, warned)),
+                **last, "round": len(its.history),
                 **{name: float(its.history[name].sum()) for name in ("seconds", "simulated") if name in its.history},
                 **(read(its) if read and finished else {}),
                 "folder": str(its.path.relative_to(self.path))}
@@ -434,8 +465,17 @@ class Grid:
         place = {names: i for i, names in enumerate(self.cells)}
         rows = sorted(rows, key=lambda row: (place[tuple(row[axis] for axis in self.axes)], row["seed"]))
         private = all(cell.privatise is not None or cell.local.protected_unit for cell in self.cells.values())
-        return self.tuned.added_to(Sweep(self.experiment, self.axes, self.seeds, pd.DataFrame(rows), self.path,
-                                         self.metric, self.headlines, private, self.notes))
+        clauses: dict[str, dict[str, str]] = {}
+        for names, its in [*self.marks.items(), *((tuple(map(row.get, self.axes)), row["marks"]) for row in rows)]:
+            name = names[[*self.axes].index(METHOD)] if METHOD in self.axes else " with ".join(names)
+            for mark in its:   # seeds may differ in a figure
+                clauses.setdefault(name, {}).setdefault(re.sub(r"\d+%", "", mark), mark)
+        marks = {name: listed([*its.values()]) for name, its in clauses.items()}
+        data = pd.DataFrame([row | {"marks": "; ".join(row["marks"])} for row in rows])
+        notes = (*(f"{MARK} {name} {mark}." for name, mark in marks.items()), *self.notes)
+        return self.tuned.added_to(Sweep(
+            self.experiment, self.axes, self.seeds, data if marks else data.drop(columns="marks", errors="ignore"),
+            self.path, self.metric, self.headlines, private, notes, marks=marks, shared=self.shared))
 
 
 def sweep(experiment: Experiment, axes: Mapping[str, Any], seeds: int = 3, out: str | Path | None = None,
@@ -447,9 +487,10 @@ def sweep(experiment: Experiment, axes: Mapping[str, Any], seeds: int = 3, out: 
     Args:
         experiment: The settings that all runs share. `executor` and `device` are as in `fl.run`.
         axes: For each setting (`"attack"`, `"local.lr"`) a list of values, or a dictionary that names them. The
-            values of `"method"` are names of recipes, `fl.Method`s or other parts, functions, experiments, or
-            dictionaries of changes. Each replaces the experiment's algorithm, while the data, model, attack, rounds,
-            client sampling, privacy and the optimiser's hyperparameters stay. A method ignores an axis that it lacks.
+            values of `"method"` are methods such as `fl.FedProx(mu=0.1)` or an `fl.Method`; also names of recipes,
+            parts, functions, experiments, or dictionaries of changes. Each replaces the experiment's method and keeps
+            its setting. A row that cannot is marked, or refused if it would lose privacy. A method ignores an axis that
+            it lacks.
         seeds: The number of runs of each combination.
         out: The folder of the runs. The same call resumes a sweep, and a wider one reuses its runs. Combinations
             whose code was edited since are trained again, in new folders.
@@ -536,19 +577,45 @@ def _current(experiment: Experiment) -> Experiment:
     return refreshed(experiment.changed())   # `changed` takes up redefined classes
 
 
-def _as_stored(cell: Experiment, experiment: Experiment, changes: dict[str, Any], out: Path,
-               names: tuple[str, ...]) -> Experiment:
+def _cell(e: Experiment, changes: Mapping[str, Any], methods: Collection[Any], executor: Executor | None,
+          device: str | None) -> Experiment:
+    """The experiment of one combination. An `fl.Method` that cannot train with the setting's optimiser loses it."""
+    try:
+        cell = _current(cut(changed(e, changes, others=methods)))
+        if methods and cell.local.holds_setting and cell.is_private:   # only a trial shows what its code reads
+            ready(cell, executor, device)
+        return cell
+    except BadInput as error:
+        if not methods or all(f"local.{OPTIMISER}" not in problem.paths for problem in problems_of(error)):
+            raise
+        return _current(cut(changed(e, changes, hold=False, others=methods)))
+
+
+def _marks(e: Experiment, changes: Mapping[str, Any], cell: Experiment, methods: Collection[Any],
+           tuned: Collection[str]) -> tuple[str, ...]:
+    """Lost privacy is refused, but for a row that asks for it, and in sweeps that earlier versions could run."""
+    marks = marks_of(e, changes, cell, tuned)
+    asked = isinstance(changes[METHOD], (Experiment, Mapping))
+    if (lost := [mark for mark in marks if mark.lost_privacy]) and not asked and has_named_method(methods):
+        raise BadInput(f"the method {lost[0].text}, which the setting has. Remove the row, or give it as an experiment "
+                       "without that protection, as in setting.changed(method=..., local=fl.SGD()); it is then marked")
+    return tuple(mark.text for mark in marks)
+
+
+def _as_stored(cell: Experiment, experiment: Experiment, changes: dict[str, Any], out: Path, names: Names,
+               tuned: Collection[str]) -> Experiment:
     """A combination as an earlier version began it, if `out` has such runs."""
-    cell, folder = with_stored_split(cell, out), out.joinpath(*map(_slug, names))
-    if isinstance(changes.get(METHOD), str) and folder.is_dir():
-        with suppress(BadInput):   # that version refused the combination
-            earlier = with_stored_split(_current(cut(changed(experiment, changes, earlier=True))), out)
-            if earlier != cell and holds(folder, earlier):
-                slots = ", ".join(slot for slot, value in cell if value != getattr(earlier, slot))
-                warnings.warn(f"{' with '.join(names)} continues as an earlier version stored it, which differs from "
-                              f"today's method in {slots}; choose a new folder for out to train that", stacklevel=4)
-                return earlier
-    return cell
+    cell, folder = with_stored_split(cell, out), Path(*map(_slug, names))
+    if METHOD not in changes or (earlier := earlier_row(cell, (out / folder, out / FOLDER / folder), tuned)) is None:
+        return cell
+    # Any other difference in a row of the user's own is an edit, which is trained in a new folder.
+    if not isinstance(changes[METHOD], str) and not same_settings(
+            earlier, with_stored_split(cut(changed(experiment, changes, hold=False)), out)):
+        return cell
+    slots = ", ".join(slot for slot, value in cell if value != getattr(earlier, slot))
+    warnings.warn(f"{' with '.join(names)} continues as an earlier version stored it, which differs from today's "
+                  f"method in {slots}; choose a new folder for out to train that", stacklevel=4)
+    return earlier
 
 
 def _named(path: str, values: Any, e: Experiment, argument: str = "axes") -> dict[str, Any]:

@@ -36,7 +36,8 @@ def heat_map(table: SweepTable) -> Chart:
     worse = "far from zero" if metric.signed and metric.higher_is_better is None else "low" if sign > 0 else "high"
     return Chart(Axis((-0.5, len(columns) - 0.5), table.column_title, _ticks(table.headers), top=True),
                  Axis((below + 0.5, -0.5), ", ".join(table.row_titles),
-                      [*((i, fill(", ".join(row), 20, max_lines=2, placeholder="…")) for i, row in enumerate(rows)),
+                      [*((i, fill(", ".join(table.labels(row)), 20, max_lines=2, placeholder="…"))
+                         for i, row in enumerate(rows)),
                        (below, WORST)]),
                  marks, ROW * (below + 1), shades=Shades(0, 1, "vermillion", BEHIND_TEXT, legend=False),
                  note=f"{table.caption} Strong colour is {worse}.")
@@ -59,9 +60,10 @@ def lines(table: SweepTable) -> Chart:
         values += [mean for _, mean, _ in points] + [y for bar in bars for _, y in bar]
         marks += [Segments(bars, 1.5, colour=style(i)["colour"]),
                   Line([x for x, *_ in points], [mean for _, mean, _ in points], 2 if scale else 1 if row else 0,
-                       symbol=SYMBOLS[i % len(SYMBOLS)], name=", ".join(row), **style(i))]
+                       symbol=SYMBOLS[i % len(SYMBOLS)], name=", ".join(table.labels(row)), **style(i))]
     margin = width * (0.08 if scale else 0.5 / max(len(at) - 1, 1))
-    x = Axis((min(at) - margin, max(at) + margin), title + " (log scale)" * (scale == "log"), _ticks(across, at))
+    x = Axis((min(at) - margin, max(at) + margin), title + " (log scale)" * (scale == "log"),
+             _ticks([table.labels((name,), len(table.axes) - 1)[0] for name in across], at))
     if metric.signed:
         marks.insert(0, Segments([((x.limits[0], 0), (x.limits[1], 0))], colour="soft"))
     failed = sum(cell.failed for cell in table.results.values())

@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import math
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     import pandas as pd
 
 Names = tuple[str, ...]   # one value of each axis
+MARK = "*"                # after the name of a method that departs from the shared setting
 
 
 class Cell(NamedTuple):
@@ -57,6 +58,7 @@ class SweepTable:
         context: What follows the metric in the caption, such as " after 30 rounds".
         notes: Sentences that end the caption.
         methods: The position of the method axis, if there is one.
+        marks: By name, how each marked method departs from the shared setting.
     """
 
     axes: Mapping[str, Names]
@@ -66,6 +68,12 @@ class SweepTable:
     context: str = ""
     notes: Sequence[str] = ()
     methods: int | None = None
+    marks: Mapping[str, str] = field(default_factory=dict)
+
+    def labels(self, names: Names, first: int = 0) -> list[str]:
+        """Names as they are shown, with the mark of a method. `first` is the position of the first one's axis."""
+        return [name + MARK if at == self.methods and name in self.marks else name
+                for at, name in enumerate(names, first)]
 
     @cached_property
     def row_titles(self) -> list[str]:
@@ -86,7 +94,8 @@ class SweepTable:
 
     @property
     def headers(self) -> list[str]:
-        return [column[0] if column else self.metric.title for column in self.columns]
+        return [self.labels(column, len(self.row_titles))[0] if column else self.metric.title
+                for column in self.columns]
 
     @property
     def caption(self) -> str:
@@ -160,9 +169,15 @@ def as_frame(tables: Sequence[SweepTable]) -> pd.DataFrame:
     first, headers = tables[0], []
     for table, column in itertools.product(tables, tables[0].columns):
         metric = [table.metric.title] if len(tables) > 1 or not column else []
-        headers.append(", ".join([*metric, *(f"{table.column_title} = {name}" for name in column)]))
-    return pd.DataFrame([[*row, *(table.text(row + column, plus=False) for table in tables for column in table.columns)]
-                         for row in first.rows], columns=[*first.row_titles, *headers])
+        names = table.labels(column, len(table.row_titles))
+        headers.append(", ".join([*metric, *(f"{table.column_title} = {name}" for name in names)]))
+    frame = pd.DataFrame([[*first.labels(row), *(table.text(row + column, plus=False) for table in tables
+                                                  for column in table.columns)] for row in first.rows],
+                         columns=[*first.row_titles, *headers])
+    if first.marks:   # a data frame has no caption
+        frame["Marks"] = [" ".join(f"{name} {mark}." for name, mark in first.marks.items() if any(
+            name in (*row, *column, " with ".join(row + column)) for column in first.columns)) for row in first.rows]
+    return frame
 
 
 def as_latex(tables: Sequence[SweepTable]) -> str:
@@ -183,8 +198,9 @@ def as_latex(tables: Sequence[SweepTable]) -> str:
                   " ".join(rf"\cmidrule(lr){{{left + i * wide + 1}-{left + (i + 1) * wide}}}"
                            for i in range(len(tables)))]
     header = " & ".join(map(latex, [*first.row_titles, *(name for table in tables for name in table.headers)]))
-    body = [" & ".join([*map(latex, row), *(cell(table, row + column) for table in tables for column in table.columns)])
-            + r" \\" for row in first.rows]
+    body = [" & ".join([*map(latex, first.labels(row)),
+                        *(cell(table, row + column) for table in tables for column in table.columns)]) + r" \\"
+            for row in first.rows]
     text = caption(tables)
     if any(table.winners for table in tables):
         text += f" The best {'mean of each column' if first.methods is None else 'method in each setting'} is bold."

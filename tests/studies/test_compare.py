@@ -10,7 +10,7 @@ from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.runs.report.run_metrics import final_values
 from fedlab_widgets.runs.store.run_list import find
 from fedlab_widgets.studies.compare import Comparison
-from fedlab_widgets.studies.sweep_methods import changed, is_method, without_method
+from fedlab_widgets.studies.sweep_methods import changed
 from fedlab_widgets.widgets.runs.comparison import comparison
 from fedlab_widgets.widgets.runs.runs_table import RunsTable
 
@@ -111,18 +111,6 @@ def test_a_cell_is_the_run_that_one_would_set_up_by_hand(tmp_path):
     assert found.axes["method"] == ("FedAvg", "SCAFFOLD") and found.default_kind == "lines"
     assert fl.open_run(found.path / found.data.folder[1]).experiment == by_hand
     assert found.data.loss[1] == fl.run(by_hand, tmp_path / "run", progress=False).history.loss.iloc[-1]
-
-
-@pytest.mark.parametrize("name", list(filter(is_method, BOOK)))
-def test_every_method_brings_its_algorithm_and_leaves_with_it(name):
-    recipe = fl.recipe(name)
-    plain = without_method(recipe).model_copy(update={"name": "fedavg"})   # FedAvg cannot run on every recipe's data
-    for slot in ("distribute", "fairness", "personalise", "encode", "privatise", "aggregate", "server"):
-        assert getattr(plain, slot) == getattr(fl.Experiment(), slot)
-    assert type(plain.local) is fl.SGD and not plain.local.correct and plain.task == recipe.task
-    if recipe.local.needs_columns:   # the columns and their models are the user's choice
-        plain = plain.model_copy(update={"partition": recipe.partition, "net": recipe.net})
-    assert changed(plain, {"method": name}) == recipe
 
 
 def test_the_users_conditions_stay_in_every_cell():

@@ -35,7 +35,7 @@ OWN_METHODS = {
     "function": {"aggregate": lambda updates, weights: updates[0]}, "encode": {"encode": fl.TopK()},
     "personalise": {"personalise": fl.FineTune()}, "fairness": {"fairness": fl.PropFair()},
     "gossip": {"aggregate": fl.Gossip(topology=fl.Ring()), "distribute": fl.OwnModels()},
-    "schedule": {"schedule": fl.Election(size=2)}}
+    "schedule": {"schedule": fl.Election(size=2, spread=0)}}
 
 
 @pytest.mark.parametrize("own", OWN_METHODS)
@@ -65,13 +65,10 @@ def test_conditions_stay_without_a_warning(conditions, tmp_path):
 
 
 @pytest.mark.parametrize("method", ["lora", "ffa-lora", "mhr", "diloco"])
-@pytest.mark.parametrize("local", [fl.AdamW(lr=1e-4, steps=4, batch=2), fl.Adam(lr=0.02), fl.PrivateSGD()])
-def test_the_adamw_of_a_recipe_replaces_only_sgd(method, local):
-    own = fl.recipe(method).local
-    assert changed(BASE, {"method": method}).local == own
+@pytest.mark.parametrize("local", [fl.SGD(), fl.AdamW(lr=1e-4, steps=4, batch=2), fl.Adam(lr=0.02), fl.PrivateSGD()])
+def test_a_recipe_with_adamw_keeps_the_settings_optimiser(method, local):
     assert changed(BASE.changed(local=local), {"method": method}).local == local
     assert changed(BASE.changed(local=local, name=method), {"method": method}).local == local
-    assert changed(BASE.changed(local=local), {"method": method}, earlier=True).local == own
 
 
 def test_a_part_stays_if_another_axis_varies_its_setting(tmp_path):
@@ -80,20 +77,25 @@ def test_a_part_stays_if_another_axis_varies_its_setting(tmp_path):
     assert [cell.encode for cell in grid.cells.values()] == [fl.TopK(fraction=0.5)]
 
 
-def test_the_users_model_stays_when_the_recipe_had_one_of_its_own():
+def test_the_users_model_stays_and_a_methods_wrapper_goes():
     e = fl.recipe("gossip").changed(net=fl.SoftMask(of=fl.Logistic()))
-    assert changed(e, {"method": "fedavg"}).net == changed(e, {"method": "gossip"}).net == e.net
+    assert changed(e, {"method": "fedavg"}).net == changed(e, {"method": "gossip"}).net == fl.Logistic()
 
 
-def test_a_stored_sweep_keeps_its_runs(tmp_path):
+def test_a_stored_sweep_keeps_its_runs(tmp_path, monkeypatch):
     e = BASE.changed(aggregate=fl.Median())
     stored = {"FedAvg": e, "FedPer": e.changed(name="fedper", distribute=fl.KeepLayers(layers=("3.*",)))}
-    losses = [fl.run(each, tmp_path / name / "seed-0", progress=False).history.loss[0] for name, each in stored.items()]
+    with monkeypatch.context() as patch:
+        patch.setattr("fedlab_widgets.runs.session.__version__", "0.5.0")
+        losses = [fl.run(each, tmp_path / name / "seed-0", progress=False).history.loss[0]
+                  for name, each in stored.items()]
     with pytest.warns(match="earlier version"):
         found = fl.sweep(e, {"method": ["fedavg", "fedper", "fedprox"]}, seeds=2, out=tmp_path, progress=False)
     assert found.data.loss[[0, 2]].tolist() == losses
     rules = [fl.open_run(tmp_path / folder).experiment.aggregate.name for folder in found.data.folder]
     assert rules == ["median"] * 4 + ["mean"] * 2
+    with pytest.raises(fl.BadInput, match="different experiment"), warnings.catch_warnings(action="ignore"):
+        fl.sweep(e.changed(**{"local.lr": 0.01}), {"method": ["fedavg"]}, seeds=1, out=tmp_path, progress=False)
 
 
 @pytest.fixture(scope="module")

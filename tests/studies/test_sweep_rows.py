@@ -9,9 +9,9 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.experiments.methods.recipes import is_method
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.studies.sweep import Grid
-from fedlab_widgets.studies.sweep_methods import is_method
 
 BASE = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.Dirichlet(clients=3, alpha=0.5), rounds=2,
                      local=fl.SGD(lr=0.3, epochs=2, batch=128), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
@@ -78,12 +78,10 @@ def test_a_row_is_fedavg_with_the_users_changes(value, changes, name):
         assert called == (name or called) and called not in ("FedAvg", "FedProx") and cell.name not in BOOK
 
 
-@pytest.mark.parametrize("optimiser, expected", [
-    (fl.Adam(lr=0.01, epochs=3), {"lr": 0.1, "epochs": 3}),
-    (fl.SGD(steps=4, batch=None), {"epochs": 1, "batch": None})])
-def test_a_method_inherits_only_what_means_the_same(optimiser, expected):
+@pytest.mark.parametrize("optimiser", [fl.Adam(lr=0.01, epochs=3), fl.SGD(steps=4, batch=None), fl.SGD(clip=0.5)])
+def test_a_method_trains_with_the_settings_optimiser(optimiser):
     found = grid([Shrink], BASE.changed(local=optimiser))
-    assert found.cells["Shrink",].local == Shrink(**expected) and found.notes
+    assert found.cells["Shrink",].local.base_optimiser == optimiser and not found.found([]).notes
 
 
 def test_recipes_that_are_methods_inherit_as_the_users_do():
@@ -94,14 +92,14 @@ def test_recipes_that_are_methods_inherit_as_the_users_do():
 
 def test_a_recipe_that_is_a_method_passes_its_hyperparameters_on():
     found = grid(["fedavg", "pfedme", "fedrod", Shrink], fl.recipe("pfedme").changed(**{"local.lr": 0.02}))
-    assert len({(e.local.lr, e.local.epochs, e.local.batch) for e in found.cells.values()}) == 1 and not found.notes
+    assert len({(e.local.lr, e.local.epochs, e.local.batch) for e in found.cells.values()}) == 1 and not found.found([]).notes
 
 
 def test_methods_are_compared_where_fedavg_cannot_run():
     base = fl.recipe("vertical")
     mine = base.changed(**{"local.lr": 0.05})
     assert [cell.local for cell in grid({"a": "vertical", "b": mine}, base).cells.values()] == [base.local, mine.local]
-    with pytest.warns(UserWarning, match="horizontal"):
+    with pytest.warns(UserWarning, match="FedAvg"):
         cells = Grid.of(base, {"method": ["vertical", "fedavg"]}).cells.values()
     assert [cell.partition for cell in cells] == [base.partition, fl.IID()]
 
@@ -109,8 +107,8 @@ def test_methods_are_compared_where_fedavg_cannot_run():
 @pytest.mark.parametrize("base, value, noted", [
     ({}, Shrink, False), ({}, fl.Median(), False), (DP, fl.Proximal(), False), ({}, "fedprox", False),
     ({}, {"rounds": 5}, True), ({}, BASE.changed(net=fl.MLP()), True), ({}, Shrink(epochs=9), True),
-    ({}, Careful, True), ({"local.momentum": 0.9}, Shrink, True), (DP, BASE.changed(aggregate="median"), True),
-    ({"local": fl.PrivateSGD()}, Shrink, True), ({"local": fl.SGD()}, smoothed, True)])
+    ({}, Careful, True), ({"local.momentum": 0.9}, Shrink, False), (DP, BASE.changed(aggregate="median"), True),
+    ({"local": fl.PrivateSGD()}, smoothed, True), ({"local": fl.SGD()}, smoothed, True)])
 def test_the_caption_names_a_row_whose_conditions_differ(base, value, noted):
     with warnings.catch_warnings(action="ignore"):
         assert ("Ours" in grid({"Ours": value}, BASE.changed(**base)).found([]).summary().caption) == noted
@@ -120,9 +118,9 @@ def test_the_caption_names_a_row_whose_conditions_differ(base, value, noted):
     (BASE.changed(rounds=9), {}, "rounds"), (fl.recipe("fedprox"), {}, "task"),
     (BASE.changed(**{"partition.clients": 5}), {"partition.alpha": [1]}, "partition.clients"),
     (BASE.changed(attack=fl.SignFlip()), {}, "attack"), (fl.SignFlip(), {}, "attack"), (3, {}, "3"),
-    ({"seed": 1}, {}, "seed"), ({1: 2}, {}, "paths"), ({"method": Shrink}, {}, "recipe"),
+    ({"seed": 1}, {}, "seed"), ({1: 2}, {}, "paths"), ({"method": "fedprix"}, {}, "recipe"),
     (torch.nn.Linear(2, 2), {}, "Linear"), ({"local.lr": -1}, {}, "local.lr"),
-    (Shrink(), {"local": [fl.SGD()]}, "local"), ({"local.lr": 1}, {"local.lr": [2]}, "local.lr"),
+    ({"local": Shrink()}, {"local": [fl.SGD()]}, "local"), ({"local.lr": 1}, {"local.lr": [2]}, "local.lr"),
     (Shrink(), {"local.muu": [1]}, r"local\.muu.*local\.mu\?")])
 def test_an_unfair_or_mislabelled_row_is_refused(value, axes, said):
     with pytest.raises(fl.BadInput, match=said):

@@ -35,12 +35,9 @@ def setting_of(part: Part, default: Part) -> Part:
         return part
     if part.holds_setting and (held := getattr(part, part.holds_setting)) is not None:
         return setting_of(held, default)
-    fields = type(part).model_fields
-    values = {name: value for name in shared_fields(part)
-              if (value := getattr(part, name)) is not None or fields[name].default is not None}
     if vars(owner := _declaring(part)).get("in_setting"):
-        return owner(**values)
-    return _with(default, values)
+        return owner(**_shared_values(part))
+    return _with(default, _shared_values(part))
 
 
 def without_setting(part: Part, default: Part) -> Part | None:
@@ -64,7 +61,7 @@ def on_setting(part: Part, given: Part, default: Part, hold: bool = True) -> Par
     Values for which it has no place are dropped; comparing `setting_of` the result with `given` finds them. Without
     `hold`, a part that could keep all of `given` takes only its shared fields.
     """
-    own = {name: getattr(part, name) for name in shared_fields(part) if name in _chosen(part)}
+    own = {name: value for name, value in _shared_values(part).items() if name in _chosen(part)}
     if hold and (holder := part.holds_setting):
         if (held := getattr(part, holder)) is not None and not in_setting(held):
             given = on_setting(held, given, default)
@@ -76,6 +73,12 @@ def on_setting(part: Part, given: Part, default: Part, hold: bool = True) -> Par
     values = {name: getattr(given, name) for name in shared_fields(part) if name in theirs
               and (name in (*LOCAL_WORK, "correct") or theirs[name].default == usual[name].default)}
     return _with(_with(part, values), own)
+
+
+def _shared_values(part: Part) -> dict[str, Any]:
+    """The values of its shared fields, without those that are left empty."""
+    return {name: value for name in shared_fields(part)
+            if (value := getattr(part, name)) is not None or type(part).model_fields[name].default is not None}
 
 
 def _declaring(part: Part) -> type[Part]:

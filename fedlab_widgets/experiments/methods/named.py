@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Any
 
 from ...parts.aggregate.mean import Mean
-from ...parts.aggregate.median import Median
 from ...parts.capacity.ordered_dropout import OrderedDropout
 from ...parts.capacity.sub_models import SubModels
 from ...parts.clustering.branches import Branches

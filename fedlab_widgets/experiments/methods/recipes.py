@@ -5,15 +5,18 @@ from __future__ import annotations
 import difflib
 import re
 from functools import cache
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ...core.errors import BadInput
 from ..experiment import Experiment
 from ..labels import method_label
 from ..paths import value_at
-from ..recipes import BOOK
+from ..supplied import supplied_in
 from .algorithm import Algorithm, as_method
 from .swap import METHOD, separate
+
+if TYPE_CHECKING:
+    from ..recipes import Recipe
 
 DEFAULT = Experiment()
 
@@ -24,7 +27,7 @@ def recipe_named(text: Any) -> str:
     >>> recipe_named("SCAFFOLD"), recipe_named("trimmed mean")
     ('scaffold', 'trimmed-mean')
     """
-    known = {_key(method_label(name)): name for name in BOOK} | {_key(name): name for name in BOOK}
+    known = {_key(method_label(name)): name for name in _book()} | {_key(name): name for name in _book()}
     name = known.get(_key(text)) if isinstance(text, str) else None
     if name is None:
         near = [method_label(known[key]) for key in difflib.get_close_matches(_key(str(text)), known, 1)]
@@ -38,7 +41,7 @@ def recipe_named(text: Any) -> str:
 
 def is_method(name: str) -> bool:
     """Whether a recipe defines an algorithm, as opposed to a scenario for FedAvg."""
-    return name in BOOK and BOOK[name].tag != "attacks" and bool(
+    return name in _book() and _book()[name].tag != "attacks" and bool(
         name == DEFAULT.name or _method(name).parts or defining(name))
 
 
@@ -53,7 +56,7 @@ def method_named(text: str) -> Algorithm:
 
 def recipe_with(method: Algorithm) -> str:
     """The first recipe with this method, or "". One that needs its setting counts only by its own local training."""
-    return next((name for name in BOOK if _method(name) == method and is_method(name)
+    return next((name for name in _book() if _method(name) == method and is_method(name)
                  and (not defining(name) or "local" in method.parts)), "")
 
 
@@ -64,48 +67,54 @@ def defining(name: str) -> dict[str, Any]:
              if (part := getattr(setting, slot)) != getattr(DEFAULT, slot)}
     if setting.local.protected_unit:
         found["local"] = setting.local
-    return found | {path: value_at(setting, path) for path in BOOK[name].defines.split()}
+    return found | {path: value_at(setting, path) for path in _book()[name].defines.split()}
 
 
 def recipe_changes(e: Experiment, name: str) -> dict[str, Any]:
     """The changes that put a recipe on an experiment: its name, its method and its `defining` values.
+
+    A recipe that is a scenario rather than a method brings its whole setting, except where that would discard data, a
+    model or a function that the user supplied.
 
     >>> import fedlab_widgets as fl
     >>> recipe_changes(fl.Experiment(), "fedsgd")
     {'name': 'fedsgd', 'method': FedAvg(), 'local.steps': 1, 'local.batch': None}
     """
     changes = {"name": name, METHOD: _method(name), **defining(name)}
-    if "net" in changes:   # an adapter, which goes around the experiment's model
+    if not is_method(name):
+        if not any(supplied_in(part) for _, part in e):
+            return dict(_setting(name)) | changes | {"seed": e.seed}
+        return changes | {"attack": _setting(name).attack}
+    if _setting(name).partition.splits_columns:
+        if e.partition.splits_columns:   # the columns and their models are the user's choice
+            del changes["partition"], changes["net"]
+    elif "net" in changes:   # an adapter, which goes around the experiment's model
         changes["net"] = changes["net"].model_copy(update={"of": _unadapted(e)})
-    if "partition" in changes and changes["partition"].splits_columns and e.partition.splits_columns:
-        del changes["partition"]
     return changes
 
 
 def without_recipe(e: Experiment) -> dict[str, Any]:
     """The changes that take out the `defining` values of the recipe that an experiment is named after."""
-    paths = defining(e.name) if is_method(e.name) else {}
+    paths = defining(e.name) if is_method(e.name) and not e.partition.splits_columns else {}
     changes = {path: value_at(DEFAULT, path) for path in paths}
     if "local.steps" in changes:
         changes["local.epochs"] = DEFAULT.local.epochs
-    if "partition" in changes and e.partition.splits_columns:
-        del changes["partition"]   # it names the user's columns
     return changes | ({"net": _unadapted(e)} if "net" in changes else {})
 
 
 def _unadapted(e: Experiment) -> Any:
     """The setting's model, without an adapter that a recipe would bring."""
     net = separate(e)[1].net
-    adapters = {type(_setting(name).net) for name, entry in BOOK.items() if "net" in entry.defines.split()}
-    return net.of if type(net) in adapters else net
+    adapters = {type(_setting(name).net) for name, entry in _book().items() if "net" in entry.defines.split()}
+    return getattr(net, "of", net) if type(net) in adapters else net
 
 
 def _method(name: str) -> Algorithm:
-    return _split(BOOK[name].experiment)[0]
+    return _split(_book()[name].experiment)[0]
 
 
 def _setting(name: str) -> Experiment:
-    return _split(BOOK[name].experiment)[1]
+    return _split(_book()[name].experiment)[1]
 
 
 @cache
@@ -115,3 +124,9 @@ def _split(e: Experiment) -> tuple[Algorithm, Experiment]:
 
 def _key(text: str) -> str:
     return re.sub(r"[\s_,-]+", "", text.lower())
+
+
+def _book() -> dict[str, Recipe]:
+    from ..recipes import BOOK  # imports every part, which `import fedlab_widgets` must not do
+
+    return BOOK

@@ -12,7 +12,6 @@ from typing import Any, NamedTuple
 from ...core.errors import BadInput
 from ...core.spec.problem import PrivacyProblem, Problem
 from ...core.spec.sharing import in_setting, on_setting, setting_of, shared_fields, without_setting
-from ...parts.method.base import Method
 from ..conflicts import BOUNDED_MEAN
 from ..experiment import Experiment, Unchecked
 from ..labels import table, value_label
@@ -52,7 +51,7 @@ def separate(e: Experiment) -> tuple[dict[str, Any], Experiment]:
 def method_of(e: Experiment) -> Any:
     """What `Experiment.method` returns."""
     parts = separate(e)[0]
-    if (local := parts.get("local")) and isinstance(local, Method):
+    if (local := parts.get("local")) and (local.holds_setting or local.method_parts):   # an `fl.Method`
         alone = as_method(local).parts
         if parts == {slot: part for slot, part in alone.items() if not (_central(e) and is_mean(part))}:
             return local
@@ -67,13 +66,16 @@ def swap(e: Experiment, changes: Mapping[str, Any], hold: bool = True) -> Swap:
         changes: As `Experiment.changed` takes them. A method's parts among them are added to the new method.
         hold: False for an `fl.Method` that cannot train with the setting's optimiser, which is then lost.
     """
-    paths = {path: value for path, value in changes.items() if path != METHOD}
-    dotted = {path: value for path, value in paths.items() if "." in path}
-    setting = separate(e)[1]._changed({path: paths[path] for path in paths.keys() - dotted.keys()}, Unchecked)
-    first = {path: value for path, value in dotted.items() if is_setting_path(path) and has_path(setting, path)}
+    whole = {path: value for path, value in changes.items() if "." not in path and path != METHOD}
+    setting = separate(e)[1]._changed(whole, Unchecked)
+    dotted = {path: value for path, value in changes.items() if "." in path
+              and (METHOD in changes or not path.startswith(f"{METHOD}."))}
+    first = {path: value for path, value in dotted.items()
+             if path.partition(".")[0] not in (METHOD, *METHOD_SLOTS) and has_path(setting, path)}
     new, lost = put_on(setting._changed(first, Unchecked), _method_in(changes, e), hold)
-    rest = {path: value for path, value in dotted.items() if (path not in first or has_path(new, path))
-            and (METHOD in changes or not path.startswith(f"{METHOD}."))}
+    # A method's own optimiser takes "local.lr" too. Corrections have been added to the method's.
+    rest = {path: value for path, value in dotted.items()
+            if path not in first or has_path(new, path) and not path.startswith("local.correct")}
     if "name" not in changes and _has_default_name(e) and separate(new)[0] != separate(e)[0]:
         new = new.model_copy(update={"name": name_for(as_method(new.method))})
     return Swap(new, [problem for problem in lost if problem.paths[-1] not in rest], rest)
@@ -120,11 +122,6 @@ def replaced(e: Experiment) -> list[str]:
     """The slots in which a method has its own optimiser, schedule or model, whatever the setting's is."""
     return [slot for slot in SHARED_SLOTS if not in_setting(part := getattr(e, slot)) and not part.holds_setting
             and {"lr", "sampler"}.isdisjoint(shared_fields(part))]
-
-
-def is_setting_path(path: str) -> bool:
-    """Whether a dotted path can lead into the setting, and not only into a method."""
-    return path.partition(".")[0] not in (METHOD, *METHOD_SLOTS) and not path.startswith("local.correct")
 
 
 def name_for(method: Algorithm) -> str:

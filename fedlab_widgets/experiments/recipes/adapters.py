@@ -82,7 +82,8 @@ enter(
 enter(
     "mos", "LoRA whose matrices come from a shared pool of shards: a quarter of its bytes.",
     "Wang et al., MoS (Mixture of Shards), ICLR 2025 (arXiv 2410.00938)",
-    label="MoS", defines="net", differences="The paper is not federated. Written from summaries of its abstract and code.",
+    label="MoS", defines="net",
+    differences="The paper is not federated. Written from summaries of its abstract and code.",
     net=MixtureOfShards(of=AustenTransformer()), **novels(0.06),
 )
 

@@ -28,7 +28,7 @@ enter(
     "vertical", "Clients hold different columns of the same samples, and the server holds the labels.",
     "Vepakomma et al., Split learning for health: Distributed deep learning without sharing raw patient data, 2018 "
     "(arXiv 1812.00564), cited from memory",
-    label="Vertical FL", defines="partition",
+    label="Vertical FL", defines="partition net",
     differences="Samples are already aligned: no private set intersection is simulated.",
     scenario=Scenario(
         "Each client sees a quarter of every image: compare the accuracy with that of the best client alone.",

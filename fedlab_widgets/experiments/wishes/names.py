@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...core.spec.part import Part, catalogue
+from ..changes import draft
 from ..labels import field_label
+from ..methods.recipes import without_recipe
 from ..paths import slot_path
 from ..recipes import BOOK
 from .lexicon import choices_of
@@ -97,6 +99,8 @@ def _remove(s: Settings, meant: str | type[Part]) -> None:
         if s.start.name == meant:
             s.recipe(USUAL["name"])
             del s.asked["name"]
+            for path, value in without_recipe(s.start).items():
+                s.bring(path, draft(value))
         return
     path = slot_path(meant.slot)
     if isinstance(there := s.get(path), list):

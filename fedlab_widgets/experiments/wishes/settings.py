@@ -10,10 +10,13 @@ from pydantic.fields import FieldInfo
 
 from ...core.errors import BadInput
 from ...core.spec.part import Part, Spec, catalogue, parts_in
-from ...core.spec.problem import problems_of
+from ...core.spec.problem import PrivacyProblem, problems_of, refuse
 from ..changes import draft, put
 from ..conflicts import BOUNDED_MEAN, Resolution, resolutions
-from ..experiment import Evaluation, Experiment
+from ..experiment import Evaluation, Experiment, Unchecked
+from ..methods.algorithm import METHOD_SLOTS, combined, named
+from ..methods.recipes import recipe_changes
+from ..methods.swap import METHOD, separate, swap
 from ..paths import NESTED_SLOTS, slot_path
 from ..recipes import BOOK
 from ..supplied import hidden_fields, supplied_in
@@ -124,10 +127,13 @@ class Settings:
             self.reasons.setdefault(path, self.why)
             return path
         kept = {name: self.get(self.inner(path, name)) for name in KEPT.get(path, KEPT.get(cls.name, ()))}
+        method = self._now().method if vars(cls).get("in_setting") and "name" in self.asked else None
         self.set(path, new)
         for name, value in kept.items():
             if value is not None and self.get(self.inner(path, name)) is not None:
                 put(self.fields, self.inner(path, name), value, {})
+        if method is not None:   # "FedProx with Adam"
+            self._swap({METHOD: method, "name": self.fields["name"]})
         return path
 
     def suggest(self, slot: str, name: str, **fields: Any) -> None:
@@ -140,24 +146,28 @@ class Settings:
                     self.bring(f"{path}.{field}", value)
 
     def recipe(self, name: str) -> None:
-        """Take back what the recipe before set, where it still stands, and set what this one does. Data that the user
-        chose stay, with their split and net, unless the recipe can work on none but its own."""
-        book = BOOK[name].experiment
-        first = "name" not in self.asked   # a second one in the same wish adds to the first
-        old = draft(BOOK[self.start.name].experiment) if first and self.start.name in BOOK else USUAL
-        own_data = first and self.fields["task"]["part"] not in (old["task"]["part"], book.task.name)
-        for slot, value in draft(book).items():
-            if slot in self.asked or own_data and not book.task.apart and slot in ("task", "partition"):
-                continue
-            if slot in ("partition", "net") and supplied_in(getattr(self.start, slot)):
-                if slot == "net" and "of" in value:   # the method wraps a model
-                    self.bring(slot, value | {"of": draft(supplied_in(self.start.net))})
-                continue
-            if (merged := _merged(self.fields[slot], old[slot], value, USUAL[slot])) != self.fields[slot]:
-                self.bring(slot, merged)
+        """Put a recipe's method on the setting. A second one in the same request is added to the first."""
+        now = self._now()
+        changes = recipe_changes(now, name)
+        added = {slot: getattr(now, slot) for slot in METHOD_SLOTS if slot in self.asked}
+        if "name" in self.asked:
+            changes[METHOD] = named(combined(changes[METHOD].parts, separate(now)[0])[0])
+        self._swap({path: value for path, value in changes.items() if path == "name" or path not in self.asked} | added)
         self.asked["name"] = name
-        self.bring("name", name)
-        self.chosen += [type(part) for part in parts_in(book) if part.name != self.get(f"{part.slot}.part", USUAL)]
+        self.chosen += [type(part) for part in parts_in(BOOK[name].experiment)
+                        if part.name != self.get(f"{part.slot}.part", USUAL)]
+
+    def _now(self) -> Experiment:
+        return self.start._changed(deepcopy(self.fields), Unchecked)
+
+    def _swap(self, changes: dict[str, Any]) -> None:
+        """Apply a swap. A value that the method cannot keep is noted, and lost privacy is refused."""
+        new, lost, rest = swap(self._now(), changes)
+        refuse(problem for problem in lost if isinstance(problem, PrivacyProblem))
+        self.notes += [f"{problem.text}." for problem in lost]
+        for slot, value in draft(new._changed(rest, Unchecked)).items():
+            if value != self.fields[slot]:
+                self.bring(slot, value)
 
     def places(self) -> Iterator[tuple[str, FieldInfo]]:
         """The path of every field there is now, those of local training before those of other slots."""
@@ -226,11 +236,3 @@ class Settings:
         for recipe in BOOK.values():
             if {*self.chosen} & {*map(type, parts_in(recipe.experiment))}:
                 yield {slot: getattr(recipe.experiment, slot) for slot in free}
-
-
-def _merged(now: Any, old: Any, new: Any, usual: Any) -> Any:
-    """A value under a new recipe: the user's own stays where neither recipe has a say."""
-    values = now, old, new, usual
-    if all(isinstance(v, dict) and v.keys() == now.keys() and v.get("part") == now.get("part") for v in values):
-        return {name: _merged(*(v[name] for v in values)) for name in now}
-    return new if new != usual or now == old or old != usual and isinstance(now, list) else now

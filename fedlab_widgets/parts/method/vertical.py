@@ -21,7 +21,6 @@ class Vertical(fl.Method):
     Two-party Split Learning, ICLR 2022 (arXiv 2102.08504); the attacks and the noise follow their code.
     """
 
-    method_parts = {"net": "fl.joined"}
     label = "Vertical FL"
     when = "when clients hold different columns of the same samples"
     needs_columns = sends_messages = has_own_steps = True

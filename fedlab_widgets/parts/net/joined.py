@@ -54,7 +54,6 @@ class Joined(Net):
     2018 (arXiv 1812.00564), cited from memory.
     """
 
-    from_setting = ()
     label = "Joined (vertical)"
     when = "with a partition by columns"
 

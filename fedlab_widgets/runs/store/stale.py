@@ -191,13 +191,5 @@ def with_stored_split(experiment: Experiment, folder: Path) -> Experiment:
     return experiment
 
 
-def holds(folder: Path, experiment: Experiment) -> bool:
-    """Whether the folder of a sweep's combination has a run of this experiment, with any seed."""
-    with suppress(BadInput):   # damage is reported when the run is opened
-        stored = (Run(spec.parent).experiment for spec in folder.glob(f"seed-*/{SPEC}"))
-        return any(each == experiment.changed(seed=each.seed) for each in stored)
-    return False
-
-
 def _without_fingerprints(experiment: Experiment) -> Experiment:
     return map_objects(experiment, lambda part: type(part).model_construct(title=part.title, **settings_of(part)))

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 
-from ...core.language import numerals, translate
+from ...core.language import numerals, translate, translate_label
 from ...core.spec.problem import Problem
 from ...experiments.conflicts import Resolution
 from ...experiments.experiment import Experiment
+from ...experiments.labels import path_label
 from ...experiments.recipes import BOOK
 from ...experiments.remedies import remedies
 from ..kit import field_texts
@@ -70,6 +71,13 @@ def slots_text(e: Experiment, slots: Iterable[str]) -> str:
     """Some slots with their values: "Aggregator → Krum, f 3"."""
     return "; ".join(f"{field_texts.label(Experiment, slot)} → {numerals(field_texts.brief(getattr(e, slot)))}"
                      for slot in slots)
+
+
+def values_text(e: Experiment, lost: Sequence[Problem]) -> str:
+    """The button that gives up the values which a method cannot keep: "Use Gradient clipping → None"."""
+    return translate("Use {settings}", settings=", ".join(
+        f"{translate_label(path_label(e, path))} → {numerals(field_texts.brief(value))}"
+        for problem in lost for change in problem.changes for path, value in change.items()))
 
 
 def _slot_of(e: Experiment, key: str) -> str:

@@ -40,7 +40,7 @@ class Form(w.VBox):
     def __init__(self, experiment: Experiment | None = None, show: tuple[str, ...] = (),
                  fixed: Mapping[str, Any] | None = None, search: bool = True, **keys):
         self._searches = search and not show   # a lab has its own search box
-        self.host, self.before, self.only = FormState(self._accepted, fixed), None, show
+        self.host, self.before, self.only = FormState(self._accepted, fixed), {}, show
         super().__init__(**keys)
         self.add_class("fl-form")
         self.show(experiment or USUAL)
@@ -179,7 +179,7 @@ class Form(w.VBox):
         self.experiment = self.host.experiment
 
     def choose_method(self, name: str) -> None:
-        """Take back what the former method set, where it still stands, and set what this one does."""
+        """Replace the method with a recipe's or the user's own, and keep the setting."""
         from .method import choose
 
         self.before = choose(self.host, name, self.before)

@@ -1,4 +1,4 @@
-"""What stands behind the form: the experiment, changes that wait to become right, and what a method decides."""
+"""What stands behind the form: the experiment, and changes that wait to become right."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ from .user_code import CODE_SLOTS, listed_version, menu_key
 
 USUAL = Experiment()
 
-# What a method decides. The task stays the user's; of the partition only what the recipe cannot do without.
-METHOD = ("partition", "schedule", "distribute", "fairness", "local", "personalise", "encode", "network",
-          "privatise", "aggregate", "server")
+# The slots that say how clients train and what the server does, in the order of a round.
+TRAINING = ("schedule", "distribute", "fairness", "local", "personalise", "encode", "network", "privatise", "aggregate",
+            "server")
 
 FEW, MANY = 100, 500   # clients: noise that hides one of few drowns what the others say
 NOISE_AT_EPSILON_1 = 4.0   # roughly the noise multiplier of one round; calibrating it would delay the answer
@@ -199,7 +199,7 @@ class FormState:
             books = books or [b.experiment for b in BOOK.values()
                               if all(_has(b.experiment, p, v, extended) for p, v in changes.items())]
         kept = {*map(_first, changes), *(slot for slot, part in self.experiment if supplied_in(part))}
-        free = [slot for slot in (*METHOD[1:], "net") if slot not in kept]
+        free = [slot for slot in (*TRAINING, "net") if slot not in kept]
         here = not books or any(not e.task.apart or type(e.task) is type(self.experiment.task) for e in books)
         for e in books:
             for slot in free if here else ():

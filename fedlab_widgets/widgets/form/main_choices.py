@@ -13,11 +13,12 @@ from ...core.spec.part import Part
 from ...core.spec.problem import Problem
 from ...experiments.conflicts import resolutions
 from ...experiments.experiment import Experiment, misfits
+from ...experiments.methods.swap import METHOD, swap
 from ...experiments.paths import value_at
 from ...experiments.remedies import remedies, taken_out
 from ...parts.schedule.samplers import Fixed, InTurn, Poisson
 from ..kit import field_texts
-from .conflict import Conflict, conflict_of, parties, slots_text
+from .conflict import Conflict, conflict_of, parties, slots_text, values_text
 from .fields import begun
 from .form import Form
 from .form_state import DATA, USUAL
@@ -133,8 +134,10 @@ class MainChoices:
         changes, reason = self.host.waiting[key]
         if (wanted := unchecked(now, changes)) is None:
             return Conflict(key, reason, reason, [])
+        if METHOD in changes and (lost := swap(now, changes).lost) and runs(wanted):
+            return Conflict(key, lost[0].text, reason, [(values_text(now, lost), wanted.changed())])
         return conflict_of(wanted, misfits(wanted) or [Problem.of(reason)], key, lambda e: e != now and runs(e),
-                           resolutions(now, changes))
+                           () if METHOD in changes else resolutions(now, changes))
 
     @property
     def can_cancel(self) -> bool:

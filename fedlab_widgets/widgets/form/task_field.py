@@ -25,7 +25,7 @@ from ..kit import field_texts
 from ..kit.closing import close_all
 from .download_panel import DownloadPanel
 from .fields import PartField
-from .form_state import METHOD, USUAL
+from .form_state import TRAINING, USUAL
 from .menu_choices import choices, told
 from .partition_preview import Preview
 from .quick_starts import STARTS
@@ -201,7 +201,7 @@ def renamed(e: Experiment) -> dict:
     quick = next((q.experiment for q in STARTS if q.experiment.name == e.name), e)
     if type(e.task) is type(quick.task):   # the same data, whatever is done with a column of them
         return {}
-    slots = (*METHOD[1:], "attack")
+    slots = (*TRAINING, "attack")
     same = (book.name for book in BOOK.values() if all(getattr(book.experiment, s) == getattr(e, s) for s in slots))
     return {"name": next(same, "my experiment")}
 

@@ -8,11 +8,13 @@ from typing import Any
 from ...core.spec.part import parts_in
 from ...core.spec.problem import Problem
 from ...experiments.experiment import Experiment, Unchecked
+from ...experiments.methods.recipes import defining, is_method
+from ...experiments.methods.swap import METHOD, separate, swap
 from ...experiments.recipes import BOOK
 from ...parts.partition.dirichlet import Dirichlet
 from ...parts.task.benchmarks.medical import HeartDisease
 from ...parts.task.benchmarks.shipped import Digits
-from .form_state import METHOD, USUAL
+from .form_state import USUAL
 from .main_controls import clients_path
 from .verdict import awaits_download
 
@@ -42,8 +44,7 @@ def ways_out(wanted: Experiment, problems: Sequence[Problem], accept: Callable[[
             new = start.changed(**changes)
         except Exception:   # noqa: BLE001   a user's validator may raise anything
             return None
-        intact = new.name != wanted.name or all(type(getattr(new, name)) is type(getattr(wanted, name))
-                                                for name in _defining(wanted))
+        intact = new.name != wanted.name or _kept_of_recipe(new) >= _kept_of_recipe(wanted)
         return new if intact and not awaits_download(new) and accept(new) else None
 
     found: dict[str, Experiment] = {}   # by what changes: one number of clients is enough
@@ -54,28 +55,30 @@ def ways_out(wanted: Experiment, problems: Sequence[Problem], accept: Callable[[
         return [*found.values()]
     for anchor in _anchors(wanted, slot):
         if new := attempt(anchor, {slot: getattr(wanted, slot)} if slot else {}) or attempt(anchor, {}):
-            own = [name for name in Experiment.model_fields if name != "name" and not _is_methods(wanted, name)]
-            for name in 2 * own:   # restoring one slot may make room for an earlier one
+            setting = separate(wanted)[1]
+            for name in 2 * [*Experiment.model_fields][1:]:   # restoring one slot may make room for an earlier one
                 if getattr(new, name) != getattr(wanted, name):
-                    new = attempt(new, {name: getattr(wanted, name)}) or new
+                    new = (attempt(new, {name: getattr(wanted, name)})
+                           or attempt(new, {METHOD: new.method, name: getattr(setting, name)}) or new)
             return [new if wanted.name in BOOK else attempt(new, {"name": wanted.name}) or new]
     return []
 
 
-def _is_methods(e: Experiment, slot: str) -> bool:
-    """Whether a slot is as the experiment's method set it, so that it goes with the method. The data stay."""
-    recipe = BOOK[e.name].experiment if e.name in BOOK else USUAL
-    return slot not in ("task", "partition") and getattr(e, slot) == getattr(recipe, slot) != getattr(USUAL, slot)
-
-
-def _defining(e: Experiment) -> list[str]:
-    """The slots without which the experiment would not be the method that it is named after."""
-    return [slot for slot in (*METHOD[1:], "net") if _is_methods(e, slot)]
+def _kept_of_recipe(e: Experiment) -> set[str]:
+    """The slots in which an experiment still has what defines the recipe that it is named after."""
+    if not is_method(e.name):
+        return set()
+    recipe, parts = BOOK[e.name].experiment, separate(e)[0]
+    return ({slot for slot, part in separate(recipe)[0].items() if type(parts.get(slot)) is type(part)}
+            | {slot for slot in defining(e.name).keys() & {*Experiment.model_fields} - {"partition"}
+               if type(getattr(e, slot)) is type(getattr(recipe, slot))})
 
 
 def unchecked(e: Experiment, changes: dict[str, Any]) -> Experiment | None:
     """The experiment with changes that need not fit together; None if a value is invalid on its own."""
     try:
+        if METHOD in changes:   # without the values that it cannot keep
+            e, _, changes = swap(e, changes)
         return e._changed(changes, Unchecked)
     except Exception:   # noqa: BLE001
         return None
@@ -89,6 +92,7 @@ def _single_changes(e: Experiment, problems: Sequence[Problem]) -> Iterator[dict
     for slot in slots:
         if slot not in ("task", "partition") and slot in Experiment.model_fields:
             yield {slot: getattr(USUAL, slot)}
+            yield {slot: getattr(USUAL, slot), METHOD: e.method}
     if count := clients_path(e.partition):
         yield from ({count: clients} for clients in CLIENT_COUNTS if "task" not in slots or count in problems[0].paths)
     if "partition" in slots:

@@ -13,7 +13,7 @@ from ...runs.figures import over_rounds
 from ...runs.privacy.privacy_guarantees import privacy_guarantees
 from ...runs.report.summaries import Summary, convergence_summary, disparity_summary
 from ...runs.run import Run
-from ..form.form_state import METHOD, USUAL
+from ..form.form_state import TRAINING, USUAL
 from ..kit import field_texts
 
 WIDTH = 300
@@ -62,5 +62,5 @@ def _caption(run: Run) -> str:
     said = [field_texts.brief(e.task), field_texts.brief(e.partition, everything=True),
             f"{len(run.rows):,} rounds", f"seed {e.seed}"]
     said += [f"{field_texts.label(type(e), slot)} {field_texts.brief(getattr(e, slot), everything=True)}"
-             for slot in ("net", *METHOD[1:], "attack") if getattr(e, slot) != getattr(USUAL, slot)]
+             for slot in ("net", *TRAINING, "attack") if getattr(e, slot) != getattr(USUAL, slot)]
     return escape("; ".join(said)) + f'.<br>Run folder: <code>{escape(str(run.path))}</code>'

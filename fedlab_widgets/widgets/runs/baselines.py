@@ -7,13 +7,14 @@ from typing import Any, NamedTuple
 
 from ...core.errors import BadInput
 from ...core.events import Event
+from ...core.spec.sharing import on_setting
 from ...experiments.experiment import Experiment
+from ...experiments.methods.swap import separate
 from ...experiments.remedies import remedies, taken_out
 from ...parts.distribute.keep_layers import KeepLayers
 from ...parts.partition.iid import IID
 from ...runs.quick_try import cut
-from ...studies.sweep_methods import ALGORITHM, as_fedavg
-from ..form.form_state import USUAL
+from ..form.form_state import TRAINING, USUAL
 from .runner import AT_WORK, Phase, Runner
 
 
@@ -33,8 +34,12 @@ def _fedavg(e: Experiment) -> dict[str, Any]:
     """The same data, clients, model, attack and learning rate, trained with FedAvg."""
     if not (e.local.heeds_fairness or e.local.needs_plain):   # such a method may not train a model at all
         return {}
-    plain = as_fedavg(e, private=False)
-    return {slot: getattr(plain, slot) for slot in (*ALGORITHM, "net")} | {"network": USUAL.network, "probe": ()}
+    setting = separate(e)[1]
+    plain = {slot: getattr(USUAL, slot) for slot in TRAINING} | {"probe": (), "schedule": setting.schedule}
+    if setting.partition.splits_columns:
+        plain["partition"] = IID()
+    local = on_setting(USUAL.local, setting.local, USUAL.local) if setting.local.protected_unit else setting.local
+    return plain | {"net": setting.net, "local": local}
 
 
 def _centralised(e: Experiment) -> dict[str, Any]:

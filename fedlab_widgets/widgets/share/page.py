@@ -53,9 +53,9 @@ def save_sweep(path: str | Path, sweep: Sweep, title: str = "") -> Path:
     """Save the runs of a sweep that have ended."""
     runs = [Run(sweep.path / folder) for folder in sweep.data.get("folder", ())]
     path, labels = _checked(path, runs), [*sweep.summary().axes, slot_label("seed")]
-    menus = [Menu.of(axis, translate_label(label), sweep.data[axis].tolist())
+    menus = [Menu.of(axis, translate_label(label), [sweep.label(axis, value) for value in sweep.data[axis].tolist()])
              for axis, label in zip([*sweep.axes, "seed"], labels, strict=True)]
-    return _save(path, runs, menus, title, sweep.notes)
+    return _save(path, runs, menus, title, sweep.statements)
 
 
 def _checked(path: str | Path, runs: Sequence[Run]) -> Path:

@@ -36,7 +36,7 @@ def table_html(table: SweepTable, running: Names | None = None) -> str:
         kinds += ["pending"] * (names not in table.results)
         return f'<td class="{" ".join(kinds)}" data-at="{at}">{escape(text)}</td>'
 
-    body = "".join("<tr>" + "".join(f"<th scope=row>{escape(name)}</th>" for name in row)
+    body = "".join("<tr>" + "".join(f"<th scope=row>{escape(name)}</th>" for name in table.labels(row))
                    + "".join(cell(row + column, f"{i},{j}") for j, column in enumerate(table.columns)) + "</tr>"
                    for i, row in enumerate(table.rows))
     return (f'<div class="fl-sweep-table tex2jax_ignore mathjax_ignore"><table>'

@@ -16,10 +16,11 @@ from ...core.user_code.user_function import UserFunction
 from ...core.user_code.user_objects import UserObject, known, runs_user_code
 from ...experiments.experiment import Experiment
 from ...experiments.labels import method_label, part_label, path_label, slot_label, value_label
+from ...experiments.methods.recipes import is_method, recipe_named
+from ...experiments.methods.swap import METHOD
 from ...experiments.paths import value_at
 from ...experiments.recipes import BOOK
 from ...experiments.supplied import hidden_fields, is_supplied
-from ...studies.sweep_methods import METHOD, is_method, recipe_named
 from ..form.user_code import current_version
 from ..kit.controls import members, parsed, start
 from ..kit.field_texts import FROM_A_MENU

@@ -9,14 +9,14 @@ from fedlab_widgets.core.spec.part import catalogue
 from fedlab_widgets.experiments.recipes import BOOK, GROUPS
 from fedlab_widgets.experiments.recipes.book import enter
 from fedlab_widgets.widgets.form.form import Form
-from fedlab_widgets.widgets.form.form_state import METHOD, FormState
+from fedlab_widgets.widgets.form.form_state import TRAINING, FormState
 from fedlab_widgets.widgets.form.menu_choices import ChoiceCheck, choices, refusals
 from fedlab_widgets.widgets.form.menu_groups import grouped, tag_of, when
 from fedlab_widgets.widgets.kit import field_texts
 from fedlab_widgets.widgets.kit.menu import Mark, Menu
 
 TAGGED = ("aggregate", "attack", "encode", "partition", "correct", "privatise")
-SLOTS = (*METHOD, "attack")
+SLOTS = ("partition", *TRAINING, "attack")
 # They come with clients' own models: a button sets both.
 WITH_MODELS = {"collaborators", "functional_similarity", "gossip", "sybil_wall"}
 

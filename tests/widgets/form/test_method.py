@@ -6,8 +6,11 @@ from torch import nn
 from torch.utils.data import TensorDataset
 
 import fedlab_widgets as fl
+from fedlab_widgets.experiments.methods.recipes import is_method
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.supplied import supplied_in
+from fedlab_widgets.experiments.wishes.settings import Settings
+from fedlab_widgets.studies.sweep_methods import changed
 from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.quick_starts import STARTS
 
@@ -39,9 +42,18 @@ def own():
 
 
 @pytest.mark.parametrize("name", BOOK)
-def test_every_entry_equals_its_recipe(name):
-    assert picked(None, name) == fl.recipe(name)
-    assert picked(None, name, "fedavg") == fl.recipe("fedavg")
+def test_the_lab_requests_and_sweeps_agree_on_every_entry(name):
+    setting = fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet(), local=fl.SGD(lr=0.03))
+    found = picked(setting, name)
+    if not is_method(name):   # a scenario is loaded whole
+        assert found == fl.recipe(name)
+        return
+    assert picked(setting, name, "fedavg") == setting
+    if found != setting:   # else it waits with its reason, and the sweep marks or refuses it
+        assert found == changed(setting, {"method": name}) and found.name == name
+        asked = Settings(setting)
+        asked.recipe(name)
+        assert asked.finish() == found
 
 
 @pytest.mark.parametrize("name", DEFENCES)
@@ -54,8 +66,18 @@ def test_a_defence_keeps_the_current_attack(name):
 def test_a_defence_is_tried_in_the_setting_of_the_attack():
     expected = fl.recipe("alie").changed(name="krum", aggregate=fl.recipe("krum").aggregate)
     assert picked(None, "alie", "krum") == picked(None, "alie", "bulyan", "krum") == expected
-    assert picked(None, "alie", "krum", "fedavg") == fl.Experiment()
+    assert picked(None, "alie", "krum", "fedavg") == expected.changed(name="fedavg", aggregate=fl.Mean())
     assert picked(ONE_ATTACKER, "backdoor").attack == fl.Backdoor()
+
+
+def test_privacy_goes_with_the_entry_that_brought_it_unless_it_was_edited():
+    form = Form()
+    form.choose_method("dp-fedavg")
+    form.submit({"privatise.clip": 2.0})
+    form.choose_method("fedadam")
+    assert (form.experiment.method, form.experiment.privatise.clip) == (fl.FedAdam(), 2.0)
+    assert picked(fl.recipe("dp-fedavg"), "fedprox").privatise == fl.recipe("dp-fedavg").privatise
+    form.close()
 
 
 @pytest.mark.parametrize("start", ["fedavg", "my name"])
@@ -66,12 +88,11 @@ def test_no_method_discards_own_data_or_model(own, start):
         assert found.partition == own.partition or found.partition.clients == 1, name
 
 
-def test_a_function_gives_way_only_to_a_method_for_the_same_step(own):
-    assert picked(own, "krum") == own.changed(name="krum", aggregate=fl.recipe("krum").aggregate)
-    assert picked(own, "fedprox") == own.changed(name="fedprox", local=fl.recipe("fedprox").local)
-    assert picked(own, "alie").local == own.local
+def test_the_users_functions_are_a_method_that_another_replaces(own):
+    setting = own.changed(method=fl.FedAvg())
+    assert picked(own, "krum") == setting.changed(name="krum", aggregate=fl.recipe("krum").aggregate)
     assert picked(own, "ifca").net.of == own.net
-    assert picked(own, "fedprox", "krum", "ifca", "fedavg") == own
+    assert picked(own, "fedprox", "krum", "ifca", "fedavg") == setting
 
 
 @pytest.mark.parametrize("slot, label, other", [
@@ -96,16 +117,10 @@ def test_natural_language_requests_keep_own_objects(own):
     assert (found.task, found.net, found.partition, found.rounds) == (own.task, own.net, own.partition, 7)
 
 
-def test_copied_code_refers_to_objects_by_name_and_is_not_cached(own):
-    from fedlab_widgets.experiments.python_code import _constructor
-
-    _constructor.cache_clear()
+def test_copied_code_refers_to_objects_by_name(own):
     own = own.changed(**{"local.batch": 4})
     code = own.to_python()
     names = {"task": own.task, "model": own.net.value, "indices": own.partition.indices, "train": train, "rule": rule}
     assert all(f"# Define `{name}` first" in code for name in names) and "sha256" not in code
     exec(code, names)
     assert names["experiment"] == own
-    cached = _constructor.cache_info().currsize
-    own.changed(net=nn.Linear(20, 3)).to_python()
-    assert _constructor.cache_info().currsize == cached

@@ -1,0 +1,83 @@
+"""What the rows of a method axis share, and where one of them departs from it."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from typing import Any, NamedTuple
+
+from ..core.text import listed
+from ..experiments.experiment import Experiment
+from ..experiments.labels import field_label, part_label, slot_label, value_label
+from ..experiments.methods.algorithm import Algorithm, is_mean, label_of
+from ..experiments.methods.swap import METHOD, loses_privacy, replaced, separate, setting_differences, swap
+from ..experiments.paths import value_at
+from ..experiments.supplied import is_supplied
+from .sweep_methods import within
+
+NOUNS = {"local": "optimiser", "schedule": "client schedule", "net": "model"}
+
+
+class Mark(NamedTuple):
+    """A clause on how a row departs from the setting, such as "has its own optimiser"."""
+
+    text: str
+    lost_privacy: bool = False
+
+
+def marks_of(e: Experiment, changes: Mapping[str, Any], cell: Experiment, tuned: Collection[str] = ()) -> list[Mark]:
+    """How the experiment of a combination differs from FedAvg's, in more than its method and the `tuned` paths."""
+    shared, setting = separate(swap(e, {**changes, METHOD: Algorithm()}).experiment)
+    parts, kept = separate(cell)
+    marks, own = [], dict.fromkeys(map(_noun, replaced(cell)))
+    own |= dict.fromkeys(_noun(slot) for slot, part in shared.items()
+                         if parts.get(slot) != part and not isinstance(part, tuple)
+                         and not any(within(path, slot) for path in (*changes, *tuned) if path != slot))
+    if {"local.epochs", "local.steps"} & {*tuned}:   # setting one clears the other
+        tuned = [*tuned, "local.epochs", "local.steps"]
+    for path, value in setting_differences(setting, kept):
+        slot, _, field = path.partition(".")
+        if loses_privacy(setting, kept, path):
+            marks.append(Mark(f"runs without {part_label(getattr(setting, slot))}", lost_privacy=True))
+        elif slot == "aggregate" and setting.privatise != kept.privatise or any(within(path, at) for at in tuned):
+            continue   # the mean's weights follow the privacy mechanism
+        elif not field or slot in replaced(cell) or slot == "partition":
+            own[_noun(slot)] = None
+        elif value is not None or path not in ("local.epochs", "local.steps"):
+            owner, _, name = path.rpartition(".")
+            own[f"{field_label(type(value_at(kept, owner)), name, inline=True)} ({_shown(value)})"] = None
+    return [*marks, Mark(f"has its own {listed([*own])}")] if own else marks
+
+
+def unused_parts(e: Experiment, cells: Collection[Experiment], axes: Collection[str]) -> Iterator[str]:
+    """A warning for each part of the experiment's own method that no row has."""
+    rows = [separate(cell)[0] for cell in cells]
+    for slot, part in separate(e)[0].items():
+        path = "local.correct" if slot == "correct" else slot
+        varied = any(within(axis, path) for axis in axes) and type(part) in [type(row.get(slot)) for row in rows]
+        if not (is_mean(part) or varied or path in axes) and all(row.get(slot) != part for row in rows):
+            yield (f"each row of the method axis runs its own method, so none has your {path} = {label_of(part)}. To "
+                   f'give it to all rows, add the axis "{path}": [experiment.{path}]; to compare with it, add '
+                   "experiment.method as a row")
+
+
+def shared_setting(e: Experiment, varied: Collection[str]) -> str:
+    """A sentence on the setting of all rows, without the paths that axes or tuning vary."""
+    setting, said = separate(e)[1], []
+    for slot in ("task", "partition", "net", "local", "schedule", "privatise", "encode", "network", "attack"):
+        part = getattr(setting, slot)
+        usual = slot not in ("task", "partition", "net", "local") and part == Experiment.model_fields[slot].default
+        if slot in varied or usual:
+            continue
+        values = [f"{field_label(type(part), name, inline=True)} {_shown(value)}" for name, value in part
+                  if value is not None and f"{slot}.{name}" not in varied and not is_supplied(part)
+                  and (name in ("lr", "clients") or value != type(part).model_fields[name].default)]
+        said.append(f"{_noun(slot)} {part_label(part)}" + (f" ({', '.join(values)})" if values else ""))
+    return f"Shared setting: {'; '.join(said)}."
+
+
+def _noun(slot: str) -> str:
+    return NOUNS.get(slot) or slot_label(slot).lower()
+
+
+def _shown(value: Any) -> str:
+    return "none" if value is None else value_label(value)
