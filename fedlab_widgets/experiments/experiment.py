@@ -281,6 +281,8 @@ class Experiment(Spec):
             return list(problems_of(error))
 
     def _changed(self, changes: dict[str, Any], cls: type[Experiment]) -> Experiment:
+        if cls is Unchecked and not changes:
+            return self
         if any(path.partition(".")[0] == "method" for path in changes):
             from .methods.swap import swap
 

@@ -32,13 +32,13 @@ def test_a_recipe_is_its_name():
 @pytest.mark.parametrize("e, source", [
     (fl.Experiment(rounds=3), "fl.Experiment(rounds=3)"),
     (fl.Experiment(local=fl.SGD(steps=5)), "fl.Experiment(local=fl.SGD(steps=5))"),
-    (fl.recipe("fedadam").changed(rounds=3), 'fl.recipe("fedadam").changed(rounds=3)'),
+    (fl.recipe("fedadam").changed(rounds=3), "fl.Experiment(rounds=3, method=fl.FedAdam())"),
     (fl.recipe("dp-fedavg").changed(**{"privatise.epsilon": 3}),
      'fl.recipe("dp-fedavg").changed(**{"privatise.epsilon": 3.0})'),
     (fl.recipe("dp-fedavg").changed(**{"partition.clients": 500, "seed": 1}),
      'fl.recipe("dp-fedavg").changed(**{"partition.clients": 500, "seed": 1})'),
     (fl.Experiment(name="mine", distribute=fl.KeepLayers(layers=("1.*",))),
-     'fl.Experiment(name="mine", distribute=fl.KeepLayers(layers=("1.*",)))'),
+     'fl.Experiment(name="mine", method=fl.FedPer(layers=("1.*",)))'),
 ])
 def test_only_what_differs_is_said(e, source):
     assert expression(e) == source and made(e) == e

@@ -6,7 +6,6 @@ import numpy as np
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.runs.report.run_metrics import final_values
 from fedlab_widgets.runs.store.run_list import find
 from fedlab_widgets.studies.compare import Comparison

@@ -92,7 +92,8 @@ def test_recipes_that_are_methods_inherit_as_the_users_do():
 
 def test_a_recipe_that_is_a_method_passes_its_hyperparameters_on():
     found = grid(["fedavg", "pfedme", "fedrod", Shrink], fl.recipe("pfedme").changed(**{"local.lr": 0.02}))
-    assert len({(e.local.lr, e.local.epochs, e.local.batch) for e in found.cells.values()}) == 1 and not found.found([]).notes
+    assert len({(e.local.lr, e.local.epochs, e.local.batch) for e in found.cells.values()}) == 1
+    assert not found.found([]).notes
 
 
 def test_methods_are_compared_where_fedavg_cannot_run():

@@ -70,21 +70,21 @@ def defining(name: str) -> dict[str, Any]:
     return found | {path: value_at(setting, path) for path in _book()[name].defines.split()}
 
 
-def recipe_changes(e: Experiment, name: str) -> dict[str, Any]:
+def recipe_changes(e: Experiment, name: str, whole: bool = False) -> dict[str, Any]:
     """The changes that put a recipe on an experiment: its name, its method and its `defining` values.
 
-    A recipe that is a scenario rather than a method brings its whole setting, except where that would discard data, a
-    model or a function that the user supplied.
+    With `whole`, and if it is a scenario rather than a method, a recipe brings its whole setting, unless that would
+    discard data, a model or a function that the user supplied.
 
     >>> import fedlab_widgets as fl
     >>> recipe_changes(fl.Experiment(), "fedsgd")
     {'name': 'fedsgd', 'method': FedAvg(), 'local.steps': 1, 'local.batch': None}
     """
     changes = {"name": name, METHOD: _method(name), **defining(name)}
+    if (whole or not is_method(name)) and not any(supplied_in(part) for _, part in e):
+        return dict(_setting(name)) | changes
     if not is_method(name):
-        if not any(supplied_in(part) for _, part in e):
-            return dict(_setting(name)) | changes | {"seed": e.seed}
-        return changes | {"attack": _setting(name).attack}
+        changes["attack"] = _setting(name).attack
     if _setting(name).partition.splits_columns:
         if e.partition.splits_columns:   # the columns and their models are the user's choice
             del changes["partition"], changes["net"]

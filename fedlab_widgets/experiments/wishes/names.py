@@ -41,7 +41,7 @@ def read_names(sentence: Sentence, s: Settings) -> None:
         if match.negated or left:
             _remove(s, meant)
         elif isinstance(meant, str):
-            s.recipe(meant)
+            s.recipe(meant, _called_recipe(sentence, word))
             s.named += [(word.start, path) for path, _ in s.places()
                         if s.get(f"{path}.part") != s.get(f"{path}.part", USUAL) or path == "local.correct"]
         else:
@@ -82,7 +82,7 @@ def _meant(sentence: Sentence, word: Word) -> str | type[Part] | None:
             return None
     recipe = next((name for name in names if name in BOOK), None)
     part = next(iter(placed or parts), None)
-    whole = any(sentence.beside(word, step, ()).text == "recipe" for step in (-1, 1))
+    whole = _called_recipe(sentence, word)
     if recipe == "gossip" and not whole:   # that recipe demonstrates how independent initialisations stall
         recipe = "gossip-common-start"
     if recipe == "local-dp" and not whole:   # the entry of the privacy menu; the recipe would replace data and model
@@ -92,6 +92,10 @@ def _meant(sentence: Sentence, word: Word) -> str | type[Part] | None:
     if recipe and (part is None or whole or part.slot not in ALONE or getattr(part, "returns_rows", False) is True):
         return recipe
     return part
+
+
+def _called_recipe(sentence: Sentence, word: Word) -> bool:
+    return any(sentence.beside(word, step, ()).text == "recipe" for step in (-1, 1))
 
 
 def _remove(s: Settings, meant: str | type[Part]) -> None:

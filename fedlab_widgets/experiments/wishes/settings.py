@@ -145,10 +145,10 @@ class Settings:
                 if f"{path}.{field}" not in self.asked:
                     self.bring(f"{path}.{field}", value)
 
-    def recipe(self, name: str) -> None:
-        """Put a recipe's method on the setting. A second one in the same request is added to the first."""
+    def recipe(self, name: str, whole: bool = False) -> None:
+        """Put a recipe's method on the setting, or load it `whole`. A second one in a request is added to the first."""
         now = self._now()
-        changes = recipe_changes(now, name)
+        changes = recipe_changes(now, name, whole)
         added = {slot: getattr(now, slot) for slot in METHOD_SLOTS if slot in self.asked}
         if "name" in self.asked:
             changes[METHOD] = named(combined(changes[METHOD].parts, separate(now)[0])[0])

@@ -11,6 +11,7 @@ from pydantic import Field
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated, RoundEnded
 from fedlab_widgets.core.spec.part import _CATALOGUE, parts_in
+from fedlab_widgets.experiments.methods.recipes import recipe_changes
 from fedlab_widgets.experiments.paths import differences
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.wishes.numbers import number
@@ -31,9 +32,26 @@ def test_a_wish_is_read_exactly_and_every_change_is_said(case):
     start = fl.recipe(case.get("start", "fedavg"))
     found = fl.wish(case["says"], start)
     assert start.changed(**{c.path: c.after for c in found.changes}) == found.experiment
-    meant = fl.recipe(case.get("recipe", start.name)).changed(**case["means"]).changed(name=found.experiment.name)
+    meant = start.changed(**recipe_changes(start, case["recipe"])) if "recipe" in case else start
+    meant = meant.changed(**case["means"]).changed(name=found.experiment.name)
     assert dict(differences(meant, found.experiment, "")) == {}, case["says"]
     assert all(word.lower() in " ".join(found.unknown).lower() for word in case.get("unknown", ())), case["says"]
+
+
+@pytest.mark.parametrize("text, changes", [
+    ("fedprox with adam", {"method": fl.FedProx(), "local": fl.Adam()}),
+    ("FedProx with DP-SGD", {"method": fl.FedProx(), "local": fl.PrivateSGD()}),
+    ("fedntd with adam, learning rate 0.01", {"method": fl.FedNTD(), "local": fl.Adam(lr=0.01)}),
+    ("fedprox and fedadam", {"method": fl.FedProx(server=fl.Adaptive())})])
+def test_a_method_and_an_optimiser_are_both_applied(text, changes):
+    assert fl.wish(text, fl.recipe("scaffold")).experiment.changed(name="x") == fl.Experiment(name="x", **changes)
+
+
+def test_a_method_does_not_take_the_privacy_away():
+    private = fl.Experiment(local=fl.PrivateSGD())
+    assert fl.wish("fedadam", private).experiment.local == private.local
+    with pytest.raises(fl.BadInput, match="DP-SGD"):
+        fl.wish("fedrep", private)
 
 
 @pytest.mark.parametrize(("text", "means"), {

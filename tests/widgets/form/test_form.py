@@ -33,7 +33,7 @@ def made():
 def form(made):
     """The form as if it had just been made, with the fields of all sections."""
     made.lock(False)
-    made.before = None
+    made.before = {}
     made.show(fl.Experiment())
     made.refresh()   # parts that a test entered are gone
     WATCHERS.add(made)
@@ -448,26 +448,12 @@ def test_show_sets_every_control_and_changes_nothing(form, name):
         assert (tuple(value) if isinstance(value, list) else value) == value_at(experiment, path), path
 
 
-@pytest.mark.parametrize("name", BOOK)
-def test_a_method_brings_its_slots_and_takes_them_back(form, name):
-    mine = fl.Experiment(task="digits", partition=fl.Dirichlet(clients=7, alpha=0.3)).changed(**{"local.lr": 0.02})
-    form.show(mine)
-    typed(form, "method", name)
-    e, book = form.experiment, fl.recipe(name)
-    assert form.problem == "" and e.task == (mine.task if isinstance(book.task, fl.Adult) else book.task)
-    for slot in ("encode", "privatise", "aggregate", "server", "distribute", "schedule"):
-        assert getattr(e, slot) == getattr(book, slot)
-    assert getattr(e.local, "correct", None) == getattr(book.local, "correct", None)
-    typed(form, "method", "fedavg")
-    assert form.experiment == mine
-
-
-def test_nets_of_ones_own_stay_as_long_as_the_method_allows_them(form):
+def test_nets_of_ones_own_stay_and_a_method_that_cannot_train_them_waits(form):
     form.show(mine := fl.recipe("fedmd").changed(net=["logistic", "mlp"]))
     typed(form, "method", "local-only")
     assert form.experiment.net == mine.net
     typed(form, "method", "fedavg")
-    assert form.problem == "" and form.experiment.net == fl.MLP()
+    assert form.problem and form.experiment.net == mine.net
 
 
 def test_the_method_says_what_was_changed_since(form):
@@ -524,15 +510,6 @@ def test_closed_sections_cost_nothing_and_old_fields_are_closed():
     old = form.field("partition.skew").control
     typed(form, "partition", "iid")
     assert old.comm is None
-
-
-@pytest.mark.parametrize("former", [fl.recipe("fedins"), fl.Experiment(name="my own")], ids=lambda e: e.name)
-def test_a_method_with_data_of_its_own_brings_their_partition(former):
-    form = Form(former)
-    form.choose_method("learned-links")
-    assert form.experiment.partition == fl.recipe("learned-links").partition
-    form.choose_method("fedavg")
-    assert (form.experiment.partition, form.experiment.aggregate) == (fl.Experiment().partition, fl.Mean())
 
 
 @pytest.mark.long

@@ -154,8 +154,16 @@ def test_a_click_changes_no_other_client(screen):
 
 def test_what_a_choice_also_changed_can_be_undone(screen):
     s = screen()
-    s.set(method="ditto")
-    assert "Dataset → Digits" in s.notice["text"] and s.press("Undo") == fl.Experiment()
+    before = s.set(aggregate="median")
+    assert s.set(method="ditto") == fl.Experiment(method=fl.Ditto())
+    assert "Aggregator → Mean" in s.notice["text"] and s.press("Undo") == before
+
+
+@pytest.mark.parametrize("local", [fl.SGD(clip=1.0), fl.Adam(), fl.PrivateSGD()])
+def test_a_method_that_cannot_keep_the_optimiser_waits_with_a_way_out(screen, local):
+    s = screen(setting := fl.Experiment(task=fl.Digits(), partition=fl.IID(), local=local))
+    assert s.set(method="fedrep") == setting and s.notice["kind"] == "conflict"
+    assert s.press(s.notice["actions"][0]) == setting.changed(local=fl.SGD(), method=fl.FedRep())
 
 
 def test_fixed_and_locked_settings_cannot_be_changed(screen):
