@@ -316,7 +316,8 @@ class Method(Local):
                 loader = ClientLoader(ClientBatches(world, client.id, key, self.batch, None, never))
                 model = world.module(start, train=True, share_frozen=False)
                 own = net_of(model, client.id)
-                module = self.personal(own, loader, client) if len(loader) else own
+                with HookCall(self).active():
+                    module = self.personal(own, loader, client) if len(loader) else own
                 if not isinstance(module, nn.Module):
                     raise BadInput(f"{type(self).__name__}.personal returned a {type(module).__name__}; return the "
                                    "module that this client predicts with")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from torch import Tensor, nn
@@ -49,10 +50,14 @@ class HookCall:
     def sgd(self, parameters: nn.Module | Iterable[Tensor], loader: Iterable[Any], loss: Callable[[Any, Any], Tensor],
             epochs: int | None, options: dict[str, Any]) -> Tensor:
         self.used |= {"lr", "epochs"}
-        optimiser = self.method.optimiser_in_force.with_settings(correct=(), **self.values)
-        if optimiser.protected_unit:   # only `train` and `personal` have samples, and the latter sends nothing
-            optimiser = SGD().with_settings(lr=optimiser.lr, epochs=optimiser.epochs, steps=optimiser.steps)
-        return optimiser.minimise(parameters, loader, loss, epochs, **options)
+        return self._afresh.minimise(parameters, loader, loss, epochs, **options)
+
+    @cached_property
+    def _afresh(self) -> Any:
+        held = self.method.optimiser_in_force.with_settings(correct=(), **self.values)
+        if held.protected_unit:   # only `train` and `personal` have samples, and the latter sends nothing
+            return SGD().with_settings(lr=held.lr, epochs=held.epochs, steps=held.steps)
+        return held
 
 
 class TrainCall(HookCall):
