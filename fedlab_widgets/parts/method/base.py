@@ -194,9 +194,9 @@ class Method(Local):
     @model_validator(mode="after")
     def _follow_optimiser(self) -> Method:
         """Plain SGD is not stored, so that such an experiment has the same JSON however it was written."""
-        if (base := self.base_optimiser) is None:
+        if (base := self.base_optimiser) is None or not self.holds_setting:   # `misfits` reports the latter
             return self
-        if not (self.holds_setting and in_setting(base)):
+        if not in_setting(base):
             raise ValueError(f"cannot train with base_optimiser = {base.name}; give SGD, Adam, AdamW or PrivateSGD")
         values = {"lr": base.lr, "batch": base.batch, "epochs": base.epochs or 1}
         vars(self).update({name: value for name, value in values.items() if name in type(self).model_fields},
@@ -353,7 +353,7 @@ class Method(Local):
         if self._has("before") and not e.schedule.in_step:
             yield Problem(f"{who} acts before each round, but the clients of schedule = {e.schedule.name} start at "
                           "different times", "set schedule to 'lockstep'", "schedule local")
-        if base and (self.has_own_steps or self.needs_plain and not base.can_minimise):
+        if base and (self.has_own_steps or not self.holds_setting):
             yield Problem(f"{who} takes its own steps, so it cannot train with {base.phrase()}",
                           "use plain SGD, with only lr, epochs and batch", BASE, [{BASE: None}])
         elif self._private and (self.reads_samples or self.needs_columns):

@@ -19,6 +19,8 @@ from ..local.client_batches import ClientLoader
 from ..local.plain_loop import packed
 from .hook_call import TrainCall
 
+MAX_OBJECTS = 50_000   # that are compared around a loss, nearest first
+
 
 class SamplesExposed(BadInput):
     """A use of a client's samples that DP-SGD does not account for."""
@@ -61,25 +63,24 @@ class PrivateCall(TrainCall):
         if not isinstance(loader, ClientLoader) or epochs not in (None, self.base.epochs):
             refuse("self.sgd with other batches or epochs than the setting's")
         groups = [*(parameters.parameters() if isinstance(parameters, nn.Module) else parameters)]
-        trained, model = [*tensors_in(groups)], self.context.model
-        attributes = [(vars(layer), {**vars(layer)}) for layer in model.modules()]
+        trained, client = [*tensors_in(groups)], self.client
+        sampler = _Untrained(trained)
+        scope = (loss, self.context.model, client.state, client.received, client._sent), MAX_OBJECTS, (CodeType,)
+        layers = [item for item in sampler.reachable(*scope) if isinstance(item, nn.Module)]
+        attributes = [(vars(layer), {**vars(layer)}) for layer in layers]
 
         def isolated(x: Any, y: Any) -> Tensor:
             weights, value = packed(weight.detach() for weight in trained), loss(x, y)
             if not torch.allclose(weights, packed(weight.detach() for weight in trained), 0, 0, equal_nan=True):
                 refuse("a loss that changes the weights")
-            for now, before in attributes:   # a layer may keep activations for the loss, but for nothing later
+            for now, earlier in attributes:   # a layer may keep activations for the loss, but for nothing later
                 now.clear()
-                now.update(before)
+                now.update(earlier)
             return value
 
-        def outside() -> list[Any]:
-            roots = loss, model, self.client.state, self.client.received, self.client._sent
-            return _Untrained(trained).sample(roots, 50_000, (CodeType,))
-
-        before = outside()
+        before = sampler.sample(*scope)
         self.loss = super().sgd(groups, loader, isolated, None, options)
-        if outside() != before:
+        if sampler.sample(*scope) != before:
             refuse("a loss that leaves values behind, in a variable, list, dict, buffer or client.state,")
         return torch.zeros(()).as_subclass(SealedLoss)
 

@@ -43,6 +43,7 @@ def own_loop(self, model, loader, client, lr=None):
         torch.optim.SGD(model.parameters(), lr or self.lr).step()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", OPTIMISERS)
 def test_an_empty_method_and_the_tasks_loss_are_fedavg(go, name):
     base = OPTIMISERS[name]
@@ -59,6 +60,7 @@ def test_an_empty_method_and_the_tasks_loss_are_fedavg(go, name):
         assert base.phrase() in run.methods_text()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["momentum", "adamw", "private"])
 def test_on_a_gpu(tmp_path, name):
     for i, members in enumerate(({}, {"train": own_loss})):
@@ -68,6 +70,7 @@ def test_on_a_gpu(tmp_path, name):
         same(*runs, 1e-10)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("part", [fl.FineTune(epochs=2, scale=0.5), fl.Mixture()], ids=repr)
 @pytest.mark.parametrize("name", ["momentum", "adamw"])
 def test_personalisation_parts_vary_the_held_optimiser(go, part, name):
@@ -158,7 +161,7 @@ def test_only_a_declaration_rules_out_messages_before_a_run(go):
 
 KEEP_ALL = [fl.FedNTD, fl.FedBABU, fl.LGFedAvg, partial(fl.FedDF, public_samples=20, server_steps=2)]
 READ_SAMPLES = [fl.FedLC, fl.FedALA, fl.PowerOfChoice]
-OWN_STEPS = [fl.FedRoD, fl.PFedMe, fl.PerFedAvg, fl.SplitFed, fl.Vertical]
+OWN_STEPS = [fl.FedRoD, fl.PFedMe, fl.PerFedAvg, fl.SplitFed, fl.Vertical, fl.KMeans, fl.BoostedTrees]
 
 
 @pytest.mark.parametrize("cls", KEEP_ALL + READ_SAMPLES)
@@ -167,6 +170,7 @@ def test_built_in_methods_train_with_the_optimiser(go, cls):
     assert 0 < run.history.update_norm.iloc[0] <= 1e-3 and not marks(run)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("cls", KEEP_ALL)
 def test_built_in_methods_that_keep_dp_sgd(go, cls):
     assert go(cls(base_optimiser=PRIVATE), rounds=2).history.epsilon.is_monotonic_increasing
@@ -182,6 +186,7 @@ def test_built_in_methods_refuse_what_they_cannot_keep(cls, base):
 # --- DP-SGD ---------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 def test_privacy_is_that_of_the_held_optimiser(go):
     def train(self, model, loader, client):
         loss = own_loss(self, model, loader, client)
@@ -200,6 +205,7 @@ def test_privacy_is_that_of_the_held_optimiser(go):
     assert (mine.epsilon, mine.own_account) == (theirs.epsilon, theirs.own_account)
 
 
+@pytest.mark.long
 def test_each_samples_gradient_of_the_methods_loss_is_clipped(go):
     def penalised(model, x, y):
         return cross_entropy(model(x), y) + model.body(x).square().mean()
@@ -299,11 +305,20 @@ class Keeps(Net):
 
 def test_activations_on_the_model_last_only_for_the_loss(go):
     def train(self, model, loader, client):
-        start = model.features
-        self.sgd(model, loader, lambda x, y: cross_entropy(model(x), y) + model.features.square().mean())
-        assert model.features is start
+        start, teacher = model.features, copy.deepcopy(model)
+        self.sgd(model, loader, lambda x, y: cross_entropy(model(x) + teacher(x), y) + model.features.square().mean())
+        assert model.features is start and teacher.features is start
 
     go(method(train=train)(base_optimiser=PRIVATE), net=Keeps().double(), rounds=1)
+
+
+@pytest.mark.long
+@pytest.mark.filterwarnings("error:workers = 2")   # the warning that the run stayed in this process
+def test_in_worker_processes(go):
+    for mine in (method(train=own_loss)(base_optimiser=PRIVATE), method(train=own_loop)(base_optimiser=fl.Adam())):
+        here, there = (go(mine, fl.OneByOne(workers, plain=True), rounds=2) for workers in (1, 2))
+        same(here, there, 0)
+        assert marks(here) == marks(there)
 
 
 def test_batch_norm_is_refused():
