@@ -1,5 +1,4 @@
-"""What several files need: refusals, a short run and its folder, rounds without a folder, rounds on paper; and which
-tests are quick."""
+"""What several files need: refusals, a short run and its folder, rounds without a folder, rounds on paper."""
 
 import gc
 import math
@@ -9,9 +8,7 @@ import socket
 import subprocess
 import sys
 import tempfile
-from functools import cache
 from pathlib import Path
-from zlib import crc32
 
 import hypothesis
 import numpy as np
@@ -25,7 +22,6 @@ from torch import nn
 import fedlab_widgets as fl
 from fedlab_widgets.core import events
 from fedlab_widgets.core.data.client_data import Data
-from fedlab_widgets.core.machine import processors
 from fedlab_widgets.core.spec.part import _CATALOGUE
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.engine import round as engine
@@ -33,6 +29,14 @@ from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.parts.net.base import Net
 from fedlab_widgets.parts.task.base import Task
+
+from .lanes import (  # noqa: F401
+    pytest_addoption,
+    pytest_collection_modifyitems,
+    pytest_ignore_collect,
+    pytest_sessionfinish,
+    pytest_xdist_auto_num_workers,
+)
 
 # Workers inherit it: each has a core to itself, and more threads would only wait for each other.
 os.environ.setdefault("OMP_NUM_THREADS", "1")
@@ -61,73 +65,7 @@ def same_examples_everywhere(request):
         yield
 
 
-# --- which tests are quick, and which files begin -------------------------------------------------------------------
-
-# Browsers, notebooks, clusters, wheels, kills, other versions, and commands as a user types them.
-HEAVY = ("browser", "notebooks", "speed", "cli/test_course.py", "engine/test_ray_executor.py", "runs/test_kill.py",
-         "runs/test_older_versions.py", "test_readme.py", "test_wheel.py")
-LONGEST = ("notebooks", "browser", "contracts", *HEAVY)   # in this order
-# What a plain `pytest` runs besides the quick tests. Its budget is ten minutes on two cores.
-ESSENTIAL = ("runs/test_older_versions.py", "experiments/recipes/test_every_recipe.py", "browser/test_lab.py",
-             "test_readme.py")
-# Slow tests that `--tenth` leaves out, by a piece of their IDs.
-BY_HAND = (
-    "tests/speed/", "test_budgets.py", "test_emitted_to_visible",   # they time something
-    "test_kernels.py", "test_roles.py", "test_lowest_versions.py",   # they install other versions
-    # They take several minutes each.
-    "test_lessons_in_full", "adapters/test_reproductions.py", "capacity/test_reproductions.py", "test_a_hundred_kills",
-    "test_what_the_prompt_is_worth", "test_what_each_remedy_does", "test_all_compositions", "test_many_generated_specs",
-    "test_the_worst_served_client_gains", "test_the_claims_of_the_papers")
-
-
-def pytest_addoption(parser):
-    parser.addoption("--tenth", metavar="COMMIT", help="run the tenth of the selected tests that this commit chooses")
-    parser.addoption("--lane", choices=("first", "rest", "all"),
-                     help="first: the quick and the essential tests (default); rest: the others; all: both (default "
-                          "if you select tests by path, -k or -m)")
-
-
-def lane_of(config):
-    selects = (config.args_source == pytest.Config.ArgsSource.ARGS or config.option.keyword
-               or config.option.markexpr != "not slow")
-    return config.option.lane or ("all" if selects else "first")
-
-
-def in_tenth(test, commit):
-    """Every test is in exactly one tenth, so that about ten commits run each."""
-    by_hand = any(piece in test for piece in BY_HAND)
-    return not by_hand and crc32(test.encode()) % 10 == crc32(commit.encode()) % 10
-
-
-def pytest_xdist_auto_num_workers(config):
-    """Each worker imports and collects everything: a third one pays only where tests wait for browsers."""
-    return 2 if config.option.markexpr == "quick" and processors() < 3 else 3
-
-
-def pytest_collection_modifyitems(config, items):
-    """`-m quick` is whatever is neither heavy nor marked long or slow. Files that take minutes come first, so that no
-    worker is left alone with one at the end."""
-    here = Path(__file__).parent
-
-    @cache
-    def place(file, places):
-        """The number of the first place that holds the file."""
-        return next((i for i, place in enumerate(places) if file.is_relative_to(here / place)), len(places))
-
-    lanes = {"first": [], "rest": []}
-    for item in items:
-        quick = place(item.path, HEAVY) == len(HEAVY) and not any(map(item.get_closest_marker, ("long", "slow")))
-        if quick:
-            item.add_marker(pytest.mark.quick)
-        lanes["first" if quick or place(item.path, ESSENTIAL) < len(ESSENTIAL) else "rest"].append(item)
-    if (lane := lane_of(config)) != "all":
-        items[:] = lanes.pop(lane)
-        config.hook.pytest_deselected(items=lanes.popitem()[1])
-    if commit := config.option.tenth:
-        config.hook.pytest_deselected(items=[item for item in items if not in_tenth(item.nodeid, commit)])
-        items[:] = [item for item in items if in_tenth(item.nodeid, commit)]
-    items.sort(key=lambda item: place(item.path, LONGEST))
-
+# --- collection -------------------------------------------------------------------------------------------------------
 
 MODULE_METHODS = {}   # by test file
 

@@ -66,6 +66,7 @@ def hub_names(code):
     return re.findall(r'^model = "([\w.-]+/[\w.-]+)"', code, re.M)
 
 
+@pytest.mark.cases(1)   # the README's first example
 @pytest.mark.parametrize("number", [
     pytest.param(i, id=f"{page}-{i}", marks=[pytest.mark.slow] * bool(hub_names(code)))
     for i, (page, code) in enumerate(EXAMPLES)])

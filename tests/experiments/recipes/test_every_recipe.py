@@ -41,9 +41,12 @@ HEADLINES = {name: headline for headline, names in {
     ("Marginal error", "count_error"): "private-gsd private-gsd-adaptive",
 }.items() for name in names.split()}
 
+FIRST_OF_GROUP = {recipe.tag: name for name, recipe in reversed(BOOK.items())}.values()
 
-@pytest.mark.long
-@pytest.mark.parametrize("name", BOOK)
+
+@pytest.mark.cases("all")
+@pytest.mark.parametrize("name", [pytest.param(name, marks=() if name in FIRST_OF_GROUP else pytest.mark.long)
+                                  for name in BOOK])
 def test_two_rounds_of_it(name, tmp_path, shortened):
     e = shortened(name)
     with warnings.catch_warnings():

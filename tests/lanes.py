@@ -1,0 +1,113 @@
+"""Which tests a plain `pytest` runs (the first lane), which are left to `--lane rest`, and what the first lane costs.
+
+One function, `quick_tests`, decides. The second lane is whatever it does not choose, so no test can fall out of both.
+"""
+
+import os
+from collections import defaultdict
+from pathlib import Path
+from zlib import crc32
+
+import pytest
+
+from fedlab_widgets.core.machine import processors
+
+# Browsers, notebooks, clusters, wheels and kills: the first lane does not even collect them.
+HEAVY = ("notebooks", "browser", "speed", "cli/test_course.py", "engine/test_ray_executor.py", "runs/test_kill.py",
+         "test_wheel.py")
+# These begin, in this order, so that no worker is left alone with a long file at the end.
+LONGEST = ("notebooks", "browser", "contracts", *HEAVY, "runs/test_older_versions.py", "test_readme.py")
+CASES = 2   # of one parametrised test in the first lane, unless its mark `cases` gives another number
+CPU_BUDGET, CPU_LIMIT = 500, 1250   # seconds of the first lane; the limit leaves room for a slow or busy machine
+# Slow tests that `--tenth` leaves out, by a piece of their IDs.
+BY_HAND = (
+    "tests/speed/", "test_budgets.py", "test_emitted_to_visible",   # they time something
+    "test_kernels.py", "test_roles.py", "test_lowest_versions.py",   # they install other versions
+    # They take several minutes each.
+    "test_lessons_in_full", "adapters/test_reproductions.py", "capacity/test_reproductions.py", "test_a_hundred_kills",
+    "test_what_the_prompt_is_worth", "test_what_each_remedy_does", "test_all_compositions", "test_many_generated_specs",
+    "test_the_worst_served_client_gains", "test_the_claims_of_the_papers")
+TESTS = Path(__file__).parent
+
+
+def place_of(path, places):
+    """The index of the first of `places` that holds the path, or their number."""
+    inside = f"{path.as_posix()}/"
+    return next((i for i, place in enumerate(places) if inside.startswith(f"{TESTS.as_posix()}/{place}/")), len(places))
+
+
+def is_heavy(path):
+    return place_of(path, HEAVY) < len(HEAVY)
+
+
+def quick_tests(items):
+    """The first lane: of each test that is neither heavy, long nor slow, a few evenly spaced cases."""
+    by_test = defaultdict(list)
+    for item in items:
+        if not (is_heavy(item.path) or item.get_closest_marker("long") or item.get_closest_marker("slow")):
+            by_test[item.nodeid.partition("[")[0]].append(item)
+    chosen = set()
+    for cases in by_test.values():
+        mark = cases[0].get_closest_marker("cases")
+        wanted = mark.args[0] if mark else CASES
+        count = len(cases) if wanted == "all" else min(wanted, len(cases))
+        chosen.update(cases[i * len(cases) // count] for i in range(count))
+    return chosen
+
+
+def in_tenth(test, commit):
+    """Every test is in exactly one tenth, so that about ten commits run each."""
+    by_hand = any(piece in test for piece in BY_HAND)
+    return not by_hand and crc32(test.encode()) % 10 == crc32(commit.encode()) % 10
+
+
+def lane_of(config):
+    selects = (config.args_source == pytest.Config.ArgsSource.ARGS or config.option.keyword
+               or config.option.markexpr != "not slow")
+    return config.option.lane or ("all" if selects else "first")
+
+
+def pytest_addoption(parser):
+    parser.addoption("--tenth", metavar="COMMIT", help="run the tenth of the selected tests that this commit chooses")
+    parser.addoption("--lane", choices=("first", "rest", "all"),
+                     help="first: the quick tests (default); rest: the others; all: both (default if you select tests "
+                          "by path, -k or -m)")
+
+
+def pytest_xdist_auto_num_workers(config):
+    """Each worker imports and collects everything: a third one pays only where tests wait for browsers."""
+    quick = lane_of(config) == "first" or config.option.markexpr == "quick"
+    return 2 if quick and processors() < 3 else 3
+
+
+def pytest_ignore_collect(collection_path, config):
+    return True if lane_of(config) == "first" and is_heavy(collection_path) else None   # None: pytest decides
+
+
+@pytest.hookimpl(tryfirst=True)   # before -m and -k, which read the mark and would change the cases to choose from
+def pytest_collection_modifyitems(config, items):
+    quick, lane, commit = quick_tests(items), lane_of(config), config.option.tenth
+    for item in quick:
+        item.add_marker(pytest.mark.quick)
+
+    def runs(item):
+        in_lane = lane in ("all", "first" if item in quick else "rest")
+        return in_lane and (not commit or in_tenth(item.nodeid, commit))
+
+    config.hook.pytest_deselected(items=[item for item in items if not runs(item)])
+    items[:] = sorted(filter(runs, items), key=lambda item: place_of(item.path, LONGEST))
+
+
+@pytest.hookimpl(trylast=True)   # after the workers have ended: only then does the system count their time
+def pytest_sessionfinish(session):
+    config = session.config
+    reporter = config.pluginmanager.get_plugin("terminalreporter")
+    if lane_of(config) != "first" or hasattr(config, "workerinput") or os.name == "nt" or not reporter:
+        return   # Windows does not count the time of child processes
+    seconds = sum(os.times()[:4])
+    reporter.write_line(f"\nThe first lane took {seconds:.0f} CPU seconds; its budget is {CPU_BUDGET}.")
+    if seconds > CPU_BUDGET:
+        reporter.write_sep("!", "OVER BUDGET: see `pytest --durations 30`, and mark tests `long`", red=True, bold=True)
+    if seconds > CPU_LIMIT and os.environ.get("FEDLAB_ENFORCE_CPU_LIMIT"):
+        reporter.write_sep("!", f"FAILED: the limit is {CPU_LIMIT} CPU seconds", red=True, bold=True)
+        session.exitstatus = session.exitstatus or pytest.ExitCode.TESTS_FAILED
