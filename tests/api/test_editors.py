@@ -48,6 +48,7 @@ def test_help_begins_with_the_parameters(spec):
         *spec.model_fields]
 
 
+@pytest.mark.cases("all")
 @pytest.mark.parametrize("make, ours", [
     (lambda: fl.Experiment(model="mlp"), "'net'"), (lambda: fl.Experiment(aggregator="median"), "'aggregate'"),
     (lambda: fl.Experiment(learning_rate=0.1), "local.lr"), (lambda: fl.Experiment(lr=0.1), "local.lr"),

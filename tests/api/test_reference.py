@@ -10,6 +10,7 @@ from fedlab_widgets.experiments.recipes import BOOK
 from .write_reference import DOCS, GENERATORS, page_text, read_results
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("page", GENERATORS)
 def test_the_page_is_current(page):
     is_current = (DOCS / page).read_text(encoding="utf-8") == page_text(page)   # pytest's diff of so much text is slow

@@ -107,6 +107,7 @@ def test_every_form_of_set(place):
     assert "3 of 3 rounds" in out
 
 
+@pytest.mark.cases("all")
 @pytest.mark.parametrize(("words", "changes"), [
     ("aggregate=median", {"aggregate": fl.Median()}), ('name="a b"', {"name": "a b"}), ("name=me", {"name": "me"}),
     ("net.hidden=[32,16]", {"net.hidden": (32, 16)}), ("local.epochs=null local.steps=5", {"local.steps": 5}),

@@ -41,6 +41,7 @@ SLOW = {*SHORT, "shared_weights", "lin_ucb", "limited_domain", "token_vote", "te
 SLOW -= {"genetic_search", "adapter_pool", "synthetic_table"}
 
 
+@pytest.mark.cases(6)
 @pytest.mark.parametrize("name, subject", [
     pytest.param(name, subject, id=f"{slot}-{name}", marks=[pytest.mark.long] * (name in SLOW))
     for slot, name, subject in SUBJECTS])

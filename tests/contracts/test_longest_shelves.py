@@ -14,6 +14,7 @@ EVERY = [pytest.param(MADE.get(name, cls), id=f"{slot}-{name}",
          if not name.startswith("flower_")]   # see tests/flower
 
 
+@pytest.mark.cases(6)
 @pytest.mark.parametrize("subject", EVERY)
 def test_every_part_keeps_every_contract(keeps, subject):
     keeps(subject, {*contracts_of(subject.slot)} - {"stacked"})

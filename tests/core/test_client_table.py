@@ -73,6 +73,7 @@ def test_threads_that_train_gather_at_the_same_time(monkeypatch, here):
 
 # About one row of the six_rounds net fits the first, none the second: c [D] is 64 x 16 + 16 + 16 x 10 + 10 = 1 210
 # numbers, 4 840 bytes.
+@pytest.mark.long
 @pytest.mark.parametrize("held", [5000, 0])
 def test_a_run_with_rows_in_a_file_is_the_same_and_resumes(six_rounds, whole, facts, same_bits, stopped, here, tmp_path,
                                                           monkeypatch, held):

@@ -93,6 +93,7 @@ def test_another_process_draws_the_same():
     assert there.stdout.strip() == here
 
 
+@pytest.mark.cases(1)
 @every_draw
 def test_a_draw_does_not_depend_on_the_batch(draw):
     for n in range(1, 41):
@@ -106,6 +107,7 @@ def test_a_draw_does_not_depend_on_the_batch(draw):
         assert torch.equal(draw(key[:6].reshape(2, 3), n), batch[:6].reshape(2, 3, n))
 
 
+@pytest.mark.cases(1)
 @every_draw
 def test_a_draw_does_not_depend_on_the_chunking(draw, monkeypatch):
     key = some_keys(3)
@@ -195,6 +197,7 @@ def test_integers_are_uniform_and_take_one_high_per_key():
     assert torch.equal(draw[1], seeds.integers(some_keys(3)[1], 1000, 10))
 
 
+@pytest.mark.long
 @settings(max_examples=50, deadline=None)
 @given(st.lists(st.integers(0, 30), min_size=1, max_size=8), st.integers(0, 10), st.integers(0, 2**63 - 1))
 def test_ragged_permutations_are_valid_and_independent(sizes, extra, seed):

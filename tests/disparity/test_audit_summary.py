@@ -182,6 +182,7 @@ def test_corners_of_the_picture_are_of_tens():
             assert share == 1 or abs(people - 10 * round(people / 10)) < 0.06 / 176 * n    # a coordinate's rounding
 
 
+@pytest.mark.long
 def test_many_clients_are_pooled():
     text = page(made(BIG * 100))
     rows = table(text)

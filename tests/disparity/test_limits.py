@@ -147,6 +147,7 @@ def test_the_frontier_is_limits_on_a_grid():
     assert plain.accuracy[-1, -1] == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("seed", "shape", "shares"), [(0, (2, 2, 3), (0.5, 0.3)), (1, (3, 2, 2), (0.2, 0.6)),
                                                        (2, (2, 2, 8), (0.3, 0.7)), (3, (4, 2, 3), (0.1, 0.05))])
 def test_prices_are_the_slopes(seed, shape, shares):
@@ -185,6 +186,7 @@ def test_empty_groups_and_clients_change_nothing():
         assert some.accuracy == pytest.approx(more.accuracy, abs=1e-7) and more.table.shape == (4, 2, 2, 6)
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("most", [1e-4, 1e-6, 1e-8, 1e-12])
 def test_near_zero_the_gap_stays_honest(most):
     # A thousandth of a limit has at least a thousandth of the gain (concave), and never less than a limit of zero.
@@ -261,6 +263,7 @@ def test_an_audit_is_read_and_labels_beyond_two_are_one():
 GOOD = np.full((2, 2, 2), 5)
 
 
+@pytest.mark.cases("all")
 @pytest.mark.parametrize(("arguments", "said"), [
     ((np.full((2, 3, 2), 5),), "counts has 3 labels; exactly two"),
     ((np.full((11, 2, 2), 5),), "counts has 11 groups; at most 10"),

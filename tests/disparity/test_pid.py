@@ -71,6 +71,7 @@ def test_canonical_tables_by_hand(name):
     assert found.gap <= 1e-12 and found.corrected is None and found.band is None
 
 
+@pytest.mark.cases("all")
 @pytest.mark.parametrize("case", ORACLE["cases"], ids=lambda case: case["name"])
 def test_oracle(oracle_keys, case):
     found = decompose(case["pmf"])
@@ -110,6 +111,7 @@ def test_identities_and_bounds(info, counts):
     check_identities(info, counts, decompose(counts))
 
 
+@pytest.mark.long
 @QUICK
 @given(COUNTS)
 def test_corrected_parts_keep_the_identities(values, counts):
@@ -121,6 +123,7 @@ def test_corrected_parts_keep_the_identities(values, counts):
     assert found.corrected is None and found.band is None
 
 
+@pytest.mark.long
 @QUICK
 @given(COUNTS, st.randoms(use_true_random=False))
 def test_names_of_groups_predictions_and_clients_do_not_matter(values, counts, random):
@@ -144,6 +147,7 @@ def test_only_masked_sees_more_than_the_pairs(counts):
         assert getattr(before, name) == pytest.approx(getattr(after, name), abs=1e-12)
 
 
+@pytest.mark.long
 @QUICK
 @given(COUNTS, st.integers(0, 5), st.floats(0.1, 0.9))
 def test_a_client_cut_in_two_changes_nothing_but_masked(values, counts, at, share):
@@ -164,6 +168,7 @@ def test_three_and_more_groups(info, values, shape, mean):
     np.testing.assert_allclose(values(decompose(split)), values(found), atol=found.gap + 1e-8)
 
 
+@pytest.mark.long
 def test_closed_form_and_cone_agree_on_two_groups():
     rng = np.random.default_rng(0)
     for draw in range(40):

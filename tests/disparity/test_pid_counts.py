@@ -24,6 +24,7 @@ def fair(seed, clients=100, people=2000):
     return counts
 
 
+@pytest.mark.long
 def test_many_small_clients_look_masked_and_the_correction_undoes_it():
     found = [decompose(fair(seed)) for seed in range(8)]
     plain = np.mean([each.masked for each in found])
@@ -217,6 +218,7 @@ BAD = {
 }
 
 
+@pytest.mark.cases("all")
 @pytest.mark.parametrize("name", BAD)
 def test_bad_counts_are_refused_in_a_sentence(name):
     counts, words = BAD[name]

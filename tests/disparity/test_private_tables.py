@@ -164,6 +164,7 @@ def test_a_hundred_small_fair_clients_are_no_alarm():
     assert np.mean(reach) > 1.2 * np.mean(plain)      # wider for the noise
 
 
+@pytest.mark.long
 def test_the_band_of_the_counts_would_cry_wolf():
     # What the widening is for: fair clients of 20 rows at epsilon 0.5, held against the band without noise.
     wolf = 0

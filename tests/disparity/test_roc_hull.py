@@ -78,6 +78,7 @@ def test_equals_the_closed_form():
     assert seen > 100
 
 
+@pytest.mark.cases("all")
 @pytest.mark.parametrize("case", [c for c in ORACLE["cases"] if len(c["pmf"]) == 2], ids=lambda c: c["name"])
 def test_oracle(case):
     p = np.array(case["pmf"])

@@ -67,6 +67,7 @@ def test_a_point_lies_at_the_same_share_of_the_axes_in_both():
     assert end[1] < start[1]
 
 
+@pytest.mark.cases("all")
 @pytest.mark.parametrize("values", [[], [math.nan], [0.0], [0.5, 0.5], [-3.0], [1e-12, 2e-12], [1e30, math.inf],
                                     [-1e6, 1e-6], [1.0, 1.0 + 1e-15]])
 @pytest.mark.parametrize("percent", [False, True])
@@ -94,6 +95,7 @@ def test_text_can_be_read_on_the_strongest_shade_behind_it(palette, ground, ink,
     assert (bright + 0.05) / (dim + 0.05) >= 4.5   # WCAG AA
 
 
+@pytest.mark.cases("all")
 @pytest.mark.parametrize("formula", FORMULAS)
 @pytest.mark.parametrize("dtype", [object, "string", "category"])
 def test_no_header_or_cell_of_a_csv_is_a_formula(formula, dtype):

@@ -126,6 +126,7 @@ def test_threads_change_no_bits(some, outcome, net):
         assert torch.equal(one, other) and said == events, pool
 
 
+@pytest.mark.long
 def test_a_net_that_does_not_stack_runs_one_by_one_on_one_path(some, played, outcome):
     """Its clients go through the net one after another in any chunk, so even chunk 1 gives the same bits."""
     e = some(net=Stubborn())
@@ -138,6 +139,7 @@ def test_a_net_that_does_not_stack_runs_one_by_one_on_one_path(some, played, out
 
 # Folds go over fixed blocks of 16 clients in the order of the cohort.
 
+@pytest.mark.cases("all")
 @pytest.mark.parametrize("count", [1, 15, 16, 17, 33])
 @pytest.mark.parametrize("chunk", [1, 7, 16, 33])
 def test_blocks_do_not_depend_on_the_chunk(count, chunk):

@@ -1,5 +1,6 @@
 """An executor that tells how far a round is; and how many clients train side by side."""
 
+import pytest
 import torch
 
 import fedlab_widgets as fl
@@ -17,6 +18,7 @@ def test_a_round_tells_how_many_clients_are_done(some, played):
     assert Counted(fl.Stacked(chunk=4), print).smaller().describe()["chunk"] == 2
 
 
+@pytest.mark.long
 def test_text_is_shared_among_cores():
     text = world_of(fl.recipe("austen"), torch.device("cpu"))
     assert text.reads_tokens and fl.Stacked().settled(text).chunk == 5

@@ -41,6 +41,7 @@ COMPOSITIONS = {
     "personal layers": {"distribute": fl.KeepLayers(layers=["3.*"])}}
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("changes", COMPOSITIONS.values(), ids=COMPOSITIONS)
 def test_functions_compose_like_the_built_in_parts(some, changes, tmp_path):
     e = some(local=fl.SGD(), precision="float64", schedule=fl.Lockstep())
@@ -76,6 +77,7 @@ def test_a_loader_built_on_the_clients_dataset_is_poisoned_too():
     assert labels[1] == [5, 4, 4] and labels[2] == [2, 2, 3]
 
 
+@pytest.mark.long
 def test_a_run_neither_uses_nor_changes_the_callers_generators(tmp_path, same_bits):
     e = experiment("numpy noise").changed(**FUNCTIONS)
     for seed in (1, 2):
@@ -161,6 +163,7 @@ def test_a_loss_without_gradient_is_refused_before_the_run(loss, net, refused):
     refused(lambda: fl.stream(fl.Experiment(task=fl.from_datasets(datasets("mlp"), loss=loss), net=net)), "no gradient")
 
 
+@pytest.mark.long
 def test_augmentation_is_the_same_in_the_foreground_and_beside_a_cell_that_draws(tmp_path, same_bits):
     class Noisy(torch.utils.data.TensorDataset):
         def __getitem__(self, i):

@@ -170,6 +170,7 @@ def test_many_generated_specs_run_or_are_refused_in_a_sentence(fields):
     outcome(fields)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("slot", sorted(set(SLOTS) & set(fl.catalogue()) - {"evaluate"}))
 def test_every_part_of_the_house_runs_with_its_defaults(slot):
     for cls in house(slot):

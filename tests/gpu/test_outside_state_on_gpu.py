@@ -8,6 +8,7 @@ import fedlab_widgets as fl
 BASE = fl.Experiment(task="digits", partition=fl.IID(clients=2), net="logistic")
 
 
+@pytest.mark.long
 def test_a_constant_tensor_is_read_a_fixed_number_of_times(gpu, tmp_path):
     def extra_waits(rounds):
         waits = []
@@ -23,6 +24,7 @@ def test_a_constant_tensor_is_read_a_fixed_number_of_times(gpu, tmp_path):
     assert extra_waits(2) == extra_waits(6) > 0
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("through_data", [False, True])
 def test_a_change_is_found(through_data, gpu, tmp_path):
     with gpu():

@@ -86,6 +86,7 @@ def test_fedkseed_with_a_trimmed_mean_of_distances_outlives_liars():
     assert right["trimmed"] > right["start"] > accuracy(plan, state) + 0.05, "the mean goes where the liars push"
 
 
+@pytest.mark.long
 def test_streaming_diloco_with_central_noise_moves_fragments_and_keeps_its_epsilon():
     few = {"partition.clients": 20, "local.steps": 2, "rounds": 5}
     plan, state, said = trained("streaming-diloco-private", 0, **few)
@@ -129,6 +130,7 @@ def accuracy(plan, state):
     return float(tables.diagonal().sum() / tables.sum())
 
 
+@pytest.mark.cases("all")
 @pytest.mark.parametrize("name, change, says", [
     ("fedkseed", {"server": fl.Momentum()}, "set server"),
     ("streaming-diloco", {"schedule": fl.Lockstep(sampler=fl.Fixed(m=2))}, "streaming"),

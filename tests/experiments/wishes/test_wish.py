@@ -54,6 +54,7 @@ def test_a_method_does_not_take_the_privacy_away():
         fl.wish("fedrep", private)
 
 
+@pytest.mark.cases("all")
 @pytest.mark.parametrize(("text", "means"), {
     "clients 0, 2 and 7 are dishonest": {"attack": fl.SignFlip(liars=(0, 2, 7))},
     "sign flipping attack with scale 10 by three clients": {"attack": fl.SignFlip(liars=0.3, scale=10)},

@@ -49,6 +49,7 @@ def ended(said):
     return [event for event in said if event["event"] == "RoundEnded"]
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("changes", [
     {}, {"clients": 1}, {"clients": 18, "rounds": 2}, {"clients": 5, "schedule.sampler": fl.Fixed(m=2)},
     {"clients": 4, "rounds": 6, "schedule.sampler": fl.Poisson(q=0.3)}], ids=str)

@@ -171,6 +171,7 @@ def test_with_nothing_critical_it_is_federated_averaging():
     assert state.model.numpy() == pytest.approx(model.numpy(), abs=1e-12)
 
 
+@pytest.mark.long
 def test_with_everything_critical_and_the_time_over_clients_learn_alone():
     """What moved is their own; what did not, behind a dead unit or a dark pixel, is critical to nobody at all."""
     e = RECIPE.changed(**{"local.correct.0.tau": 1.0, "aggregate.beta": 1, "precision": "float64"})

@@ -152,6 +152,7 @@ def test_moon_is_the_gradient_of_the_papers_loss(net):
     assert float(found["1.weight" if "1.weight" in found else "0.weight"].abs().max()) > 1e-4
 
 
+@pytest.mark.long
 def test_moon_remembers_the_end_of_the_last_round_and_begins_as_fedavg():
     """With nothing remembered but the initial model, which is also where round 1 begins, s_last = s_global on every
     row, and the two slopes cancel: round 1 is FedAvg's. In round 2 they differ."""
@@ -165,6 +166,7 @@ def test_moon_remembers_the_end_of_the_last_round_and_begins_as_fedavg():
     assert float((after(plans[0], 2)[0].model - after(plans[1], 2)[0].model).abs().max()) > 1e-5
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("net", [fl.MLP(hidden=(9,)), fl.CNN(channels=2, hidden=6)], ids=["mlp", "cnn"])
 def test_moon_side_by_side_and_one_by_one(net):
     """The contracts look at it on a net of one layer, where there is nothing to contrast."""

@@ -169,6 +169,7 @@ def test_against_one_model(data, tmp_path):
     assert near["clusters", "top 1"] > near["at random", "top 1"]
 
 
+@pytest.mark.long
 def test_top_routing_applies_only_below_its_time(tmp_path):
     run = fl.run(SMALL, out=tmp_path / "run", progress=False)
     dense, never, late, always = (run.samples(50, **how).x for how in (

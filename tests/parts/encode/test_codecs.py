@@ -223,6 +223,7 @@ def test_nothing_is_lost_with_feedback(codec):
     assert float(mine.own["residual"].norm()) > 0.1   # something had been left out
 
 
+@pytest.mark.cases("all")
 @pytest.mark.parametrize("codec", ALL, ids=str)
 @pytest.mark.parametrize("rows", [torch.zeros(2, 110), torch.zeros(0, 110), torch.full((1, 110), 1e-30)],
                          ids=["nothing learned", "nobody", "hardly anything"])

@@ -60,6 +60,7 @@ def losses(p, rounds):
     return loss / rows
 
 
+@pytest.mark.long
 def test_no_group_pays_for_the_others_where_one_model_cannot_serve_both():
     """A tenth of the people have the label that others with the same features have not."""
     draw = np.random.default_rng(0)

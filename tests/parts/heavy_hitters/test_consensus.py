@@ -64,6 +64,7 @@ def test_no_user_gives_two_different_reports(changes, monkeypatch):
     assert len(questions) == plan.world.shards.train.sum() or "schedule.dropout" in changes
 
 
+@pytest.mark.long
 def test_chunks_do_not_matter_and_shared_levels_are_not_pruned():
     plan = plan_of(SMALL)
     assert torch.equal(run(plan, 4)[0].model, run(plan, 4, executor=fl.OneByOne())[0].model)
@@ -76,6 +77,7 @@ def test_the_hand_over_is_in_the_privacy_report(tmp_path):
     assert (entry.seen_by, entry.covered) == ("other clients", "yes") and entry.bytes > 0
 
 
+@pytest.mark.long
 def test_pruning_runs_on_a_gpu(tmp_path):
     on_cpu = fl.run(SMALL, out=tmp_path / "cpu", progress=False)
     with Card():

@@ -182,6 +182,7 @@ def test_a_merge_by_hand_and_the_base_of_what_is_sent(overlap):
     assert sent.unique().tolist() == [0.5]
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("overlap, mix", [(0, 0.0), (1, 0.5), (3, 0.0)])
 def test_rounds_are_those_of_a_loop_of_plain_pytorch(overlap, mix):
     plan = plan_of(STREAMING, **{"local.overlap": overlap, "local.mix": mix})
@@ -333,6 +334,7 @@ def test_streaming_with_central_privacy_spends_on_one_fragment_a_round():
     assert events[-1][-1].epsilon > events[0][-1].epsilon > 0
 
 
+@pytest.mark.long
 def test_floats_of_four_bits_cost_little_loss():
     e = BASE.changed(**{"net": fl.MLP(hidden=(32,)), "local": AdamW(steps=10, lr=3e-3), "rounds": 8})
     whole, short = (fl.run(e.changed(encode=c)).history for c in (fl.Update(), Float4()))

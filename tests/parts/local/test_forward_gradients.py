@@ -183,6 +183,7 @@ CHANGES = {"one byte": ("one-byte", {"schedule": Lockstep(sampler=ComeAndGo(peri
            "projections, float64": ("ferret", {"encode.count": 32, "precision": "float64"})}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", CHANGES)
 def test_replicas_end_at_the_same_bits(name):
     """One hears every round as it is; one joins after the last and replays all messages, in their order."""

@@ -86,6 +86,7 @@ def one_by_one(plan):
     return model, right
 
 
+@pytest.mark.long
 def test_it_is_the_program_that_takes_one_row_at_a_time():
     plan = plan_of(experiment())
     assert plan.world.shards.train[0] == plan.world.shards.train[1]

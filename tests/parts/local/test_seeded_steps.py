@@ -208,6 +208,7 @@ def test_every_byte_of_the_adaptive_form_is_billed():
         1, abs=1e-5)
 
 
+@pytest.mark.long
 def test_who_has_no_model_downloads_it_once():
     plan, state, said = bytes_of(**{"distribute.known": False})
     first = 8 + 4 * 4810
@@ -218,6 +219,7 @@ def test_who_has_no_model_downloads_it_once():
 
 # --- the model ------------------------------------------------------------------------------------------------------
 
+@pytest.mark.long
 def test_the_numbers_rebuild_the_model_and_it_learns():
     plan = plan_of()
     state = first = begin(plan)

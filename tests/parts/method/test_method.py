@@ -157,6 +157,7 @@ def test_scaffold_equals_the_built_in_in_weights_and_bytes(go, Scaffold, changes
     assert ours.privacy_report()["client message: dc"].bytes == ours.history.bytes_up.sum() / 2
 
 
+@pytest.mark.long
 def test_it_resumes_bit_for_bit_and_runs_in_any_executor(go, Scaffold, Highest):
     for method in (Scaffold(), Highest()):
         whole, half = go(method, rounds=4), go(method, rounds=2)
@@ -176,6 +177,7 @@ def test_chosen_clients_train_and_asked_ones_download(go, Highest):
                           "down": {"model": 2 * SIZE, "server message: model": 2 * SIZE}}
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("asks, warnings", [(True, 0), (False, 3)])
 def test_a_round_in_which_clients_only_answer_is_not_empty(go, asks, warnings):
     class Count(fl.Method):
@@ -187,6 +189,7 @@ def test_a_round_in_which_clients_only_answer_is_not_empty(go, asks, warnings):
     assert len(warned(go(Count()))) == warnings
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("trains", [False, True])
 def test_client_state_is_shared_by_ask_train_and_ask_again(go, trains):
     def visit(model, loader, client):
@@ -235,6 +238,7 @@ def test_each_client_gets_its_own_copy_of_its_own_messages(go):
                                          "server message: nested": 40, "server message: only": 8}
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("changes", [
     {}, {"net": net(norm=True)}, {"encode": fl.TopK(fraction=0.1)}, {"attack": fl.SignFlip(liars=(1,))},
     {"privatise": fl.LocalNoise()}], ids=["plain", "batch norm", "top-k", "attack", "local DP"])
@@ -287,6 +291,7 @@ class Favourite(nn.Module):
         return one_hot(torch.full((len(x),), self.label, device=x.device), 10).to(x)
 
 
+@pytest.mark.long
 def test_personal_modules_of_any_architecture_are_evaluated_and_exported(go):
     class Guess(fl.Method):
         def personal(self, model, loader, client):
@@ -302,6 +307,7 @@ def test_personal_modules_of_any_architecture_are_evaluated_and_exported(go):
     assert {*map(int, run.predict(x[:5], client=3))} == {3}
 
 
+@pytest.mark.long
 def test_personal_sees_the_clients_state_and_equals_local_layers(go):
     class OwnHead(fl.Method):
         def transmitted(self, model, head):
@@ -341,6 +347,7 @@ def Moments():
     return Moments
 
 
+@pytest.mark.long
 def test_summed_values_travel_with_the_update(go, Moments):
     total, run = float(digits()[0][:160].sum()), go(Moments())
     assert run.history[["total", "count"]].iloc[-1].tolist() == pytest.approx([total, 160])
@@ -354,6 +361,7 @@ def test_summed_values_travel_with_the_update(go, Moments):
     assert go(Moments(), encode=fl.TopK(fraction=0.5)).history.total.iloc[0] < total
 
 
+@pytest.mark.long
 def test_a_connection_splits_training_and_counts_what_crosses(go):
     class Split(fl.Method):
         def transmitted(self, model, head):
@@ -388,12 +396,14 @@ def test_a_connection_splits_training_and_counts_what_crosses(go):
                           "down": {"server message: gradient": 160 * 12 * 8}}
 
 
+@pytest.mark.long
 def test_clients_without_a_batch_are_left_out_of_the_hooks(go, Scaffold, Highest):
     settings = {"net": net(norm=True), "partition": [[0], *CLIENTS[1:]]}   # BatchNorm cannot train on one sample
     assert kinds(go(Scaffold(), **settings))["up"]["client message: dc"] == 3 * (SIZE + 24 * 8)
     assert kinds(go(Highest(), **settings))["up"]["client message: mean_loss"] == 3 * 8
 
 
+@pytest.mark.long
 def test_random_draws_in_every_hook_repeat_and_leave_the_callers_generator_alone(go):
     class Noisy(fl.Method):
         def before(self, server):
@@ -432,6 +442,7 @@ def outcome(run):
     return run.history.drop(columns="seconds").to_dict("list")
 
 
+@pytest.mark.long
 def test_on_a_gpu_it_gives_the_results_of_the_cpu(tmp_path, methods):
     for i, method in enumerate(methods):
         e = experiment(method, net=net(norm=True), evaluate=fl.Evaluation(validation=0.2))
@@ -483,6 +494,7 @@ def test_on_ray(go, methods, ray_home, by_value, monkeypatch):
 # --- as a part ------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 def test_settings_are_validated_saved_and_described(go, Scaffold, refused):
     assert fl.catalogue("local")["scaffold"] is Scaffold
     e = experiment(Scaffold(lr=0.3))
@@ -495,6 +507,7 @@ def test_settings_are_validated_saved_and_described(go, Scaffold, refused):
     assert copy.deepcopy(e.local) == e.local
 
 
+@pytest.mark.long
 def test_a_setting_that_the_code_never_reads_gives_a_warning(go, Scaffold):
     class OneEpoch(fl.Method):
         def train(self, model, loader, client):
@@ -505,11 +518,13 @@ def test_a_setting_that_the_code_never_reads_gives_a_warning(go, Scaffold):
     assert not warned(go(OneEpoch(lr=0.3))) and not warned(go(Scaffold(epochs=5)))
 
 
+@pytest.mark.long
 def test_it_keeps_the_contracts_of_a_part(Scaffold, Highest):
     for method in (Scaffold, Highest):
         fl.check_part(method)   # raises for a broken contract
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("part", [fl.FineTune(), fl.Mixture()], ids=repr)
 def test_personalisation_parts_use_the_methods_train(go, part):
     class Inherits(fl.Method):
@@ -523,6 +538,7 @@ def test_personalisation_parts_use_the_methods_train(go, part):
 # --- privacy --------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 def test_server_state_and_downloads_are_valid_under_central_dp(go):
     class Momentum(fl.Method):
         def before(self, server):
@@ -604,6 +620,7 @@ FAULTS = {
 }
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("fault", FAULTS)
 def test_bad_input_names_the_value_and_the_round_and_keeps_earlier_rounds(tmp_path, fault):
     hook, body, changes, *words = FAULTS[fault]
@@ -611,6 +628,7 @@ def test_bad_input_names_the_value_and_the_round_and_keeps_earlier_rounds(tmp_pa
     assert all(word in text for word in (*words, "round 2")), text
 
 
+@pytest.mark.long
 def test_messages_that_attacks_and_masks_miss_are_named(go, Scaffold):
     for changes in ({"attack": fl.SignFlip(liars=(0,)), "aggregate": fl.Median()}, SECURE):
         assert sum("messages dc" in text for text in warned(go(Scaffold(), **changes))) == 1

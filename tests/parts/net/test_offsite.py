@@ -37,6 +37,7 @@ def test_blocks_that_stand_for_others():
         [2] * 6, [1, 1, 1, 4, 4, 4], [1, 1, 1, 3, 3, 5], [0, 1, 2, 3, 4, 5]]
 
 
+@pytest.mark.long
 def test_clients_learn_nothing_from_withheld_blocks():
     world = toy.plan_of(small()).world
     assert {name.split(".")[2] for name in world.layout.names} == {"0", "3"} and world.net.order == [0, 2]
@@ -88,6 +89,7 @@ def test_refused(refused, fields, words):
     refused(lambda: toy.plan_of(small(**fields)), *words)
 
 
+@pytest.mark.long
 def test_remarks():
     notes = " ".join(toy.plan_of(small(kept=3).changed(distribute="broadcast")).notes)
     assert "drops no block" in notes and "excludes the emulator" in notes

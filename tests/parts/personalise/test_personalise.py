@@ -228,6 +228,7 @@ def held_out(run, i):
     return shards.x[rows].numpy(), shards.y[rows].numpy()
 
 
+@pytest.mark.long
 def test_models_and_clients_of_a_run_are_their_own(ditto):
     table = ditto.clients
     for i in table.index:
@@ -252,6 +253,7 @@ def test_figures_of_the_last_round_are_those_of_its_clients(ditto):
         [gained.mean(), gained.min(), gained.max(), (gained > 0).mean()])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["ditto", "apfl", "fedrep"])
 def test_a_run_that_stopped_goes_on_to_the_same_end(name, tmp_path):
     e = fl.recipe(name).changed(rounds=4, **{"partition.clients": 12})

@@ -55,6 +55,7 @@ def test_epsilon_table(row):
         assert epsilon == pytest.approx(row["epsilon_analytic_gaussian"], rel=CLOSED)
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("row", ORACLE["neighboring_relation_table"]["rows"], ids=name)
 def test_add_or_remove_rows(row):
     ledger = Ledger(sampling_of(row), row["noise_multiplier"], row["delta"])
@@ -85,6 +86,7 @@ def test_fixed_size_rows_with_the_doubled_sensitivity(row):
     assert trap < 0.7 * epsilon
 
 
+@pytest.mark.long
 def test_the_honest_number_of_the_card():
     assert Ledger(FixedSampling(100, 1000), 2.0, 1e-5).epsilon(100) == pytest.approx(14.05, abs=0.005)
 
@@ -223,6 +225,7 @@ def test_the_live_number_is_an_upper_bound_and_not_far_above(q, z, delta):
             assert live == pytest.approx(reported, rel=1e-3)
 
 
+@pytest.mark.long
 def test_the_live_number_is_exact_without_poisson_sampling():
     for sampling in (Everyone(), FixedSampling(10, 100)):
         ledger = Ledger(sampling, 3.0, 1e-3)
@@ -250,6 +253,7 @@ def test_a_resumed_run_reports_the_same():
     assert first == again[::-1]
 
 
+@pytest.mark.long
 def test_hopeless_runs_answer_inf_quickly_and_still_rise():
     ledger = Ledger(PoissonSampling(0.1), 1.0, 1e-5)
     line = [ledger.so_far(done, 100_000) for done in (1, 10_000, 60_000, 65_000, 70_000, 100_000)]
@@ -269,6 +273,7 @@ def test_suggested_delta():
         suggested_delta(1)
 
 
+@pytest.mark.cases("all")
 @pytest.mark.parametrize("make, field", [
     (lambda: PoissonSampling(0.0), "q"),
     (lambda: PoissonSampling(1.1), "q"),

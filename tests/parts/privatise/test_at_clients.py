@@ -280,6 +280,7 @@ def test_each_client_spends_by_its_own_rows(run):
     assert run.history.epsilon.iloc[-1] == pytest.approx(table.epsilon.max())
 
 
+@pytest.mark.long
 def test_an_account_per_client_of_local_noise(tmp_path):
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=5), rounds=2, evaluate=QUIET, net=fl.Logistic(),
                       schedule=fl.Lockstep(sampler=fl.Fixed(m=3)), privatise=fl.LocalNoise(epsilon=6.0, delta=1e-3))

@@ -30,6 +30,7 @@ def keys(n, purpose="stream"):
     return seeds.keys(3, purpose, 0, torch.arange(n))
 
 
+@pytest.mark.cases("all")
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: f"T={row['steps']}")
 @pytest.mark.parametrize("mechanism", ["tree", "honaker", "sqrt"])
 def test_sensitivity_and_error_are_those_of_the_reference(row, mechanism):
@@ -161,6 +162,7 @@ def test_selection_is_the_exponential_mechanism_with_independent_releases():
     assert selection_frequencies(stream, 0.25, 2) == pytest.approx(torch.outer(second, first).flatten(), abs=0.004)
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("interval", [1, 2, 4])
 @pytest.mark.parametrize("rho", [0.1, 0.4])
 def test_selection_spends_its_rho_on_the_worst_neighbours_and_no_more(rho, interval):

@@ -109,6 +109,7 @@ def of_datasets(name, added=False, dropped=0):
     return fl.from_datasets([*map(wrap, clients)], test=wrap(samples[-4:]), validation=0, **options), made(net)
 
 
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore:.*(padded|DP-SGD)")
 @pytest.mark.parametrize("name", DATASETS)
 def test_datasets(name):
@@ -116,6 +117,7 @@ def test_datasets(name):
     assert 0 < moved(one, other, net) <= SLACK
 
 
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore:.*padded")
 @pytest.mark.parametrize("name", DATASETS)
 def test_an_update_depends_on_its_own_client_only(name):
