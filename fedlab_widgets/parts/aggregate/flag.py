@@ -53,10 +53,10 @@ class Flag(Aggregate):
         rows = row_math.gathered(total)
         lengths = row_math.norms(rows)
         there = lengths > 0   # a row of zeros has no direction
-        if not there.any():
-            return rows[0]
-        units = 1 / lengths.clamp(min=1e-300)
-        alike = row_math.products(rows) * units * units[:, None] * there * there[:, None]
+        if not (there.any() and lengths.isfinite().all()):   # nothing has moved, or training has diverged
+            return rows.mean(0)
+        units = there / lengths.clamp(min=1e-300)
+        alike = row_math.products(rows) * units * units[:, None]
         mix = shared(alike, self.directions or len(rows) // 2 + 1, self.turns, self.pairwise)
         return (mix * units * row_math.middle(lengths[there])).to(rows) @ rows
 
@@ -93,7 +93,8 @@ def shared(alike: Tensor, directions: int, turns: int, pairwise: float = 0.0) ->
     gaps, pairs_left = gaps.clamp(min=NEAR), torch.ones_like(alike)
     for _ in range(turns):
         # Weighted differences add a graph Laplacian to the squared weights, so the problem stays C × C.
-        links = 2 * pairs / gaps / (pairs_left + NEAR).sqrt()
+        links = pairs / gaps / (pairs_left + NEAR).sqrt()
+        links = links + links.T   # exactly symmetric: rounding in huge links would make the matrix indefinite
         root = torch.linalg.cholesky(torch.diag(pull * pull + links.sum(1)) - links) if pairwise else torch.diag(pull)
         sizes, turned = torch.linalg.eigh(root.T @ (alike @ root))        # of the weighted rows
         sizes, turned = sizes[-directions:], turned[:, -directions:]

@@ -47,8 +47,8 @@ class FoolsGold(Aggregate):
     def combine(self, world, total, weights, expected, cohort, mine):
         x = row_math.gathered(total)
         sent = mine.own["sent"] + x
-        weight = trust(sent, self.kappa)
-        return weight.to(x) / weight.sum().clamp(min=1e-300).to(x) @ x, Memory(own={"sent": sent})
+        weight = trust(sent, self.kappa)   # the largest is 1, unless all are 0
+        return weight.to(x) / weight.sum().clamp(min=1).to(x) @ x, Memory(own={"sent": sent})
 
     def warning(self, count):
         return "FoolsGold received only one update, which is used unchanged" if count == 1 else None

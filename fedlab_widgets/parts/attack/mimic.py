@@ -4,7 +4,7 @@ from pydantic import Field
 from ...core.spec.part import part
 from ...core.stages import Point, Stage, Upload
 from ...core.types import Memory
-from ..aggregate.row_math import products
+from ..aggregate.row_math import finite, products
 from .colluding import Colluding
 
 
@@ -51,6 +51,7 @@ class Mimic(Colluding):
         return honest[self._most_extreme(honest)]
 
     def _most_extreme(self, honest):
+        honest = finite(honest)   # eigh raises for a client that has diverged
         mean = honest.mean(0)
         every = products(torch.cat([honest - mean, mean[None]]))   # z is a sum of the differences: no [D, D] is needed
         gram, along = every[:-1, :-1], every[:-1, -1]

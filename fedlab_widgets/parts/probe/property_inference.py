@@ -88,5 +88,5 @@ def _mix(gradients: Tensor, way: Tensor) -> Tensor:
 
     way = way.cpu().double().nan_to_num(0, 0, 0)
     way = way / way.norm().clamp(min=1e-300)   # shares need no length, and solvers like numbers near 1
-    found = torch.from_numpy(nnls(-gradients.T.cpu().double().numpy(), way.cpu().numpy())[0])
+    found = torch.from_numpy(nnls(-gradients.T.cpu().double().nan_to_num(0, 0, 0).numpy(), way.cpu().numpy())[0])
     return found / found.sum() if found.any() else torch.full_like(found, 1 / len(found))
