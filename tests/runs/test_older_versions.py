@@ -5,14 +5,20 @@ import re
 import runpy
 import shutil
 import zipfile
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
+import torch
+from safetensors.torch import load
 
 import fedlab_widgets as fl
+from fedlab_widgets.contracts import toy
 from fedlab_widgets.core.events import Evaluated, RoundEnded, Warned, from_json
 from fedlab_widgets.core.spec.part import _CATALOGUE
+from fedlab_widgets.core.types import Memory
 from fedlab_widgets.core.version import __version__
+from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.runs import session
 from fedlab_widgets.runs.run import Run, resume
 from fedlab_widgets.studies.sweep import sweep
@@ -157,7 +163,30 @@ def test_a_killed_run_goes_on_to_its_end(scripts, unpacked, path):
         assert [e.text for e in run.events if isinstance(e, Warned)].count(NOTE) == (status == "incomplete")
         for column in ("bytes_up", "bytes_down", "trips", "time"):
             assert list(run.history[column]) == list(undisturbed.history[column])
-        assert list(run.history.loss) == pytest.approx(list(undisturbed.history.loss), rel=1e-3, nan_ok=True)
+        if path.stem != "frl":   # see the next two tests
+            assert list(run.history.loss) == pytest.approx(list(undisturbed.history.loss), rel=1e-3, nan_ok=True)
+
+
+@pytest.mark.filterwarnings("ignore")
+def test_a_killed_ranking_run_ends_with_exactly_the_stored_model_in_float64(unpacked):
+    """FRL's masks and ranks are discontinuous: in float32, another processor's rounding flips one and so moves the loss
+    by several per cent, with or without a resume. In float64 no score comes that close to its neighbour."""
+    unpacked(FIRST / "frl-float64.zip")
+    snapshot = fl.open_run("killed").tensor("model").clone()
+    resumed = resume("killed", progress=False).tensor("model")
+    assert torch.equal(resumed, fl.open_run("finished").tensor("model")) and not torch.equal(resumed, snapshot)
+
+
+@pytest.mark.filterwarnings("ignore")
+def test_a_killed_ranking_run_equals_this_processors_rounds_from_the_stored_tensors(unpacked):
+    unpacked(FIRST / "frl.zip")
+    stored, killed = load(Path("killed/snapshot.safetensors").read_bytes()), fl.open_run("killed")
+    plan, executor = session.placed(killed.experiment, killed.events)
+    state, model = begin(plan), stored.pop("model")
+    server = Memory(shared={name.removeprefix("memory/server/shared/"): value for name, value in stored.items()})
+    state = replace(state, model=model, memory=state.memory | {"server": server}, round=1)
+    expected, _ = toy.run(plan, killed.experiment.rounds - 1, state, executor)
+    assert torch.equal(resume("killed", progress=False).tensor("model"), expected.model)
 
 
 @pytest.mark.filterwarnings("ignore")

@@ -85,6 +85,7 @@ FAMILIES = {
         "partition": {"part": "rotated", "turns": 2, "of": {"part": "iid", "clients": 6}},
         "net": {"part": "branches", "of": {"part": "mlp", "hidden": (8,)}, "k": 2}, "encode.branches": 2}),
     "frl": lambda: small("frl", net={"part": "super_mask", "of": {"part": "mlp", "hidden": (8,)}, "keep": 0.5}),
+    "frl-float64": lambda: FAMILIES["frl"]().changed(precision="float64"),
     "fedkseed": lambda: small("fedkseed", **{
         "net": {"part": "warm_start", "of": {"part": "mlp", "hidden": (8,)}, "rows": 50, "steps": 5},
         "schedule.sampler.m": 3, "local.directions": 64, "local.steps": 10}),
