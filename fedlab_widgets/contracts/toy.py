@@ -15,11 +15,11 @@ from ..core.data.client_data import Data
 from ..core.errors import BadInput
 from ..core.spec.part import Part, slot
 from ..core.threads import one_thread
-from ..core.types import State, never
+from ..core.types import State
 from ..engine.build_world import world_of
 from ..engine.executors import Executor, Stacked
 from ..engine.plan import Plan, begin, prepare
-from ..engine.round import run_round
+from ..engine.round import Driver
 from ..experiments.experiment import Evaluation, Experiment, Unchecked
 from ..parts.aggregate import Gossip, Mean
 from ..parts.evaluate import Accuracy
@@ -187,8 +187,8 @@ def run(plan: Plan, rounds: int, state: State | None = None, executor: Executor 
 def each_round(plan: Plan, rounds: int, state: State | None = None,
                executor: Executor | None = None) -> Iterator[tuple[State, list]]:
     """The state after each of some rounds, on one thread, and the events of that round."""
-    state, executor = state or begin(plan), (executor or Stacked()).settled(plan.world)
+    driver = Driver(plan, state or begin(plan), (executor or Stacked()).settled(plan.world))
     for _ in range(rounds):
         with one_thread():
-            state, events = run_round(plan, state, executor, never)
-        yield state, events
+            events = list(driver.advance())
+        yield driver.state, events

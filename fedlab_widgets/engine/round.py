@@ -1,8 +1,7 @@
 """The round, written once, and the loop over rounds.
 
 Parts act on a round through the hooks of their slot and through stages (`core.stages`); the engine knows no method.
-`rounds` is a generator: it yields events and calls nobody back. Beside each event comes the state, where it is safe to
-keep one, else None.
+`run_round` is one attempt at a round, `Driver.advance` completes one, and `rounds` puts a run's events in order.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ from ..core.round_state import Round, Work
 from ..core.spec.part import parts_in
 from ..core.stages import Point, Upload
 from ..core.threads import deterministic_kernels, stay_on_one_thread
-from ..core.types import Cohort, Interrupted, State, Stop, never
+from ..core.types import Cohort, Interrupted, State, Stop, Tables, never
 from ..core.user_code.user_errors import located, user_traceback
 from ..experiments.experiment import Experiment
 from .answers import answered
@@ -163,100 +162,132 @@ def _views(plan: Plan, state: State, cohort: Cohort) -> Iterator[Event]:
             yield Shown(cohort.round, {name: view.plain() for name, view in views.items()})
 
 
-def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
-           settings: dict | None = None, known: Sequence[Event] = (),
-           observe: bool = False) -> Iterator[tuple[Event, State | None]]:
-    """Every event of a run from `state` on, each with the state where it may be kept.
+class Driver:
+    """Completes one round after another from `state`, for a run and for whatever recomputes one."""
 
-    The last event is Stopped or Failed. Readings that are slow run beside the next round, in a thread of their own.
-    `known` are the events recorded so far. With `observe`, or if the best model is kept, `Completed` ends each round.
-    """
-    e = plan.experiment
-    plan = replace(plan, world=replace(plan.world, foreground=threading.current_thread() is threading.main_thread()))
-    monitor = Monitor(e.evaluate, (event for event in known if getattr(event, "round", 0) <= state.round))
-    start = started(plan, state, settings or {})
-    monitor.observe(start)
-    yield start, None
-    for note in plan.notes:
-        yield Warned(0, str(note)), None
-    fallback: list[Event] = []
-    marked = {event.topic for event in known if isinstance(event, Warned) and event.round <= state.round}
+    def __init__(self, plan: Plan, state: State, executor: Executor, stop: Stop = never) -> None:
+        world = replace(plan.world, foreground=threading.current_thread() is threading.main_thread())
+        self.plan, self.state, self.executor, self.stop = replace(plan, world=world), state, executor, stop
+        self._first, self.fallback = state.round + 1, ""   # `fallback` says why it has left an optimised path
+        self.loaders = loader_workers(world.shards.x, plan.experiment.task.batching.workers)   # enter it around rounds
 
-    def attempt(work: Callable[[], T], first: bool) -> T:
-        """Do a step of a round. If an optimised path fails on a GPU in the `first`, use plain PyTorch from then on."""
-        nonlocal plan, executor
+    def advance(self, evaluate: bool = False, observe: bool = False) -> Iterator[Event]:
+        """Complete the next round and replace `state`. Raises Interrupted if `stop` says so.
+
+        It yields a warning before each retry with a smaller chunk, and at the end the round's events, RoundEnded last.
+        With `evaluate`, `tables` then holds its evaluation if one is due; with `observe`, `uploads` holds its updates.
+        """
+        self.tables: Tables | None = None
+        number, collect = self.state.round + 1, partial(setattr, self, "uploads") if observe else None
+        while True:
+            self.uploads: Uploads | None = None
+            if self.stop():
+                raise Interrupted
+            try:
+                with located(number):
+                    self.state, events = self._attempt(
+                        number, lambda: run_round(self.plan, self.state, self.executor, self.stop, collect))
+                break
+            except TooBig as short:
+                self.executor, retry = short.smaller, Warned(number, str(short), short.smaller.chunk)
+            yield retry   # outside the handler, which would hold on to what did not fit
+        if evaluate and self.plan.read_after(number):   # before the round is announced, as it can still be cancelled
+            with _after_commit(), located(number, stage="during evaluation"):
+                self.tables = self._attempt(number, lambda: measure(
+                    self.plan, self.state, self.executor.crew.blocks if self.executor.crew else None))
+        yield from events
+
+    def _attempt(self, number: int, work: Callable[[], T]) -> T:
+        """Do a step of a round. If an optimised path fails on a GPU in the first, use plain PyTorch from then on."""
         try:
-            with determinism(plan):
+            with determinism(self.plan):
                 return work()
         except Exception as error:
-            if not (first and _may_be_optimisation(plan, error)):
+            if not (number == self._first and _may_be_optimisation(self.plan, error)):
                 raise
             lines = str(error.__cause__ or error).strip().split("\n")
             message = lines[-1] if "TorchScript" in lines[0] else lines[0]
-            why = f"the optimised path failed on {plan.world.device} ({type(error).__name__}: {message:.200})"
-        plan = replace(plan, world=plan.world.as_plain(why))
-        executor = executor.settled(plan.world)
-        # Announced only after the round: if plain PyTorch raises too, the path was not the cause.
-        fallback.extend([Warned(start.round + 1, f"{why}; the run continues in plain PyTorch, which may be slower"),
-                         replace(start, settings=start.settings | executor.describe() | {"why": why})])
-        with determinism(plan):
-            return work()
+            why = f"the optimised path failed on {self.plan.world.device} ({type(error).__name__}: {message:.200})"
+        self.plan, self.fallback = replace(self.plan, world=self.plan.world.as_plain(why)), why
+        self.executor = self.executor.settled(self.plan.world)
+        return self._attempt(number, work)
 
-    with (ThreadPoolExecutor(1, "readings", stay_on_one_thread) as pool,
-          loader_workers(plan.world.shards.x, e.task.batching.workers)):
-        later: Future | None = None
+
+class BackgroundMetrics(ThreadPoolExecutor):
+    """The thread that computes one round's slow metrics while the next round trains."""
+
+    def __init__(self) -> None:
+        super().__init__(1, "readings", stay_on_one_thread)
+        self.pending: Future[Event] | None = None
+
+    def finish(self, state: State | None) -> Iterator[tuple[Event, State | None]]:
+        """Wait for the pending metrics, if there are any, and yield them with `state`."""
+        pending, self.pending = self.pending, None
+        if pending is not None:
+            yield pending.result(), state
+
+
+def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
+           settings: dict | None = None, known: Sequence[Event] = (),
+           observe: bool = False) -> Iterator[tuple[Event, State | None]]:
+    """Every event of a run from `state` on, each with the state where it may be kept. The last is Stopped or Failed.
+
+    `known` are the events recorded so far. With `observe`, or if the best model is kept, `Completed` ends each round.
+    """
+    e, driver = plan.experiment, Driver(plan, state, executor, stop)
+    monitor = Monitor(e.evaluate, (event for event in known if getattr(event, "round", 0) <= state.round))
+    start = started(driver.plan, state, settings or {})
+    monitor.observe(start)
+    yield start, None
+    yield from ((Warned(0, str(note)), None) for note in plan.notes)
+    marked = {event.topic for event in known if isinstance(event, Warned) and event.round <= state.round}
+    with BackgroundMetrics() as background, driver.loaders:
         while state.round < e.rounds and not monitor.verdict:
-            again, uploads, before, tables = None, list[Uploads](), state.round, None
+            events = []
             try:
-                if stop():
-                    raise Interrupted
-                first, collect = before == start.round, uploads.append if observe else None
-                with located(state.round + 1):
-                    state, events = attempt(lambda: run_round(plan, state, executor, stop, collect), first)   # noqa: B023
-                if plan.read_after(state.round):   # before the round is announced, as it can still be cancelled
-                    with _after_commit(), located(state.round, stage="during evaluation"):
-                        tables = attempt(lambda: measure(plan, state, executor.crew.blocks if executor.crew else None),   # noqa: B023
-                                         first)
-            except TooBig as short:
-                executor, again = short.smaller, Warned(state.round + 1, str(short), short.smaller.chunk)
+                for event in driver.advance(evaluate=True, observe=observe):
+                    if driver.state.round == state.round:   # recorded at once, since the retry may end the process
+                        yield event, None
+                    elif not (topic := getattr(event, "topic", "")) or topic not in marked:
+                        marked.add(topic)
+                        events.append(event)
             except (Interrupted, FloatingPointError) as end:
-                valid = None if isinstance(end, Abandoned) else state
-                if later is not None:
-                    yield later.result(), valid
-                yield (Stopped(before, "stopped") if isinstance(end, Interrupted) else
-                       Failed(state.round, str(end) or exploded(e, state.round + 1))), valid
+                valid, done = None if isinstance(end, Abandoned) else driver.state, driver.state.round
+                yield from background.finish(valid)
+                yield (Stopped(state.round, "stopped") if isinstance(end, Interrupted) else
+                       Failed(done, str(end) or exploded(e, done + 1))), valid
                 return
-            if again is not None:   # outside the handler, which would hold on to what did not fit
-                yield again, None
-                continue
-            if later is not None:
-                yield later.result(), None
-                later = None
-            *events, last = [*fallback, *events]
-            fallback.clear()
-            ended, metrics = last, {}
-            assert isinstance(ended, RoundEnded)
-            for event in events:
-                if not (topic := getattr(event, "topic", "")) or topic not in marked:
-                    marked.add(topic)
-                    yield event, None
-            if tables is not None:
-                yield ended, None
-                with located(state.round, stage="during evaluation"):
-                    last = readings(e, tables, state.round)
-                metrics = last.metrics
-                monitor.observe(ended)
-                monitor.observe(last)
-                if state.round % SLOW_READINGS == 0 or state.round == e.rounds or monitor.verdict:
-                    later = pool.submit(slow_readings, e, tables, state.round)
-            if observe or e.evaluate.keeps_best:
-                yield last, None
-                last = Completed(state, ended, metrics, monitor.best_round == state.round,
-                                 uploads[-1] if uploads else None)
-            yield last, None if later else state
-        if later is not None:
-            yield later.result(), state
+            state = driver.state
+            yield from background.finish(None)
+            # Announced only after the round: if plain PyTorch raises too, the path was not the cause.
+            if (why := driver.fallback) and state.round == start.round + 1:
+                yield Warned(state.round, f"{why}; the run continues in plain PyTorch, which may be slower"), None
+                yield replace(start, settings=start.settings | driver.executor.describe() | {"why": why}), None
+            yield from _announced(driver, events, monitor, background, observe)
+        yield from background.finish(state)
     yield Stopped(state.round, "finished", monitor.verdict), state
+
+
+def _announced(driver: Driver, events: list[Event], monitor: Monitor, background: BackgroundMetrics,
+               observe: bool) -> Iterator[tuple[Event, State | None]]:
+    """A completed round's events, then its metrics. Its state comes with the last, unless slow metrics will follow."""
+    e, state, last = driver.plan.experiment, driver.state, events[-1]
+    ended, metrics = last, {}
+    assert isinstance(ended, RoundEnded)
+    yield from ((event, None) for event in events[:-1])
+    if driver.tables is not None:
+        yield ended, None
+        with located(state.round, stage="during evaluation"):
+            last = readings(e, driver.tables, state.round)
+        metrics = last.metrics
+        monitor.observe(ended)
+        monitor.observe(last)
+        if state.round % SLOW_READINGS == 0 or state.round == e.rounds or monitor.verdict:
+            background.pending = background.submit(slow_readings, e, driver.tables, state.round)
+    if observe or e.evaluate.keeps_best:
+        yield last, None
+        last = Completed(state, ended, metrics, monitor.best_round == state.round, driver.uploads)
+    yield last, None if background.pending else state
 
 
 @contextmanager

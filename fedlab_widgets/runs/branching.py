@@ -10,19 +10,17 @@ from numbers import Integral
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ..core.data.read_ahead import loader_workers
 from ..core.errors import BadInput
 from ..core.events import Branched, Checkpointed, Evaluated, Event, Failed, RoundEnded, Started, Stopped, Warned
 from ..core.spec.part import parts_in
 from ..core.threads import one_thread
-from ..core.types import Interrupted, State, Stop, never
-from ..core.user_code.user_errors import located
+from ..core.types import State, Stop, never
 from ..core.user_code.user_objects import UserObject
 from ..engine.carry_over import carried, check_plans, check_settings
 from ..engine.early_stopping import Monitor
-from ..engine.executors import Executor, TooBig
+from ..engine.executors import Executor
 from ..engine.plan import Plan, begin
-from ..engine.round import determinism, run_round
+from ..engine.round import Driver
 from ..experiments.experiment import Experiment
 from .session import folder_for, placed
 from .store import event_log
@@ -81,7 +79,12 @@ class Lineage:
                     before, (plan, executor) = plan, self.plan(state.round + 1)
                     state = carried(state, before, plan)
                 end = min([round, *(point for point in points if point > state.round)])
-                state = self._recomputed(plan, state, executor, end, ended, stop)
+                driver = Driver(plan, state, executor, stop)
+                with driver.loaders:
+                    while state.round < end:
+                        *_, last = driver.advance()
+                        state, now, then = driver.state, last.fixed(), ended[driver.state.round].fixed()
+                        self.repeated &= all(now[key] == then[key] for key in ("cohort", "train_loss", "update_norm"))
             return carried(state, plan, new)
 
     def _checkpoint(self, after: int, until: int, plan: Plan) -> State | None:
@@ -91,22 +94,6 @@ class Lineage:
                 if state is not None and state.round <= until:   # a run in progress may just have replaced it
                     return state
         return None
-
-    def _recomputed(self, plan: Plan, state: State, executor: Executor, end: int, ended: Mapping[int, RoundEnded],
-                    stop: Stop) -> State:
-        with loader_workers(plan.world.shards.x, plan.experiment.task.batching.workers):
-            while state.round < end:
-                if stop():
-                    raise Interrupted
-                try:
-                    with determinism(plan), located(state.round + 1):
-                        state, events = run_round(plan, state, executor, stop)
-                except TooBig as short:
-                    executor = short.smaller
-                    continue
-                now, then = events[-1].fixed(), ended[state.round].fixed()
-                self.repeated &= all(now[name] == then[name] for name in ("cohort", "train_loss", "update_norm"))
-        return state
 
 
 def _lacks(e: Experiment, slot: str) -> bool:

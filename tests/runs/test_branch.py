@@ -73,7 +73,7 @@ def test_a_branch_shares_the_first_rounds_and_leaves_its_parent_alone(whole):
 
 def test_a_checkpoint_saves_the_recomputation(half, whole, monkeypatch):
     recomputed = whole.branch(round=3, attack=ATTACK)
-    monkeypatch.setattr(branching, "run_round", None)
+    monkeypatch.setattr(branching, "Driver", None)
     assert same_state(fl.open_run(half).branch(attack=ATTACK), recomputed)
 
 
