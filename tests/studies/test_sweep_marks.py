@@ -1,0 +1,94 @@
+"""A row that departs from the setting is marked in every output, and one that would lose privacy is not silent."""
+
+import warnings
+
+import pytest
+
+import fedlab_widgets as fl
+from fedlab_widgets.studies.sweep import Grid
+
+BASE = fl.Experiment(task=fl.Digits(), net=fl.MLP(hidden=(8,)), partition=fl.IID(clients=6), rounds=1,
+                     local=fl.SGD(lr=0.3, batch=128), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
+PRIVATE = BASE.changed(local=fl.PrivateSGD(lr=0.3, batch=128))
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+
+
+class Empty(fl.Method):
+    pass
+
+
+class OwnLoop(fl.Method):
+    def train(self, model, loader, client):
+        for x, y in loader:
+            client.loss(model, x, y).backward()
+            for weight in model.parameters():
+                weight.data -= self.lr * weight.grad
+                weight.grad = None
+
+
+def marks(base, methods, **axes):
+    return Grid.of(base, {"method": methods, **axes}).found([]).marks
+
+
+@pytest.mark.parametrize("changes, method, said", [
+    ({"local.clip": 1.0}, fl.FedRep(), "clip"), ({}, fl.FedBuff(), "schedule"), ({}, "fedsgd", "steps"),
+    ({}, "centralised", "partition"), ({}, "dp-fedavg", "privacy"), ({}, "lora", "model"), ({}, Empty(lr=1), "rate"),
+    ({"local": fl.Adam()}, fl.HeteroFL(), "optimiser"), ({}, fl.recipe("fedkseed").method, "optimiser"),
+    ({}, {"method": fl.FedProx(), "rounds": 2}, "rounds"), ({"encode": "secure_sum"}, "qsgd", "Secure")])
+def test_only_the_row_that_departs_is_marked(changes, method, said):
+    with pytest.warns(UserWarning, match="Other"):
+        found = marks(BASE.changed(**changes), {"FedAvg": "fedavg", "Empty": Empty(), "Other": method})
+    assert [*found] == ["Other"] and said.lower() in found["Other"].lower()
+
+
+def test_axes_of_the_setting_lie_under_every_method():
+    methods = [fl.FedAvg(), fl.FedProx(mu=0.1), Empty()]
+    with warnings.catch_warnings(action="error"):
+        grid = Grid.of(BASE, {"method": methods, "local": [fl.Adam(), fl.PrivateSGD()], "method.mu": [0.5]})
+    assert grid.cells["FedProx", "adam", "0.5"].local == fl.Adam(correct=fl.Proximal(mu=0.5))
+    assert grid.cells["Empty", "private sgd", "0.5"].local.base_optimiser == fl.PrivateSGD()
+
+
+def test_a_part_is_shared_through_an_axis_and_a_row_with_its_own_is_marked():
+    grid = Grid.of(BASE, {"method": [fl.FedProx(), fl.FedPAQ()], "encode": [fl.TopK()],
+                          "local.correct": [fl.L1Penalty()]})
+    prox, paq = grid.cells.values()
+    assert prox.encode == fl.TopK() and prox.local.correct == (fl.Proximal(), fl.L1Penalty())
+    assert paq.encode == fl.Quantise(levels=5) and [*grid.found([]).marks] == ["FedPAQ"]
+
+
+@pytest.mark.parametrize("method", [fl.FedLC(), OwnLoop(), "fedrep", "fedkseed"])
+def test_lost_privacy_is_refused_beside_named_methods_and_marked_in_an_older_sweep(method):
+    with pytest.raises(fl.BadInput, match="DP-SGD"):
+        marks(PRIVATE, [fl.FedAvg(), method])
+    with pytest.warns(UserWarning, match="Other runs without DP-SGD"):
+        grid = Grid.of(PRIVATE, {"method": {"FedAvg": "fedavg", "Other": method}})
+    assert [cell.is_private for cell in grid.cells.values()] == [True, False] and not grid.found([]).private
+
+
+def test_a_row_may_ask_to_be_without_privacy():
+    plain = PRIVATE.changed(method=fl.FedLC(), local=BASE.local)
+    assert [*marks(PRIVATE, {"DP": fl.FedAvg(), "Plain": plain})] == ["Plain"]
+
+
+def test_a_recipe_that_is_base_and_row_keeps_what_defines_it_to_itself():
+    base = BASE.changed(name="dp-fedavg", privatise="gaussian", **{"aggregate.weights": "uniform",
+                                                                   "aggregate.denominator": "expected"})
+    grid = Grid.of(base, {"method": ["fedavg", "dp-fedavg"]})
+    assert [cell.privatise for cell in grid.cells.values()] == [None, base.privatise]
+    assert [*grid.found([]).marks] == ["FedAvg"] and not marks(base, ["fedavg", "fedprox"])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("order", [1, -1])
+def test_marks_from_before_and_during_training_reach_every_output(tmp_path, order):
+    axes = [("method", [fl.FedAvg(), fl.FedRep(), OwnLoop()]), ("partition.clients", [2])][::order]
+    found = fl.sweep(BASE.changed(**{"local.clip": 1.0}), dict(axes), seeds=1, out=tmp_path, progress=False)
+    assert [*found.marks] == ["FedRep", "OwnLoop"] and found.axes["method"] == ("FedAvg", "FedRep", "OwnLoop")
+    assert found.data.marks.astype(bool).tolist() == found.table().marks.astype(bool).tolist() == [False, True, True]
+    figures = [found.figure(kind=kind).figure.to_json() for kind in ("lines", "heatmap", "curves")]
+    for text in (found.to_csv(), found.to_latex(), found.table(formatted=True).to_string(), *figures):
+        assert "FedRep*" in text and "OwnLoop*" in text and "FedAvg*" not in text
+    for text in (found.to_csv(), found.to_latex(), found.methods_text()):
+        assert all(mark in text for mark in found.marks.values())
+    assert "0.3" in found.shared and found.shared in found.summary().caption
