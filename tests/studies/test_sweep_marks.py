@@ -88,6 +88,7 @@ def test_marks_from_before_and_during_training_reach_every_output(tmp_path, orde
     assert found.data.marks.astype(bool).tolist() == found.table().marks.astype(bool).tolist() == [False, True, True]
     figures = [found.figure(kind=kind).figure.to_json() for kind in ("lines", "heatmap", "curves")]
     for text in (found.to_csv(), found.to_latex(), found.table(formatted=True).to_string(), *figures):
+        text = text.replace("{*}", "*")
         assert "FedRep*" in text and "OwnLoop*" in text and "FedAvg*" not in text
     for text in (found.to_csv(), found.to_latex(), found.methods_text()):
         assert all(mark in text for mark in found.marks.values())

@@ -223,7 +223,7 @@ def test_a_change_validates_the_experiment_once(form, validated):
         leaf.control._handle_custom_msg("focus", [])   # even where somebody has just looked what can be chosen
         validated.clear()
         typed(form, path, value)
-        assert len(validated) == 1 + (path == "method") and form.problem == "", path   # a swap builds, then checks
+        assert len(validated) == (3 if path == "method" else 1) and form.problem == "", path   # a swap has three steps
 
 
 def test_a_refused_change_validates_it_twice_at_most(form, validated):
