@@ -35,6 +35,8 @@ SHORT |= {cls.name: cls(of=BRIEF) for cls in (fl.Lora, fl.Bottleneck, fl.Mixture
     "soft_prompt": fl.SoftPrompt(of=fl.CharTransformer(width=4, layers=1, heads=1), length=2)}
 SHORT |= {"resnet18": fl.ResNet18(width=1), "char_lstm": fl.CharLSTM(hidden=4, layers=1)}
 SHORT |= {"flow_net": fl.FlowNet(hidden=(6,), rows=8, steps=1), "flow_matching": fl.FlowMatching(steps=2, batch=8)}
+SHORT |= {"feddf": fl.catalogue("local")["feddf"](server_steps=4), "few_shot": fl.FewShot(steps=3),
+          "fedbabu": fl.catalogue("local")["fedbabu"](tune_epochs=2)}
 DECLARED = {"defaults", "fields", "wording", "json", "ranges"}
 # Still long: they hold another net or task; and one by one is the slow way for all.
 SLOW = {*SHORT, "shared_weights", "lin_ucb", "limited_domain", "token_vote", "text_prompt", "notes", "char_transformer"}

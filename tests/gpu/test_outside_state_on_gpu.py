@@ -4,12 +4,15 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.runs import session
 
 BASE = fl.Experiment(task="digits", partition=fl.IID(clients=2), net="logistic")
 
 
 @pytest.mark.long
-def test_a_constant_tensor_is_read_a_fixed_number_of_times(gpu, tmp_path):
+def test_a_constant_tensor_is_read_a_fixed_number_of_times(gpu, tmp_path, monkeypatch):
+    monkeypatch.setattr(session, "KEEP_EVERY", 1e9)   # on a slow machine, a timed checkpoint would add waits
+
     def extra_waits(rounds):
         waits = []
         for device in ("cpu", "cuda"):
