@@ -23,7 +23,7 @@ class ControlVariate(Correct):
     With `weighted`, c is the mean of the c_i under the aggregation weights, such as sample counts. It stays exact under
     client sampling, because each client scales its upload by its weight relative to the mean weight.
 
-    Raises BadInput unless clients use SGD and the server a mean, which must be unweighted without `weighted`.
+    Raises BadInput unless clients use SGD or DP-SGD and the server a mean, which must be unweighted without `weighted`.
 
     Source: Karimireddy et al., SCAFFOLD, ICML 2020, Algorithm 1, option II. The weighted form is that of FLamby.
     """

@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Callable
-from typing import ClassVar
+from typing import Any, ClassVar
 
 import torch
 from pydantic import Field
@@ -36,28 +36,22 @@ class Adam(Optimiser):
     lr_decay: Decay = 0.9
     lr_every: Interval = 10
 
-    def steps_of(self, sizes, largest):
-        return torch.where(sizes > 0, self.steps, 0)
-
     def moments(self, world: World) -> Memory:
         """Return zeroed client state: both moment estimates [N, P] and the step counts [N, 1]."""
         zero = torch.zeros(world.layout.total, dtype=world.dtype, device=world.device)
         return Memory({"m": Table(world.clients, zero), "v": Table(world.clients, zero),
                        "age": Table(world.clients, zero[:1])})
 
-    @property
-    def _keeps_state(self):
-        return True
-
-    def _state(self, start, mine):
+    def _state(self, start: Tensor, mine: Memory) -> dict[str, Tensor]:
         zeros = start.new_zeros(()).expand_as(start)
-        return {name: mine.own.get(name, zero) for name, zero in (("m", zeros), ("v", zeros), ("age", zeros[:, :1]))}
+        fresh = {"m": zeros, "v": zeros, "age": zeros[:, :1]}
+        return {name: mine.own[name] for name in fresh} if "m" in mine.own else fresh
 
-    def _torch(self, weights, **options):
+    def _torch(self, weights: list[Any], **options: Any) -> torch.optim.Optimizer:
         settings = {"betas": (self.beta1, self.beta2), "eps": self.eps, "weight_decay": self.weight_decay}
         return (torch.optim.AdamW if self.decoupled else torch.optim.Adam)(weights, **settings | options)
 
-    def _torch_state(self, world, state):
+    def _torch_state(self, world: World, state: dict[str, Tensor]) -> dict[str, dict[str, Tensor]]:
         m, v, age = world.layout.views(state["m"][0]), world.layout.views(state["v"][0]), float(state["age"])
         return {name: {"step": torch.tensor(age), "exp_avg": m[name], "exp_avg_sq": v[name]} for name in m}
 
@@ -82,11 +76,11 @@ class Adam(Optimiser):
                     before(t, run.w, run.who)
                 yield batch
 
-        done, back = run.train(batches()), run.who.argsort()
-        return done.end, done.loss, {name: rows[back] for name, rows in run.state.items()}
+        done = run.train(batches())
+        return done.end, done.loss, done.own
 
-    def _update(self, w, g, alive, lr, m, v, age):
-        self.step(w, g, m, v, age, 1 if alive is None else alive, lr)
+    def _update(self, w: Tensor, g: Tensor, alive: Tensor | None, lr: float, state: dict[str, Tensor]) -> None:
+        self.step(w, g, state["m"], state["v"], state["age"], 1 if alive is None else alive, lr)
 
     def step(self, w, g, m, v, age, alive, lr):
         """Take one step in place for the clients where `alive` [C, 1] is 1."""

@@ -6,7 +6,6 @@ from ...core.spec.problem import Problem
 from ...core.types import Memory
 from ..correct.base import Correct
 from .adam_loop import Adam
-from .batches import step_counts
 from .flat_loop import FlatRound
 from .plain_loop import client_by_client
 from .stacked_loop import StackedRound
@@ -45,15 +44,8 @@ class AdamW(Adam):
                               f"which local = {self.name} does not take",
                               "set local to 'sgd', or remove the correction", "local.correct")
 
-    def steps_of(self, sizes, largest):
-        return step_counts(sizes, self.batch or max(largest, 1), self.epochs, self.steps)
-
     def init(self, world):
         return super().init(world) | (self.moments(world) if self.keep else Memory())
-
-    @property
-    def _keeps_state(self):
-        return self.keep
 
     def train(self, world, start, cohort, mine, keys, tamper, stop):
         if world.plain and type(self).step is Adam.step:   # torch's optimiser would skip an overridden step

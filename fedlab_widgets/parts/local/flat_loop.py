@@ -33,18 +33,17 @@ class FlatRound(Training):
         self.order = order = total.argsort(descending=True, stable=True)
         self.total, self.who = total[order], upload(order, world.device)
         self.reordered = bool((total.diff() > 0).any())
-        state = optimiser._state(start, mine)
         if self.reordered:   # otherwise nothing is copied
             who, attack = self.who, tamper
             start, keys = start[who] if start.stride(0) else start, keys.cpu()[order]
             cohort = replace(cohort, ids=cohort.ids[order], sizes=cohort.sizes[order],
                              told=None if cohort.told is None else cohort.told[who])
-            mine = replace(mine, own={name: rows[who] for name, rows in mine.own.items() if "." in name})
+            mine = replace(mine, own={name: rows[who] for name, rows in mine.own.items()})
             tamper = attack and (lambda x, y, some: attack(x, y, who[some]))
         super().__init__(optimiser, world, start, cohort, mine, keys, tamper, stop)
         self.w, self.loss = start.clone(memory_format=torch.contiguous_format), start.new_zeros(len(start))
-        self.state = {name: rows[self.who].contiguous() for name, rows in state.items()}
-        if optimiser._momentum and not state:
+        self.state = {name: rows.clone(memory_format=torch.contiguous_format) for name, rows in self.state.items()}
+        if optimiser._momentum and not self.kept:
             self.state["momentum"] = torch.zeros_like(self.w)
 
     def epoch_sizes(self, optimiser: Optimiser, world: World, cohort: Cohort) -> Tensor:
@@ -59,8 +58,8 @@ class FlatRound(Training):
         if not self.reordered:
             return done
         back = upload(self.order.argsort(), self.w.device)
-        return Trained(done.end[back], done.loss[back],
-                       *({name: rows[back] for name, rows in named.items()} for named in (done.extras, done.own)))
+        extras, own = ({name: rows[back] for name, rows in named.items()} for named in (done.extras, done.own))
+        return Trained(done.end[back], done.loss[back], extras, own)
 
     def trained(self) -> Tensor:
         """The flat models after the last step."""
@@ -98,4 +97,4 @@ class FlatRound(Training):
     def update(self, w: Tensor, g: Tensor | None, batch: Batch) -> None:
         if g is not None:
             state = {name: rows[batch.clients] for name, rows in self.state.items()}
-            self.optimiser._update(w, g, batch.alive[:, None], self.lr, **state)
+            self.optimiser._update(w, g, batch.alive[:, None], self.lr, state)

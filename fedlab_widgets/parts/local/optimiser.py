@@ -13,6 +13,7 @@ from ...core.errors import BadInput
 from ...core.types import Cohort, Memory, Trained
 from ...core.user_code.user_objects import user_defines
 from ...core.world import World
+from .batches import step_counts
 from .client_batches import ClientLoader
 from .corrected import Corrected
 from .plain_loop import Backward, ClientRound, descend_tensors
@@ -99,6 +100,9 @@ class Optimiser(Corrected):
                    for x, y in (loader.pairs() if isinstance(loader, ClientLoader) else loader))
         return islice(batches, work if epochs is None and self.steps else None), backward, self.clip
 
+    def steps_of(self, sizes: Tensor, largest: int) -> Tensor:
+        return step_counts(sizes, self.batch or max(largest, 1), None if self.steps else self.epochs, self.steps)
+
     def _train_plain(self, world: World, start: Tensor, *others: Any) -> Trained:
         return ClientRound(world.module(start[0], train=True), self, world, start, *others).train()
 
@@ -114,15 +118,11 @@ class Optimiser(Corrected):
     def _momentum(self) -> float:
         return 0.0
 
-    @property
-    def _keeps_state(self) -> bool:
-        return False
-
     def _state(self, start: Tensor, mine: Memory) -> dict[str, Tensor]:
         """The optimiser's tensors [C, ...] before the first step. They must be copied before they are changed."""
         return {}
 
-    def _update(self, w: Tensor, g: Tensor, alive: Any, lr: float, /, **state: Any) -> None:
+    def _update(self, w: Tensor, g: Tensor, alive: Tensor | None, lr: float, state: dict[str, Tensor]) -> None:
         """Clip the gradients g [A, P], and step the weights w and the state in place, where `alive` [A, 1] is not 0."""
         raise NotImplementedError
 

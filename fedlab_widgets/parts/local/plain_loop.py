@@ -15,6 +15,7 @@ from torch.nn.utils.rnn import pad_sequence
 
 from ...core import plain_path
 from ...core.activity import track
+from ...core.data.model_io import map_tensors
 from ...core.errors import BadInput
 from ...core.fast.allocator import reuse_freed_memory
 from ...core.random.rng import seeded
@@ -89,7 +90,7 @@ class ClientRound(Training):
         super().__init__(optimiser, replace(world, buffers=None), start, cohort, mine, *others)
         self.model, self.taken, self.spent = model, 0, False   # `spent`: whether DP-SGD has used the round's noise
         self.weights = {name: weight for name, weight in model.named_parameters() if weight.requires_grad}
-        self.state = {name: rows.clone() for name, rows in optimiser._state(start, mine).items()}
+        self.state = {name: rows.clone() for name, rows in self.state.items()}
         self.torch_state: defaultdict[Tensor, Any] = defaultdict(dict, {
             self.weights[name]: state for name, state in optimiser._torch_state(world, self.state).items()})
 
@@ -139,7 +140,7 @@ class ClientRound(Training):
             flat.zero_()
             for weight, gradient in zip(weights, gradients.values(), strict=True):
                 weight.grad = gradient
-            penalty = batch.beside and partial(world.penalty, batch.y[None], share, batch.beside)
+            penalty = partial(world.penalty, batch.y[None], share, batch.beside) if batch.beside else None
             return layers.add(values, gradients, batch.x, batch.y, share[0], 1.0, penalty)
 
         return backward
@@ -147,7 +148,8 @@ class ClientRound(Training):
     def correct(self, g: Tensor, w: Tensor, batch: Batch) -> Tensor:
         x, y, share = batch[:3]
         if self.corrections.general and x is not None:   # they expect a leading axis of clients
-            x, y, share = x[None], y[None] if isinstance(y, Tensor) else y, self._uniform(x) if share is None else share
+            share = self._uniform(x) if share is None else share
+            x, y = map_tensors(lambda tensor: tensor[None], (x, y))
         return self.corrections.apply(g, w, x, y, share)
 
 

@@ -101,18 +101,18 @@ def poisson_steps(run: Training, batch: int, total: Tensor) -> Iterator[Batch]:
 
 
 class PrivateRound(FlatRound):
-    """DP-SGD on flat weights. Its gradient is the noisy sum, and corrections see only that sum's mean."""
+    """DP-SGD on flat weights. The gradient is the noisy sum, which `update` divides by the expected batch size."""
 
-    def __init__(self, private, *arguments):
+    def __init__(self, private: Any, *arguments: Any):
         super().__init__(private, *arguments)
         world = self.world
         self.noise, self.module = private._noise(world), StackedModule(world) if world.stacking else None
         self.size = upload(self.cohort.sizes.clamp(min=1, max=private.batch).to(world.dtype), world.device)
 
-    def batches(self):
+    def batches(self) -> Iterator[Batch]:
         return poisson_steps(self, self.optimiser.batch, self.total)
 
-    def gradient(self, batch):
+    def gradient(self, batch: Batch) -> tuple[Tensor, Tensor]:
         world, clip, (step, passes) = self.world, self.optimiser.clip, batch.source
         w, real = self.w[batch.clients], world.layout.real
         g = real.put(normals(seeds.fold(step, 1), real.width, w)).mul_(self.noise)
@@ -128,18 +128,18 @@ class PrivateRound(FlatRound):
             self.loss[batch.clients] += losses / self.size[batch.clients] * batch.alive
         return w, g
 
-    def _fair_gradient(self, w, x, labelled, there):
+    def _fair_gradient(self, w: Tensor, x: Any, labelled: Inputs, there: Tensor) -> tuple[Tensor, Tensor]:
         """The gradients of single samples, each with its own weight and penalty."""
         world, (y, indices), told = self.world, labelled.value, w[:, :0]
         beside = Beside(world.shards.group[indices], told) if self.penalised else None
         g, losses = world.gradient(w, x, y, world.sample_weights(there, indices, told), beside)
         return g.masked_fill_(there == 0, 0), losses
 
-    def correct(self, g, w, batch):
+    def correct(self, g: Tensor, w: Tensor, batch: Batch) -> Tensor:
         size = self.size[batch.clients, None]
         return super().correct(g / size, w, batch) * size if self.corrections.active else g
 
-    def update(self, w, g, batch):
+    def update(self, w: Tensor, g: Any, batch: Batch) -> None:
         w.addcmul_(g, (batch.alive / self.size[batch.clients])[:, None], value=-self.lr)
 
 

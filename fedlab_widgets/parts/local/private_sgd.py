@@ -1,5 +1,5 @@
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Any, Self
 
@@ -17,8 +17,9 @@ from ...core.spec.part import OMIT_DEFAULT, part, slots
 from ...core.spec.problem import Problem, refuse
 from ...core.spec.scenario import Scenario
 from ...core.user_code.user_objects import implements
+from ...core.world import World
 from ..correct.base import Correct
-from ..fairness.base import sends_statistics
+from ..fairness.base import Fairness, sends_statistics
 from ..privatise.clipping import OUTSIDE
 from ..privatise.worst_client import noise_for_worst, worst_epsilon
 from ..shared_scenarios import DIGITS
@@ -27,10 +28,10 @@ from .base import POLL
 from .class_weights import KeepClassWeights
 from .client_batches import ClientLoader
 from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
-from .optimiser import Optimiser
-from .plain_loop import client_by_client, packed, unpacked
+from .optimiser import Loss, Optimiser
+from .plain_loop import Backward, ClientRound, client_by_client, packed, unpacked
 from .poisson_batches import PrivateRound, loads_alone, poisson_steps
-from .step_loop import clipped
+from .step_loop import Batch, clipped
 
 
 @part
@@ -102,17 +103,13 @@ class PrivateSGD(Optimiser):
             return super().depends_on_rounds()
         return "its noise is calibrated for the planned number of rounds"
 
-    def steps_of(self, sizes, largest):
-        per_epoch = (sizes + self.batch - 1) // self.batch
-        return torch.where(sizes > 0, per_epoch * self.epochs if self.steps is None else self.steps, 0)
-
     def steps_per_poll(self, world):
         return POLL
 
     def misfits(self, e):
         return self._unprotected(e.fairness)
 
-    def _unprotected(self, fairness):
+    def _unprotected(self, fairness: Iterable[Fairness]) -> Iterator[Problem]:
         """The corrections and fairness parts with which epsilon would not hold."""
         for i, correct in enumerate(self.corrections):
             if not declares_dp_sgd(correct):
@@ -129,7 +126,7 @@ class PrivateSGD(Optimiser):
                 yield Problem(f"fairness = {f.name} lets a sample's loss depend on other samples, so the epsilon of "
                               "local = private_sgd would not hold", "remove one of them", "fairness local")
 
-    def _noise(self, world):
+    def _noise(self, world: World) -> float:
         """The standard deviation of the noise in a step's summed gradient."""
         refuse(self._unprotected(world.fairness))   # again, since a subclass may have replaced `misfits`
         return self.calibrated(world.shards.train, world.rounds).noise_multiplier * self.clip
@@ -217,7 +214,8 @@ class PrivateSGD(Optimiser):
 
     train_stacked = train
 
-    def _closure_steps(self, loader, loss, epochs, context):
+    def _closure_steps(self, loader: Iterable[Any], loss: Loss, epochs: int | None,
+                       context: ClientRound | None) -> tuple[Iterable[Batch], Backward, None]:
         accounted = isinstance(loader, ClientLoader) and epochs in (None, self.epochs)
         if context is None or context.spent or not accounted:
             raise BadInput("local = private_sgd accounts for its own steps on a client's loader, once per round, so "
@@ -225,7 +223,7 @@ class PrivateSGD(Optimiser):
         world, sizes, context.spent = context.world, context.cohort.sizes, True
         noise, size = self._noise(world), min(self.batch, int(sizes))
 
-        def backward(batch, weights):
+        def backward(batch: Batch, weights: list[Tensor]) -> Tensor:
             (step, passes), weights = batch.source, [weight for weight in weights if weight.requires_grad]
             g = normals(seeds.fold(step, 1), sum(weight.numel() for weight in weights), context.start)[0].mul_(noise)
             summed = g.new_zeros(())

@@ -1,15 +1,18 @@
 
+from typing import Any
+
 import torch
 from pydantic import Field
+from torch import Tensor
 
 from ...core.random import seeds
 from ...core.spec.part import part, slots
 from ...core.spec.problem import Problem
 from ...core.text import listed
-from ...core.types import Memory, Table
+from ...core.types import Cohort, Memory, Table, Trained
+from ...core.world import World
 from ..correct.base import Correct
 from .base import POLL
-from .batches import step_counts
 from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
 from .optimiser import Optimiser
 from .plain_loop import client_by_client
@@ -61,10 +64,6 @@ class SGD(Optimiser):
     def keeps_momentum(self):
         return self.keep_momentum and self.momentum > 0
 
-    @property
-    def _keeps_state(self):
-        return self.keeps_momentum
-
     def moot(self, e):
         return super().moot(e) | ({} if self.momentum else {"keep_momentum": False})
 
@@ -87,37 +86,34 @@ class SGD(Optimiser):
         zero = torch.zeros(world.layout.total, dtype=world.dtype, device=world.device)
         return super().init(world) | Memory({"momentum": Table(world.clients, zero)})
 
-    def steps_of(self, sizes, largest):
-        return step_counts(sizes, self.batch or max(largest, 1), self.epochs, self.steps)
-
     def steps_per_poll(self, world):
         return POLL if world.traced else super().steps_per_poll(world)
 
-    def _work(self, world, cohort):
+    def _work(self, world: World, cohort: Cohort) -> Tensor:
         units = self.epochs or self.steps
         late, done = seeds.uniforms(world.keys("stragglers", cohort.round, cohort.ids), 2, torch.float64).unbind(1)
         return torch.where(late < self.stragglers, 1 + (done * (units - 1)).long(), units)
 
-    def _steps_taken(self, world, cohort, sizes):
+    def _steps_taken(self, world: World, cohort: Cohort, sizes: Tensor) -> Tensor:
         total = self.steps_of(sizes, world.shards.largest)
         return total // (self.epochs or self.steps) * self._work(world, cohort) if self.stragglers else total
 
     @property
-    def _momentum(self):
+    def _momentum(self) -> float:
         return self.momentum
 
-    def _state(self, start, mine):
+    def _state(self, start: Tensor, mine: Memory) -> dict[str, Tensor]:
         return {"momentum": mine.own["momentum"]} if self.keeps_momentum and "momentum" in mine.own else {}
 
-    def _torch(self, weights, **options):
+    def _torch(self, weights: list[Any], **options: Any) -> torch.optim.Optimizer:
         return torch.optim.SGD(weights, **{"momentum": self.momentum, "weight_decay": self.weight_decay} | options)
 
-    def _torch_state(self, world, state):
+    def _torch_state(self, world: World, state: dict[str, Tensor]) -> dict[str, dict[str, Tensor]]:
         views = world.layout.views(state["momentum"][0]) if state else {}
         return {name: {"momentum_buffer": view} for name, view in views.items()}
 
-    def _update(self, w, g, alive, lr, momentum=None):
-        g = clipped(g, self.clip)
+    def _update(self, w: Tensor, g: Tensor, alive: Tensor | None, lr: float, state: dict[str, Tensor]) -> None:
+        g, momentum = clipped(g, self.clip), state.get("momentum")
         if alive is None:   # fewer kernel launches, but other rounding
             g = g.add_(w, alpha=self.weight_decay) if self.weight_decay else g
             w.sub_(g if momentum is None else torch.add(g, momentum, alpha=self.momentum, out=momentum), alpha=lr)
@@ -132,7 +128,7 @@ class SGD(Optimiser):
             return client_by_client(train, world, start, cohort, mine, keys, tamper, stop)
         return self._train_flat(world, start, cohort, mine, keys, tamper, stop)
 
-    def _train_flat(self, *arguments):
+    def _train_flat(self, *arguments: Any) -> Trained:
         return SGDRound(self, *arguments).train()
 
     def train_stacked(self, world, start, cohort, mine, keys, tamper, stop):

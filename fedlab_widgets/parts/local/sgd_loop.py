@@ -32,7 +32,7 @@ class SGDRound(FlatRound):
             self.push = self.push.contiguous()
 
     def pieces(self, most: int = POLL) -> Iterator[Steps]:
-        if self.speed is None or not self.optimiser._keeps_state or len(self.total.unique()) == 1:
+        if self.speed is None or not self.kept or len(self.total.unique()) == 1:
             yield from super().pieces(most)
             return
         # A client that has finished may still be computed beside the others, which decays its momentum.
@@ -54,7 +54,7 @@ class SGDRound(FlatRound):
                 yield from super().batches_in(steps)
             return
         sizes, width = steps.share.count_nonzero((1, 2)).tolist(), steps.rows.shape[2]
-        stack = world.traced and world.traced.stack
+        stack: Any = world.traced and world.traced.stack
         if stack and self.fusable and (compiled := dense_kernel(stack.layers, self.w, shards.x, shards.y, width)):
             by_kernel(compiled, stack.layers, self.w, shards.x, shards.y, steps.rows, self.shares(steps), steps.alive,
                       *settings, stack.masks(sizes, width, self.w))

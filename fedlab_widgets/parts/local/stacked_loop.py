@@ -77,7 +77,7 @@ class StackedRound(FlatRound):
     def update(self, w: Tensor, g: Any, batch: Batch) -> None:
         with _rows_of(self.state, batch.clients) as state:
             self.optimiser._update(w[:, :self.width], g[:, :self.width], None, self.lr,
-                                   **{name: rows[:, :self.width] for name, rows in state.items()})
+                                   {name: rows[:, :self.width] for name, rows in state.items()})
         if isinstance(batch.clients, Tensor):
             self.w[batch.clients] = w
 

@@ -64,6 +64,8 @@ class Training:
         self.keys, self.tamper, self.stop = keys, tamper, stop
         self.lr = optimiser.rate(cohort.round, world.rounds)
         self.corrections = Corrections(optimiser.corrections, world, start, mine)
+        self.state = optimiser._state(start, mine)
+        self.kept = [name for name, rows in self.state.items() if rows is mine.own.get(name)]   # between rounds
         self.told = start.new_zeros(len(start), 0) if cohort.told is None else cohort.told
         self.weighted, self.penalised = (any(implements(f, hook) for f in world.fairness)
                                          for hook in ("rows", "penalty"))
@@ -82,4 +84,4 @@ class Training:
     def result(self, end: Tensor, loss: Tensor, taken: Tensor, state: dict[str, Tensor]) -> Trained:
         """The result of `taken` [C] steps, with what the corrections send and the state that clients keep."""
         done = self.corrections.finish(end, loss, self.lr, taken, self.optimiser._momentum)
-        return replace(done, own=done.own | state) if self.optimiser._keeps_state else done
+        return replace(done, own=done.own | {name: state[name] for name in self.kept})
