@@ -196,6 +196,11 @@ def test_a_correction_changes_neither_the_noise_nor_epsilon(tmp_path):
         assert epsilons(e) == epsilons(plain) and min(epsilons(e)) > 0
 
 
+def test_ditto_under_dp_sgd_leaves_the_global_model_as_it_is():
+    e = experiment(seeded(mlp), fl.PrivateSGD(steps=2, batch=2))
+    assert torch.equal(trained(e.changed(personalise=fl.OwnModel()))[0], trained(e)[0])
+
+
 def test_dp_sgd_gives_a_correction_no_samples():
     seen = []
 

@@ -204,8 +204,8 @@ def test_fine_tuning_is_told_nothing_by_parts_of_fairness():
 
 
 def test_what_has_no_step_size_or_takes_no_corrections():
-    with pytest.raises(fl.BadInput, match="own_model adds a proximal term, but local = private_sgd"):
-        fl.Experiment(local=fl.PrivateSGD(), personalise=fl.OwnModel())
+    with pytest.raises(fl.BadInput, match="own_model adds a proximal term, but local = head_then_body"):
+        fl.Experiment(local=fl.HeadThenBody(), personalise=fl.OwnModel())
 
 
 # --- a run, read back -----------------------------------------------------------------------------------------------
