@@ -190,6 +190,7 @@ def returned_metrics(returned: Any, like: Tensor, who: str) -> tuple[Tensor, dic
         returned = {}
     metrics = {}
     for name, value in (returned if isinstance(returned, Mapping) else {"loss": returned}).items():
+        value = getattr(value, "_loss", value)   # see `SealedLoss`
         try:
             if isinstance(value, Tensor) and value.device == like.device:
                 metrics[str(name)] = value.detach().reshape(1).to(like, copy=True)

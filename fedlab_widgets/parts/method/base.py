@@ -35,8 +35,8 @@ from ..local.client import UNPROTECTED, Client, checked_weights, client_of, retu
 from ..local.client_batches import ClientBatches, ClientLoader
 from ..local.plain_loop import ClientRound, Train, client_by_client, train_locally
 from ..local.sgd import SGD
-from .hook_call import HookCall, TrainCall, current_call
-from .private_call import PrivateCall, SamplesExposed, refuse
+from .hook_call import CURRENT, HookCall
+from .private_training import SamplesExposed, refuse
 from .replies import ClientReply, Outcome
 from .server import MethodServer
 from .stages import stages_of
@@ -148,7 +148,9 @@ class Method(Local):
         Example:
             `self.sgd(model, loader, lambda x, y: cross_entropy(model(x), y, label_smoothing=0.1))`
         """
-        return (current_call(self) or HookCall(self)).sgd(parameters, loader, loss, epochs, options)
+        groups, call = [*(parameters.parameters() if isinstance(parameters, nn.Module) else parameters)], CURRENT.get()
+        # Another method, which the running hook calls, keeps its own settings.
+        return (call if call and call.method is self else HookCall(self)).sgd(groups, loader, loss, epochs, **options)
 
     # The rest maps these hooks onto the engine.
 
@@ -173,7 +175,7 @@ class Method(Local):
 
     if not TYPE_CHECKING:   # editors would accept any attribute
         def __getattribute__(self, name):
-            if name in ("lr", "epochs") and (call := current_call(self)):
+            if name in ("lr", "epochs") and (call := CURRENT.get()) and call.method is self:
                 call.used.add(name)
                 if name in call.values:
                     return call.values[name]
@@ -292,9 +294,9 @@ class Method(Local):
         batches = ClientBatches(world, client.id, keys[0], self.batch, tamper, refuse if self._private else stop)
         model, loader = world.module(start[0], train=True, share_frozen=False), ClientLoader(batches)
         context = ClientRound(model, self.optimiser_in_force, world, start, one, mine, keys, tamper, stop)
-        call, own = (PrivateCall if self._private else TrainCall)(self, context, client), net_of(model, client.id)
-        with torch.enable_grad(), call.active():
-            returned = call.unsealed(self.train(own, loader, client)) if len(loader) else None
+        call, own = HookCall(self, one.round, world.rounds, context, client), net_of(model, client.id)
+        with torch.enable_grad(), call:
+            returned = self.train(own, loader, client) if len(loader) else None
         if not batches.epoch and stop():   # otherwise the loader has checked
             raise Interrupted
         loss, metrics = returned_metrics(None if returned is own else returned, start, title)
@@ -316,8 +318,7 @@ class Method(Local):
                 loader = ClientLoader(ClientBatches(world, client.id, key, self.batch, None, never))
                 model = world.module(start, train=True, share_frozen=False)
                 own = net_of(model, client.id)
-                with HookCall(self).active():
-                    module = self.personal(own, loader, client) if len(loader) else own
+                module = self.personal(own, loader, client) if len(loader) else own
                 if not isinstance(module, nn.Module):
                     raise BadInput(f"{type(self).__name__}.personal returned a {type(module).__name__}; return the "
                                    "module that this client predicts with")

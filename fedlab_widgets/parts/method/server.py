@@ -26,7 +26,7 @@ from ...core.user_code.user_errors import located
 from ..local.client import UNPROTECTED, Client, Inbox, Values, checked_weights, client_of, has_batches
 from ..local.client_batches import ClientBatches, ClientLoader, LabelBatches
 from .hook_call import HookCall
-from .private_call import refuse
+from .private_training import refuse
 from .replies import ClientReply, Connection, packed, record, refuse_central_dp
 
 if TYPE_CHECKING:
@@ -58,6 +58,7 @@ class MethodServer:
         self._states = {i: row for write in round.writes if (write.place, write.name) == ("local", "state")
                         for i, row in zip(write.ids.tolist(), write.rows, strict=True)}
         self._call = HookCall(method, self.round, self.rounds)
+        self._call.used = round.scratch.setdefault(("local", ""), {}).setdefault("used", set())   # in both hooks
         self._asked, self._connected = set[int](), dict[int, Client]()
         self._downloads: list[tuple[Tensor, set[int]]] = []   # each version of the model, and who has received it
 
@@ -161,7 +162,7 @@ class MethodServer:
                     start = plan.start_models(state, one.ids)[0]
                     model = net_of(world.module(start, share_frozen=False), client.id) if download else None
                     loader = ClientLoader(ClientBatches(world, client.id, key, method.batch, plan.tamper(one), stop))
-                    with HookCall(method, one.round, world.rounds).active():
+                    with HookCall(method, one.round, world.rounds):
                         result = Packet.of(function(model, loader, client), f"the result of {name}")
                     found.append((result, encode(client.state)))
             return found

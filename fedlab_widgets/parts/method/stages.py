@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -39,7 +38,6 @@ def stages_of(method: Method, e: Experiment) -> Iterator[Stage]:
         yield Stage(Point.AGGREGATE, _count_messages)   # a round has no sum if no tensor is transmitted
     if any(map(method._has, ("before", "train", "after"))):
         yield Stage(Point.END, _report_messages)
-    if method._has("train"):
         yield Stage(Point.END, partial(_report_ignored, method))
     if method._has("after"):
         yield Stage(Point.STEP, _keep_blocks, Order.FIRST)
@@ -51,18 +49,11 @@ def _before(method: Method, cohort: Cohort, ctx: RoundContext) -> Cohort:
     round, privatise = ctx._round, ctx.plan.experiment.privatise
     server = MethodServer(method, round, round.state.model)
     if server._sampled or privatise is not None and privatise.central:   # which must not reveal an empty round
-        with _running(method, "before", ctx, server):
+        with ctx.world.seeded("before", ctx.round, 0), torch.enable_grad(), server._call:
             _in_place(method, "before", method.before(server), "assign server.clients, or call server.send")
     weights, cohort = server._finish()
     round.state = replace(round.state, model=weights)
     return cohort
-
-
-@contextmanager
-def _running(method: Method, hook: str, ctx: RoundContext, server: MethodServer) -> Iterator[None]:
-    with ctx.world.seeded(hook, ctx.round, 0), torch.enable_grad(), server._call.active():
-        yield
-    ctx.scratch.setdefault("used", set()).update(server._call.used)
 
 
 def _in_place(method: Method, hook: str, returned: Any, fix: str) -> None:
@@ -90,7 +81,7 @@ def _after(method: Method, weights: Tensor, ctx: RoundContext) -> Tensor:
         for at, (i, weight) in enumerate(zip(ctx.cohort.ids.tolist(), ctx.weights.tolist(), strict=True))
         if has_batches(method, world, i)]
     if central or replies:
-        with _running(method, "after", ctx, server):
+        with world.seeded("after", ctx.round, 0), torch.enable_grad(), server._call:
             _in_place(method, "after", method.after(server, replies), "assign server.model, or call server.log")
     return server._finish()[0]
 
