@@ -76,7 +76,8 @@ class Method(Local):
     """
 
     heeds_fairness = True
-    from_setting, holds_setting = ("lr", "epochs", "batch"), "base_optimiser"
+    from_setting: ClassVar[tuple[str, ...]] = ("lr", "epochs", "batch")
+    holds_setting = "base_optimiser"
     hook_flags: ClassVar[dict[str, dict[str, bool]]] = {"train": PLAIN, "transmitted": PLAIN, "summed": PLAIN}
     # A method may declare these, so that a setting that it cannot work with is refused before the run.
     sends_messages: ClassVar[bool] = False   # whether clients send more than the update; unless declared, they may
