@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
 from numbers import Real
 from typing import Any
@@ -24,13 +25,18 @@ def is_unlabelled(labels: Any, unlabelled: Any) -> np.ndarray:
     if (values := np.asarray(labels).reshape(-1)).dtype.kind in "iuf" and not isinstance(unlabelled, str):
         return values == unlabelled
     codes, distinct = pd.factorize(values)
-    return np.array([*(match(unlabelled, [str(label)]) is not None for label in distinct), False])[codes]
+    return np.array([*(match(unlabelled, [str(label), _signed(str(label))]) is not None for label in distinct), False])[codes]
 
 
 def marker_among(classes: Collection[str]) -> str | None:
     """The class -1 or -100, if it is the only negative one beside at least two others."""
-    negative = [name for name in classes if name.startswith("-")]
+    negative = [name for name in map(_signed, classes) if name.startswith("-")]
     return (match(-1, negative) or match(-100, negative)) if len(negative) == 1 and len(classes) > 2 else None
+
+
+def _signed(name: str) -> str:
+    """A negative number as spreadsheets also write it: −1, (1) or 1-."""
+    return re.sub(r"^(?:[−–]([\d.,]+)|\(([\d.,]+)\)|([\d.,]+)-)$", r"-\1\2\3", name)
 
 
 def marker_notes(classes: Collection[str], unlabelled: Any) -> list[str]:

@@ -53,3 +53,22 @@ def test_three_methods_across_alpha_become_a_table_and_a_figure(notebook):
     find.locator(".flr-compared").scroll_into_view_if_needed()
     page.shot("overlay")
     assert not page.broken and not page.outside
+
+
+TUNED = """import fedlab_widgets as fl
+base = fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), rounds=3)
+fl.SweepPanel(base, {"method": ["fedavg", "fedprox"]}, seeds=2, out="runs-tuned", workers=1)"""
+
+
+def test_a_panel_tunes_from_its_control(notebook):
+    page = notebook("tuned-sweep", [TUNED], width=1366, height=1100)
+    panel = page.page.locator(".fl-sweep")
+    panel.get_by_role("checkbox", name="Tune").check(timeout=LONG)
+    panel.get_by_text("Tuning: 0 of 18 runs").wait_for(timeout=LONG)
+    panel.get_by_role("button", name="Start").click()
+    panel.get_by_text("All runs have ended").wait_for(timeout=LONG)
+    assert "3 separate seeds" in panel.locator("caption").inner_text()
+    panel.get_by_text("Python code").click()
+    panel.get_by_text("tune_seeds=3").wait_for(timeout=LONG)
+    page.shot("tuned-sweep")
+    assert not page.broken and not page.outside

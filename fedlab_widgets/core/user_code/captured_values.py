@@ -74,7 +74,7 @@ class _Reader(_Hasher):
                 self._add(each.description, each.value, each)
 
     def _variables_of(self, owner: Any) -> Iterator[Variable]:
-        code = getattr(owner, "__code__", None)
+        code = owner.__code__ if isinstance(owner, FunctionType) else None
         for variable in _variables(owner):
             # Of a module that is only used as `module.name`, `_variables` lists these names.
             name, value = variable.key[1], variable.value
@@ -122,7 +122,7 @@ class _Reader(_Hasher):
         elif isinstance(value, FunctionType):   # a library's, which may be a decorator around the user's
             held = [cell.cell_contents for cell in _cells(value).values()]
             yield value.__qualname__, *(each for each in held if isinstance(each, (*SCALARS, FunctionType, partial)))
-        elif isinstance(value, type) and is_user_code(value.__module__):
+        elif isinstance(value, type) and _is_own(value):
             yield value.__name__, value.__bases__, self._place(value)
             yield from sorted(item for item in vars(value).items() if isinstance(item[1], FunctionType))
         elif isinstance(value, partial):
@@ -163,8 +163,14 @@ def _members(value: Any) -> dict[Any, Any] | None:
         return attributes(value) if is_user_code(value.__name__) else None
     if isinstance(value, dict):
         return {**attributes(value), **value}
-    is_own = is_user_code(type(value).__module__) or type(value).__name__.endswith("Namespace")
+    is_own = _is_own(type(value)) or type(value).__name__.endswith("Namespace")
     return attributes(value) if is_own and not isinstance(value, (*CONSTANT, list, set, Tensor, np.ndarray)) else None
+
+
+def _is_own(cls: type) -> bool:
+    """Compiled classes may name a module without a file, as a notebook's do, but they hide their state."""
+    return is_user_code(cls.__module__) and not cls.__module__.startswith("_cython") and (
+        cls.__dictoffset__ != 0 or hasattr(cls, "__slots__"))
 
 
 def _passed_on(code: CodeType) -> Iterator[str]:

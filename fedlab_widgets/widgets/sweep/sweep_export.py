@@ -29,7 +29,7 @@ MOST_BYTES = 1_000_000   # of a file that is also offered as a download, which s
 def sweep_code(grid: Grid, axes: Mapping[str, Any], search: Search | None) -> str:
     """A cell that runs the same sweep with `fl.sweep`. The user's own objects appear under their names."""
     named = {path: _named(path, values, grid.experiment) for path, values in axes.items()}
-    lines = ["results = fl.sweep(experiment, {", *(f"    {path!r}: {_code(each)}," for path, each in named.items())]
+    lines = ["results = fl.sweep(experiment, {", *(f"    {_code(path)}: {_code(named[path])}," for path in named)]
     tuning = f", tune={_code(search.values)}, tune_seeds={len(search.grid.seeds)}" if search else ""
     text = cell(grid.experiment) + "\n".join([*lines, f"}}, seeds={len(grid.seeds)}{tuning})", ""])
     return f"import functools\n{text}" if "functools.partial(" in text else text
@@ -39,7 +39,7 @@ def _code(value: Any) -> str:
     if isinstance(value, Mapping):
         if value and all(key == str(item) for key, item in value.items()):   # the names that a list would give
             return _code([*value.values()])
-        return "{" + ", ".join(f"{key!r}: {_code(item)}" for key, item in value.items()) + "}"
+        return "{" + ", ".join(f"{_code(key)}: {_code(item)}" for key, item in value.items()) + "}"
     if isinstance(value, list):
         return f"[{', '.join(map(_code, value))}]"
     if isinstance(value, partial):

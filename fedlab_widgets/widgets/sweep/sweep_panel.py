@@ -330,7 +330,8 @@ class SweepPanel(w.VBox):
                       translate("Press Start: {n:,} runs in {folder}.", n=whole, folder=folder))
         if failed:
             text += " " + translate("{n:,} failed; select a cell to see why.", n=failed)
-        return f"<div role=status>{text}</div>" + "".join(map(_alert, self.runner.doubts))
+        return f"<div role=status>{text}</div>" + "".join(
+            _alert(f"{doubt[0].upper()}{doubt[1:]}.") for doubt in self.runner.doubts)
 
     def _tell(self) -> None:
         if self.table.chosen:

@@ -88,6 +88,15 @@ def test_a_separate_test_set_loses_them_too():
     assert "unlabelled=-1" in task.made_by
 
 
+@pytest.mark.parametrize("spelling", ["−1", "(1)", "1-", "-1.0"])
+def test_other_spellings_in_a_file(tmp_path, spelling):
+    y = np.where(KNOWN, Y.astype(str), spelling)
+    with pytest.warns(match="unlabelled=-1"):
+        from_csv(y, tmp_path)
+    with pytest.warns(match="12 rows"):
+        assert from_csv(y, tmp_path, unlabelled=-1).labels == ("0", "1", "2")
+
+
 def test_texts_for_a_tokenizer():
     def corpus(unlabelled):
         return read_corpus([f"text {i}" for i in range(48)], Columns(labels=Y, unlabelled=unlabelled))

@@ -31,7 +31,7 @@ def test_the_panel_and_its_code_give_the_same_table(tmp_path, monkeypatch):
     columns = ["method", "local.lr", "loss", "folder"]
     assert shown.data[columns].equals(scope["results"].data[columns]) and shown.trials.equals(scope["results"].trials)
     assert set(shown.data["local.lr"]) == {1} and "FedAvg (1.0†)" in panel.table.html
-    assert "tune_seeds=2" in panel.export.code.value and panel.runner.doubts[0] in panel.status.value
+    assert "tune_seeds=2" in panel.export.code.value and panel.runner.doubts[0][1:] in panel.status.value
     again = fl.SweepPanel(BASE, AXES, 1, tune=TUNE, tune_seeds=2)
     assert again.wait(60).path == shown.path and again.runner.phase is Phase.DONE and not again.runner.trained
 
