@@ -106,7 +106,8 @@ class Search:
         without = {path: lacking(grid.cells, path, grid.experiment) for path in tune}
         if (many := len(grid.cells) * math.prod(map(len, values.values()))) > MOST:
             raise BadInput(f"axes and tune make {many:,} candidates, but the limit is {MOST:,}. Use fewer values")
-        options = {names: [dict(zip(paths, each, strict=True)) for each in itertools.product(*map(values.get, paths))]
+        options = {names: [dict(zip(paths, each, strict=True))
+                           for each in itertools.product(*(values[p] for p in paths))]
                    for names in grid.cells if (paths := [path for path in tune if names not in without[path]])}
         begun = any(each.is_dir() and each != grid.path / TRIALS for each in (grid.path / FOLDER).glob("*"))
         as_earlier, budget = begun and seeds is None, min(map(len, options.values()), default=0)

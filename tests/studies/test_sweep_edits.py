@@ -96,7 +96,7 @@ EDITS = {   # a definition with the value VALUE, and the expression that reads i
     "teacher": ("S = nn.Sequential(layer(VALUE))", "S(torch.ones(1)).item()"),
     "buffer": ("S = nn.BatchNorm1d(1); S.running_var *= VALUE", "S.running_var.item()"),
     "library object": ("S = torch.distributions.Normal(VALUE, 1.0)", "S.mean"),
-    "compiled function": ("S = [np.random.default_rng, VALUE]", "S[1]"),
+    "compiled function": ("S = [np.random.default_rng, VALUE, np.exp, torch.relu]", "S[1]"),
     "seed": ("S = np.random.default_rng(int(100 * VALUE))", "S.bit_generator.seed_seq.entropy / 100"),
     "generator": ("S = torch.Generator().manual_seed(int(100 * VALUE))", "S.initial_seed() / 100"),
     "module": ("import helpers", "helpers.TABLE['w']"),

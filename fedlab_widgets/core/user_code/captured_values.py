@@ -3,6 +3,7 @@ a log which grows during training does not hide an edit of the setting beside it
 
 from __future__ import annotations
 
+import copyreg
 import marshal
 import sys
 import weakref
@@ -143,7 +144,8 @@ class _Reader(_Hasher):
         elif isinstance(value, (*CONSTANT, Tensor, np.ndarray, list, tuple, CodeType)):
             yield from super().contents(value)
         elif not isinstance(value, weakref.ref):   # a library's object: what pickle would store of it
-            state = value.__reduce_ex__(4)
+            reducer = copyreg.dispatch_table.get(type(value))
+            state = reducer(value) if reducer else value.__reduce_ex__(4)
             yield state if isinstance(state, str) else [[*it] if isinstance(it, Iterator) else it for it in state]
         if isinstance(own := getattr(value, "__dict__", None), dict):
             yield own.get("__wrapped__")
