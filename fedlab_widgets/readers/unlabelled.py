@@ -25,7 +25,8 @@ def is_unlabelled(labels: Any, unlabelled: Any) -> np.ndarray:
     if (values := np.asarray(labels).reshape(-1)).dtype.kind in "iuf" and not isinstance(unlabelled, str):
         return values == unlabelled
     codes, distinct = pd.factorize(values)
-    return np.array([*(match(unlabelled, [str(label), _signed(str(label))]) is not None for label in distinct), False])[codes]
+    marks = [match(unlabelled, [name, _signed(name)]) is not None for name in map(str, distinct)]
+    return np.array([*marks, False])[codes]   # a missing value has the code -1
 
 
 def marker_among(classes: Collection[str]) -> str | None:

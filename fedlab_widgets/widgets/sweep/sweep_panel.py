@@ -114,15 +114,14 @@ class SweepPanel(w.VBox):
         self.kind = w.Dropdown(options=[(translate(label), kind) for label, kind in PLOTS.items()],
                                value=grid.found([]).default_kind, description=translate("Plot"), **auto)
         self.table, self.plot = SweepGrid(), w.HTML(layout={"flex": "1 1 24rem"})
-        self.bar, self.status, self.told = w.HTML(), w.HTML(), w.HTML()
+        self.bar, self.status, self.told, self._shared = w.HTML(), w.HTML(), w.HTML(), w.HTML()
         self.export = SweepExport(lambda: (self.sweep, self.metric.value, self.kind.value))
-        self._shared = f"<p>{escape(shared_settings(grid))}</p>"
         controls = [explained(w.HBox([*self.buttons.values()]), WORDS["start and stop"], name="Start and Stop"),
                     explained(self.metric, WORDS["metric"], name="the metric"),
                     explained(self.kind, WORDS["plot"], name="the plot"), self.export.button, self.export.page]
         super().__init__([w.HBox(controls).add_class("fl-sweep-row"), self.tuning, self.bar, self.export.status,
                           w.HBox([self.table, self.plot]).add_class("fl-sweep-results"), self.told,
-                          w.HTML(self._shared), self.status, self.export.methods, self.export.code, Names()])
+                          self._shared, self.status, self.export.methods, self.export.code, Names()])
         self.add_class("fl-what-if").add_class("fl-sweep")
         self.metric.observe(self._choose_metric, "value")
         self.kind.observe(lambda _: self._flush(), "value")
@@ -207,7 +206,7 @@ class SweepPanel(w.VBox):
         done = f"{len(self.runner.rows):,} of {len(self.grid.runs):,} runs"
         return (f'<style>{files("sweep.css")}{STILL}</style><div class=fl-sweep-still role=group '
                 f'aria-label="A picture of the panel"><p><b>A picture of a sweep: {done}</b><br>To see other metrics, '
-                f"run the cell.</p>{self.table.html}{self.plot.value}{self._shared}</div>")
+                f"run the cell.</p>{self.table.html}{self.plot.value}{self._shared.value}</div>")
 
     def _ipython_display_(self) -> None:
         """The panel, and beneath it the picture that a notebook shows when nobody runs it."""
@@ -246,6 +245,7 @@ class SweepPanel(w.VBox):
         if (grid := self.grid, len(rows), running, self.metric.value, self.kind.value) != self._shown:
             found = grid.found(rows)
             self._offer(found)
+            self._shared.value = f"<p>{escape(shared_settings(grid))}</p>"   # tuning changes the settings
             self._shown = (grid, len(rows), running, self.metric.value, self.kind.value)
             if rows and self.metric.value not in found.data:   # all runs so far have failed
                 found.data[self.metric.value] = math.nan

@@ -11,8 +11,8 @@ from fedlab_widgets.widgets.runs.runner import Phase
 from fedlab_widgets.widgets.sweep.sweep_page import SweepPage
 
 BASE = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=2), rounds=1,
-                     local=fl.SGD(batch=256), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
-AXES, TUNE = {"method": ["fedavg", "fedprox"]}, {"local.lr": np.array([0.001, 1])}
+                     local=fl.SGD(lr=0.0123, batch=256), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
+AXES, TUNE = {"method": ["fedavg", fl.FedProx(mu=0.5)]}, {"local.lr": np.array([0.001, 1])}
 LOCK = threading.Lock()
 pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore:the best value")]
 
@@ -32,6 +32,7 @@ def test_the_panel_and_its_code_give_the_same_table(tmp_path, monkeypatch):
     assert shown.data[columns].equals(scope["results"].data[columns]) and shown.trials.equals(scope["results"].trials)
     assert set(shown.data["local.lr"]) == {1} and "FedAvg (1.0†)" in panel.table.html
     assert "tune_seeds=2" in panel.export.code.value and panel.runner.doubts[0][1:] in panel.status.value
+    assert "0.0123" not in panel.picture().replace(panel.plot.value, "")
     again = fl.SweepPanel(BASE, AXES, 1, tune=TUNE, tune_seeds=2)
     assert again.wait(60).path == shown.path and again.runner.phase is Phase.DONE and not again.runner.trained
 
