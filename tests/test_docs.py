@@ -18,6 +18,7 @@ def test_examples_in_docstrings(name, monkeypatch):
     assert doctest.testmod(importlib.import_module(name), optionflags=doctest.ELLIPSIS).failed == 0
 
 
+@pytest.mark.long
 def test_there_are_examples():
     finder = doctest.DocTestFinder(exclude_empty=True)
     modules = map(importlib.import_module, MODULES)

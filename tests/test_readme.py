@@ -111,6 +111,7 @@ def test_files_in_commands_are_there():
 
 # --- links, names and tables ----------------------------------------------------------------------------------------
 
+@pytest.mark.cases("all")
 @pytest.mark.parametrize("page", PAGES)
 def test_links_point_to_what_is_there(page):
     for link in re.findall(r"\]\(([^)\s]+)\)", PAGES[page]):

@@ -54,6 +54,7 @@ def as_if(run, **settings):
     (run.path / "snapshot.safetensors").unlink()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("workers", [1, 2, 8])
 def test_other_workers_give_the_same_bits(both, run, workers, facts, same_bits):
     done = run.resume(workers=workers)
@@ -127,6 +128,7 @@ def test_an_older_snapshot_with_rows_in_the_order_of_arrival(run):
     assert run.tensor("own/rows", client=3).tolist() == [0, 1]
 
 
+@pytest.mark.long
 def test_the_command_line(both, run, tmp_path, capsys):
     folder, out = str(run.path), str(tmp_path / "bias.npy")
     for words, said in [("resume --workers 0", "workers = 0 is not allowed"), ("resume --device tpu", "valid device"),

@@ -33,6 +33,7 @@ def rewrite(folder, change):
     (folder / "events.jsonl").write_text("".join(json.dumps(event) + "\n" for event in events), "utf-8")
 
 
+@pytest.mark.long
 @pytest.mark.skipif(os.name != "posix", reason="links need privileges on Windows")
 @pytest.mark.parametrize("seed", range(12))
 def test_nothing_is_written_through_a_link(seed, half, whole, tmp_path, facts):

@@ -81,6 +81,7 @@ def test_privacy_is_told_with_its_assumptions(tmp_path):
     assert "1,000 clients" in text and "evaluation subset of 100" in text and "clipped to norm 0.5" in text
 
 
+@pytest.mark.long
 def test_seeds_are_a_mean_and_a_deviation(tmp_path):
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=2), net=fl.Logistic(), rounds=2, seed=4)
     run = fl.run(e, out=tmp_path / "runs", seeds=3, progress=False)

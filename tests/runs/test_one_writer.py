@@ -103,6 +103,7 @@ def test_an_open_iterator_is_a_writer(six_rounds, tmp_path, refused):
     assert fl.open_run(tmp_path / "run").resume(progress=False).status == "finished"
 
 
+@pytest.mark.long
 def test_a_killed_process_releases_the_lock(half, refused):
     log = half / "events.jsonl"
     log.write_bytes(b"".join(log.read_bytes().splitlines(keepends=True)[:-1]))

@@ -109,6 +109,7 @@ def shown(work):
     return result, [str(each.message) for each in seen if "server.state" in str(each.message)]
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("kind", CHANGING)
 def test_one_warning_after_the_first_round(kind, cell):
     events, texts = shown(lambda: [*fl.stream(cell(CHANGING[kind]))])
@@ -165,6 +166,7 @@ def test_the_lab_records_it(cell, tmp_path):
         lab.retire()
 
 
+@pytest.mark.long
 def test_the_work_is_bounded(cell, tmp_path, monkeypatch):
     read, digest = [], state_sample._array_digest
     monkeypatch.setattr(state_sample, "_array_digest", lambda array: read.append(len(array)) or digest(array))

@@ -30,6 +30,7 @@ def test_recorded_events_come_back_equal(whole):
         assert again == event and again.fixed() == event.fixed()
 
 
+@pytest.mark.long
 @given(st.text(), st.integers(0, 10**6), st.floats(allow_nan=False, allow_infinity=False),
        st.lists(st.integers(0, 2**40), max_size=5))
 def test_any_event_survives_json(text, count, number, ids):
@@ -68,6 +69,7 @@ def test_a_torn_last_line_is_dropped_and_the_run_goes_on(facts, same_bits, half,
     assert facts(half) == facts(whole.path) and same_bits(half, whole.path)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("damage", [b"garbage", b'{"event":"RoundEnded"}', b"\xff\xfe\x00", b'{"event":"Rou', b""])
 def test_a_damaged_line_in_the_middle_is_named(facts, same_bits, half, whole, damage):
     path = half / "events.jsonl"
@@ -94,6 +96,7 @@ def flip(at):
     return damage
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("damage", [
     lambda raw: b"", lambda raw: raw[:5], lambda raw: raw[:len(raw) // 2], lambda raw: raw[:-1], lambda raw: b"x" * 500,
     flip(0), flip(0.02), flip(0.5), flip(1)],
@@ -112,6 +115,7 @@ def test_a_damaged_snapshot(facts, same_bits, half, whole, damage):
     assert facts(half) == facts(whole.path) and same_bits(half, whole.path)
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("other", [{"net.hidden": (8,)}, {"net": "logistic"}, {"partition.clients": 2},
                                    {"local.correct": ()}, {"precision": "float64"}])
 def test_the_snapshot_of_another_experiment(six_rounds, half, other):
@@ -135,6 +139,7 @@ def test_without_a_snapshot_rounds_are_computed_again_and_verified(facts, same_b
     assert facts(half) == facts(whole.path) and same_bits(half, whole.path)
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize(("event", "field"), [("RoundEnded", "bytes_up"), ("RoundEnded", "update_norm"),
                                              ("Evaluated", "metrics")])
 def test_a_tampered_record_is_a_mismatch_and_nothing_is_overwritten(half, event, field):

@@ -65,6 +65,7 @@ def test_a_resumed_run_has_all_its_rounds(train, tmp_path):
     assert [*full(content(run.save_page(tmp_path / "run.html")))[1]["round"]] == [1, 2, 3, 4]
 
 
+@pytest.mark.long
 def test_each_setting_that_varies_has_one_menu(train, tmp_path):
     changes = [{}, {"aggregate": fl.Krum(f=0)}, {"attack": fl.SignFlip(liars=(0,)), "local.lr": 0.5}]
     runs = [train(QUICK.changed(**each)) for each in changes]
@@ -73,6 +74,7 @@ def test_each_setting_that_varies_has_one_menu(train, tmp_path):
     assert found["aggregate"] == ["Mean", "Krum", "Mean"] and found["local.lr"][2] == "0.5"
 
 
+@pytest.mark.long
 def test_names_seeds_and_repetitions_tell_runs_apart(train, tmp_path):
     seeds, again = train(seeds=2), train()
     assert menus(seeds.save_page(tmp_path / "a.html")) == {"seed": ["0", "1"]}
@@ -81,6 +83,7 @@ def test_names_seeds_and_repetitions_tell_runs_apart(train, tmp_path):
     assert len(set(menus(fl.compare([again, train()]).save_page(tmp_path / "a.html"))["run"])) == 2
 
 
+@pytest.mark.long
 def test_branches_differ_by_their_round(train, tmp_path):
     parent = train(QUICK.changed(rounds=3))
     runs = [parent, *(parent.branch(round=at, aggregate="median", progress=False) for at in (1, 2))]
@@ -90,6 +93,7 @@ def test_branches_differ_by_their_round(train, tmp_path):
     assert [[at for at, _ in each] for each in marks] == [[], [1], [2]]
 
 
+@pytest.mark.long
 def test_a_sweep_has_its_axes_and_the_users_methods(tmp_path):
     class Ours(fl.Method):
         def train(self, model, loader, client):

@@ -85,6 +85,7 @@ def test_without_groups_clients_are_compared():
     assert "95.0% (n = 200" in found.text
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("clients", "samples", "rate"), [(50, 7, 0.8), (50, 7, 0.95), (10, 36, 0.9), (2, 100, 0.8)])
 def test_iid_clients_are_said_to_differ_at_most_at_the_stated_rate(clients, samples, rate):
     rng, runs, findings = np.random.default_rng(7), 400, 0

@@ -309,6 +309,7 @@ def test_a_sweep_from_before_name_independent_splits_keeps_its_split(tmp_path):
     assert task.split and [fl.open_run(tmp_path / f).experiment.task.split for f in wider.data.folder] == ["", ""]
 
 
+@pytest.mark.long
 def test_a_summary_still_exports_itself_and_names_the_best_rows(tmp_path):
     base = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=2), rounds=1)
     found = fl.sweep(base, {"local.lr": [1e-4, 0.3], "local.batch": [32, 64]}, seeds=1, out=tmp_path, progress=False)

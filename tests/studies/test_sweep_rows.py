@@ -96,6 +96,7 @@ def test_a_recipe_that_is_a_method_passes_its_hyperparameters_on():
     assert not found.found([]).notes
 
 
+@pytest.mark.long
 def test_methods_are_compared_where_fedavg_cannot_run():
     base = fl.recipe("vertical")
     mine = base.changed(**{"local.lr": 0.05})
@@ -139,6 +140,7 @@ def test_an_experiment_may_differ_in_what_an_axis_sets(monkeypatch):
     assert grid([mine], **{"partition.alpha": [1]}).cells["Median", "1"].partition.alpha == 1
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("base", [BASE, BASE.changed(local=Shrink(lr=0.3, epochs=2, batch=128))])
 @pytest.mark.filterwarnings("ignore:each row")
 def test_an_axis_applies_to_the_methods_that_have_it(base):

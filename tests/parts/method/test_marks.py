@@ -25,6 +25,7 @@ def test_a_mark_is_stored_only_if_there_is_one():
         assert from_json(event.to_json()) == event
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("changes, bypassed", [
     ({}, 0), ({"encode": fl.TopK(fraction=0.1)}, 1), ({"attack": fl.SignFlip(liars=(0,))}, 1),
     ({"encode": fl.TopK(fraction=0.1), "attack": fl.SignFlip(liars=(0,))}, 2)])
@@ -57,6 +58,7 @@ def check_own(model, client):
     assert model[2].in_features == (5, 7)[client.id % 2] and client.head == {"2.weight", "2.bias"}
 
 
+@pytest.mark.long
 def test_every_hook_gets_the_clients_own_architecture(go):
     def talk(model, loader, client):
         yield check_own(model, client)

@@ -117,6 +117,7 @@ def one_epoch(self, model, loader, client, **options):
     self.sgd(model, loader, partial(client.loss, model), epochs=1, **options)
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("train, base, expected", [
     (own_loop, fl.SGD(lr=0.3), []), (own_loop, fl.Adam(), [(1, "the optimiser")]),
     (own_loop, fl.SGD(clip=1), [(1, "the optimiser")]), (own_loop, fl.SGD(epochs=2), [(1, "local.epochs")]),

@@ -78,6 +78,7 @@ def test_a_codec_that_cannot_hold_what_imprint_asks_for_ends_no_run():
     assert not fl.Imprint().learn(plan, asked).shared
 
 
+@pytest.mark.long
 def test_imprint_keeps_the_contracts_in_a_world_with_a_hidden_layer(monkeypatch):
     rest = toy._rest
     monkeypatch.setattr(toy, "_rest", lambda: rest() | {"net": fl.MLP(hidden=(6,))})
@@ -101,6 +102,7 @@ def test_labels_are_found_and_hidden_by_a_secure_sum(open_run):
     assert open_run["labels_right_if_all"] < 0.5
 
 
+@pytest.mark.long
 def test_shares_are_those_of_the_mix_that_was_sent():
     plan = toy.plan_of(fl.Experiment(partition=fl.IID(clients=10)))
     data, probe = plan.world.data, fl.PropertyInference()

@@ -51,6 +51,7 @@ def test_rates_multiply():
     assert fl.Lockstep().certain and fl.Lockstep(sampler=fl.Fixed(m=2)).certain
 
 
+@pytest.mark.long
 def test_those_who_drop_out_have_downloaded_the_model(line):
     # Ten clients, one weight of 8 bytes: 80 bytes down whoever reports, 8 bytes up for each who does.
     plan = line(TEN, schedule=fl.Lockstep(dropout=0.5), rounds=40)

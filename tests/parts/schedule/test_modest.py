@@ -70,6 +70,7 @@ def test_who_does_not_answer_is_passed_over_at_the_price_of_a_wait():
 
 # --- whose turn it is -----------------------------------------------------------------------------------------------
 
+@pytest.mark.long
 def test_everybody_gets_the_same_order_and_over_the_rounds_everybody_is_as_often_first(some):
     """Chi-square of 2000 rounds over 20 clients: 43.8 is passed once in a thousand times with 19 degrees of freedom."""
     world = planned(some(**TWENTY)).world
@@ -85,6 +86,7 @@ def test_one_client_less_moves_a_sample_by_one(some):
         assert len(whole - less) == (k % 20 in whole)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("schedule", [fl.Modest(sample=6), fl.Modest(sample=2, window=10)], ids=["many", "few"])
 def test_the_books_of_any_two_clients_name_the_same_sample(schedule, some):
     """Also long after the first `window` rounds, since all say now and then that they are there."""

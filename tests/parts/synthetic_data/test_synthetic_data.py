@@ -128,6 +128,7 @@ def _with(codes, row, column, value):
     return changed
 
 
+@pytest.mark.long
 def test_rows_can_be_taken_out_and_learnt_from(task, tmp_path):
     made = fl.run(experiment(task, rounds=4, **{"privatise.epsilon": 20.0}), out=tmp_path / "run", progress=False)
     frame = made.synthetic()
@@ -141,6 +142,7 @@ def test_rows_can_be_taken_out_and_learnt_from(task, tmp_path):
         fl.run(fl.Experiment(task=task, net="logistic", rounds=1), out=tmp_path / "other", progress=False).synthetic()
 
 
+@pytest.mark.long
 def test_adult_comes_back_with_its_names():
     e = fl.recipe("private-gsd")
     from fedlab_widgets.parts.synthetic_data.as_frame import as_frame

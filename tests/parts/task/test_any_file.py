@@ -4,6 +4,7 @@ import os
 import warnings
 
 import hypothesis.strategies as st
+import pytest
 from hypothesis import example, given, settings
 
 import fedlab_widgets as fl
@@ -27,6 +28,7 @@ FILES = st.one_of(
 MANY = settings(max_examples=int(os.environ.get("FUZZ", "150")), deadline=None, derandomize="FUZZ" not in os.environ)
 
 
+@pytest.mark.long
 @MANY
 @given(FILES)
 @example(b"\xff\xfe")

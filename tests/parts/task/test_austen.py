@@ -188,6 +188,7 @@ def test_clients_train_side_by_side():
     assert world.stacks and isinstance(fitting(world)[0], Stacked)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("contract", ["stacked", "chunk", "pieces", "precision"])
 def test_the_contracts_of_the_net_on_text(monkeypatch, contract):
     monkeypatch.setattr(toy, "table", toy_text)

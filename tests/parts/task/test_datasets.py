@@ -73,6 +73,7 @@ def test_tensor_datasets_give_tensors_and_every_client_keeps_samples():
     assert data.client.tolist() == [0, 1, 1, 1] and torch.equal(data.x[0], X[39])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("draw", [lambda: float(torch.rand(())), np.random.rand, random.random])
 def test_augmentation_is_redrawn_and_reproducible(draw, tmp_path):
     def task():
@@ -94,6 +95,7 @@ def test_edits_are_noticed(limit, monkeypatch):
     assert task.refreshed() != task and torch.equal(task.refreshed().load().y, 1 - Y)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("make", [lambda **k: fl.from_datasets(Samples(), **k), lambda **k: fl.from_arrays(X, Y, **k)])
 def test_restart(make, tmp_path):
     whole = train(tmp_path / "a", make(loss=nn.MultiMarginLoss()), rounds=3)
@@ -129,6 +131,7 @@ def test_a_dataset_with_the_samples_of_an_earlier_one_is_read_itself(net, tmp_pa
     assert loss(old) == loss(old.rename(tmp_path / "new"))
 
 
+@pytest.mark.long
 def test_hugging_face_text(tmp_path):
     datasets = pytest.importorskip("datasets")
     tokens = [[1 + i % 2] * (2 + i % 5) for i in range(40)]
@@ -156,6 +159,7 @@ def test_hugging_face_images_and_tables():
     assert fl.from_datasets(table, target="ill").shape == (10, 2)
 
 
+@pytest.mark.long
 def test_variable_length_tagging_ignores_padding(tmp_path):
     samples = Samples(lambda i: (torch.arange(1 + i % 8), torch.arange(1 + i % 8) % 3))
     with pytest.warns(match="padded"):
@@ -163,6 +167,7 @@ def test_variable_length_tagging_ignores_padding(tmp_path):
     assert train(tmp_path, task, net=lambda: nn.Embedding(8, 3), local=fl.SGD(lr=20, steps=20)).history.accuracy[1] == 1
 
 
+@pytest.mark.long
 def test_large_targets_are_standardised(tmp_path):
     with pytest.warns(match="standardised"):
         task = fl.from_datasets(Samples(lambda i: (X[i], 3e5 + 1e5 * X[i, 0])))

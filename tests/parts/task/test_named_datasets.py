@@ -97,6 +97,7 @@ def test_nothing_downloads_unless_asked(hub, publish, cls, tmp_path):
     assert hub.requests == [] and list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("cls", NAMED)
 def test_download_once_then_train_offline(hub, publish, cls, tmp_path):
     publish(cls)

@@ -138,6 +138,7 @@ def test_secure_aggregation_shows_the_same_updates_and_says_whose_view_it_is(tmp
     assert run.privacy_report()["round picture"].covered == "no"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("changes", [{}, {"attack": FLIP, "aggregate": fl.Median()}, {"attack": "alie"}])
 def test_arrows_neither_flip_nor_spin(changes):
     drawn = pictures(fl.Experiment(net=fl.Logistic(), rounds=12, **{"local": fl.SGD(steps=5, batch=500)} | changes))
@@ -164,6 +165,7 @@ def test_the_path_is_a_sketch_of_the_models(tmp_path):
     assert all(before @ after > 0 for before, after in pairwise(heights))   # it is not mirrored as the run goes on
 
 
+@pytest.mark.long
 def test_the_record_is_bounded_for_many_clients_and_large_models(monkeypatch):
     e = BASE.changed(partition=fl.IID(clients=200), attack=fl.SignFlip(liars=(199,)), net=fl.MLP(hidden=(400,)),
                      rounds=1)

@@ -18,6 +18,7 @@ def run(e, tmp_path):
     return fl.run(e, out=tmp_path / "run", progress=False, workers=1)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name, mechanism, unit", [
     ("dp-fedavg", "central DP", "client"), ("dp-fedavg-adaptive", "central DP", "client"),
     ("dp-ftrl", "central DP", "client"), ("dp-opt", "central DP", "client"), ("private-gsd", "central DP", "sample"),
@@ -64,6 +65,7 @@ def test_dp_sgd_on_full_batches_is_composed_gaussians():
     assert guarantee.epsilon == pytest.approx(get_epsilon_gaussian(6 / math.sqrt(9), 1e-5))
 
 
+@pytest.mark.long
 def test_dp_sgd_reports_the_worst_client(tmp_path):
     done = run(DIGITS.changed(partition=fl.Quantity(clients=6), local=fl.PrivateSGD(batch=64, noise_multiplier=2),
                               schedule=fl.Lockstep(sampler=fl.Fixed(m=3))), tmp_path)
@@ -76,6 +78,7 @@ def test_private_thresholds_spend_after_the_last_round():
     assert guarantee.by_round == (0, 0, 0.5) and "not the model" in guarantee.covers
 
 
+@pytest.mark.long
 def test_dp_sgd_meets_a_target_epsilon_for_the_worst_client(tmp_path):
     e = DIGITS.changed(partition=fl.Quantity(clients=6), local=fl.PrivateSGD(batch=64, epsilon=2.0))
     done = run(e, tmp_path)

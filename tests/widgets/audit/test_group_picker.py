@@ -40,6 +40,7 @@ def pressed(tab) -> str:
     return text(tab.status)
 
 
+@pytest.mark.long
 def test_crossed_columns_are_read_as_in_python(tab):
     tab.groups.columns[1].value = "race"
     assert pressed(tab).strip() == "" and tab.panel.frozen.groups == ("f, b", "f, w", "m, b", "m, w")
@@ -58,6 +59,7 @@ def test_the_next_menu_opens_once_this_one_is_chosen(tab):
     assert [shown(m) for m in menus] == [True, True, False] and tab.groups.chosen() == ("sex", None)
 
 
+@pytest.mark.long
 def test_ranges_are_asked_for_where_a_column_needs_them(tab):
     assert not any(map(shown, tab.groups._ranges))
     tab.controls["group"].value = "age"
@@ -70,6 +72,7 @@ def test_ranges_are_asked_for_where_a_column_needs_them(tab):
     assert tab.audit.counts.sum((0, 2, 3)).tolist() == [35, 15, 30]
 
 
+@pytest.mark.long
 def test_ranges_of_a_crossed_column(tab):
     tab.groups.columns[1].value = "age"
     tab.groups.ranges[1].value = "2"
@@ -109,6 +112,7 @@ def test_columns_that_cannot_be_compared(tab, change, said):
     assert said in pressed(tab)
 
 
+@pytest.mark.long
 def test_gaps_in_a_column_with_ranges_are_left_out(tab):
     frame = tab.chooser.frame.assign(age=lambda t: t["age"].where(t["age"] > 20))   # 18, 20 and 19 of each 16
     tab.chooser.show(frame, "loans.csv")

@@ -31,6 +31,7 @@ def stored(question, right):
     return question.mark(list(question.right) if right else wrong[:1]).answer
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("seed", range(3))
 def test_only_the_last_answer_decides(tmp_path, monkeypatch, seed):
     rng, sheet, deserved = random.Random(seed), {}, {}

@@ -50,6 +50,7 @@ def test_contours_are_the_frontier_on_axes_of_square_roots():
     assert later.layout.annotations[0].text.startswith("<b>strictest")
 
 
+@pytest.mark.long
 def test_the_path_is_drawn_with_its_first_and_its_last_round_marked():
     drawn = figure(frontier(PEOPLE, points=4), PATH.assign(best=[0.9, np.nan, 0.95]))
     named = {t.name.replace("\u00a0", " "): t for t in drawn.data if t.name and t.showlegend}

@@ -197,6 +197,7 @@ def plain(form, experiment):
             yield leaf.path
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("experiment", [
     fl.Experiment(), fl.Experiment(attack="sign_flip", encode="top_k"), fl.recipe("dp-fedavg"),
     fl.Experiment(server="adaptive", partition="masked", distribute="keep_layers", net="cnn")])
@@ -280,6 +281,7 @@ def test_target_epsilon(form):
     assert form.sections["Privacy"].button.description == "Privacy: Central DP, clipping norm 0.5, ε 3, δ 1e-05"
 
 
+@pytest.mark.long
 def test_a_choice_sets_what_it_needs_and_says_so(form):
     typed(form, "privatise", "gaussian")
     assert form.experiment.privatise == fl.Gaussian(noise_multiplier=None, epsilon=3.0) and form.problem == ""
@@ -305,6 +307,7 @@ def test_what_is_set_stays_where_it_still_has_a_meaning(form):
     assert form.experiment.partition == fl.Dirichlet(clients=50)
 
 
+@pytest.mark.long
 def test_a_search_sets_a_part_or_a_method(form):
     search = Search(form)
     for text, key in (("krum", "aggregate/krum"), ("fedprox", "method/fedprox"), ("dirichlet", "partition/dirichlet"),

@@ -132,6 +132,7 @@ def test_what_a_recipe_knows_how_to_make_fit_can_be_chosen():
     assert form.experiment.privatise.name == "gaussian" and form.problem == ""
 
 
+@pytest.mark.long
 def test_what_fits_with_a_change_that_waits_is_free():
     form = Form(fl.Experiment(fairness="fair_weights"))
     assert marks_of(form, "aggregate")["krum"]["note"] == "not with FairFed"
@@ -163,6 +164,7 @@ def test_the_line_beneath_says_what_a_part_does_and_when_to_use_it():
     assert "McMahan et al." in form.field("method").says.value
 
 
+@pytest.mark.long
 def test_choices_are_tried_when_somebody_comes_and_never_shown_when_old():
     form = Form(fl.recipe("dp-fedavg"))
     leaf = form.field("aggregate")
@@ -177,6 +179,7 @@ def test_choices_are_tried_when_somebody_comes_and_never_shown_when_old():
     assert set(marks_of(form, "aggregate")) == WITH_MODELS
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", BOOK)
 def test_whatever_is_off_is_one_choice_elsewhere_away(name):
     """Else disabling would shut a door: two choices of which each is off because of the other."""

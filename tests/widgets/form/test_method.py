@@ -80,6 +80,7 @@ def test_privacy_goes_with_the_entry_that_brought_it_unless_it_was_edited():
     form.close()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("start", ["fedavg", "my name"])
 def test_no_method_discards_own_data_or_model(own, start):
     for name in BOOK:
@@ -95,6 +96,7 @@ def test_the_users_functions_are_a_method_that_another_replaces(own):
     assert picked(own, "fedprox", "krum", "ifca", "fedavg") == setting
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("slot, label, other", [
     ("task", "<my> data", "digits"), ("net", "Linear", "mlp"), ("partition", "Your indices", "iid"),
     ("local", "train", "sgd"), ("aggregate", "rule", "median")])

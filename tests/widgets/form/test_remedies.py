@@ -54,6 +54,7 @@ def test_first_between_whom_then_the_remedies_that_fit(form):
     assert form.experiment == fl.Experiment() and line(form).startswith("Fairness: no mitigation")
 
 
+@pytest.mark.long
 def test_an_aggregator_as_remedy_goes_as_it_came(form, evener):
     form.show(fl.Experiment(aggregate="median", rounds=7))
     typed(form, "fairness|between", "clients")

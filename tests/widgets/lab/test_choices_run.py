@@ -10,6 +10,7 @@ from fedlab_widgets.widgets.form import verdict
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(), rounds=2)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("aggregator", ["krum", "trimmed_mean", "mean_around_median", "nearest_neighbour_mixing"])
 def test_f_follows_the_attackers_both_ways(screen, aggregator):
     s = screen(DIGITS)
@@ -19,6 +20,7 @@ def test_f_follows_the_attackers_both_ways(screen, aggregator):
     assert s.set(malicious=0).aggregate.f == 2 and s.lab.experiment.problems() == []
 
 
+@pytest.mark.long
 def test_f_follows_clicks_a_recipe_and_a_defence_chosen_later(screen):
     s = screen(DIGITS.changed(aggregate="trimmed_mean"))
     for client in (0, 0, 1, 1, 2, 2):
@@ -63,6 +65,7 @@ def test_a_conflict_blocks_start_and_its_way_out_keeps_the_choice(screen, choice
     assert s.shows(key) == value and all(s.shows(other) == shown for other, shown in then.items())
 
 
+@pytest.mark.long
 def test_cancel_returns_to_what_ran_and_other_routes_are_checked_too(screen):
     s = screen(DIGITS)
     s.set(fairness="fair_weights", epochs=3)
@@ -72,6 +75,7 @@ def test_cancel_returns_to_what_ran_and_other_routes_are_checked_too(screen):
     assert screen(DIGITS.changed(aggregate=fl.Krum(f=5))).notice["actions"][-1] != "Cancel"   # nothing ran before
 
 
+@pytest.mark.long
 def test_a_users_model_is_checked_after_a_choice_and_not_before(screen):
     import torch
 
@@ -140,6 +144,7 @@ def test_epochs_and_compression(screen):
     assert s.set(privatise="secure_sum", encode="sign").encode.name == "secure_sum"   # read-only meanwhile
 
 
+@pytest.mark.long
 def test_menus_open_with_few_entries_and_the_users_own(screen):
     @fl.part
     class Mine(fl.Median):
@@ -179,6 +184,7 @@ def test_every_scenario_is_offered_when_its_entry_is_chosen(screen, monkeypatch)
     assert set(started) == {entry.name for entry in featured() if entry.scenario.featured}
 
 
+@pytest.mark.long
 def test_a_users_invalid_scenario_is_reported_on_the_click(screen):
     @fl.part
     class Mine(fl.Median):

@@ -51,6 +51,7 @@ class Wired:
 PART, LIES = 3, 4   # places in a row of the message
 
 
+@pytest.mark.long
 def test_the_rows_are_those_of_the_run():
     e = fl.Experiment(partition=fl.ByGroup(clients=4))
     shards = world_of(e, torch.device("cpu")).shards
@@ -268,6 +269,7 @@ def test_the_words_of_its_heads_explain_themselves():
         assert [line.split(": ")[0] for line in text.split("\n")[1:]] == ["Example", "Try"]
 
 
+@pytest.mark.long
 def test_clients_that_share_rows_are_shown_with_the_rows_they_share():
     # 32,561 rows dealt to 4 holdings: 8,141 and three times 8,140; client i of 20 has that of i mod 4.
     preview = Preview.of(fl.Experiment(partition=fl.Reuse(clients=20, of=fl.IID(clients=4))))

@@ -126,6 +126,7 @@ def test_the_address_is_asked_for_with_the_cluster_only(bar):
     assert bar.executor is None and bar.cluster.layout.display == "none" and bar.device == "cpu"
 
 
+@pytest.mark.long
 def test_what_is_wrong_with_an_address_is_said_beneath_it(bar):
     bar.devices.value = "cluster"
     bar.cluster.address.value = "127.0.0.1:9"   # as the page sends it, on Enter

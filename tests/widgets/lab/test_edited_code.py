@@ -67,6 +67,7 @@ def test_a_sweep_retrains_edited_code_and_reuses_the_rest(cell, tmp_path, edit):
     assert reverted.folder == first.folder and first[slot] in ("mine", "Net", "arrays")
 
 
+@pytest.mark.long
 def test_a_sweep_panel_notices_an_edit_between_two_starts(cell, tmp_path):
     rule = cell("FACTOR = 1\n" + RULE.format("FACTOR"))
     panel = fl.SweepPanel(BASE, {"aggregate": [rule, "mean"], "rounds": [1]}, seeds=1, out=tmp_path)
@@ -77,6 +78,7 @@ def test_a_sweep_panel_notices_an_edit_between_two_starts(cell, tmp_path):
     assert (panel.wait(120).data.loss == before).tolist() == [False, True]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("edit", [RULE.format(2), "@fl.part\n" + RULE.format(2), "FACTOR = 2"])
 def test_start_runs_the_current_definition(cell, lab, edit):
     lab.form.submit({"aggregate": cell("FACTOR = 1\n" + RULE.format("FACTOR"))})
@@ -132,6 +134,7 @@ def test_an_error_shows_the_users_frames_with_client_and_round(lab):
     assert "engine" not in visible
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("decorator", ["", "@fl.part\n"])
 def test_a_redefined_function_keeps_the_keywords_that_it_still_has(decorator, cell, lab):
     rule = decorator + "def mine(updates, weights, {}): return scale * weights @ updates"

@@ -64,6 +64,7 @@ def test_the_partition_is_drawn_before_any_training_and_follows_the_form(lab):
     until(lambda: "</b>: at full speed 3 rounds" in lab._forecast.value)
 
 
+@pytest.mark.long
 def test_what_goes_wrong_is_said_and_raised_by_wait(lab):
     lab.form.show(lab.experiment.changed(**{"local.lr": 1, "local.weight_decay": 10, "local.steps": 200}))
     lab.bar.buttons["start"].click()
@@ -242,6 +243,7 @@ def test_a_run_is_described_and_its_figures_are_saved(lab):
     assert "disparity.csv" in kept and "hull.csv" in kept and len(kept) == 14, lab.keep.status.value
 
 
+@pytest.mark.long
 def test_what_a_run_warns_of_is_said_once(lab):
     lab.form.show(fl.recipe("dp-fedavg").changed(**{"task": fl.Digits(), "partition": fl.IID(clients=5),
                                                             "rounds": 3, "privatise.delta": 0.5}))
@@ -262,6 +264,7 @@ def test_the_audit_is_a_page_that_needs_no_run(lab):
     assert _kind(lab.pages.children[-1]) == "AuditTab" and lab.run is None
 
 
+@pytest.mark.long
 def test_a_part_from_a_cell_is_in_the_menu_at_once(lab):
     before = dict(_CATALOGUE["aggregate"])
     try:
@@ -288,6 +291,7 @@ def _walk(field):
         todo += list(getattr(widget, "children", ()))
 
 
+@pytest.mark.long
 def test_a_cell_run_again_attaches_to_the_run_at_work(lab):
     lab.bar.speed.value = 30.0
     lab.bar.buttons["start"].click()

@@ -29,6 +29,7 @@ def test_the_settings_of_a_typical_study(screen):
     assert not s.notice["kind"] and not s.lab._problem.value and s.shows("epsilon") == 3
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("order", [("aggregate", "privatise"), ("privatise", "aggregate")])
 def test_a_conflict_replaces_nothing_until_it_is_resolved(screen, order):
     s, values = screen(DIGITS), {"aggregate": "median", "privatise": "gaussian"}
@@ -38,6 +39,7 @@ def test_a_conflict_replaces_nothing_until_it_is_resolved(screen, order):
     assert s.press("Cancel") == first and not s.lab.form.problem and s.shows(order[1]) != values[order[1]]
 
 
+@pytest.mark.long
 def test_changing_the_other_choice_resolves_a_conflict(screen):
     s = screen(DIGITS)
     assert s.set(aggregate="krum", privatise="gaussian", epsilon=5).privatise is None
@@ -57,6 +59,7 @@ def test_every_method_of_the_menu_equals_its_recipe(screen):
         assert all(control.text for control in controls(form.experiment, 4).values() if control.kind == "menu"), name
 
 
+@pytest.mark.long
 def test_an_attack_recipe_brings_its_attack_and_a_defence_keeps_it(screen):
     s = screen()
     assert s.set(method="backdoor").attack == fl.recipe("backdoor").attack and s.strip["roles"].count("malicious") == 2
@@ -86,6 +89,7 @@ def test_privacy_is_named_whichever_part_provides_it(name, shown):
     assert controls(fl.recipe(name), None)["privatise"].text == shown
 
 
+@pytest.mark.long
 def test_the_number_of_clients_and_epsilon_survive_other_choices(screen):
     s = screen(DIGITS)
     s.set(clients=16, participation=25, epsilon=2)
@@ -122,6 +126,7 @@ def test_a_preview_that_an_edit_overtakes_is_not_drawn(screen, monkeypatch):
     assert s.strip["mixes"]["labels"]["counts"] == compute(s.lab.experiment).labels.tolist()
 
 
+@pytest.mark.long
 def test_the_strip_follows_the_slider(screen):
     s = screen(DIGITS)
     for alpha in (100, 0.1):
@@ -134,6 +139,7 @@ def test_the_strip_follows_the_slider(screen):
     assert s.strip == {} and s.notice["kind"] == "conflict" and "50000" in s.notice["reason"]
 
 
+@pytest.mark.long
 def test_clicks_exclude_a_client_then_make_it_malicious(screen):
     s = screen(DIGITS)
     assert s.click(3) == "excluded" and 3 not in s.lab.experiment.schedule.clients
@@ -144,6 +150,7 @@ def test_clicks_exclude_a_client_then_make_it_malicious(screen):
     assert "Attack → none" in s.notice["text"]
 
 
+@pytest.mark.long
 def test_a_click_changes_no_other_client(screen):
     s, draw = screen(DIGITS.changed(attack=fl.LabelFlip(liars=0.3))), random.Random(0)
     for client in draw.choices(range(10), k=40):

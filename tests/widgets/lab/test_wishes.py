@@ -38,6 +38,7 @@ def test_a_refused_wish_changes_nothing(lab, text, said, monkeypatch):
     assert lab.experiment == TINY and said in lab.wish_line.said
 
 
+@pytest.mark.long
 def test_the_best_settings_wait_for_their_button(lab):
     lab.pages.chosen = "Tuning"
     page = lab.pages.made["Tuning"]
