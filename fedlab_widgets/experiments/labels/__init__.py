@@ -113,7 +113,7 @@ def part_description(cls: type[Part]) -> str:
     return _own(cls, "menu_text") or cls.summary() + (f" Use it {cls.when}." if cls.when else "")
 
 
-def part_paper(cls: type[Part]) -> str:
+def part_paper(cls: type) -> str:
     """The paper of a part: what follows "Source:" in its own docstring; "" if it names none.
 
     >>> import fedlab_widgets as fl
@@ -171,6 +171,8 @@ def path_label(experiment: BaseModel, path: str) -> str:
         return slot_label(name)
     if name.isdigit():
         return path_label(experiment, parent)
+    if parent == "method":   # an argument of whichever methods have it
+        return name
     try:
         owner = value_at(experiment, parent)
     except (AttributeError, IndexError):

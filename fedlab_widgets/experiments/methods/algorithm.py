@@ -46,6 +46,7 @@ class Algorithm(Spec):
     """
 
     recipe: ClassVar[str] = "fedavg"   # the recipe that has this method, with its label and its measured result
+    brings: ClassVar[dict[str, Any]] = {}   # its parts by slot; each `argument` sets a field of one of them
 
     if TYPE_CHECKING:
         local: Any = None
@@ -76,7 +77,20 @@ class Algorithm(Spec):
 
     def defined(self) -> dict[str, Any]:
         """The parts that make this method what it is, by slot."""
-        return {}
+        def with_arguments(part: Any) -> Any:
+            if isinstance(part, tuple):
+                return tuple(map(with_arguments, part))
+            own = {field: getattr(self, name) for name, (owner, field) in self._targets().items()
+                   if owner == type(part).__name__}
+            return part.model_copy(update=own)
+
+        return {name: with_arguments(part) for name, part in self.brings.items()}
+
+    @classmethod
+    def _targets(cls) -> dict[str, Any]:
+        """For each `argument`, the name of a part's class and that of its field."""
+        return {name: field.json_schema_extra["sets"] for name, field in cls.model_fields.items()
+                if isinstance(field.json_schema_extra, dict)}
 
     @property
     def parts(self) -> dict[str, Any]:
@@ -89,6 +103,9 @@ class Algorithm(Spec):
 
     @model_validator(mode="after")
     def _parts_fit(self) -> Algorithm:
+        for part in self.defined().values():
+            if isinstance(part, Part):
+                type(part)(**dict(part))   # its own checks of the arguments, which a copy skips
         for name in combined(self.defined(), self._added())[1]:
             text = f"{type(self).__name__} has its own {name}; for another one, write fl.FedAvg({name}=...)"
             raise PydanticCustomError("worded", "{text}", {"text": text})
@@ -124,7 +141,7 @@ def argument(cls: type[Part], name: str, default: Any = None) -> Any:
     """A named method's field that sets the field `name` of a part, with the same range, description and default."""
     source = cls.model_fields[name]
     field = Field(source.default if default is None else default, description=source.description,
-                  json_schema_extra={"part": cls.__name__, "field": name})
+                  json_schema_extra={"sets": [cls.__name__, name]})
     field.metadata = source.metadata
     return field
 
@@ -174,10 +191,8 @@ def named(parts: dict[str, Any], bounded: bool = False) -> Algorithm:
     by_class = {type(part).__name__: part for value in parts.values()
                 for part in (value if isinstance(value, tuple) else (value,)) if built_in_name(part)}
     for cls in NAMED:
-        sources: dict[str, Any] = {name: field.json_schema_extra for name, field in cls.model_fields.items()
-                                   if name not in Algorithm.model_fields}
-        if all(source["part"] in by_class for source in sources.values()):
-            arguments = {name: getattr(by_class[source["part"]], source["field"]) for name, source in sources.items()}
+        if all(owner in by_class for owner, _ in cls._targets().values()):
+            arguments = {name: getattr(by_class[owner], field) for name, (owner, field) in cls._targets().items()}
             defined = {name: part for name, part in cls(**arguments).parts.items() if not (bounded and is_mean(part))}
             added = {name: part for name, part in parts.items() if name not in defined}
             if defined and defined | added == parts and added.keys() <= ADDITIONS:

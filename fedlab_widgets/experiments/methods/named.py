@@ -38,7 +38,9 @@ UNIFORM = Mean(weights="uniform")
 
 
 class FedAvg(Algorithm):
-    """Federated averaging. With parts as arguments, as in `fl.FedAvg(aggregate=fl.Median())`, it is any other method.
+    """Averages the client updates, weighted by their numbers of samples.
+
+    With parts as arguments, as in `fl.FedAvg(aggregate=fl.Median())`, it is any other method.
 
     Source: McMahan et al., Communication-Efficient Learning of Deep Networks from Decentralized Data, AISTATS 2017.
     """
@@ -51,10 +53,8 @@ class FedProx(Algorithm):
     """
 
     recipe = "fedprox"
+    brings = {"correct": (Proximal(),)}
     mu: float = argument(Proximal, "mu")
-
-    def defined(self) -> dict[str, Any]:
-        return {"correct": (Proximal(mu=self.mu),)}
 
 
 class Scaffold(Algorithm):
@@ -64,9 +64,7 @@ class Scaffold(Algorithm):
     """
 
     recipe = "scaffold"
-
-    def defined(self) -> dict[str, Any]:
-        return {"correct": (ControlVariate(),), "aggregate": UNIFORM}
+    brings = {"correct": (ControlVariate(),), "aggregate": UNIFORM}
 
 
 class FedDyn(Algorithm):
@@ -76,10 +74,8 @@ class FedDyn(Algorithm):
     """
 
     recipe = "feddyn"
+    brings = {"correct": (DynamicRegulariser(),), "aggregate": UNIFORM}
     alpha: float = argument(DynamicRegulariser, "alpha")
-
-    def defined(self) -> dict[str, Any]:
-        return {"correct": (DynamicRegulariser(alpha=self.alpha),), "aggregate": UNIFORM}
 
 
 class FedNova(Algorithm):
@@ -90,9 +86,7 @@ class FedNova(Algorithm):
     """
 
     recipe = "fednova"
-
-    def defined(self) -> dict[str, Any]:
-        return {"correct": (NormaliseSteps(),)}
+    brings = {"correct": (NormaliseSteps(),)}
 
 
 class Moon(Algorithm):
@@ -102,11 +96,9 @@ class Moon(Algorithm):
     """
 
     recipe = "moon"
+    brings = {"correct": (Contrastive(),)}
     mu: float = argument(Contrastive, "mu")
     temperature: float = argument(Contrastive, "temperature")
-
-    def defined(self) -> dict[str, Any]:
-        return {"correct": (Contrastive(mu=self.mu, temperature=self.temperature),)}
 
 
 class FedSAM(Algorithm):
@@ -117,10 +109,8 @@ class FedSAM(Algorithm):
     """
 
     recipe = "fedsam"
+    brings = {"correct": (SharpnessAware(),)}
     rho: float = argument(SharpnessAware, "rho")
-
-    def defined(self) -> dict[str, Any]:
-        return {"correct": (SharpnessAware(rho=self.rho),)}
 
 
 class FedAvgM(Algorithm):
@@ -131,12 +121,10 @@ class FedAvgM(Algorithm):
     """
 
     recipe = "fedavgm"
+    brings = {"server": Momentum()}
     lr: float = argument(Momentum, "lr")
     beta: float = argument(Momentum, "beta")
     nesterov: bool = argument(Momentum, "nesterov")
-
-    def defined(self) -> dict[str, Any]:
-        return {"server": Momentum(lr=self.lr, beta=self.beta, nesterov=self.nesterov)}
 
 
 class FedAdam(Algorithm):
@@ -146,13 +134,11 @@ class FedAdam(Algorithm):
     """
 
     recipe = "fedadam"
+    brings = {"server": Adaptive(rule="adam")}
     lr: float = argument(Adaptive, "lr")
     beta1: float = argument(Adaptive, "beta1")
     beta2: float = argument(Adaptive, "beta2")
     tau: float = argument(Adaptive, "tau")
-
-    def defined(self) -> dict[str, Any]:
-        return {"server": Adaptive(rule="adam", lr=self.lr, beta1=self.beta1, beta2=self.beta2, tau=self.tau)}
 
 
 class FedYogi(Algorithm):
@@ -162,13 +148,11 @@ class FedYogi(Algorithm):
     """
 
     recipe = "fedyogi"
+    brings = {"server": Adaptive(rule="yogi")}
     lr: float = argument(Adaptive, "lr")
     beta1: float = argument(Adaptive, "beta1")
     beta2: float = argument(Adaptive, "beta2")
     tau: float = argument(Adaptive, "tau")
-
-    def defined(self) -> dict[str, Any]:
-        return {"server": Adaptive(rule="yogi", lr=self.lr, beta1=self.beta1, beta2=self.beta2, tau=self.tau)}
 
 
 class FedAdagrad(Algorithm):
@@ -178,12 +162,10 @@ class FedAdagrad(Algorithm):
     """
 
     recipe = "fedadagrad"
+    brings = {"server": Adaptive(rule="adagrad")}
     lr: float = argument(Adaptive, "lr", 0.1)
     beta1: float = argument(Adaptive, "beta1", 0.0)
     tau: float = argument(Adaptive, "tau")
-
-    def defined(self) -> dict[str, Any]:
-        return {"server": Adaptive(rule="adagrad", lr=self.lr, beta1=self.beta1, tau=self.tau)}
 
 
 class FedExP(Algorithm):
@@ -194,19 +176,15 @@ class FedExP(Algorithm):
     """
 
     recipe = "fedexp"
+    brings = {"server": Extrapolation()}
     eps: float = argument(Extrapolation, "eps")
-
-    def defined(self) -> dict[str, Any]:
-        return {"server": Extrapolation(eps=self.eps)}
 
 
 class LocalOnly(Algorithm):
     """Baseline without federation: each client trains alone and is evaluated with its own model."""
 
     recipe = "local-only"
-
-    def defined(self) -> dict[str, Any]:
-        return {"distribute": KeepLayers()}
+    brings = {"distribute": KeepLayers()}
 
 
 class Ditto(Algorithm):
@@ -216,10 +194,8 @@ class Ditto(Algorithm):
     """
 
     recipe = "ditto"
+    brings = {"personalise": OwnModel()}
     mu: float = argument(OwnModel, "mu")
-
-    def defined(self) -> dict[str, Any]:
-        return {"personalise": OwnModel(mu=self.mu)}
 
 
 class APFL(Algorithm):
@@ -229,10 +205,8 @@ class APFL(Algorithm):
     """
 
     recipe = "apfl"
+    brings = {"personalise": Mixture()}
     alpha: float = argument(Mixture, "alpha")
-
-    def defined(self) -> dict[str, Any]:
-        return {"personalise": Mixture(alpha=self.alpha)}
 
 
 class FedPer(Algorithm):
@@ -242,10 +216,8 @@ class FedPer(Algorithm):
     """
 
     recipe = "fedper"
+    brings = {"distribute": KeepLayers()}
     layers: tuple[str, ...] = argument(KeepLayers, "layers", ("@head",))
-
-    def defined(self) -> dict[str, Any]:
-        return {"distribute": KeepLayers(layers=self.layers)}
 
 
 class FedRep(Algorithm):
@@ -256,11 +228,9 @@ class FedRep(Algorithm):
     """
 
     recipe = "fedrep"
+    brings = {"distribute": KeepLayers(), "local": HeadThenBody()}
     layers: tuple[str, ...] = argument(KeepLayers, "layers", ("@head",))
     head_epochs: int = argument(HeadThenBody, "head_epochs", 1)
-
-    def defined(self) -> dict[str, Any]:
-        return {"distribute": KeepLayers(layers=self.layers), "local": HeadThenBody(head_epochs=self.head_epochs)}
 
 
 class FedBN(Algorithm):
@@ -271,9 +241,7 @@ class FedBN(Algorithm):
     """
 
     recipe = "fedbn"
-
-    def defined(self) -> dict[str, Any]:
-        return {"distribute": KeepLayers(layers=("@norm",))}
+    brings = {"distribute": KeepLayers(layers=("@norm",))}
 
 
 class FedProto(Algorithm):
@@ -283,10 +251,8 @@ class FedProto(Algorithm):
     """
 
     recipe = "fedproto"
+    brings = {"distribute": KeepLayers(), "correct": (Prototypes(),)}
     mu: float = argument(Prototypes, "mu")
-
-    def defined(self) -> dict[str, Any]:
-        return {"distribute": KeepLayers(), "correct": (Prototypes(mu=self.mu),)}
 
 
 class IFCA(Algorithm):
@@ -310,10 +276,8 @@ class QFedAvg(Algorithm):
     """
 
     recipe = "q-fedavg"
+    brings = {"fairness": (QFFL(),)}
     q: float = argument(QFFL, "q")
-
-    def defined(self) -> dict[str, Any]:
-        return {"fairness": (QFFL(q=self.q),)}
 
 
 class FairFed(Algorithm):
@@ -323,10 +287,8 @@ class FairFed(Algorithm):
     """
 
     recipe = "fairfed"
+    brings = {"fairness": (FairWeights(), Reweigh(scope="local"))}
     beta: float = argument(FairWeights, "beta")
-
-    def defined(self) -> dict[str, Any]:
-        return {"fairness": (FairWeights(beta=self.beta), Reweigh(scope="local"))}
 
 
 class FedFB(Algorithm):
@@ -336,10 +298,8 @@ class FedFB(Algorithm):
     """
 
     recipe = "fedfb"
+    brings = {"fairness": (FairBatch(),)}
     step: float = argument(FairBatch, "step")
-
-    def defined(self) -> dict[str, Any]:
-        return {"fairness": (FairBatch(step=self.step),)}
 
 
 class FedPAQ(Algorithm):
@@ -350,10 +310,8 @@ class FedPAQ(Algorithm):
     """
 
     recipe = "fedpaq"
+    brings = {"encode": Quantise(), "aggregate": UNIFORM}
     levels: int = argument(Quantise, "levels", 5)
-
-    def defined(self) -> dict[str, Any]:
-        return {"encode": Quantise(levels=self.levels), "aggregate": UNIFORM}
 
 
 class FedBuff(Algorithm):
@@ -363,12 +321,10 @@ class FedBuff(Algorithm):
     """
 
     recipe = "fedbuff"
+    brings = {"schedule": Buffer(weights="identical"), "distribute": LastSent(),
+              "aggregate": Mean(weights="uniform", denominator="expected")}
     size: int = argument(Buffer, "size")
     staleness: float = argument(Buffer, "staleness", 0.5)
-
-    def defined(self) -> dict[str, Any]:
-        return {"schedule": Buffer(size=self.size, staleness=self.staleness, weights="identical"),
-                "distribute": LastSent(), "aggregate": Mean(weights="uniform", denominator="expected")}
 
 
 class HeteroFL(Algorithm):
@@ -379,10 +335,8 @@ class HeteroFL(Algorithm):
     """
 
     recipe = "heterofl"
+    brings = {"local": SubModels()}
     widths: tuple[float, ...] = argument(SubModels, "widths", (1.0, 0.5, 0.25, 0.125))
-
-    def defined(self) -> dict[str, Any]:
-        return {"local": SubModels(widths=self.widths)}
 
 
 class FjORD(Algorithm):
@@ -393,11 +347,9 @@ class FjORD(Algorithm):
     """
 
     recipe = "fjord"
+    brings = {"local": OrderedDropout()}
     widths: tuple[float, ...] = argument(OrderedDropout, "widths", (1.0, 0.5, 0.25, 0.125))
     distil: bool = argument(OrderedDropout, "distil", True)
-
-    def defined(self) -> dict[str, Any]:
-        return {"local": OrderedDropout(widths=self.widths, distil=self.distil)}
 
 
 NAMED = tuple(Algorithm.__subclasses__())

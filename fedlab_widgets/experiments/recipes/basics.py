@@ -3,13 +3,13 @@
 from ...parts.distribute.keep_layers import KeepLayers
 from ...parts.local.sgd import SGD
 from ...parts.partition.iid import IID
-from .book import SAME, group
+from ..methods.named import FedAvg
+from .book import SAME, group, named
 
 enter = group("basics", "as a baseline to compare with")
 
 enter(
-    "fedavg", "Averages the client updates, weighted by their numbers of samples.",
-    "McMahan et al., Communication-Efficient Learning of Deep Networks from Decentralized Data, AISTATS 2017",
+    **named(FedAvg),
     label="FedAvg", differences=SAME,
 )
 

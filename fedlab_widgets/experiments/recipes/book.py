@@ -11,6 +11,8 @@ from typing import Any
 from ...core.errors import BadInput
 from ...core.spec.scenario import Scenario
 from ..experiment import Experiment
+from ..labels import part_paper
+from ..methods.algorithm import Algorithm
 
 
 @dataclass(frozen=True)
@@ -61,6 +63,12 @@ def enter(name: str, says: str, paper: str, tag: str = "", differences: str = ""
     BOOK[name] = Recipe(Experiment(name=name, **fields), says, paper, tag, differences, label or name, scenario,
                         defines)
     return BOOK[name]
+
+
+def named(method: type[Algorithm]) -> dict[str, Any]:
+    """The arguments of `enter` that a named method states itself."""
+    summary = " ".join((method.__doc__ or "").partition("\n\n")[0].split())
+    return {"name": method.recipe, "says": summary, "paper": part_paper(method).removesuffix("."), "method": method()}
 
 
 def group(tag: str, when: str) -> Callable[..., Recipe]:

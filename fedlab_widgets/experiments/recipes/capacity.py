@@ -3,10 +3,12 @@
 from ...parts.capacity.ordered_dropout import OrderedDropout
 from ...parts.capacity.sub_models import SubModels
 from ...parts.capacity.supernet_mixture import SupernetMixture
+from ...parts.local.sgd import SGD
 from ...parts.net.mlp import MLP
 from ...parts.partition.dirichlet import Dirichlet
 from ...parts.task.benchmarks.shipped import Digits
-from .book import group
+from ..methods.named import FjORD, HeteroFL
+from .book import group, named
 
 enter = group("unequal devices", "when some clients lack the memory, compute or bandwidth for the whole model")
 
@@ -15,26 +17,22 @@ MODEL = MLP(hidden=(64, 64))
 WIDTHS = (1.0, 0.5, 0.25, 0.125)
 
 enter(
-    "heterofl", "Each client trains and sends only the first units of every layer, as many as it can afford.",
-    "Diao et al., HeteroFL: Computation and Communication Efficient Federated Learning for Heterogeneous Clients, ICLR "
-    "2021 (arXiv 2010.01264)",
+    **named(HeteroFL),
     label="HeteroFL",
     differences="Nested sub-models, the scaler, gradient clipping and static BatchNorm follow the authors' code. "
     "Clients are weighted by sample count, their widths are fixed, and the loss is not masked to their own classes. "
     "Sub-models keep the scaler when they are evaluated.",
-    net=MODEL, local=SubModels(widths=WIDTHS, lr=0.2, batch=16, clip=1.0), **DATA,
+    net=MODEL, local=SGD(lr=0.2, batch=16, clip=1.0), **DATA,
 )
 
 enter(
-    "fjord", "In every step a client trains a random one of the nested sub-models it can afford, so all widths work.",
-    "Horváth et al., FjORD: Fair and Accurate Federated Learning under heterogeneous targets with Ordered Dropout, "
-    "NeurIPS 2021 (arXiv 2102.13451)",
+    **named(FjORD),
     label="FjORD",
     differences="Ordered dropout and self-distillation follow the authors' code. BatchNorm's scale and shift are "
     "shared among widths. The option local.sampling = gradient_norm adapts the path sampling of PA&DA (Lu et al., CVPR "
     "2023), which is not federated, to each client; its data sampling and its measure of ranking consistency are left "
     "out.",
-    net=MODEL, local=OrderedDropout(widths=WIDTHS, lr=0.5, batch=16, clip=1.0, distil=True), **DATA,
+    net=MODEL, local=SGD(lr=0.5, batch=16, clip=1.0), **DATA,
 )
 
 enter(

@@ -3,11 +3,6 @@
 from ...core.spec.scenario import Scenario
 from ...parts.aggregate.mean import Mean
 from ...parts.aggregate.pcb_merging import PcbMerging
-from ...parts.correct.contrastive import Contrastive
-from ...parts.correct.control_variate import ControlVariate
-from ...parts.correct.dynamic_regulariser import DynamicRegulariser
-from ...parts.correct.normalise_steps import NormaliseSteps
-from ...parts.correct.proximal import Proximal
 from ...parts.local.anchor_sampling import AnchorSampling
 from ...parts.local.sgd import SGD
 from ...parts.net.mlp import MLP
@@ -16,15 +11,14 @@ from ...parts.schedule.lockstep import Lockstep
 from ...parts.schedule.samplers import Fixed
 from ...parts.shared_scenarios import DIGITS, client_drift, unequal_clients
 from ...parts.task.benchmarks.shipped import Digits
-from .book import group
+from ..methods.named import FedDyn, FedNova, FedProx, Moon, Scaffold
+from .book import group, named
 
 enter = group("clients that differ", "when the data are non-IID and client models drift apart")
 
 enter(
-    "fedprox", "FedAvg with a proximal term that limits client drift on non-IID data.",
-    "Li et al., Federated Optimization in Heterogeneous Networks, MLSys 2020 (arXiv 1812.06127)",
+    **named(FedProx),
     label="FedProx", differences="A fixed number of local steps replaces the inexact solver's tolerance.",
-    local=SGD(correct=(Proximal(mu=0.01),)),
     scenario=Scenario(
         "Most clients are stragglers. FedAvg drops their updates, while FedProx uses their partial work: this, not "
         "the proximal term, raises the accuracy.",
@@ -34,11 +28,8 @@ enter(
 )
 
 enter(
-    "scaffold", "FedAvg with control variates against client drift. Doubles upload and download.",
-    "Karimireddy et al., SCAFFOLD: Stochastic Controlled Averaging for Federated Learning, ICML 2020",
+    **named(Scaffold),
     label="SCAFFOLD", differences="None known; control variates are updated by option II.",
-    local=SGD(correct=(ControlVariate(),)),
-    aggregate=Mean(weights="uniform"),
     scenario=client_drift(
         "Each client holds one digit, and few participate per round. SCAFFOLD corrects the drift and reaches a "
         "higher accuracy than FedAvg, for more communication.",
@@ -46,11 +37,8 @@ enter(
 )
 
 enter(
-    "feddyn", "Adds a dynamic regulariser so that local and global optima agree, at no extra communication.",
-    "Acar et al., Federated Learning Based on Dynamic Regularization, ICLR 2021 (arXiv 2111.04263)",
+    **named(FedDyn),
     label="FedDyn", differences="Clients take SGD steps instead of minimising their objective exactly.",
-    local=SGD(correct=(DynamicRegulariser(alpha=0.1),)),
-    aggregate=Mean(weights="uniform"),
     scenario=client_drift(
         "Each client holds one digit, and few participate per round. FedDyn reaches a higher accuracy than FedAvg "
         "with the same communication.",
@@ -58,21 +46,16 @@ enter(
 )
 
 enter(
-    "fednova", "Normalises updates by their number of local steps, so that clients with more steps do not dominate.",
-    "Wang et al., Tackling the Objective Inconsistency Problem in Heterogeneous Federated Optimization, NeurIPS 2020 "
-    "(arXiv 2007.07481)",
+    **named(FedNova),
     label="FedNova", differences="None known for plain SGD. With a proximal term, earlier steps are not discounted.",
-    local=SGD(correct=(NormaliseSteps(),)),
     scenario=unequal_clients(
         "Large clients take many more local steps and dominate FedAvg. FedNova normalises the updates and reaches a "
         "higher accuracy.", changes={"local.lr": 0.03}),
 )
 
 enter(
-    "moon", "Adds a contrastive loss that keeps local representations close to the global model's.",
-    "Li et al., Model-Contrastive Federated Learning, CVPR 2021 (arXiv 2103.16257)",
+    **named(Moon),
     label="MOON", differences="There is no projection head: the representation is the input of the last layer.",
-    local=SGD(correct=(Contrastive(mu=1.0, temperature=0.5),)),
 )
 
 # With one scale for all pixels it is no faster than a mean.

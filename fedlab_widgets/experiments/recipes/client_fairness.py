@@ -7,11 +7,11 @@ not for epochs. notebooks/docs/methods.md has the figures.
 from ...parts.aggregate.fed_mgda import FedMGDA
 from ...parts.fairness.afl import AFL
 from ...parts.fairness.prop_fair import PropFair
-from ...parts.fairness.qffl import QFFL
 from ...parts.fairness.term import TERM
 from ...parts.local.sgd import SGD
 from ...parts.partition.dirichlet import Dirichlet
-from .book import group
+from ..methods.named import QFedAvg
+from .book import group, named
 
 enter = group("fairness among clients", "when the global model performs poorly for some clients")
 
@@ -19,10 +19,9 @@ COMMON = {"partition": Dirichlet(clients=10, alpha=0.5, min_rows=500), "local": 
           "rounds": 60}
 
 enter(
-    "q-fedavg", "Weights clients by their loss to the power q, between the mean and the worst client.",
-    "Li et al., Fair Resource Allocation in Federated Learning, ICLR 2020 (arXiv 1905.10497)",
+    **named(QFedAvg),
     label="q-FedAvg", differences="None known; the Lipschitz estimate is 1 / learning rate, as in the released code.",
-    fairness=(QFFL(q=1.0),), **COMMON,
+    **COMMON,
 )
 
 enter(

@@ -6,9 +6,7 @@ for some steps, not for epochs.
 
 from ...parts.evaluate.accuracy import Accuracy
 from ...parts.evaluate.gaps import Gaps
-from ...parts.fairness.fair_batch import FairBatch
 from ...parts.fairness.fair_thresholds import FairThresholds
-from ...parts.fairness.fair_weights import FairWeights
 from ...parts.fairness.parity_penalty import ParityPenalty
 from ...parts.fairness.reweigh import Reweigh
 from ...parts.fairness.steer import Steer
@@ -24,7 +22,8 @@ from ...parts.schedule.election import Election
 from ...parts.task.benchmarks.synthetic import TwoGaussians
 from ...parts.task.benchmarks.unequal_groups import UnequalGroups
 from ..experiment import Evaluation
-from .book import group
+from ..methods.named import FairFed, FedFB
+from .book import group, named
 
 enter = group("remedies against disparity", "to reduce disparity between sensitive groups")
 
@@ -47,11 +46,10 @@ enter(
 )
 
 enter(
-    "fairfed", "Weights clients by how close their fairness gap is to the global one, with local reweighing.",
-    "Ezzeldin et al., FairFed: Enabling Group Fairness in Federated Learning, AAAI 2023",
+    **named(FairFed),
     label="FairFed",
     differences="None known, with reweighing as the local debiasing. Implemented from memory of the paper.",
-    fairness=(FairWeights(), Reweigh(scope="local")), **COMMON,
+    **COMMON,
 )
 
 enter(
@@ -64,11 +62,10 @@ enter(
 )
 
 enter(
-    "fedfb", "Adapts the sample weights of each group and label in every round to reach demographic parity.",
-    "Zeng et al., Improving Fairness via Federated Learning, 2021 (arXiv 2110.15545)",
+    **named(FedFB),
     label="FedFB",
     differences="A group's weights add up to twice its own share, where the released code uses the first group's.",
-    fairness=(FairBatch(),), **COMMON,
+    **COMMON,
 )
 
 enter(

@@ -1,7 +1,6 @@
 """Compressed updates: quantised, thinned, of low rank; and a compressed model."""
 
 from ...core.spec.scenario import Scenario
-from ...parts.aggregate.mean import Mean
 from ...parts.encode.drive import Drive
 from ...parts.encode.low_rank import LowRank
 from ...parts.encode.quantise import Quantise
@@ -11,7 +10,8 @@ from ...parts.local.sgd import SGD
 from ...parts.net.shared_weights import SharedWeights
 from ...parts.schedule.lockstep import Lockstep
 from ...parts.schedule.samplers import Fixed
-from .book import SAME, group
+from ..methods.named import FedPAQ
+from .book import SAME, group, named
 
 enter = group("fewer bytes", "when communication is slow or expensive")
 
@@ -26,14 +26,10 @@ enter(
 )
 
 enter(
-    "fedpaq", "Partial participation, several local steps and quantised updates.",
-    "Reisizadeh et al., FedPAQ: A Communication-Efficient Federated Learning Method with Periodic Averaging and "
-    "Quantization, AISTATS 2020 (arXiv 1909.13014)",
+    **named(FedPAQ),
     label="FedPAQ", differences=SAME,
     schedule=Lockstep(sampler=Fixed(m=5)),
     local=SGD(steps=10),
-    encode=Quantise(levels=5),
-    aggregate=Mean(weights="uniform"),
 )
 
 enter(

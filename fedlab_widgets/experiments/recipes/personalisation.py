@@ -9,16 +9,10 @@ from ...core.spec.scenario import Scenario
 from ...parts.aggregate.collaborators import Collaborators
 from ...parts.aggregate.functional_similarity import FunctionalSimilarity
 from ...parts.aggregate.mean import Mean
-from ...parts.clustering.branches import Branches
-from ...parts.clustering.by_branch import ByBranch
-from ...parts.clustering.least_loss import LeastLoss
-from ...parts.clustering.one_branch import OneBranch
 from ...parts.correct.critical import Critical
 from ...parts.correct.l1_penalty import L1Penalty
-from ...parts.distribute.keep_layers import KeepLayers
 from ...parts.distribute.own_models import OwnModels
 from ...parts.distribute.own_models_keep_layers import OwnModelsKeepLayers
-from ...parts.local.head_then_body import HeadThenBody
 from ...parts.local.sgd import SGD
 from ...parts.net.adapter_pool import AdapterPool
 from ...parts.net.cnn import CNN
@@ -33,13 +27,12 @@ from ...parts.partition.natural import Natural
 from ...parts.partition.permuted_labels import PermutedLabels
 from ...parts.partition.rotated import Rotated
 from ...parts.personalise.fine_tune import FineTune
-from ...parts.personalise.mixture import Mixture
-from ...parts.personalise.own_model import OwnModel
 from ...parts.shared_scenarios import DIGITS
 from ...parts.task.benchmarks.counties import Counties
 from ...parts.task.benchmarks.opposed_communities import OpposedCommunities
 from ...parts.task.benchmarks.shipped import Digits, Mnist
-from .book import SAME, group
+from ..methods.named import APFL, IFCA, Ditto, FedBN, FedPer, FedRep
+from .book import SAME, group, named
 
 enter: Callable[..., Any] = group("models of their own", "when one global model cannot fit all clients")
 
@@ -48,37 +41,29 @@ COMMON: dict[str, Any] = {
     "local": SGD(lr=0.1, epochs=2, batch=16), "aggregate": Mean(weights="samples")}
 
 enter(
-    "fedper", "The last layer stays local, and the other layers are trained together.",
-    "Arivazhagan et al., Federated Learning with Personalization Layers, 2019 (arXiv 1912.00818)",
+    **named(FedPer),
     label="FedPer", differences=SAME,
-    distribute=KeepLayers(layers=("@head",)), **COMMON,
+    **COMMON,
 )
 
 enter(
-    "fedrep", "Trains the local head first, then the shared representation with the head frozen.",
-    "Collins et al., Exploiting Shared Representations for Personalized Federated Learning, ICML 2021 (arXiv "
-    "2102.07078)",
+    **named(FedRep),
     label="FedRep", differences="The representation is trained for an epoch instead of one gradient step.",
-    distribute=KeepLayers(layers=("@head",)),
-    **COMMON | {"local": HeadThenBody(lr=0.1, head_epochs=1, epochs=1, batch=16)},
+    **COMMON | {"local": SGD(lr=0.1, epochs=1, batch=16)},
 )
 
 # GroupNorm for the paper's BatchNorm: what stays at home here scales and shifts each channel; running statistics, which
 # no net here has, cannot. Layers 1 and 5 are the norms.
 enter(
-    "fedbn", "BatchNorm layers and their statistics stay local, against feature skew.",
-    "Li et al., FedBN: Federated Learning on Non-IID Features via Local Batch Normalization, ICLR 2021 (arXiv "
-    "2102.07623)",
+    **named(FedBN),
     label="FedBN", differences=SAME,
-    distribute=KeepLayers(layers=("@norm",)),
     **COMMON | {"net": CNN(hidden=32, batch_norm=True), "partition": Rotated(turns=4, of=IID(clients=8))},
 )
 
 enter(
-    "ditto", "Each client also trains a personalised model that is regularised towards the global one.",
-    "Li et al., Ditto: Fair and Robust Federated Learning Through Personalization, ICML 2021 (arXiv 2012.04221)",
+    **named(Ditto),
     label="Ditto", differences=SAME,
-    personalise=OwnModel(mu=0.1), **COMMON,
+    **COMMON,
     scenario=Scenario(
         "Two groups of clients label the same digits differently, so no global model suits both. Compare the accuracy "
         "on the clients' own data.",
@@ -87,12 +72,11 @@ enter(
 )
 
 enter(
-    "apfl", "Each client uses a mixture of its personalised model and the global model.",
-    "Deng et al., Adaptive Personalized Federated Learning, 2020 (arXiv 2003.13461)",
+    **named(APFL),
     label="APFL",
     differences=("The mixing weight is fixed, and the personal model is trained after the global one instead of in "
                  "turn."),
-    personalise=Mixture(alpha=0.5), **COMMON,
+    **COMMON,
 )
 
 enter(
@@ -105,13 +89,10 @@ enter(
 
 # Digits turned by quarter turns, and as many models as there are turns.
 enter(
-    "ifca", "Clustered federated learning: each client trains the cluster model with the lowest loss on its data.",
-    "Ghosh et al., An Efficient Framework for Clustered Federated Learning, NeurIPS 2020 (arXiv "
-    "2006.04088)",
+    **named(IFCA),
     label="IFCA", differences="Model averaging only; a client that is not sampled keeps its last cluster.",
-    task=Digits(), partition=Rotated(turns=4, of=IID(clients=20)), net=Branches(of=MLP(hidden=(64,)), k=4),
-    distribute=KeepLayers(layers=("choice",)), local=LeastLoss(lr=0.1, epochs=2, batch=16),
-    encode=OneBranch(branches=4), aggregate=ByBranch(),
+    task=Digits(), partition=Rotated(turns=4, of=IID(clients=20)), net=MLP(hidden=(64,)),
+    local=SGD(lr=0.1, epochs=2, batch=16),
 )
 
 # Graphs of two kinds, in which features mean different labels. Each client's masks stay at home; as strong as in the

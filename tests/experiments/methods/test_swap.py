@@ -2,6 +2,7 @@
 
 import itertools
 import pickle
+import re
 
 import pytest
 import torch
@@ -56,7 +57,7 @@ def test_a_named_method_is_its_recipes(cls):
     method = fl.recipe(cls.recipe).method
     assert method == cls() and type(method) is cls is getattr(fl, cls.__name__) and cls.__name__ in dir(fl)
     assert cls().label == BOOK[cls.recipe].label and pickle.loads(pickle.dumps(method)) == method
-    assert cls is fl.LocalOnly or BOOK[cls.recipe].paper in " ".join(cls.__doc__.split())
+    assert cls is fl.LocalOnly or re.search(r"Source: .*\d{4}", cls.__doc__, re.S)
 
 
 @pytest.mark.parametrize("cls", NAMED)
