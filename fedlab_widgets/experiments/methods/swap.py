@@ -38,9 +38,9 @@ class Swap(NamedTuple):
 def separate(e: Experiment) -> tuple[dict[str, Any], Experiment]:
     """The parts of an experiment's method by slot, and its setting: the same experiment with FedAvg, not validated."""
     parts = {slot: without_setting(getattr(e, slot), _default(e, slot)) for slot in SHARED_SLOTS}
-    plain = {slot: setting_of(getattr(e, slot), _default(e, slot)) for slot in SHARED_SLOTS}
+    plain: dict[str, Any] = {slot: setting_of(getattr(e, slot), _default(e, slot)) for slot in SHARED_SLOTS}
     if correct := plain["local"].corrections:
-        parts["correct"], plain["local"] = correct, plain["local"].model_copy(update={"correct": ()})  # type: ignore
+        parts["correct"], plain["local"] = correct, plain["local"].model_copy(update={"correct": ()})
     for slot in METHOD_SLOTS:
         plain[slot] = _kept(e, slot)
         if getattr(e, slot) != plain[slot]:
