@@ -21,7 +21,7 @@ from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
 from fedlab_widgets.parts.bandits import lin_ucb
-from fedlab_widgets.parts.local import bag_sgd, private_sgd
+from fedlab_widgets.parts.local import bag_sgd, poisson_batches
 from fedlab_widgets.parts.privatise.discrete_gaussian import displaces
 
 CLIENTS, TARGET, CLIP, ROUNDS = 8, 0, 0.01, 3
@@ -138,14 +138,14 @@ def local(plan, seen):
 
 
 def dp_sgd(plan, seen):
-    clipped_sum = private_sgd.clipped_sum
+    clipped_sum = poisson_batches.clipped_sum
 
     def summed(world, w, x, y, there, clip):
         total, losses = clipped_sum(world, w, x, y, there, clip)
         seen.append(total.double() / (2 * clip))   # a replacement is a removal and an addition
         return torch.zeros_like(total), losses
 
-    return patch.object(private_sgd, "clipped_sum", summed)
+    return patch.object(poisson_batches, "clipped_sum", summed)
 
 
 def bags(plan, seen):
