@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -112,11 +112,10 @@ class FlowerStrategy(FlowerObject, Aggregate):
         for text in _ignored(self.title, session.strategy, calls.requests, ctx.world):
             _warn_once(ctx, session, text)
         ctx.scratch["calls"] = calls
-        chosen = torch.isin(cohort.ids, torch.tensor(list(calls.chosen), dtype=torch.int64))
-        if not chosen.any():
+        chosen = cohort.narrowed(torch.tensor(list(calls.chosen), dtype=torch.int64))
+        if not len(chosen):
             self._keep(ctx, session)
-        asked = None if cohort.asked is None else cohort.asked[~torch.isin(cohort.asked, cohort.ids[~chosen])]
-        return replace(cohort[chosen], invited=cohort.invited - int((~chosen).sum()), asked=asked)
+        return chosen
 
     def _aggregate(self, total: list[Tensor] | None, ctx: RoundContext) -> list[Tensor] | None:
         if total is None:
