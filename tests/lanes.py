@@ -98,14 +98,20 @@ def pytest_collection_modifyitems(config, items):
     items[:] = sorted(filter(runs, items), key=lambda item: place_of(item.path, LONGEST))
 
 
-@pytest.hookimpl(trylast=True)   # after the workers have ended: only then does the system count their time
+@pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_sessionfinish(session):
+    result = yield   # the workers end, so that the system counts their time, and pytest prints its summary
+    report_cpu_time(session)
+    return result
+
+
+def report_cpu_time(session):
     config = session.config
     reporter = config.pluginmanager.get_plugin("terminalreporter")
     if lane_of(config) != "first" or hasattr(config, "workerinput") or os.name == "nt" or not reporter:
         return   # Windows does not count the time of child processes
     seconds = sum(os.times()[:4])
-    reporter.write_line(f"\nThe first lane took {seconds:.0f} CPU seconds; its budget is {CPU_BUDGET}.")
+    reporter.write_line(f"The first lane took {seconds:.0f} CPU seconds; its budget is {CPU_BUDGET}.")
     if seconds > CPU_BUDGET:
         reporter.write_sep("!", "OVER BUDGET: see `pytest --durations 30`, and mark tests `long`", red=True, bold=True)
     if seconds > CPU_LIMIT and os.environ.get("FEDLAB_ENFORCE_CPU_LIMIT"):

@@ -56,5 +56,5 @@ def test_only_the_enforced_limit_fails_a_run(monkeypatch, seconds, enforced, sta
     session.config.pluginmanager = SimpleNamespace(get_plugin=lambda name: reporter)
     monkeypatch.setattr(lanes, "os", SimpleNamespace(name="posix", times=lambda: (0, 0, seconds, 0, 0),
                                                      environ={"FEDLAB_ENFORCE_CPU_LIMIT": enforced}))
-    lanes.pytest_sessionfinish(session)
+    lanes.report_cpu_time(session)
     assert warnings and session.exitstatus == status

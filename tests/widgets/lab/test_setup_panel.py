@@ -166,6 +166,7 @@ def test_what_a_choice_also_changed_can_be_undone(screen):
     assert "Aggregator → Mean" in s.notice["text"] and s.press("Undo") == before
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("local", [fl.SGD(clip=1.0), fl.Adam(), fl.PrivateSGD()])
 def test_a_method_that_cannot_keep_the_optimiser_waits_with_a_way_out(screen, local):
     s = screen(setting := fl.Experiment(task=fl.Digits(), partition=fl.IID(), local=local))
@@ -191,6 +192,7 @@ def test_a_gpu_is_the_default_and_is_not_used_before_a_run(screen, monkeypatch):
     assert s.lab.bar.where["device"] == "cuda:1"
 
 
+@pytest.mark.long
 def test_choices_that_need_more_input_open_all_settings(screen):
     for key, value in (("task", "your file"), ("device", "cluster")):
         s = screen(DIGITS)

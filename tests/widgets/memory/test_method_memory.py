@@ -106,6 +106,7 @@ def test_a_matrix_leaves_each_with_itself_out_of_its_scale():
     assert sentence([(4, tied)]) == "After round 4: largest for 3 pairs (1); smallest for 6 pairs (0)."
 
 
+@pytest.mark.long
 def test_a_large_matrix_stays_small_on_the_wire():
     n = 64
     view = View("matrix", "Overlap", "", tuple(map(str, range(n))),

@@ -158,6 +158,7 @@ def test_a_folder_that_is_not_there_yet(tmp_path, six_rounds):
     assert page.column("name") == ["quick"]
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("message", [None, [], "x", {}, {"op": "drop"}, {"op": "sort", "by": "name"}, {"op": "tick"}])
 def test_other_messages_do_nothing(folder, message):
     page = Page(folder)

@@ -98,6 +98,7 @@ def test_a_chosen_cell_tells_its_runs_and_its_code_opens_one(panel):
     assert run.experiment.attack.name == "sign_flip" and run.experiment.aggregate.name == "mean"
 
 
+@pytest.mark.long
 def test_every_metric_can_be_shown_in_every_plot(panel):
     before, offered = panel.table.html, dict(panel.metric.options)
     assert {"Test loss", "Worst client accuracy", "Communication (MB)"} <= offered.keys()
@@ -120,6 +121,7 @@ def test_the_picture_needs_no_kernel(panel):
     assert panel.table.html in panel.picture() and panel.plot.value in panel.picture()
 
 
+@pytest.mark.long
 def test_the_same_folder_again_shows_what_is_there_and_trains_nothing(panel):
     made = {p: p.stat().st_mtime_ns for p in panel.grid.path.rglob("*")}
     again = SweepPanel(BASE, CHANGES, seeds=2, out=panel.grid.path)
@@ -159,6 +161,7 @@ def test_stop_keeps_what_is_done_and_go_on_ends_in_the_same_bits(tmp_path):
         "accuracy"].iloc[-1]
 
 
+@pytest.mark.long
 def test_a_second_panel_of_the_folder_stops_the_first_and_waits_for_it(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     slow = BASE.changed(rounds=500)
@@ -186,6 +189,7 @@ def test_at_most_ten_messages_a_second(tmp_path):
     assert sent and max(last) <= 10 and TICK >= 0.4
 
 
+@pytest.mark.long
 def test_a_failed_run_is_told_in_words_and_the_others_go_on(tmp_path):
     # A step of 100 with a decay of 10 makes weights 999 times as long: beyond float32 after 13 steps.
     made = SweepPanel(BASE.changed(**{"local.weight_decay": 10.0}), {"local.lr": [0.1, 100.0],
@@ -200,6 +204,7 @@ def test_a_failed_run_is_told_in_words_and_the_others_go_on(tmp_path):
     assert "Traceback" not in made.told.value
 
 
+@pytest.mark.long
 def test_a_part_that_raises_fails_its_own_runs_only(tmp_path):
     @fl.part
     class Breaks(fl.Aggregate):
@@ -228,6 +233,7 @@ def test_what_stops_the_sweep_is_said(tmp_path):
     assert "contains a different experiment" in made.status.value and "Traceback" not in made.status.value
 
 
+@pytest.mark.long
 def test_a_backdoor_brings_its_reading(tmp_path):
     made = SweepPanel(BASE, {"attack": {"none": None, "door": fl.Backdoor(target=7, liars=(0,))},
                              "aggregate": [fl.Mean()]}, seeds=1, out=tmp_path / "door")
