@@ -4,6 +4,8 @@ from ...core.layout import HEAD, NORM
 from ...core.net_kinds import with_kinds
 from ...core.spec.part import part
 from ...core.text import listed
+from ..encode.update import Update
+from ..no_effect import no_effect
 from .base import Distribute
 
 
@@ -35,6 +37,11 @@ class KeepLayers(Distribute):
         if not kept.width:   # only buffers stay local
             return state.model.expand(len(ids), -1)
         return with_kinds(world.net, kept.put(state.own.gather(ids), into=state.model), ids)
+
+    def remarks(self, plan):
+        if not plan.space.width and (codec := plan.experiment.encode) != Update():
+            yield no_effect(codec, "when all layers stay local: a codec applies only to the update",
+                            "set encode to 'update'", {"encode": Update()})
 
     def phrase(self):
         if self.layers == ("*",):
