@@ -39,7 +39,8 @@ if TYPE_CHECKING:
 # stages of every part run; per-client results must be delivered; hidden features see into a wrapping Sequential.
 # 2: on a GPU, noise and the dropout masks of stacked clients come from the device's generator.
 # 3: in simulated time, clients train while an overlapped update is in transit.
-REVISION = 3
+# 4: the personalised models of Ditto and APFL keep their optimiser's state if the setting does.
+REVISION = 4
 TRIAL_BATCH = 4
 
 

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from abc import abstractmethod
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+import torch
 from torch import Tensor
 
 from ...core.spec.problem import Problem
+from ...core.spec.sharing import in_setting
 from ...core.stages import Order, Point, Stage
 from ...core.types import Cohort, Memory, Payload, Table
 from ...core.world import World
@@ -63,7 +66,8 @@ class KeepsModel(Personalise):
     """Base class of methods that store a personalised model per client.
 
     The state is "model" [N, P] and "seen" [N, 1], which is 0 for clients that have never participated. `learn`
-    returns its new entries after local training.
+    returns its new entries after local training. If the optimiser keeps momentum or moments between rounds, the
+    personalised model has its own, under "optimiser".
     """
 
     def problems_with_data(self, plan: Plan) -> Iterator[str]:
@@ -74,7 +78,19 @@ class KeepsModel(Personalise):
         return Memory({"model": Table(world.clients, model), "seen": Table(world.clients, model.new_zeros(1))})
 
     def stages(self, e: Any) -> Iterator[Stage]:
-        yield learning_stage(self)
+        yield replace(learning_stage(self), init=_optimiser_state)
+
+    def _learned(self, model: Tensor, mine: Memory, trained: dict[str, Tensor]) -> dict[str, Tensor]:
+        """What `learn` returns, for the new models [C, P] and the state that their training has returned."""
+        kept = {f"optimiser.{name}": trained[name] for name in mine.under("optimiser").own}
+        return {"model": model, "seen": torch.ones_like(mine.own["seen"])} | kept
+
+
+def _optimiser_state(plan: Plan) -> Memory:
+    optimiser = plan.experiment.local.optimiser_in_force
+    if plan.world.revision < 4 or not in_setting(optimiser):
+        return Memory()
+    return optimiser.with_settings(correct=()).init(plan.world).prefixed("optimiser")
 
 
 def learning_stage(part: Personalise) -> Stage:

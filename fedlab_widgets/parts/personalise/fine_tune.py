@@ -11,8 +11,8 @@ class FineTune(Personalise):
     """Fine-tune the global model on each client's own samples before it is evaluated.
 
     At every evaluation, each evaluation client trains the global model [P] for `epochs` epochs with the experiment's
-    local optimiser, without corrections and at `scale` times its initial learning rate. Nothing is stored, and
-    federated training is unaffected.
+    local optimiser, without corrections or stragglers and at `scale` times its initial learning rate. Nothing is
+    stored, and federated training is unaffected.
 
     Raises BadInput if the local training has no epochs or learning rate, if layers stay local, or with a fairness
     method that needs a message from the server.
@@ -43,7 +43,7 @@ class FineTune(Personalise):
     def models(self, world, local, rows, cohort, mine, keys):
         # Not by the schedule of the rounds: after the last one its steps may be of no length.
         solver = local.with_settings(schedule="constant", correct=(), steps=None, lr=local.lr * self.scale,
-                                     epochs=self.epochs)
+                                     epochs=self.epochs, stragglers=0.0)
         return solver.chunk_trainer(world, rows.expand(len(cohort), -1), cohort, solver.init(world).of(cohort.ids),
                                     keys, None, never).end
 

@@ -12,8 +12,9 @@ class Mixture(KeepsModel):
 
     A client uses `alpha v + (1 - alpha) global` [P], or the global model if it has never participated. After local
     training has reached the weights `end`, the mixture `m = alpha v + (1 - alpha) end` is trained with alpha² times the
-    learning rate, and `v = (m - (1 - alpha) end) / alpha`. This equals gradient steps on v. The optimiser's state is
-    reset every round. It doubles the training time and stores P values per client.
+    learning rate, and `v = (m - (1 - alpha) end) / alpha`. With SGD this equals gradient steps on v; Adam, which
+    normalises its steps, moves v at alpha times the learning rate. It doubles the training time and stores P values per
+    client, and m's own momentum or moments if those are kept.
 
     Raises BadInput if alpha is outside [0.01, 1], the local training has no learning rate, or layers stay local.
 
@@ -36,8 +37,8 @@ class Mixture(KeepsModel):
         rest = (1 - self.alpha) * end
         solver = local.with_settings(lr=local.lr * self.alpha**2, correct=())
         done = solver.chunk_trainer(world, self.alpha * mine.own["model"] + rest, cohort,
-                                    solver.init(world).of(cohort.ids), keys, None, stop)
-        return {"model": (done.end - rest) / self.alpha, "seen": torch.ones_like(mine.own["seen"])}
+                                    solver.init(world).of(cohort.ids) | mine.under("optimiser"), keys, None, stop)
+        return self._learned((done.end - rest) / self.alpha, mine, done.own)
 
     def models(self, world, local, rows, cohort, mine, keys):
         mixed = self.alpha * mine.own["model"] + (1 - self.alpha) * rows

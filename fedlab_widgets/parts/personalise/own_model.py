@@ -26,7 +26,7 @@ class OwnModel(KeepsModel):
     Each client trains its model v [P] with the round's local optimiser and separately drawn batches, adding `mu (v -
     start)` to every gradient, where start is the model that it received. mu = 0 is local training only. A client that
     has never participated uses the global model. Malicious clients train their personalised model on clean data. It
-    doubles the training time and stores P values per client.
+    doubles the training time and stores P values per client, and v's own momentum or moments if those are kept.
 
     Raises BadInput if mu is outside [0, 100], the local training accepts no corrections, or layers stay local.
 
@@ -47,8 +47,8 @@ class OwnModel(KeepsModel):
     def learn(self, world, local, start, end, cohort, mine, keys, stop):
         solver = local.model_copy(update={"correct": (Anchored(mu=self.mu),)})
         anchor = Memory({"0.anchor": start.expand(len(cohort), -1)})
-        done = solver.train(world, mine.own["model"], cohort, anchor, keys, None, stop)
-        return {"model": done.end, "seen": torch.ones_like(mine.own["seen"])}
+        done = solver.train(world, mine.own["model"], cohort, anchor | mine.under("optimiser"), keys, None, stop)
+        return self._learned(done.end, mine, done.own)
 
     def models(self, world, local, rows, cohort, mine, keys):
         return torch.where(mine.own["seen"] > 0, mine.own["model"], rows)

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 
 import torch
@@ -23,12 +25,16 @@ from ...experiments.experiment import Experiment
 from ...parts.net.torch_module import TorchModule
 from ...parts.task.arrays import has_rows
 from ...parts.task.supervised import Supervised
+from ..store.placement import last_settings
 from ..store.run_folder import SNAPSHOT, RunFolder
 
 
 def restored(folder: RunFolder, e: Experiment, checkpoint: str = SNAPSHOT) -> tuple[Plan, State]:
     """A run's plan and its state in the file `checkpoint`, on the CPU. Call it, and use them, inside `cpu_only`."""
-    plan = prepare(e, cpu_world(e), stored=True)
+    world = cpu_world(e)
+    with suppress(BadInput):   # the revision decides which state there is, but a damaged event log need not matter
+        world = replace(world, revision=last_settings(folder.events()).get("revision", 0))
+    plan = prepare(e, world, stored=True)
     state = folder.snapshot(begin(plan), checkpoint)
     if state is None:
         raise BadInput(f"{folder.path} has no checkpoint yet; resume the run first")

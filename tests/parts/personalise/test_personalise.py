@@ -14,6 +14,7 @@ from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, models, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.net.base import Net
+from fedlab_widgets.runs import session
 from fedlab_widgets.runs.figures.client_gains import gain_table, gains
 
 BOTH = torch.tensor([0, 1])
@@ -76,12 +77,34 @@ def test_apfl_with_nothing_of_the_model_of_all_is_training_alone(line):
 
 
 def test_own_models_learn_by_a_training_that_remembers(line):
-    """The first step of AdamW is as long as its step size: 0.1 from 0, towards 0.2 and towards 2. Its moments begin
-    anew in the second round, so that the step is as long again."""
+    """The first step of AdamW is as long as its step size: 0.1 from 0, towards 0.2 and towards 2. With new moments the
+    second round's step is as long again. With kept ones, it is the second step of `torch.optim.Adam`."""
     adam = fl.AdamW(lr=0.1, steps=1, batch=None, weight_decay=0)
     plan = line(local=adam, personalise=fl.Mixture(alpha=1.0))
     assert used(plan, after(plan, 1)[0]) == pytest.approx([0.1, 0.1], abs=1e-6)
+    optimiser = torch.optim.Adam([v := torch.zeros(2, dtype=torch.float64)], 0.1)
+    for _ in range(2):
+        v.grad = torch.stack([(5 * v[0] - 1) / 2, v[1] - 2])
+        optimiser.step()
+    assert used(plan, after(plan, 2)[0]) == pytest.approx(v.tolist(), abs=1e-12)
+    plan = line(local=adam.with_settings(keep=False), personalise=fl.Mixture(alpha=1.0))
     assert used(plan, after(plan, 2)[0]) == pytest.approx([0.2, 0.2], abs=1e-6)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("part", [fl.OwnModel(), fl.Mixture()], ids=repr)
+def test_kept_moments_resume_and_earlier_runs_continue_without_them(some, tmp_path, monkeypatch, part):
+    def personal(run):
+        return nn.utils.parameters_to_vector(run.model(client=0).parameters())
+
+    e, ends = some(local=fl.AdamW(steps=2), personalise=part, schedule=fl.Lockstep(), rounds=3), []
+    for revision in (3, 4):
+        with monkeypatch.context() as patch:
+            patch.setattr(session, "world_on", lambda e, *_, at=revision: world_of(e, torch.device("cpu"), at))
+            whole, half = (fl.run(e.changed(rounds=n), out=tmp_path / f"{revision}{n}", progress=False) for n in (3, 2))
+        ends.append(personal(fl.open_run(half.path).resume(rounds=3, progress=False)))
+        assert torch.equal(ends[-1], personal(fl.open_run(whole.path)))
+    assert not torch.equal(*ends)
 
 
 def test_fine_tuning_by_hand(line):
