@@ -1,0 +1,215 @@
+"""Every named method, on every kind of setting, equals a plain PyTorch loop or is refused: none ignores a setting."""
+
+import random
+from dataclasses import replace
+from functools import cache
+
+import dp_accounting
+import pytest
+import torch
+from torch import nn
+
+import fedlab_widgets as fl
+from fedlab_widgets.engine import round as engine
+from fedlab_widgets.engine.build_world import world_of
+from fedlab_widgets.engine.plan import begin, prepare
+from fedlab_widgets.experiments.methods.named import NAMED
+
+from . import plain_loops
+from .plain_loops import CLASSES, HIDDEN, INPUTS, ROUNDS, Setting
+
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+
+TOLERANCE = 1e-9
+SIZES = (6, 10, 7, 11, 8)
+
+# No argument is at its default, and each is strong enough to matter in three rounds.
+METHODS = {
+    "FedAvg": {}, "FedProx": {"mu": 0.5}, "Scaffold": {}, "FedDyn": {"alpha": 0.3}, "FedNova": {},
+    "Moon": {"mu": 0.7, "temperature": 0.4}, "FedSAM": {"rho": 0.1},
+    "FedAvgM": {"lr": 0.8, "beta": 0.6, "nesterov": True},
+    "FedAdam": {"lr": 0.05, "beta1": 0.7, "beta2": 0.8, "tau": 0.01},
+    "FedYogi": {"lr": 0.05, "beta1": 0.7, "beta2": 0.8, "tau": 0.01},
+    "FedAdagrad": {"lr": 0.05, "beta1": 0.2, "tau": 0.01}, "FedExP": {"eps": 1e-5}, "LocalOnly": {},
+    "Ditto": {"mu": 0.5}, "APFL": {"alpha": 0.6}, "FedPer": {}, "FedRep": {"head_epochs": 2}, "FedBN": {},
+    "FedProto": {"mu": 0.7}, "IFCA": {"k": 2}, "QFedAvg": {"q": 2.0}, "FairFed": {"beta": 0.5}, "FedFB": {"step": 0.5},
+    "FedPAQ": {"levels": 7}, "FedBuff": {"size": 2, "staleness": 0.7}, "HeteroFL": {"widths": (1.0, 0.5, 0.3)},
+    "FjORD": {"widths": (1.0, 0.5, 0.3)}, "FedALA": {"eta": 20.0, "fraction": 0.3}, "FedBABU": {"tune_epochs": 2},
+    "FedDF": {"public_samples": 6, "server_steps": 2, "server_lr": 0.01, "server_batch": 4}, "FedLC": {"tau": 0.5},
+    "FedNTD": {"beta": 0.7, "tau": 2.0}, "FedRoD": {}, "LGFedAvg": {}, "PerFedAvg": {"alpha": 0.05},
+    "PFedMe": {"mu": 3.0, "inner_steps": 2, "inner_lr": 0.07}, "PowerOfChoice": {"candidates": 4, "selected": 2},
+    "SplitFed": {}, "FineTune": {"epochs": 2, "scale": 0.5}}
+OTHER_MODELS = {"BoostedTrees", "KMeans", "Vertical"}   # they train no network on a client's samples
+
+# The settings of a group exclude each other. Each group names the slot that a refusal must point to.
+GROUPS = [
+    ("local", {"momentum": {"momentum": 0.6}, "momentum and decay": {"momentum": 0.6, "weight_decay": 0.05},
+               "kept momentum": {"momentum": 0.6, "keep": True}, "stragglers": {"epochs": 2, "stragglers": 0.6},
+               "adam": {"optimiser": "adam", "lr": 0.03, "weight_decay": 0.05},
+               "adamw": {"optimiser": "adamw", "lr": 0.03, "weight_decay": 0.05, "keep": True},
+               "dp-sgd": {"optimiser": "dp-sgd", "clip": 0.8, "noise": 1.5}}),
+    ("local", {"clip": {"clip": 0.3}}),
+    ("local", {"steps": {"steps": 3}, "epochs": {"epochs": 2, "batch": 8}}),
+    ("local", {name: {"schedule": name} for name in ("cosine", "step", "linear", "exponential")}),
+    ("encode", {name: {"codec": name} for name in ("top-k", "float16", "secure")}),
+    ("schedule", {"sampling": {"sampled": 3}}),
+    ("net", {"user's model": {"users_model": True}})]
+SETTINGS = {name: values for _, group in GROUPS for name, values in group.items()}
+SLOTS = {name: slot for slot, group in GROUPS for name in group}
+COMBINED_ONLY = {"step", "linear", "exponential", "float16", "user's model"}   # to save time
+
+ADAM, DP, SCHEDULES = {"adam", "adamw"}, {"dp-sgd"}, {"cosine", "step", "linear", "exponential"}
+CODECS = {"top-k", "float16", "secure"}
+SIMPLE_SGD = {"kept momentum", "stragglers"} | ADAM | DP | SCHEDULES
+MOMENTUM_ONLY = SIMPLE_SGD | {"momentum and decay", "clip", "steps"}
+OWN_STEPS = MOMENTUM_ONLY | {"momentum"}
+REFUSED = {
+    "Scaffold": ADAM | {"kept momentum"}, "FedNova": ADAM | {"kept momentum"} | CODECS, "Moon": DP, "FedSAM": DP,
+    "FedExP": {"secure"}, "LocalOnly": {"secure"}, "FedRep": MOMENTUM_ONLY, "FedBN": DP, "FedProto": DP | {"secure"},
+    "IFCA": MOMENTUM_ONLY | CODECS, "QFedAvg": ADAM | DP | {"secure"}, "FairFed": DP, "FedFB": DP, "FedPAQ": CODECS,
+    "FedBuff": {"secure", "sampling"}, "HeteroFL": SIMPLE_SGD | CODECS, "FjORD": SIMPLE_SGD | CODECS, "FedALA": DP,
+    "FedDF": {"secure"}, "FedLC": DP, "FedRoD": OWN_STEPS, "PerFedAvg": OWN_STEPS, "PFedMe": OWN_STEPS,
+    "PowerOfChoice": DP, "SplitFed": OWN_STEPS}
+# These send no update that a codec could compress, and a warning says so.
+NO_EFFECT = {"LocalOnly": CODECS, "FedProto": CODECS}
+
+
+class UsersModel(nn.Module):
+    """The same perceptron, written so that no fast path applies."""
+
+    def __init__(self):
+        super().__init__()
+        self.body, self.head = nn.Linear(INPUTS, HIDDEN), nn.Linear(HIDDEN, CLASSES)
+
+    def forward(self, x):
+        return self.head(self.body(x if x.isfinite().all() else x.nan_to_num()).relu())
+
+
+@cache
+def task(classes):
+    """Non-IID clients that lack a class, but have three: with two, updates of equal size would be ties for top-k."""
+    y = torch.cat([*((i + torch.arange(n) % 5 % 3) for i, n in enumerate(SIZES)), torch.arange(6)]) % classes
+    x = torch.randn(len(y), INPUTS, generator=torch.Generator().manual_seed(0), dtype=torch.float64)
+    x, group, n = x + nn.functional.one_hot(y, INPUTS), torch.arange(len(y)) // 2 % 2, sum(SIZES)
+    client = torch.arange(len(SIZES)).repeat_interleave(torch.tensor(SIZES))
+    return fl.from_arrays(x[:n], y[:n], group[:n], client, favourable=1, validation=0, test=(x[n:], y[n:], group[n:]))
+
+
+@cache
+def net(name, users_model):
+    with torch.random.fork_rng(devices=()):
+        torch.manual_seed(0)
+        if name == "FedBN":
+            return nn.Sequential(nn.Linear(INPUTS, HIDDEN), nn.ReLU(), nn.BatchNorm1d(HIDDEN),
+                                 nn.Linear(HIDDEN, CLASSES))
+        if name == "FedFB":   # it needs two classes, so only a single logit avoids ties
+            return nn.Sequential(nn.Linear(INPUTS, HIDDEN), nn.ReLU(), nn.Linear(HIDDEN, 1))
+        return UsersModel() if users_model else fl.MLP(hidden=(HIDDEN,))
+
+
+def optimiser(s):
+    values = {"lr": s.lr, "batch": s.batch, "clip": s.clip} | ({"steps": s.steps} if s.steps else {"epochs": s.epochs})
+    if s.schedule != "constant":
+        values |= {"schedule": s.schedule} | {"step": {"lr_decay": 0.5, "lr_every": 2},
+                                              "exponential": {"lr_decay": 0.5}}.get(s.schedule, {"lr_end": 0.25})
+    if s.optimiser == "sgd":
+        return fl.SGD(momentum=s.momentum, keep_momentum=s.keep, weight_decay=s.weight_decay, stragglers=s.stragglers,
+                      **values)
+    if s.optimiser == "dp-sgd":
+        return fl.PrivateSGD(noise_multiplier=s.noise, **values)
+    return {"adam": fl.Adam, "adamw": fl.AdamW}[s.optimiser](weight_decay=s.weight_decay, keep=s.keep, **values)
+
+
+def experiment(name, s):
+    """The setting with FedAvg, and the changes that put a method on it."""
+    setting = fl.Experiment(
+        task=task(2 if name == "FedFB" else CLASSES), partition=fl.Natural(), net=net(name, s.users_model),
+        local=optimiser(s), rounds=ROUNDS, seed=s.seed, precision="float64",
+        schedule=fl.Lockstep(spread=0.8, **{"sampler": fl.Fixed(m=s.sampled)} if s.sampled else {}),
+        evaluate=fl.Evaluation(readings=(fl.Accuracy(),), every=ROUNDS),
+        **{"encode": fl.SecureSum()} if s.codec == "secure" else {})
+    codec = {"top-k": {"encode": fl.TopK(fraction=0.3)}, "float16": {"encode": fl.Float16()}}.get(s.codec, {})
+    return setting, {"method": getattr(fl, name)(**METHODS[name])} | codec
+
+
+def flat(model):
+    return torch.cat([t.detach().flatten() for t in (*model.parameters(), *model.buffers()) if t.is_floating_point()])
+
+
+def product(e):
+    """The plan, and the global model followed by each client's [1 + N, P]."""
+    plan = prepare(e, world_of(e, torch.device("cpu")))
+    played = engine.rounds(plan, begin(plan), fl.Stacked().settled(plan.world), lambda: False)
+    state = [state for _, state in played if state is not None][-1]
+    world, rows = plan.predictors(state, torch.arange(len(SIZES)))
+    models = [plan.world.module(state.model), *map(world.module, rows.expand(len(SIZES), -1))]
+    return plan, torch.stack([*map(flat, models)])
+
+
+def reference(name, s, world):
+    loop = getattr(plain_loops, name)(s, world, **METHODS[name]).run()
+    return loop, torch.stack([loop.global_model(), *map(loop.personal, range(len(SIZES)))])
+
+
+@cache
+def on_plain_sgd(name, loop=None):
+    setting, changes = experiment(name, Setting())
+    return reference(loop or name, Setting(), world_of(setting.changed(**changes), torch.device("cpu")))[1]
+
+
+@cache
+def epsilon(rate, noise, steps):
+    step = dp_accounting.PoissonSampledDpEvent(rate, dp_accounting.GaussianDpEvent(noise))
+    return dp_accounting.pld.PLDAccountant(value_discretization_interval=0.01).compose(step, steps).get_epsilon(1e-5)
+
+
+def cases():
+    """Each method on plain SGD, with each setting alone, and with two random combinations that it must accept."""
+    for name in METHODS:
+        rng, accepted = random.Random(name), SETTINGS.keys() - REFUSED.get(name, set())
+        found = [(), *((setting,) for setting in SETTINGS if setting not in COMBINED_ONLY & accepted)]
+        groups = [[setting for setting in group if setting in accepted] for _, group in GROUPS]
+        found += [(*(rng.choice(group) for group in groups[:-1] if group and rng.random() < 0.8), *model)
+                  for model in ((), groups[-1])]
+        quick = rng.choice(found)
+        for settings in dict.fromkeys(found):
+            yield pytest.param(name, settings, id=f"{name}: {', '.join(settings) or 'sgd'}",
+                               marks=() if settings == quick else pytest.mark.long)
+
+
+def test_every_named_method_has_a_plain_loop():
+    built_in = [cls for cls in fl.Method.__subclasses__() if cls.__module__.startswith(f"{fl.__name__}.")]
+    assert {cls.__name__ for cls in (*NAMED, *built_in)} - OTHER_MODELS == METHODS.keys() - {"FineTune"}
+
+
+@pytest.mark.cases("all")
+@pytest.mark.parametrize("name, settings", [*cases()])
+def test_a_method_equals_its_plain_loop_or_refuses_the_setting(name, settings, tmp_path):
+    s = Setting(seed=len(settings) // 2)
+    for each in settings:
+        s = replace(s, **SETTINGS[each])
+    setting, changes = experiment(name, s)
+    if refused := REFUSED.get(name, set()).intersection(settings):
+        problems, slots = setting.problems(**changes), {SLOTS[each] for each in refused}
+        assert problems and all(isinstance(problem, fl.Problem) for problem in problems)
+        assert all(slots & {path.partition(".")[0] for path in problem.paths} for problem in problems)
+        with pytest.raises(fl.BadInput):
+            product(setting.changed(**changes))
+        return
+
+    plan, found = product(setting.changed(**changes))
+    loop, expected = reference(name, s, plan.world)
+    torch.testing.assert_close(found, expected, rtol=0, atol=TOLERANCE)
+
+    if s.optimiser == "dp-sgd":
+        spent = max(epsilon(min(1, s.batch / loop.sizes[i]), s.noise, steps) for i, steps in loop.noisy_steps.items())
+        run = fl.run(plan.experiment, out=tmp_path / "run", progress=False)
+        assert run.history.epsilon.iloc[-1] == pytest.approx(spent, 0.01)
+
+    # The comparison can fail: the setting moves the result, and so does the method.
+    if len(settings) == 1:
+        moved = (expected - on_plain_sgd(name)).abs().max() > 100 * TOLERANCE
+        warned = any(isinstance(note, fl.Problem) and {"encode": fl.Update()} in note.changes for note in plan.notes)
+        assert warned == (not moved) == (settings[0] in NO_EFFECT.get(name, ()))
+    elif not settings and name not in ("FedAvg", "FedBN", "IFCA"):   # FedAvg's loop cannot train the latter's models
+        assert (expected - on_plain_sgd(name, "FedAvg")).abs().max() > 1e-4
