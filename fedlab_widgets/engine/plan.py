@@ -194,6 +194,7 @@ def prepare(experiment: Experiment, world: World, stored: bool = False) -> Plan:
         notes = tuple(e.privatise.notes(ledger, len(eligible), meant.width, expected))
     plan = replace(plan, world=world, expected=expected, notes=notes)
     found = collected([("net", partial(buffers.incompatibilities, plan)), ("local", partial(_batch_problems, plan)),
+                       ("local", partial(e.local.trial_problems, plan)),
                        *((path, partial(part.problems_with_data, plan)) for path, part in paths_in(e))])
     privacy = collected([("", partial(_privacy_problems, plan))], failing=bool(found))
     privacy += [problem for problem in found if isinstance(problem, PrivacyProblem)]

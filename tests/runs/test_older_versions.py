@@ -14,7 +14,7 @@ from safetensors.torch import load
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
-from fedlab_widgets.core.events import Evaluated, RoundEnded, Warned, from_json
+from fedlab_widgets.core.events import Evaluated, RoundEnded, Started, Warned, from_json
 from fedlab_widgets.core.spec.part import _CATALOGUE
 from fedlab_widgets.core.types import Memory
 from fedlab_widgets.core.version import __version__
@@ -230,6 +230,9 @@ def test_a_killed_run_of_a_later_release_resumes(scripts, unpacked, name):
     fl.open_run("killed").resume(progress=False)
     assert lines("killed").startswith(before)
     assert_like_the_undisturbed(Path("killed"))
+    # Fingerprints of users' classes include what the package sets on them, so a change to a base class can alter them.
+    first, *_, last = (e.settings for e in fl.open_run("killed").events if isinstance(e, Started))
+    assert last["code"] == first.get("code", {})
 
 
 @pytest.mark.filterwarnings("ignore")

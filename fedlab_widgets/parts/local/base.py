@@ -61,6 +61,10 @@ class Local(LegacyLocal):
         """The part whose settings decide the steps: this one, or the optimiser that an `fl.Method` trains with."""
         return self
 
+    def trial_problems(self, plan: Any) -> Iterator[str]:
+        """Yield a `Problem` for each that only a trial of the training shows."""
+        return iter(())
+
     def with_settings(self, **values: Any) -> Self:
         """Return a copy, not validated, with those of the values for which it has a setting."""
         return self.model_copy(update={name: value for name, value in values.items() if hasattr(self, name)})

@@ -376,7 +376,7 @@ class Method(Local):
             yield Problem(f"{who} reads each client's model, and with encode = {e.encode.name} the server sees only "
                           "their sum", "remove one of them", "encode local")
 
-    def problems_with_data(self, plan: Plan) -> Iterator[str]:
+    def trial_problems(self, plan: Plan) -> Iterator[str]:
         """Under DP-SGD, try a user's `train` for one small step, to find any other use of the samples."""
         if not (self._private and self._has("train") and is_custom_class(self)):
             return
