@@ -16,7 +16,6 @@ from ..core.spec.part import Part, catalogue
 from ..experiments.experiment import Experiment
 from ..experiments.supplied import is_supplied
 from ..parts.aggregate import Mean
-from ..parts.folders import class_names
 from .rules import Broken, contract, need
 from .toy import beside
 
@@ -64,7 +63,7 @@ def json(case):
     import fedlab_widgets as fl
 
     cls = type(case.part)
-    names = {name: getattr(fl, name) for name in (*class_names(), "recipe")} | vars(fl)
+    names = {name: getattr(fl, name) for name in fl.__all__ if name[0].isupper() or name == "recipe"} | vars(fl)
     if cls.__module__.split(".")[0] != fl.__name__:
         names[cls.__name__] = cls
     cls.model_json_schema()

@@ -458,7 +458,7 @@ def _between(e: Experiment):
         if implements(f, "penalty", "rows") and not all(
                 local.heeds_fairness for local in (e.local, e.local.optimiser_in_force)):
             yield Problem(f"fairness = {f.name} changes the clients' loss, which local = {e.local.name} does not "
-                          "support", "set local to 'sgd'", "fairness local")
+                          "support", "set local to 'sgd' or 'adam'", "fairness local")
         if e.privatise is not None and sends_statistics(f):
             yield Problem(f"fairness = {f.name} makes clients send statistics that privatise = {e.privatise.name} "
                           "does not protect, so its epsilon would not hold", "remove one of them", "fairness privatise")

@@ -40,7 +40,8 @@ def test_a_module_that_left_core_is_still_its_attribute():
     ("Aggregate", "7a33acb4f0df"), ("Correct", "50ee7f972756"), ("SGD", "f1010767dc88"), ("TopK", "e6bd94192c5d"),
     ("Network", "ed27b451b732"), ("Personalise", "d9f0e0cb1d53"), ("Poisson", "2874feb4e6f8"), ("Task", "3e71e0a58eb0"),
     ("Distribute", "e4741f79bfe5"), ("Privatise", "58901c52e1c1"), ("Schedule", "eb79dd2ca457"),
-    ("Server", "7a62465bd2c0"), ("Attack", "62ee675b28e8"), ("Fairness", "663f68d8b97a"), ("Net", "9a6d583ac2c9")])
+    ("Server", "7a62465bd2c0"), ("Attack", "62ee675b28e8"), ("Fairness", "663f68d8b97a"), ("Net", "9a6d583ac2c9"),
+    ("Adam", "38be31e8"), ("AdamW", "4ee1650b"), ("PrivateSGD", "f0660a36")])
 def test_a_users_subclass_keeps_its_fingerprint(base, in_0_5):
     """Otherwise a stored sweep would take it for edited, and train again."""
     pytest.importorskip("pydantic", minversion="2.14")   # with which these were recorded

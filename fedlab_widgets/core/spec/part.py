@@ -342,6 +342,16 @@ def part(cls: _Decorated) -> _Decorated:
     return cls
 
 
+def inserted(cls: _Decorated) -> _Decorated:
+    """Mark a base class that was put between released ones, so that users' subclasses keep their fingerprints.
+
+    Those include a hook's earlier and current names, which `Part` sets on alternate generations of classes.
+    """
+    for name in {*EARLIER_NAMES, *EARLIER_NAMES.values()} & vars(cls).keys():
+        delattr(cls, name)
+    return cls
+
+
 def snake_case(class_name: str) -> str:
     return re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "_", class_name).lower()
 

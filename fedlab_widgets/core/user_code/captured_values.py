@@ -4,7 +4,6 @@ a log which grows during training does not hide an edit of the setting beside it
 from __future__ import annotations
 
 import copyreg
-import marshal
 import sys
 import weakref
 from collections.abc import Collection, Iterator, Mapping
@@ -134,7 +133,7 @@ class _Reader(_Hasher):
             self._sampled = True
             yield value.shape, value.reshape(-1)[::997 * step]
         elif isinstance(value, (list, tuple)) and {*map(type, value)} <= {int, float, str, bool}:
-            yield marshal.dumps([*value], 2)   # quick, and this version does not depend on which objects are shared
+            yield repr([*value])   # far quicker than item by item
         elif isinstance(value, (set, frozenset)):
             yield from sorted(value, key=repr)
         elif pd and isinstance(value, (pd.DataFrame, pd.Series)):   # pandas rearranges its blocks when it likes

@@ -317,6 +317,8 @@ class FedPAQ(Algorithm):
 class FedBuff(Algorithm):
     """Asynchronous training that aggregates a buffer of updates and discounts stale ones.
 
+    Client speeds belong to the setting, so set them, as in `schedule=fl.Lockstep(spread=0.8)`.
+
     Source: Nguyen et al., Federated Learning with Buffered Asynchronous Aggregation, AISTATS 2022 (arXiv 2106.06639).
     """
 

@@ -8,6 +8,7 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
+from ...core.spec.part import inserted
 from ...core.text import listed
 from ...core.types import Cohort, Memory, Stop, Table, Tamper
 from ...core.world import World
@@ -18,6 +19,7 @@ from .optimiser import Optimiser
 from .step_loop import clipped
 
 
+@inserted
 class Adam(Optimiser):
     """Base class of local training with Adam or AdamW. Subclasses decide what is stored and what is sent."""
 

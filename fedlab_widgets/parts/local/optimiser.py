@@ -10,6 +10,7 @@ import torch
 from torch import Tensor, nn
 
 from ...core.errors import BadInput
+from ...core.spec.part import inserted
 from ...core.types import Cohort, Memory, Trained
 from ...core.user_code.user_objects import user_defines
 from ...core.world import World
@@ -22,6 +23,7 @@ from .step_loop import Batch
 Loss = Callable[[Any, Any], Tensor]
 
 
+@inserted
 class Optimiser(Corrected):
     """Base class of local training whose steps `step_loop.descend` takes. The defaults are those of plain SGD."""
 

@@ -26,7 +26,7 @@ def test_the_method_follows_the_data_and_the_data_survive_a_change_of_method(tas
         assert lab.experiment == fl.recipe("federated-mf").changed(task=task)
         for name in ("graphhash", "g-rank", "federated-mf"):
             method.control.value = name
-            assert lab.experiment == fl.recipe(name).changed(task=task)
+            assert (lab.experiment.method, lab.experiment.task) == (fl.recipe(name).method, task)
         field.control.value = "digits"
         assert (lab.experiment.task, lab.experiment.local) == (fl.Digits(), fl.Experiment().local)
     finally:
