@@ -56,7 +56,9 @@ def expression(experiment) -> str:
     from .recipes import BOOK  # imports every part
 
     written = [_with_method(experiment) or _made(experiment)]
-    if (entry := BOOK.get(experiment.name)) and separate(entry.experiment)[1] != Experiment(name=entry.name):
+    entry = BOOK.get(experiment.name)
+    # A changed recipe that is only a method on the default setting is clearer as `method=`.
+    if entry and (entry.experiment == experiment or separate(entry.experiment)[1] != Experiment(name=entry.name)):
         for deep in (False, True):
             changes = dict(_changes(entry.experiment, experiment, deep))
             written.append(f"fl.recipe({_plain(entry.name)})" + (_changed(changes) if changes else ""))

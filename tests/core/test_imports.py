@@ -38,7 +38,7 @@ CASES = {
     "by name": "assert fl.Experiment(aggregate='krum').aggregate.name == 'krum'",
     "by an old path": "from fedlab_widgets.nets import SuperMask, cnn",
     "by a star": "from fedlab_widgets.parts.task import *\nassert Austen and from_frame",
-    "completed": "assert {'Krum', 'from_frame', 'recipe', 'oracle'} <= {*dir(fl)} and 'Krum' in dir(fl.aggregate)",
+    "completed": "assert {'Krum', 'from_frame', 'recipe', 'FedAvg'} <= {*dir(fl)} and 'Krum' in dir(fl.aggregate)",
     "not there": "assert not (hasattr(fl, 'Krumm') or hasattr(fl.encode, 'Krum') or hasattr(fl.encode, 'krum'))",
     "mistyped": "assert \"did you mean 'krum'\" in refusal(lambda: fl.Experiment(aggregate='krumm'))",
     "no part": "assert 'krum' in refusal(lambda: fl.Experiment(aggregate=3))",

@@ -95,7 +95,7 @@ def _meant(sentence: Sentence, word: Word) -> str | type[Part] | None:
 
 
 def _called_recipe(sentence: Sentence, word: Word) -> bool:
-    return any(sentence.beside(word, step, ()).text == "recipe" for step in (-1, 1))
+    return "recipe" in word.text or any(sentence.beside(word, step, ()).text == "recipe" for step in (-1, 1))
 
 
 def _remove(s: Settings, meant: str | type[Part]) -> None:

@@ -4,7 +4,6 @@ from ...core.layout import HEAD, NORM
 from ...core.net_kinds import with_kinds
 from ...core.spec.part import part
 from ...core.text import listed
-from ..encode.update import Update
 from ..no_effect import no_effect
 from .base import Distribute
 
@@ -39,9 +38,10 @@ class KeepLayers(Distribute):
         return with_kinds(world.net, kept.put(state.own.gather(ids), into=state.model), ids)
 
     def remarks(self, plan):
-        if not plan.space.width and (codec := plan.experiment.encode) != Update():
+        codec, plain = plan.experiment.encode, type(plan.experiment).model_fields["encode"].default
+        if not plan.space.width and codec != plain:
             yield no_effect(codec, "when all layers stay local: a codec applies only to the update",
-                            "set encode to 'update'", {"encode": Update()})
+                            "set encode to 'update'", {"encode": plain})
 
     def phrase(self):
         if self.layers == ("*",):

@@ -10,11 +10,13 @@ from ...core.spec.problem import Problem
 from ...experiments.conflicts import Resolution
 from ...experiments.experiment import Experiment
 from ...experiments.labels import path_label
+from ...experiments.methods.swap import separate
+from ...experiments.paths import value_at
 from ...experiments.recipes import BOOK
 from ...experiments.remedies import remedies
 from ..kit import field_texts
 from .form_state import USUAL
-from .main_controls import CONTROLS, control_at, controls, value_text
+from .main_controls import CONTROLS, control_at, controls, privacy_part, value_text
 from .ways_out import ways_out
 
 MOST_NAMED = 3   # settings on one button
@@ -73,11 +75,17 @@ def slots_text(e: Experiment, slots: Iterable[str]) -> str:
                      for slot in slots)
 
 
-def values_text(e: Experiment, lost: Sequence[Problem]) -> str:
-    """The button that gives up the values which a method cannot keep: "Use Gradient clipping → None"."""
-    return translate("Use {settings}", settings=", ".join(
-        f"{translate_label(path_label(e, path))} → {numerals(field_texts.brief(value))}"
-        for problem in lost for change in problem.changes for path, value in change.items()))
+def loss_of(now: Experiment, wanted: Experiment, lost: Sequence[Problem]) -> Conflict:
+    """A method cannot keep some values. The way out gives them up: "Use Gradient clipping → None"."""
+    def setting(path: str, value: object) -> str:
+        return f"{translate_label(path_label(now, path))} → {numerals(field_texts.brief(value))}"
+
+    path, choice = lost[0].paths[-1], value_text("method", controls(wanted, None)["method"])
+    text = translate("{choice} cannot be combined with {other}.", choice=choice,
+                     other=setting(path, value_at(separate(now)[1], path)))
+    values = [setting(*item) for problem in lost for change in problem.changes for item in change.items()]
+    way = translate("Use {settings}", settings=", ".join(values) or choice)
+    return Conflict("method", text, str(lost[0]), [(way, wanted)])
 
 
 def _slot_of(e: Experiment, key: str) -> str:
@@ -96,6 +104,8 @@ def _label(wanted: Experiment, new: Experiment) -> str:
             continue
         keys = [key for key in CONTROLS if key in now and then[key].value != now[key].value
                 and slot in (_slot_of(wanted, key), _slot_of(new, key))]
+        if slot == privacy_part(wanted)[0] and now["privatise"].value == "" != then["privatise"].value:
+            keys = ["privatise"]   # DP-SGD and secure aggregation stand in other slots, and their loss must be named
         menus = [key for key in keys if now[key].kind == "menu"]
         if method and value == getattr(method, slot) and slot not in ("name", "task", "attack"):
             continue

@@ -11,6 +11,7 @@ from ...core.errors import BadInput
 from ...core.language import numerals, translate
 from ...core.spec.part import Part
 from ...core.spec.problem import Problem
+from ...core.spec.sharing import in_setting
 from ...experiments.conflicts import resolutions
 from ...experiments.experiment import Experiment, misfits
 from ...experiments.methods.swap import METHOD, swap
@@ -18,7 +19,7 @@ from ...experiments.paths import value_at
 from ...experiments.remedies import remedies, taken_out
 from ...parts.schedule.samplers import Fixed, InTurn, Poisson
 from ..kit import field_texts
-from .conflict import Conflict, conflict_of, parties, slots_text, values_text
+from .conflict import Conflict, conflict_of, loss_of, parties, slots_text
 from .fields import begun
 from .form import Form
 from .form_state import DATA, USUAL
@@ -62,6 +63,7 @@ class MainChoices:
             before = self.host.experiment
             if key == "method":
                 self._brought.clear()
+                self._waiting[key] = value, None
                 self.form.choose_method(value)
             elif key == "task":
                 self.form.field("task").control.value = value
@@ -134,8 +136,8 @@ class MainChoices:
         changes, reason = self.host.waiting[key]
         if (wanted := unchecked(now, changes)) is None:
             return Conflict(key, reason, reason, [])
-        if METHOD in changes and (lost := swap(now, changes).lost) and runs(wanted):
-            return Conflict(key, lost[0].text, reason, [(values_text(now, lost), wanted.changed())])
+        if key == METHOD and (lost := swap(now, changes).lost) and not misfits(wanted) and runs(wanted.changed()):
+            return loss_of(now, wanted.changed(), lost)
         return conflict_of(wanted, misfits(wanted) or [Problem.of(reason)], key, lambda e: e != now and runs(e),
                            () if METHOD in changes else resolutions(now, changes))
 
@@ -196,7 +198,7 @@ class MainChoices:
             changes = taken_out(e, remedies(e))
         elif key == "privatise":
             at = privacy_part(e)[0]
-            changes = {at: getattr(USUAL, at)}
+            changes = _beneath_method(e, at, getattr(USUAL, at))
         elif brought:
             changes = {key: getattr(USUAL, key)}
         undone = self._brought.get(key, {}) if brought else {}
@@ -215,7 +217,7 @@ class MainChoices:
             fields["epsilon"] = epsilon
         path = place_of(cls)
         held = value_at(e, path)
-        return {path: [*held, fields] if isinstance(held, tuple) else fields}
+        return _beneath_method(e, path, [*held, fields] if isinstance(held, tuple) else fields)
 
     def _partition(self, entry: str) -> Changes:
         """Another partition with the same number of clients."""
@@ -246,6 +248,13 @@ class MainChoices:
             if key == "clients" and isinstance(sampler, Fixed) and share and 1 <= value < math.inf:
                 changes["schedule.sampler"] = _sampler(e, share / 100, int(value))
             self._submit(key, value, changes)
+
+
+def _beneath_method(e: Experiment, path: str, value: Any) -> Changes:
+    """One change. DP-SGD comes and goes beneath a method's corrections, or an `fl.Method` that holds the optimiser."""
+    if path == "local" and (e.local.holds_setting or e.local.corrections and in_setting(e.local)):
+        return {path: value, METHOD: e.method}
+    return {path: value}
 
 
 def _fields(choice: str | dict[str, Any]) -> dict[str, Any]:

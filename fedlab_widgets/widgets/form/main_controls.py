@@ -74,7 +74,7 @@ def controls(e: Experiment, clients: int | None) -> dict[str, Control]:
         "fairness": Control("menu", "+".join(part.name for part in mitigations), "fairness",
                             " + ".join(field_texts.title(part) for part in mitigations) or field_texts.title(None)),
         "privatise": _menu("privatise", private), "epsilon": _epsilon(private_at, private),
-        "attack": _menu("attack", e.attack), "epochs": _epochs(e.local),
+        "attack": _menu("attack", e.attack), "epochs": _epochs(_optimiser(e)),
         "encode": _compression(e.encode),
         "malicious": Control("number", _percent(share), "attack.liars", unit="%")} | _built_in_privacy(e, private)
 
@@ -91,9 +91,13 @@ def privacy_part(e: Experiment) -> tuple[str, Part | None]:
     """The privacy mechanism that the Privacy menu shows, and its path."""
     if e.privatise is None:
         for name, slot in PRIVATE_ELSEWHERE.items():
-            if getattr(e, slot).name == name:
-                return slot, getattr(e, slot)
+            if (part := _optimiser(e) if slot == "local" else getattr(e, slot)).name == name:
+                return slot, part
     return "privatise", e.privatise
+
+
+def _optimiser(e: Experiment) -> Part:
+    return e.local.optimiser_in_force if e.local.holds_setting else e.local
 
 
 def _menu(path: str, part: Part | None) -> Control:

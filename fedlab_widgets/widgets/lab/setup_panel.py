@@ -178,7 +178,9 @@ class SetupPanel(anywidget.AnyWidget):
                 self._actions.append((translate("Cancel"), partial(self.choices.cancel, conflict.path)))
         elif kind != "error" and self.cannot_branch:
             kind, text, self._actions = "note", self.cannot_branch, [(translate("Start a new run"), self._restart)]
-        self._offer = None if kind in ("conflict", "error") or self.cannot_branch else self._demonstration(e)
+        # A method that does not fit these settings can still be seen on its own.
+        blocked = kind == "error" or kind == "conflict" and more["key"] != "method"
+        self._offer = None if blocked or self.cannot_branch else self._demonstration(e)
         return {"kind": kind, "text": text, "actions": [label for label, _ in self._actions], **more,
                 "offer": self._offer[0] if self._offer else ""}
 
@@ -194,7 +196,9 @@ class SetupPanel(anywidget.AnyWidget):
         from ...experiments.scenarios import scenario_of
         from ..form.featured import recipe_for, subject
 
-        entry = subject(controls(e, None), self.choices.last)
+        shown = controls(e, None)
+        shown["method"] = shown["method"]._replace(value=self.choices.waiting().get("method", shown["method"].value))
+        entry = subject(shown, self.choices.last)
         if entry and scenario_of(entry):
             with suppress(BadInput):   # a user's scenario may be invalid, which the click reports
                 if demonstration(entry).experiment == e:

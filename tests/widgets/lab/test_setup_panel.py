@@ -167,6 +167,21 @@ def test_what_a_choice_also_changed_can_be_undone(screen):
 
 
 @pytest.mark.cases(1)
+@pytest.mark.parametrize("name", ["fedprox", "fedntd"])
+def test_dp_sgd_comes_and_goes_beneath_the_method(screen, name):
+    s = screen(fl.Experiment(task=fl.Digits(), partition=fl.IID()))
+    before = s.set(method=name)
+    private = s.set(privatise="private_sgd", epsilon=3)
+    assert (private.method, private.local.optimiser_in_force.epsilon) == (before.method, 3)
+    assert s.shows("privatise") == "private_sgd" and s.set(privatise="") == before
+
+
+def test_a_way_out_that_gives_up_dp_sgd_says_so(screen):
+    s = screen(fl.Experiment(task=fl.Digits(), partition=fl.IID(), local=fl.PrivateSGD()))
+    assert s.set(method="fedlc").is_private and s.notice["kind"] == "conflict"
+    assert "DP-SGD" in s.notice["actions"][0] and not s.press(s.notice["actions"][0]).is_private
+
+
 @pytest.mark.parametrize("local", [fl.SGD(clip=1.0), fl.Adam(), fl.PrivateSGD()])
 def test_a_method_that_cannot_keep_the_optimiser_waits_with_a_way_out(screen, local):
     s = screen(setting := fl.Experiment(task=fl.Digits(), partition=fl.IID(), local=local))
