@@ -32,7 +32,7 @@ def test_columns_need_the_vertical_method_and_each_method_has_its_headline(noteb
         lab.page.wait_for_timeout(3000)
         lab.shot(f"vertical-{page}")
     choose("Method", "splitfed")
-    lab.page.locator(".fls-conflict").get_by_role("button").first.click()   # the columns belong to the setting
+    lab.page.locator(".fls-conflict").get_by_role("button", name="Use Dirichlet").click()
     lab.until_in_kernel("lab.experiment.local.name == 'splitfed' and not lab.experiment.partition.splits_columns")
     train(2, "traffic at the cut")
     lab.shot("splitfed")

@@ -11,6 +11,7 @@ from pydantic import model_validator
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.part import _CATALOGUE, WATCHERS, Part, catalogue
 from fedlab_widgets.experiments.experiment import Evaluation
+from fedlab_widgets.experiments.methods.recipes import is_method
 from fedlab_widgets.experiments.paths import differences, value_at
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.parts.task.benchmarks.downloadable import Downloadable
@@ -518,13 +519,13 @@ def test_closed_sections_cost_nothing_and_old_fields_are_closed():
 @pytest.mark.long
 @pytest.mark.parametrize("step", [1, 17, 50])
 def test_no_method_leaves_a_setting_behind(step):
-    own, names = fl.Experiment().changed(**{"partition.clients": 50, "local.lr": 0.07}), [*BOOK]
+    own, names = fl.Experiment().changed(**{"partition.clients": 50, "local.lr": 0.07}), [*filter(is_method, BOOK)]
     form = Form(own)
     for pair in zip(names, names[step:] + names[:step], strict=True):
         for name in (*pair, "fedavg"):
             form.choose_method(name)
-            assert form.experiment.name == name, pair
-        assert form.experiment == own, pair
+            assert (form.experiment.name == name) != bool(form.problem), pair   # else it waits, with the reason
+        assert form.experiment == own and not form.problem, pair
 
 
 def test_privacy_asks_for_epsilon_first_and_says_plainly_what_it_changed(form):

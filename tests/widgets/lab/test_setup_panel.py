@@ -47,15 +47,17 @@ def test_changing_the_other_choice_resolves_a_conflict(screen):
 
 
 @pytest.mark.long
-def test_every_method_of_the_menu_equals_its_recipe(screen):
+def test_every_method_of_the_menu_runs_or_has_a_way_out_that_does(screen):
     s = screen()
     assert sorted(name for name, *_ in s.lab.setup.menus["method"]) == sorted(BOOK)
     form = type(s.lab.form)()
     for name in sorted(BOOK, key=lambda name: BOOK[name].experiment.task.name):
         form.show(fl.Experiment())
-        form.before = None
+        form.before = {}
         (choices := MainChoices(form)).set("method", name)
-        assert form.experiment == fl.recipe(name) and not choices.blocked, name
+        if choices.blocked:
+            choices.take(choices.conflict().ways_out[0][1])
+        assert form.experiment.name == name and not choices.blocked, name
         assert all(control.text for control in controls(form.experiment, 4).values() if control.kind == "menu"), name
 
 
