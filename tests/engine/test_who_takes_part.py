@@ -52,7 +52,7 @@ def idle_clients_change_nothing(cls: type[Part]) -> str | None:
     """5 of 10 that are ticked, and these 5 alone: the same model, and the same rows of their own."""
     case = Case(cls())
     some = refused_of(case, task=Clients(count=10), schedule=fl.Lockstep(clients=(0, 1, 2, 3, 4)))
-    alone = refused_of(case, task=Clients(count=5))
+    alone = refused_of(case, task=Clients(count=5), schedule=fl.Lockstep())   # a part's example may leave clients out
     if isinstance(some, str) or isinstance(alone, str):
         return None if isinstance(some, str) and isinstance(alone, str) else f"one is refused: {some} {alone}"
     ids = torch.arange(5)
