@@ -13,6 +13,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from ..core.errors import BadInput
 from ..core.spec.part import Part, catalogue
+from ..experiments.changes import OPTIMISER
 from ..experiments.experiment import Experiment
 from ..experiments.supplied import is_supplied
 from ..parts.aggregate import Mean
@@ -84,6 +85,8 @@ def json(case):
 def ranges(case):
     """Out-of-range, mistyped and unknown values raise an error that names the field and the value."""
     cls, path, whole = type(case.part), _path(case), _within(case, case.part)
+    if case.part.holds_setting == OPTIMISER:   # whose own fields would take the values
+        whole = whole.changed(**{f"{path}.{OPTIMISER}": None})
     for name, value in [*bad_values(cls), ("no_such_field", 1)]:
         shown = repr(value)[:20] if isinstance(value, (int, float, str)) and value == value else ""
         said = _refusal(lambda n=name, v=value: cls(**{n: v}), f"{name} = {value!r}")

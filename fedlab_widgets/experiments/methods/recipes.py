@@ -12,7 +12,7 @@ from ..experiment import Experiment
 from ..labels import method_label
 from ..paths import value_at
 from ..supplied import supplied_in
-from .algorithm import Algorithm, as_method
+from .algorithm import METHOD_SLOTS, Algorithm, as_method
 from .swap import METHOD, separate
 
 if TYPE_CHECKING:
@@ -82,7 +82,8 @@ def recipe_changes(e: Experiment, name: str, whole: bool = False) -> dict[str, A
     """
     changes = {"name": name, METHOD: _method(name), **defining(name)}
     if (whole or not is_method(name)) and not any(supplied_in(part) for _, part in e):
-        return dict(_setting(name)) | changes
+        own = _method(name).parts.keys() & {*METHOD_SLOTS}
+        return {slot: part for slot, part in _setting(name) if slot not in own} | changes
     if not is_method(name):
         changes["attack"] = _setting(name).attack
     if _setting(name).partition.splits_columns:

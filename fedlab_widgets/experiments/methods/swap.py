@@ -67,12 +67,15 @@ def swap(e: Experiment, changes: Mapping[str, Any], hold: bool = True) -> Swap:
         hold: False for an `fl.Method` that cannot train with the setting's optimiser, which is then lost.
     """
     whole = {path: value for path, value in changes.items() if "." not in path and path != METHOD}
-    setting = separate(e)[1]._changed(whole, Unchecked)
+    setting = (before := separate(e)[1])._changed(whole, Unchecked)
+    # A default that is asked for, as in `aggregate=fl.Mean()`, counts like any other part.
+    asked = {slot: part for slot in METHOD_SLOTS
+             if slot in whole and (part := getattr(setting, slot)) and part == getattr(before, slot) == DEFAULTS[slot]}
     dotted = {path: value for path, value in changes.items() if "." in path
               and (METHOD in changes or not path.startswith(f"{METHOD}."))}
     first = {path: value for path, value in dotted.items()
              if path.partition(".")[0] not in (METHOD, *METHOD_SLOTS) and has_path(setting, path)}
-    new, lost = put_on(setting._changed(first, Unchecked), _method_in(changes, e), hold)
+    new, lost = _put_on(setting._changed(first, Unchecked), _method_in(changes, e), hold, asked)
     # A method's own optimiser takes "local.lr" too. Corrections have been added to the method's.
     rest = {path: value for path, value in dotted.items()
             if path not in first or has_path(new, path) and not path.startswith("local.correct")}
@@ -81,10 +84,10 @@ def swap(e: Experiment, changes: Mapping[str, Any], hold: bool = True) -> Swap:
     return Swap(new, [problem for problem in lost if problem.paths[-1] not in rest], rest)
 
 
-def put_on(e: Experiment, method: Algorithm, hold: bool = True) -> tuple[Experiment, list[Problem]]:
-    """An experiment with a method beside any parts that it has already, and the values that are lost."""
+def _put_on(e: Experiment, method: Algorithm, hold: bool, asked: dict[str, Any]) -> tuple[Experiment, list[Problem]]:
+    """An experiment with a method beside its own parts and those `asked` for, and the values that are lost."""
     added, setting = separate(e)
-    parts, clashes = combined(method.parts, added)
+    parts, clashes = combined(method.parts, asked | added)
     correct = parts.pop("correct", ())
     if _central(e) and is_mean(parts.get("aggregate")):
         del parts["aggregate"]

@@ -134,6 +134,19 @@ def test_the_constructor_lets_a_method_replace_defaults_but_no_given_value():
     assert refusal(lambda: fl.Experiment(method=fl.FedRep(), local=Ours()))[0].paths[-1] == "local"
 
 
+@pytest.mark.parametrize("method, default", [
+    (fl.FedAdam(), fl.Apply()), (fl.FedPAQ(), fl.Update()), (fl.FedPer(), fl.Broadcast()), (fl.Scaffold(), fl.Mean())])
+def test_a_default_that_is_asked_for_does_not_give_way_to_the_method(method, default):
+    for make in (fl.Experiment, BASE.changed):
+        problem = refusal(lambda make=make: make(method=method, **{default.slot: default}))[0]
+        assert problem.paths[-1] == default.slot
+
+
+def test_a_mean_that_is_asked_for_replaces_the_methods():
+    assert BASE.changed(method=fl.FedPAQ()).aggregate.weights == "uniform"
+    assert BASE.changed(method=fl.FedPAQ(), aggregate=fl.Mean()).aggregate.weights == "samples"
+
+
 def test_the_optimisers_paths_lead_through_a_method():
     changes = {"local.momentum": 0.9, "local.lr": 0.02, "local.steps": 4}
     e = BASE.changed(method=Ours()).changed(**changes)
@@ -141,6 +154,11 @@ def test_the_optimisers_paths_lead_through_a_method():
     assert e.local.lr == 0.02 and e.changed(**{"method.mu": 2}) == e.changed(**{"local.mu": 2})
     assert e.changed(**{"local.momentum": 0, "local.epochs": 1}).local == Ours(lr=0.02)
     assert "base_optimiser" not in BASE.changed(method=Ours()).to_json()
+
+
+@pytest.mark.long
+def test_a_method_that_holds_an_optimiser_keeps_the_contracts():
+    assert fl.check_part(Ours(base_optimiser=fl.SGD(momentum=0.5)))
 
 
 def test_the_batch_size_of_data_loaders_is_a_default_that_no_method_loses():
