@@ -96,14 +96,15 @@ def wish(words: Annotated[list[str], typer.Argument(metavar="WORDS", show_defaul
 @app.command()
 def tune(what: Annotated[str, typer.Argument(metavar="[RECIPE or SPEC.json]")] = "fedavg", sets: Sets = None,
          rounds: Rounds = None, out: SpecOut = None, device: Device = None,
-         seconds: Annotated[str, typer.Option(metavar="NUMBER", help="Time budget of the search.")] = "30"):
+         seconds: Annotated[str, typer.Option(metavar="NUMBER", help="Time budget of the search.")] = "30",
+         seeds: Annotated[str, typer.Option(metavar="NUMBER", help="Seeds that each trial averages.")] = "3"):
     """Tune the learning rate, local epochs and model width by successive halving, and print each trial."""
     from ..studies.tune import search
     from .spec_file import check_free, saved
 
     check_free(out)
     printed = 0
-    for found in search(read(what, sets or [], rounds), value(seconds), device=device):
+    for found in search(read(what, sets or [], rounds), value(seconds), device=device, tune_seeds=value(seeds)):
         for line in found.lines()[printed:]:
             print(line, flush=True)
             printed += 1
