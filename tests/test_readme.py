@@ -55,6 +55,14 @@ def test_ci_calls_exactly_the_readmes_test_command():
     assert command in (ROOT / ".ci" / "run").read_text().splitlines()
 
 
+def test_the_count_of_named_methods_is_right():
+    from fedlab_widgets.experiments.methods.named import NAMED
+
+    written = [cls for cls in fl.catalogue("local").values()
+               if issubclass(cls, fl.Method) and cls.__module__.startswith("fedlab_widgets.")]
+    assert f"| {len(NAMED) + len(written)} named methods " in (ROOT / "README.md").read_text(encoding="utf-8")
+
+
 def test_the_first_command_is_there():
     assert ("python -m venv .venv && .venv/bin/pip install -c .ci/tested.txt . && .venv/bin/fedlab lab"
             in README.splitlines())

@@ -40,6 +40,11 @@ def has_path(spec: Any, path: str) -> bool:
     return True
 
 
+def within(path: str, other: str) -> bool:
+    """Whether a dotted path is the other one, or leads into it."""
+    return f"{path}.".startswith(f"{other}.")
+
+
 def _keywords(spec: Any) -> dict[str, Any]:
     return spec.keyword_values if isinstance(spec, UserFunction) else {}
 

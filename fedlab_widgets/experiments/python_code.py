@@ -191,23 +191,24 @@ def _changed(changes: dict, method: str = ".changed") -> str:
     """`.changed(rounds=3)`, or `.changed(**{"local.lr": 0.05})` where a path leads into a part."""
     if all(name.isidentifier() for name in changes):
         return _call(method, changes, 0)
-    line = ", ".join(f"{_plain(path)}: {_source(value, 0)}" for path, value in changes.items())
+    line = ", ".join(f"{_plain(path)}: {source_of(value, 0)}" for path, value in changes.items())
     if len(line) < WIDTH and "\n" not in line:
         return f"{method}(**{{{line}}})"
-    lines = "".join(f"    {_plain(path)}: {_source(value, 4)},\n" for path, value in changes.items())
+    lines = "".join(f"    {_plain(path)}: {source_of(value, 4)},\n" for path, value in changes.items())
     return f"{method}(**{{\n{lines}}})"
 
 
 def _call(name: str, given: dict, indent: int) -> str:
-    line = f"{name}({', '.join(f'{k}={_source(v, indent)}' for k, v in given.items())})"
+    line = f"{name}({', '.join(f'{k}={source_of(v, indent)}' for k, v in given.items())})"
     if len(line) + indent < WIDTH and "\n" not in line:
         return line
     pad = " " * (indent + 4)
-    lines = "".join(f"{pad}{k}={_source(v, indent + 4)},\n" for k, v in given.items())
+    lines = "".join(f"{pad}{k}={source_of(v, indent + 4)},\n" for k, v in given.items())
     return f"{name}(\n{lines}{' ' * indent})"
 
 
-def _source(value: Any, indent: int) -> str:
+def source_of(value: Any, indent: int) -> str:
+    """A setting's value as Python, with continuation lines at this indentation."""
     if _needs_variable(value):
         cls = type(value)
         given = [f"{k}={_plain(v)}" for k, v in settings_of(value).items()
@@ -216,7 +217,7 @@ def _source(value: Any, indent: int) -> str:
     if isinstance(value, Spec):
         return _made(value, indent)
     if isinstance(value, tuple):
-        return "(" + ", ".join(_source(v, indent) for v in value) + ("," if len(value) == 1 else "") + ")"
+        return "(" + ", ".join(source_of(v, indent) for v in value) + ("," if len(value) == 1 else "") + ")"
     return _plain(value)
 
 

@@ -345,7 +345,7 @@ class Grid:
         if not isinstance(seeds, int) or not 1 <= seeds <= 1000:
             raise BadInput(f"seeds = {seeds!r} is not allowed: expected an integer from 1 to 1000")
         resized(executor or OneByOne(), workers, None)   # refuses an invalid number, and any for a cluster
-        axes, experiment = {path: _named(path, values, experiment) for path, values in axes.items()}, cut(experiment)
+        axes, experiment = {path: by_name(path, values, experiment) for path, values in axes.items()}, cut(experiment)
         many = seeds * math.prod(map(len, axes.values()))
         if many > MOST:
             raise BadInput(f"axes and seeds make {many:,} runs, but the limit is {MOST:,}. Use fewer values")
@@ -355,7 +355,7 @@ class Grid:
                    for names in itertools.product(*axes.values())}
         cells, metrics, notes, marks = {}, [], [], {}
         for names, each in changes.items():
-            with _blaming(names):
+            with blaming(names):
                 cells[names] = _cell(experiment, each, methods.values(), executor, device)
                 if out is not None:
                     cells[names] = _as_stored(cells[names], experiment, each, Path(out).expanduser(), names, tune)
@@ -367,7 +367,7 @@ class Grid:
                 notes.append(f"{path_label(experiment, path)} does not apply to "
                              f"{listed([*dict.fromkeys(method_of[names] for names in without)])}.")
         for names, cell in cells.items():   # after all fingerprints are taken, since this runs the user's code
-            with _blaming(names):
+            with blaming(names):
                 task = cell.net.own_task or cell.task
                 metrics.append(PrimaryMetric.of_task(task, ready(cell, executor, device)[0].world.data))
         if len(judged := sorted({each.label for each in metrics})) > 1 and (tune or methods and "task" not in axes):
@@ -395,7 +395,7 @@ class Grid:
 
     def refreshed(self) -> Grid:
         """The same sweep with the user's code as it is now."""
-        return replace(self, cells={names: _current(cell) for names, cell in self.cells.items()})
+        return replace(self, cells={names: up_to_date(cell) for names, cell in self.cells.items()})
 
     @property
     def runs(self) -> list[tuple[tuple[str, ...], int]]:
@@ -558,7 +558,7 @@ def _trained(grid: Grid, name: str, progress: bool | None, read: Read | None = N
 
 
 @contextmanager
-def _blaming(names: Names) -> Iterator[None]:
+def blaming(names: Names) -> Iterator[None]:
     try:
         yield
     except BadInput as error:
@@ -573,7 +573,7 @@ def _written(path: str | Path | None, text: str, encoding: str) -> str:
     return text
 
 
-def _current(experiment: Experiment) -> Experiment:
+def up_to_date(experiment: Experiment) -> Experiment:
     return refreshed(experiment.changed())   # `changed` takes up redefined classes
 
 
@@ -581,14 +581,14 @@ def _cell(e: Experiment, changes: Mapping[str, Any], methods: Collection[Any], e
           device: str | None) -> Experiment:
     """The experiment of one combination. An `fl.Method` that cannot train with the setting's optimiser loses it."""
     try:
-        cell = _current(cut(changed(e, changes, others=methods)))
+        cell = up_to_date(cut(changed(e, changes, others=methods)))
         if methods and cell.local.holds_setting and cell.is_private:   # only a trial shows what its code reads
             ready(cell, executor, device)
         return cell
     except BadInput as error:
         if not methods or all(f"local.{OPTIMISER}" not in problem.paths for problem in problems_of(error)):
             raise
-        return _current(cut(changed(e, changes, hold=False, others=methods)))
+        return up_to_date(cut(changed(e, changes, hold=False, others=methods)))
 
 
 def _marks(e: Experiment, changes: Mapping[str, Any], cell: Experiment, methods: Collection[Any],
@@ -618,7 +618,7 @@ def _as_stored(cell: Experiment, experiment: Experiment, changes: dict[str, Any]
     return earlier
 
 
-def _named(path: str, values: Any, e: Experiment, argument: str = "axes") -> dict[str, Any]:
+def by_name(path: str, values: Any, e: Experiment, argument: str = "axes") -> dict[str, Any]:
     """The values of an axis by name."""
     if isinstance(values, Mapping):
         found = {str(name): value for name, value in values.items()}

@@ -5,16 +5,17 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, NamedTuple
 
+from ..core.spec.part import Part, Spec
 from ..core.text import listed
 from ..experiments.experiment import Experiment
 from ..experiments.labels import field_label, part_label, slot_label, value_label
 from ..experiments.methods.algorithm import Algorithm, is_mean, label_of
 from ..experiments.methods.swap import METHOD, loses_privacy, replaced, separate, setting_differences, swap
-from ..experiments.paths import value_at
+from ..experiments.paths import value_at, within
 from ..experiments.supplied import is_supplied
-from .sweep_methods import within
 
 NOUNS = {"local": "optimiser", "schedule": "client schedule", "net": "model"}
+MAIN_FIELDS = ("lr", "epsilon", "noise_multiplier", "liars", "scale")   # stated even at their defaults
 
 
 class Mark(NamedTuple):
@@ -61,18 +62,25 @@ def unused_parts(e: Experiment, cells: Collection[Experiment], axes: Collection[
 
 
 def shared_setting(e: Experiment, varied: Collection[str]) -> str:
-    """A sentence on the setting of all rows, without the paths that axes or tuning vary."""
-    setting, said = separate(e)[1], []
-    for slot in ("task", "partition", "net", "local", "schedule", "privatise", "encode", "network", "attack"):
-        part = getattr(setting, slot)
-        usual = slot not in ("task", "partition", "net", "local") and part == Experiment.model_fields[slot].default
-        if slot in varied or usual:
-            continue
-        values = [f"{field_label(type(part), name, inline=True)} {_shown(value)}" for name, value in part
-                  if value is not None and f"{slot}.{name}" not in varied and not is_supplied(part)
-                  and (name in ("lr", "clients") or value != type(part).model_fields[name].default)]
-        said.append(f"{_noun(slot)} {part_label(part)}" + (f" ({', '.join(values)})" if values else ""))
+    """A sentence on what all runs share, without the paths that axes or tuning vary."""
+    said = []
+    for slot, value in separate(e)[1] if METHOD in varied else e:
+        usual = slot not in ("task", "partition", "net", "local") and value == Experiment.model_fields[slot].default
+        if not (usual or slot in (*varied, "name", "rounds", "seed")):
+            said.append(f"{_noun(slot)} {described(value, slot, varied)}".replace("  ", " "))
     return f"Shared setting: {'; '.join(said)}."
+
+
+def described(value: Any, path: str, varied: Collection[str]) -> str:
+    """A part with its main fields and those that differ from their defaults, as in "SGD (learning rate 0.1)"."""
+    if not isinstance(value, Spec) or isinstance(value, Part) and is_supplied(value):
+        return _shown(value)
+    fields = [f"{field_label(type(value), name, inline=True)} {described(inner, f'{path}.{name}', varied)}"
+              for name, inner in value if inner is not None and f"{path}.{name}" not in varied
+              and (name in MAIN_FIELDS or f"{path}.{name}" == "partition.clients"
+                   or inner != type(value).model_fields[name].default)]
+    label = part_label(value) if isinstance(value, Part) else ""
+    return f"{label} ({', '.join(fields)})" if fields else label
 
 
 def _noun(slot: str) -> str:

@@ -14,7 +14,7 @@ from ..experiments.labels import method_label, value_label
 from ..experiments.methods import recipes
 from ..experiments.methods.algorithm import DEFAULTS, METHOD_SLOTS, Algorithm, as_method, label_of, named
 from ..experiments.methods.swap import METHOD, folder_name, name_for, separate, swap
-from ..experiments.paths import differences, has_path, paths_of
+from ..experiments.paths import differences, has_path, paths_of, within
 from ..parts.partition.iid import IID
 from ..runs.quick_try import cut
 
@@ -154,7 +154,3 @@ def varied_parts(e: Experiment, axes: Collection[str], methods: Collection[Any])
              and has_path(e, path) and not has_path(separate(e)[1], path)}
     rows = [swap(e, _row(e, value, ())).experiment for value in methods] if slots else []
     return {slot: getattr(e, slot) for path, slot in slots.items() if not any(has_path(row, path) for row in rows)}
-
-
-def within(path: str, other: str) -> bool:
-    return f"{path}.".startswith(f"{other}.")

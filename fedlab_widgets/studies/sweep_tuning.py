@@ -94,7 +94,7 @@ class Search:
     @classmethod
     def of(cls, grid: Grid, tune: Mapping[str, Any] | None, seeds: int | None = None) -> Search | None:
         """The trials for `sweep(tune=, tune_seeds=)`, if any. Raises BadInput for one that cannot run."""
-        from .sweep import MOST, _blaming, _current, _named  # which imports this module
+        from .sweep import MOST, blaming, by_name, up_to_date  # which imports this module
 
         numbers = trial_seeds(grid.experiment, SEEDS if seeds is None else seeds)
         if not tune:
@@ -102,7 +102,7 @@ class Search:
         for path in tune:
             if path in grid.axes or path == METHOD or str(path).partition(".")[0] not in TUNABLE:
                 raise BadInput(f"tune: {path} must be a setting of a method, such as local.lr, and not also an axis")
-        values = {path: _named(path, each, grid.experiment, "tune") for path, each in tune.items()}
+        values = {path: by_name(path, each, grid.experiment, "tune") for path, each in tune.items()}
         without = {path: lacking(grid.cells, path, grid.experiment) for path in tune}
         if (many := len(grid.cells) * math.prod(map(len, values.values()))) > MOST:
             raise BadInput(f"axes and tune make {many:,} candidates, but the limit is {MOST:,}. Use fewer values")
@@ -115,11 +115,11 @@ class Search:
         for names, own in options.items():
             for candidate in own if as_earlier else evenly(own, budget):
                 trial = (*names, " ".join(map("=".join, candidate.items())))
-                with _blaming(trial):
+                with blaming(trial):
                     tried = grid.cells[names].changed(**{path: values[path][name] for path, name in candidate.items()})
-                    cells[trial], candidates[trial] = _current(for_trial(tried, tried.rounds)), candidate
+                    cells[trial], candidates[trial] = up_to_date(for_trial(tried, tried.rounds)), candidate
         for trial, cell in cells.items():
-            with _blaming(trial):
+            with blaming(trial):
                 plan = ready(cell, grid.executor, grid.device)[0]
                 require_validation(plan.world.data)
             if excludes_clients(plan):

@@ -28,7 +28,7 @@ from ..core.user_code.user_objects import refreshed
 from ..engine.executors import Executor
 from ..engine.plan import Plan
 from ..experiments.experiment import Evaluation, Experiment
-from ..experiments.paths import value_at
+from ..experiments.paths import value_at, within
 from ..parts.evaluate.accuracy import Accuracy
 from ..runs.keywords import refuse_unknown
 from ..runs.quick_try import cut
@@ -108,7 +108,7 @@ class Tuning:
                 if self.seeds > 1 else "Small differences may be due to chance."]
         if best.rounds < cut(self.start).rounds:
             said.append(f"The search ended before it compared all {self.start.rounds} rounds.")
-        if self.start.privatise is not None or hasattr(self.start.local, "noise_multiplier"):
+        if self.start.is_private:
             said.append(NOT_COVERED)
         return " ".join(said)
 
@@ -214,7 +214,7 @@ def candidates(e: Experiment, fixed: tuple[str, ...] = ()) -> list[dict[str, Any
     axes: dict[str, list] = {}
     for owner, name in (("local", "lr"), ("local", "epochs"), ("local", "steps"), (net, "hidden"), (net, "width")):
         path, now = f"{owner}.{name}", getattr(value_at(e, owner), name, None)
-        if now is None or any(f"{path}.".startswith(f"{held}.") for held in fixed):
+        if now is None or any(within(path, held) for held in fixed):
             continue
         if name == "lr":   # around the part's default too: a bad start may be wrong by powers of ten
             usual = getattr(type(e.local).model_fields.get(name), "default", None)   # a function's keyword is no field

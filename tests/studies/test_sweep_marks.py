@@ -6,6 +6,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.studies.sweep import Grid
+from fedlab_widgets.studies.sweep_marks import shared_setting
 
 BASE = fl.Experiment(task=fl.Digits(), net=fl.MLP(hidden=(8,)), partition=fl.IID(clients=6), rounds=1,
                      local=fl.SGD(lr=0.3, batch=128), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
@@ -93,3 +94,12 @@ def test_marks_from_before_and_during_training_reach_every_output(tmp_path, orde
     for text in (found.to_csv(), found.to_latex(), found.methods_text()):
         assert all(mark in text for mark in found.marks.values())
     assert "0.3" in found.shared and found.shared in found.summary().caption
+
+
+@pytest.mark.cases("all")
+@pytest.mark.parametrize("changes, shown", [
+    ({"precision": "float64"}, "float64"), ({"evaluate.patience": 17}, "17"), ({"evaluate.validation": 0.45}, "0.45"),
+    ({"schedule.sampler": fl.Poisson(q=0.65)}, "0.65"), ({"local": fl.PrivateSGD(epsilon=7.5)}, "7.5")])
+def test_the_caption_states_every_value_of_the_setting_unless_an_axis_varies_it(changes, shown):
+    e = BASE.changed(**changes)
+    assert shown in shared_setting(e, ["method"]) and shown not in shared_setting(e, ["method", *changes])

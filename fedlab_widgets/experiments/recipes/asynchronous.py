@@ -7,9 +7,11 @@ from ...parts.net.mlp import MLP
 from ...parts.partition.dirichlet import Dirichlet
 from ...parts.schedule.buffer import Buffer
 from ...parts.schedule.fixed_tick import FixedTick
+from ...parts.schedule.lockstep import Lockstep
 from ...parts.server.apply import Apply
 from ...parts.task.benchmarks.shipped import Digits
-from .book import group
+from ..methods.named import FedBuff
+from .book import group, named
 
 enter = group("clients out of step", "when some clients are much slower than others, and waiting for them is costly")
 
@@ -27,11 +29,9 @@ enter(
 
 # Late reports count less, by the discount of the paper's released code.
 enter(
-    "fedbuff", "Asynchronous training that aggregates a buffer of updates and discounts stale ones.",
-    "Nguyen et al., Federated Learning with Buffered Asynchronous Aggregation, AISTATS 2022 (arXiv 2106.06639)",
+    **named(FedBuff),
     label="FedBuff", differences="There is no limit on concurrent clients, and no secure aggregation of the buffer.",
-    **COMMON, schedule=Buffer(size=5, spread=0.8, weights="identical", staleness=0.5),
-    local=SGD(lr=0.1, steps=5, batch=16), rounds=300,
+    **COMMON, schedule=Lockstep(spread=0.8), local=SGD(lr=0.1, steps=5, batch=16), rounds=300,
 )
 
 # N reports make one round's work, and each moves the model on its own: the server takes steps of about 1 / sqrt(N),

@@ -3,7 +3,7 @@
 from ...parts.distribute.keep_layers import KeepLayers
 from ...parts.local.sgd import SGD
 from ...parts.partition.iid import IID
-from ..methods.named import FedAvg
+from ..methods.named import FedAvg, LocalOnly
 from .book import SAME, group, named
 
 enter = group("basics", "as a baseline to compare with")
@@ -22,10 +22,8 @@ enter(
 
 UNPUBLISHED = "Not a published algorithm."
 enter(
-    "local-only", "Baseline without federation: each client trains alone and is evaluated with its own model.",
-    "baseline",
+    **named(LocalOnly) | {"paper": "baseline"},
     label="Local training only", differences=UNPUBLISHED,
-    distribute=KeepLayers(layers=("*",)),
 )
 
 enter(

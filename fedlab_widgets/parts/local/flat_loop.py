@@ -27,7 +27,7 @@ class FlatRound(Training):
     `loss` [C] change in place.
     """
 
-    def __init__(self, optimiser: Optimiser, world: World, start: Tensor, cohort: Cohort, mine: Memory, keys: Tensor,
+    def __init__(self, optimiser: Optimiser, world: World, start: Tensor, cohort: Cohort, memory: Memory, keys: Tensor,
                  tamper: Tamper | None, stop: Stop):
         total = optimiser._steps_taken(world, cohort, self.epoch_sizes(optimiser, world, cohort))
         self.order = order = total.argsort(descending=True, stable=True)
@@ -38,9 +38,9 @@ class FlatRound(Training):
             start, keys = start[who] if start.stride(0) else start, keys.cpu()[order]
             cohort = replace(cohort, ids=cohort.ids[order], sizes=cohort.sizes[order],
                              told=None if cohort.told is None else cohort.told[who])
-            mine = replace(mine, own={name: rows[who] for name, rows in mine.own.items()})
+            memory = replace(memory, own={name: rows[who] for name, rows in memory.own.items()})
             tamper = attack and (lambda x, y, some: attack(x, y, who[some]))
-        super().__init__(optimiser, world, start, cohort, mine, keys, tamper, stop)
+        super().__init__(optimiser, world, start, cohort, memory, keys, tamper, stop)
         self.w, self.loss = start.clone(memory_format=torch.contiguous_format), start.new_zeros(len(start))
         self.state = {name: rows.clone(memory_format=torch.contiguous_format) for name, rows in self.state.items()}
         if optimiser._momentum and not self.kept:

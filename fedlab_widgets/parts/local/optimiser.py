@@ -120,7 +120,7 @@ class Optimiser(Corrected):
     def _momentum(self) -> float:
         return 0.0
 
-    def _state(self, start: Tensor, mine: Memory) -> dict[str, Tensor]:
+    def _state(self, start: Tensor, memory: Memory) -> dict[str, Tensor]:
         """The optimiser's tensors [C, ...] before the first step. They must be copied before they are changed."""
         return {}
 

@@ -85,9 +85,9 @@ class ClientRound(Training):
     """
 
     def __init__(self, model: nn.Module, optimiser: Optimiser, world: World, start: Tensor, cohort: Cohort,
-                 mine: Memory, *others: Any):
+                 memory: Memory, *others: Any):
         # Without buffers, the extra passes of a correction do not update running statistics.
-        super().__init__(optimiser, replace(world, buffers=None), start, cohort, mine, *others)
+        super().__init__(optimiser, replace(world, buffers=None), start, cohort, memory, *others)
         self.model, self.taken, self.spent = model, 0, False   # `spent`: whether DP-SGD has used the round's noise
         self.weights = {name: weight for name, weight in model.named_parameters() if weight.requires_grad}
         self.state = {name: rows.clone() for name, rows in self.state.items()}

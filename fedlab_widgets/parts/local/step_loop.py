@@ -58,14 +58,14 @@ def clipped(g: Tensor, clip: float | None) -> Tensor:
 class Training:
     """An optimiser's training of C clients in one round. The other arguments are those of `Local.train`."""
 
-    def __init__(self, optimiser: Optimiser, world: World, start: Tensor, cohort: Cohort, mine: Memory, keys: Tensor,
+    def __init__(self, optimiser: Optimiser, world: World, start: Tensor, cohort: Cohort, memory: Memory, keys: Tensor,
                  tamper: Tamper | None, stop: Stop):
         self.optimiser, self.world, self.start, self.cohort = optimiser, world, start, cohort
         self.keys, self.tamper, self.stop = keys, tamper, stop
         self.lr = optimiser.rate(cohort.round, world.rounds)
-        self.corrections = Corrections(optimiser.corrections, world, start, mine)
-        self.state = optimiser._state(start, mine)
-        self.kept = [name for name, rows in self.state.items() if rows is mine.own.get(name)]   # between rounds
+        self.corrections = Corrections(optimiser.corrections, world, start, memory)
+        self.state = optimiser._state(start, memory)
+        self.kept = [name for name, rows in self.state.items() if rows is memory.own.get(name)]   # between rounds
         self.told = start.new_zeros(len(start), 0) if cohort.told is None else cohort.told
         self.weighted, self.penalised = (any(implements(f, hook) for f in world.fairness)
                                          for hook in ("rows", "penalty"))

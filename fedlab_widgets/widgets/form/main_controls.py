@@ -10,7 +10,7 @@ from ...core.language import numerals, translate, translate_label
 from ...core.spec.part import Part, built_in_name, catalogue
 from ...experiments.experiment import Experiment
 from ...experiments.labels import method_group_label, method_label, part_description, part_paper
-from ...experiments.paths import value_at
+from ...experiments.paths import value_at, within
 from ...experiments.remedies import remedies
 from ...parts.schedule.samplers import Fixed, Full, InTurn, Poisson
 from ..kit import field_texts
@@ -243,15 +243,12 @@ def about_part(key: str, control: Control) -> str:
 
 def control_at(e: Experiment, path: str) -> str:
     """The key of the control that a setting belongs to. The method stands for those without one of their own."""
-    def within(other: str) -> bool:
-        return bool(other) and f"{path}.".startswith(f"{other}.")
-
     private_at, private = privacy_part(e)
     places = {clients_path(e.partition): "clients", "attack.liars": "malicious", "local.epochs": "epochs",
               **dict.fromkeys(remedies(e), "fairness"), private_at if private else "privatise": "privatise",
               "schedule.sampler": "participation"}
     slot = path.partition(".")[0]
-    return next((key for at, key in places.items() if within(at)), slot if slot in CONTROLS else "method")
+    return next((key for at, key in places.items() if within(path, at)), slot if slot in CONTROLS else "method")
 
 
 def value_text(key: str, control: Control) -> str:

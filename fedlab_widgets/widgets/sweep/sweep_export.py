@@ -15,8 +15,8 @@ from ...core.language import language, speaking, translate
 from ...core.spec.part import Spec
 from ...drawing.figure import write_files
 from ...drawing.spreadsheet import ENCODING, csv_text
-from ...experiments.python_code import _source, cell
-from ...studies.sweep import Grid, Sweep, _named
+from ...experiments.python_code import cell, source_of
+from ...studies.sweep import Grid, Sweep, by_name
 from ...studies.sweep_tuning import Search
 from ..data.file_chooser import Status
 from ..kit.download import file_link
@@ -28,7 +28,7 @@ MOST_BYTES = 1_000_000   # of a file that is also offered as a download, which s
 
 def sweep_code(grid: Grid, axes: Mapping[str, Any], search: Search | None) -> str:
     """A cell that runs the same sweep with `fl.sweep`. The user's own objects appear under their names."""
-    named = {path: _named(path, values, grid.experiment) for path, values in axes.items()}
+    named = {path: by_name(path, values, grid.experiment) for path, values in axes.items()}
     lines = ["results = fl.sweep(experiment, {", *(f"    {_code(path)}: {_code(named[path])}," for path in named)]
     tuning = f", tune={_code(search.values)}, tune_seeds={len(search.grid.seeds)}" if search else ""
     text = cell(grid.experiment) + "\n".join([*lines, f"}}, seeds={len(grid.seeds)}{tuning})", ""])
@@ -50,7 +50,7 @@ def _code(value: Any) -> str:
     if callable(value) and not isinstance(value, Spec):
         name = getattr(value, "__name__", "")
         return name if name.isidentifier() else f"your_{type(value).__name__}"
-    return _source(value.item() if isinstance(value, np.generic) else value, 4)
+    return source_of(value.item() if isinstance(value, np.generic) else value, 4)
 
 
 class SweepExport:

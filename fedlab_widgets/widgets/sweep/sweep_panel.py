@@ -28,13 +28,13 @@ from ...parts.attack.backdoor import Backdoor
 from ...runs.report.run_metrics import NO_METRICS, column_of, in_order
 from ...studies.attack_success import attack_success
 from ...studies.sweep import Grid, Read, Sweep
+from ...studies.sweep_marks import described, shared_setting
 from ...studies.sweep_tuning import Search, tuned_paths
 from ..kit.explain import explained, files
 from ..kit.field_texts import Word
 from ..kit.ipywidgets_7 import show
 from ..kit.style import Names
 from ..runs.runner import AT_WORK, Phase
-from .shared_settings import shared_settings
 from .sweep_export import SweepExport, sweep_code
 from .sweep_grid import SweepGrid, table_html
 from .sweep_runner import SweepRunner
@@ -245,7 +245,7 @@ class SweepPanel(w.VBox):
         if (grid := self.grid, len(rows), running, self.metric.value, self.kind.value) != self._shown:
             found = grid.found(rows)
             self._offer(found)
-            self._shared.value = f"<p>{escape(shared_settings(grid))}</p>"   # tuning changes the settings
+            self._shared.value = f"<p>{escape(_in_all_runs(grid))}</p>"   # tuning changes the settings
             self._shown = (grid, len(rows), running, self.metric.value, self.kind.value)
             if rows and self.metric.value not in found.data:   # all runs so far have failed
                 found.data[self.metric.value] = math.nan
@@ -359,6 +359,14 @@ class SweepPanel(w.VBox):
         code = f"run = fl.open_run({str(self.grid.path / first['folder'])!r})\nrun.figure(\"convergence\")"
         how, label = translate("To open seed {seed}:", seed=first["seed"]), translate("Code that opens the run")
         return f'<div>{said} {how}<pre tabindex=0 aria-label="{label}">{escape(code)}</pre></div>'
+
+
+def _in_all_runs(grid: Grid) -> str:
+    """The shared setting, unless the caption has it, and the strength of each attack that an axis names."""
+    varied = [*grid.axes, *grid.tuned.values]
+    attacks = {f"{described(cell.attack, 'attack', varied)}.": None
+               for cell in grid.cells.values() if cell.attack is not None and "attack" in varied}
+    return " ".join(attacks if grid.shared else [shared_setting(grid.experiment, varied), *attacks])
 
 
 def _together(names: tuple[str, ...]) -> str:

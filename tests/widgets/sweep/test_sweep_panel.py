@@ -73,8 +73,7 @@ def test_the_map_holds_what_the_runs_came_to(panel):
 
 
 def test_beneath_the_map_stands_what_all_runs_share(panel):
-    assert re.search(r"In all runs: Digits.*; IID partition, clients 4; model: Logistic regression; 2 rounds; "
-                     r"seeds 0 to 1\. Sign flipping: .* 8\.", panel.picture())
+    assert re.search(r"Digits.*Logistic regression.*IID \(clients 4\).*Sign flipping \(.* 8\)\.", panel.picture())
 
 
 @pytest.mark.long
