@@ -29,7 +29,8 @@ class ByColumns(Partition):
 
     `clients` splits the columns in order into equal groups, and keeps the one-hot features of a column together. Images
     are cut into vertical strips. `columns` lists each client's columns instead, by name or by position on the inputs'
-    last axis; the rest are not used. A client's loader yields its columns, and None for the labels.
+    last axis; the rest are not used. For joined tables, the default is one client for each party, with its columns. A
+    client's loader yields its columns, and None for the labels.
 
     Raises BadInput for unknown or repeated columns, and with a horizontal method. Source: Yang et al., Federated
     Machine Learning: Concept and Applications, 2019 (arXiv 1902.04885), cited from memory.
@@ -62,6 +63,11 @@ class ByColumns(Partition):
         names = [*_positions(data)]
         if self.columns is not None:
             return self._checked(self.columns, data)
+        parties: dict[str | None, list[str]] = {}
+        for column in data.columns:
+            parties.setdefault(column.get("party"), []).append(column["name"])
+        if parties and None not in parties and self.clients in (None, ByColumns().clients, len(parties)):
+            return tuple(map(tuple, parties.values()))
         if (clients := self.clients or 1) > len(names):
             raise BadInput(Problem(f"partition.clients = {clients} exceeds the {len(names)} columns", "use fewer",
                                    "partition.clients", [{"partition.clients": len(names)}]))

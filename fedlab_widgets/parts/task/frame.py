@@ -25,7 +25,7 @@ from ...disparity.names import NO, YES
 from ...disparity.pid import MOST_GROUPS
 from ...readers import splits
 from ...readers.report import REPORTS, Report
-from ...readers.tables import client_tables, table_schema
+from ...readers.tables import client_tables, party_tables, table_schema
 from ...readers.tables.frame_columns import (
     Kind,
     Values,
@@ -60,7 +60,8 @@ FEATURE_BYTES = 8   # a float32 in the task, and another once it is split for a 
 class FrameReport(Report):
     """What became of a frame. dropped: rows by reason. features: their names. missing: gaps in all rows read, by column
     (those without are left out). unused: columns that make no feature, each with the reason. clients: their names in
-    the order of the numbers that they go by in a run. notes: how open values were read, in sentences."""
+    the order of the numbers that they go by in a run. notes: how open values were read, in sentences. matches: for
+    joined tables, each party's counts of IDs."""
 
     rows_read: int
     rows_used: int
@@ -70,10 +71,12 @@ class FrameReport(Report):
     unused: dict[str, str]
     clients: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
+    matches: dict[str, party_tables.Matches] | None = None
 
     def text(self) -> str:
         said = [f"{self.rows_read:,} rows were read and {self.rows_used:,} are used."]
         said += [f"{n:,} {'row is' if n == 1 else 'rows are'} left out: {why}." for why, n in self.dropped.items()]
+        said += [f"Party {party} has {counts}." for party, counts in (self.matches or {}).items()]
         said += [f"Features from the other columns: {len(self.features):,}."]
         said += [f"Column {name} is not used: {why}." for name, why in self.unused.items()]
         said += [f"{note[:1].upper()}{note[1:]}." for note in self.notes]
@@ -109,6 +112,7 @@ class Plan:
     roles: dict[str, Any]
     files: tuple[dict, ...]
     test: Any = None   # the test set that the table itself defines: a mask of the frame's rows, or files and frames
+    join: party_tables.Join | None = None
 
     @cached_property
     def schema(self) -> dict:
@@ -119,9 +123,10 @@ class Plan:
             if file.get("names"):
                 file["names"] = list(map(str, file["names"]))
             files += [file] * (file not in files)
-        return {"columns": [learnt_of(self.rows[name], kind) for name, kind in self.kinds.items()],
-                "roles": {role: name if name is None else str(name) for role, name in self.roles.items()},
-                "files": files}
+        schema = {"columns": [learnt_of(self.rows[name], kind) for name, kind in self.kinds.items()],
+                  "roles": {role: name if name is None else str(name) for role, name in self.roles.items()},
+                  "files": files}
+        return self.join.added_to(schema) if self.join else schema
 
     def features(self) -> np.ndarray:
         """x [rows, features] float32: numbers as (value - mean) / deviation, texts and gaps as 0 or 1."""
@@ -135,7 +140,8 @@ class Plan:
 def from_frame(frame: pd.DataFrame, outcome, favourable=None, sensitive=None, client=None, exclude: Sequence = (),
                missing: str = "category", withhold: bool = True, name: str = "my data",
                keep_rows: bool = False, *, test: Any = None, validation: float = 0.2, kind: str | None = None,
-               scale_targets: bool = True, unlabelled: Any = None, **options: Any) -> Arrays:
+               scale_targets: bool = True, unlabelled: Any = None, join: Any = None, how: str = "inner",
+               **options: Any) -> Arrays:
     """Create a task from a pandas DataFrame with one row per sample and one outcome column.
 
     Numbers and dates (as days) are standardised. Text and boolean columns are one-hot encoded, or become a single
@@ -163,6 +169,9 @@ def from_frame(frame: pd.DataFrame, outcome, favourable=None, sensitive=None, cl
         kind: "classification" or "regression". By default, fractional outcomes with over 50 values are regression.
         scale_targets: Train on standardised regression targets; metrics and predictions stay in the outcome's units.
         unlabelled: The outcome of rows that have none, such as -1, as in `from_arrays`.
+        join: For vertical FL, the ID column on which the frames of several parties are joined, or {party: column}.
+            False stacks them as clients even if they share IDs.
+        how: "inner" keeps the IDs that all parties have, and "left" all of the party with the outcome.
         **options: `loss`, `metrics`, `higher_is_better`, `output` and `probabilities`, as in `from_datasets`.
 
     Returns:
@@ -187,9 +196,10 @@ def from_frame(frame: pd.DataFrame, outcome, favourable=None, sensitive=None, cl
                "kind": kind, "scale_targets": scale_targets, "unlabelled": unlabelled, **options}
     several = isinstance(frame, (Mapping, list, tuple))
     earlier = None if several else partial(earlier_tables.of_frame, frame)
-    task = from_table(partial(_table_of, frame, test), earlier, choices, name, keep_rows,
+    joining = {"outcome": outcome, "join": join, "how": how}
+    task = from_table(partial(_table_of, frame, test, **joining), earlier, choices, name, keep_rows,
                       undivided=partial(_table_of, frame, as_earlier=True))
-    return made_by(task, "fl.from_frame(frames, " if several else "fl.from_frame(frame, ", choices, name)
+    return made_by(task, "fl.from_frame(frames, " if several else "fl.from_frame(frame, ", choices | joining, name)
 
 
 def from_file(path: Any, outcome, **choices) -> Arrays:
@@ -222,15 +232,19 @@ def from_file(path: Any, outcome, **choices) -> Arrays:
     """
     how = {key: choices.pop(key) for key in ("names", "encoding", "sheet") if key in choices}
     test = choices.get("test")
-    if client_tables.is_several(path):
+    joining = {"outcome": outcome} | {key: choices.pop(key) for key in ("join", "how") if key in choices}
+    if client_tables.is_several(path) or joining.get("join"):
+        path = path if client_tables.is_several(path) else [path]
         path = path if isinstance(path, (str, os.PathLike, Mapping)) or not isinstance(path, Iterable) else list(path)
-        sources = client_tables.sources_of(path, test)
         folder = Path(os.path.abspath(path)).name if isinstance(path, (str, os.PathLike)) else ""
+        reused = joining.get("join") and test is not None and not folder   # a party's file may serve both splits
+        sources = client_tables.sources_of(path, splits.TEST_SHARE if reused else test)
         # The title is part of the fingerprint, so it lists the splits too, as it did for stored runs.
-        files = {} if folder else {c: f for c, (_, f) in client_tables.sources_of(path, as_earlier=True).train.items()}
+        every = client_tables.Sources({}) if folder else client_tables.sources_of(path, as_earlier=True)
+        files = {c: every.train[c][1] for c in (every.order if joining.get("join") else every.train)}
         given = folder or (files if isinstance(path, Mapping) else list(files.values()))
         title = folder or client_tables.title(files)
-        load, earlier = partial(client_tables.load_tables, sources, **how), None
+        load, earlier = partial(client_tables.load_tables, sources, joining, **how), None
 
         def undivided() -> Table:
             return client_tables.load_tables(client_tables.sources_of(path, as_earlier=True), **how, semicolons=True)
@@ -244,7 +258,7 @@ def from_file(path: Any, outcome, **choices) -> Arrays:
                       undivided)
     if isinstance(test, (str, os.PathLike)):
         choices["test"] = Path(test).name
-    return made_by(task, f"fl.from_file({given!r}, ", {"outcome": outcome, **choices, **how}, name)
+    return made_by(task, f"fl.from_file({given!r}, ", joining | choices | how, name)
 
 
 def from_table(load: Callable[[], Table], earlier: Callable[[], Table] | None, choices: dict[str, Any], name: str,
@@ -281,15 +295,17 @@ def from_table(load: Callable[[], Table], earlier: Callable[[], Table] | None, c
     return made_by(task, "fl.from_frame(frame, ", choices, name)
 
 
-def _table_of(frame: Any, test: Any = None, as_earlier: bool = False) -> Table:
+def _table_of(frame: Any, test: Any = None, as_earlier: bool = False, **joining: Any) -> Table:
     if isinstance(frame, Table):
         return frame
+    if joining.get("join") and not isinstance(frame, (Mapping, list, tuple)):
+        frame = [frame]
     if not isinstance(frame, (Mapping, list, tuple)) or not frame:
         return Table.of(frame)
     named = frame if isinstance(frame, Mapping) else dict(enumerate(frame))
     tables = client_tables.by_client(list(named), list(named.values()))
     found = client_tables.Sources(tables) if as_earlier else client_tables.of_named(tables, test)
-    return found.with_splits(client_tables.joined({name: Table.of(each) for name, each in found.train.items()}))
+    return found.combined({name: Table.of(each) for name, each in found.train.items()}, **joining)
 
 
 def _planning(choices: Mapping[str, Any]) -> dict[str, Any]:
@@ -306,6 +322,8 @@ def _task(planned: Plan, name: str, keep_rows: bool, choices: Mapping[str, Any])
         x *= scale
         schema = schema | {"columns": [column | {"scale": scale} for column in schema["columns"]]}
     if tables := _test_tables(test):
+        if planned.join and len(tables) > 1:
+            tables = [party_tables.read(test if isinstance(test, Mapping) else tables, schema, keep_all=False)]
         sets = [_test_set(table_schema.read(each, schema), schema, planned, choices.get("missing") == "drop",
                           choices.get("unlabelled")) for each in tables]
         test = tuple(map(np.concatenate, zip(*sets, strict=True)))
@@ -386,6 +404,7 @@ def plan(frame: pd.DataFrame | Table, outcome, favourable=None, sensitive=None, 
         if roles[role] == outcome:
             raise BadInput(f"{role} = {outcome!r} is also the outcome; choose another column, or none")
     frame, never = table.frame, {outcome, client, table.client, *exclude, *((sensitive,) if withhold else ())}
+    never |= {table.join.id} if table.join else set()
     own_test = table.tests or None
     split, mask, split_notes = split_column(table, (outcome, sensitive), own_test if test is None else test, client)
     if split is not None:
@@ -402,6 +421,8 @@ def plan(frame: pd.DataFrame | Table, outcome, favourable=None, sensitive=None, 
                                              for role, name in text.items()}
     gaps = {name: gaps_of(columns[role]) for role, name in named.items()}
     used, dropped = np.ones(len(frame), dtype=bool), {}
+    for why, unusable in table.join.left_out.items() if table.join else ():
+        _drop(used, unusable, dropped, why)
     for role, name in named.items():
         _drop(used, gaps[name], dropped, f"no value in {name} (the {role} column)")
     _drop(used, is_unlabelled(columns["outcome"], unlabelled), dropped, f"unlabelled ({outcome} is {unlabelled})")
@@ -451,8 +472,9 @@ def plan(frame: pd.DataFrame | Table, outcome, favourable=None, sensitive=None, 
     counts = {str(c): int(g.sum()) for c, g in gaps.items() if g.any()}
     trained = holder if split is None or holder is None else values_of(columns["client"][used & ~mask])
     clients = () if holder is None else tuple(map(str, trained.different))   # numbered as from_arrays does
-    report = FrameReport(len(frame), len(rows), dropped, features, counts, unused, clients, notes)
-    return Plan(rows, y, group, holder, kinds, report, kind, used, roles, table.files, own_test)
+    report = FrameReport(len(frame), len(rows), dropped, features, counts, unused, clients, notes,
+                         table.join.matches if table.join else None)
+    return Plan(rows, y, group, holder, kinds, report, kind, used, roles, table.files, own_test, table.join)
 
 
 def _column(table: Table, role: str, name: Any) -> Any:
@@ -547,7 +569,7 @@ def made_by(task: Arrays, start: str, choices: dict, name: str) -> Arrays:
     """The task with the call that makes it again, for whoever resumes a run without its rows."""
     usual = {"favourable": None, "sensitive": None, "client": None, "exclude": (), "missing": "category",
              "withhold": True, "keep_rows": False, "test": None, "validation": 0.2, "kind": None,
-             "scale_targets": True, "loss": None, "metrics": None, "unlabelled": None}
+             "scale_targets": True, "loss": None, "metrics": None, "unlabelled": None, "join": None, "how": "inner"}
     written = {k: k if k in ("test", "loss", "metrics", "output") and not _is_literal(v) else repr(v)
                for k, v in {**choices, "name": name}.items()}   # objects appear as variables
     given = [f"{k}={text}" for k, text in written.items() if k not in usual or text != repr(usual[k])]

@@ -16,7 +16,8 @@ from ...core.identifiers import clean, in_order, spell
 from ...core.text import listed
 from .. import splits
 from .cell_formats import typed
-from .frame_columns import DATES, NUMBERS, counts_rows, words_in
+from .frame_columns import DATES, NUMBERED, NUMBERS, counts_rows, words_in
+from .party_tables import id_overlap, join_tables
 from .read_table import load_table
 from .table import Table
 from .table_schema import find_columns
@@ -42,15 +43,21 @@ class Sources(NamedTuple):
         test: The test data.
         notes: What the user should know about the choice.
         pooled: Whether the training data are one split instead of clients.
+        order: The names in `train` as they were listed.
     """
 
     train: dict[str, Any]
     test: tuple[Any, ...] = ()
     notes: tuple[str, ...] = ()
     pooled: bool = False
+    order: tuple[str, ...] = ()
 
-    def with_splits(self, table: Table) -> Table:
-        """The table of the training data, with the test data and the notes."""
+    def combined(self, tables: Mapping[str, Table], outcome: Any = None, join: Any = None, how: str = "inner") -> Table:
+        """One table of the training tables, with the test data and the notes. The rest is as in `from_frame`."""
+        if join is None:
+            _refuse_parties(tables, outcome)
+        table = (joined(tables) if join is None or join is False
+                 else join_tables({name: tables[name] for name in self.order}, outcome, join, how))
         if self.pooled and table.client:
             table = replace(table, frame=table.frame.drop(columns=table.client), client=None)
         return replace(table, notes=(*self.notes, *table.notes), tests=self.test)
@@ -76,7 +83,8 @@ def sources_of(path: Any, test: Any = None, as_earlier: bool = False) -> Sources
                        "{client name: path}. For data frames use fl.from_frame.")
     files = [(p, p.name) for p in paths]
     if as_earlier:
-        return Sources(by_client(list(path) if isinstance(path, Mapping) else client_names(paths), files))
+        names = list(path) if isinstance(path, Mapping) else client_names(paths)
+        return Sources(by_client(names, files), order=tuple(map(spell, names)))
     kept = set(splits.training_files(paths, test))
     if tested := [p.name for p in paths if p not in kept]:
         notes.append(f"not a client, because test= names it: {splits.some(tested)}")
@@ -113,7 +121,8 @@ def _shortened(found: splits.Division, given: int) -> list[str]:
 
 def _sources(found: splits.Division, names: Sequence[Any], train: Sequence[Any], entries: Mapping[Any, Any]) -> Sources:
     pooled = len(found.train) < len(entries) and len(set(found.train.values())) == 1
-    return Sources(by_client(names, train), tuple(entries[key] for key in found.test), tuple(found.notes), pooled)
+    return Sources(by_client(names, train), tuple(entries[key] for key in found.test), tuple(found.notes), pooled,
+                   tuple(map(spell, names)))
 
 
 def by_client(names: Sequence[Any], values: Sequence[Any]) -> dict[str, Any]:
@@ -153,8 +162,8 @@ def title(clients: Collection[str]) -> str:
     return names if len(names) <= 48 else f"{next(iter(clients)):.30} and {len(clients) - 1:,} more"
 
 
-def load_tables(given: Sources, **how: Any) -> Table:
-    """Read one file per client and join them. Each may have its own form. `how` is as in `load_table`."""
+def load_tables(given: Sources, joining: Mapping[str, Any] | None = None, **how: Any) -> Table:
+    """Read files, each in its own form. `how` is as in `load_table`, and `joining` as in `Sources.combined`."""
     sources = given.train
     tables = {client: load_table(*source, **how) for client, source in sources.items()}
     forms = {client: table.files[0] for client, table in tables.items()}
@@ -162,7 +171,23 @@ def load_tables(given: Sources, **how: Any) -> Table:
     for client, form in forms.items():   # a small file may not show the decimal comma that its siblings do
         if form.get("decimal") == "" and (form["delimiter"], ",") in shown and (form["delimiter"], ".") not in shown:
             tables[client] = load_table(*sources[client], **how, decimal=",")
-    return given._replace(test=tuple(file for file, _ in given.test)).with_splits(joined(tables))
+    return given._replace(test=tuple(file for file, _ in given.test)).combined(tables, **joining or {})
+
+
+def _refuse_parties(tables: Mapping[str, Table], outcome: Any) -> None:
+    """Raise BadInput if a table without labels has the IDs of one with labels: stacking them would drop it."""
+    labelled = [client for client, table in tables.items() if outcome is not None
+                and table.frame.iloc[:, [*find_columns(table.frame.columns, [str(outcome)]).values()]].count().any()]
+    for client in (client for client in tables if labelled and client not in labelled):
+        one, other = tables[labelled[0]].frame, tables[client].frame
+        found = find_columns(other.columns, list(map(str, one.columns)))
+        for name in sorted((c for c in one if str(c) in found), key=lambda c: "id" not in words_in(c)):
+            pair, named = (one[name].dropna(), other.iloc[:, found[str(name)]].dropna()), words_in(name) & NUMBERED
+            if all(c.astype(str).nunique() > len(c) * (0.1 if named else 0.9) and not (
+                    c.dtype.kind == "f" and (c % 1).any()) for c in pair) and id_overlap(*pair) > (0 if named else 0.2):
+                raise BadInput(f"{labelled[0]} and {client} share IDs in column {name!r}, but {client} has no "
+                               f"{outcome!r}. To join their columns for vertical learning, pass join={name!r}; if "
+                               "they hold different samples, pass join=False")
 
 
 def joined(tables: Mapping[str, Table]) -> Table:
@@ -231,7 +256,8 @@ def _aligned(tables: Mapping[str, Table]) -> dict[str, dict[Any, Any]]:
         by_position = form.get("names") and not form["header"]
         if known and (2 * len(shared) < min(len(columns), len(known)) or by_position and len(columns) != len(known)):
             raise BadInput(f"all client tables need the same columns, but {client} has {len(columns)} "
-                           f"({columns!r:.80}) and {first} has {len(known)} ({list(known)!r:.80}); rename the columns "
+                           f"({columns!r:.80}) and {first} has {len(known)} ({list(known)!r:.80}); if the tables "
+                           "describe the same samples, join them with join=<ID column>; otherwise rename the columns "
                            "or leave that table out")
         own[client] = {shared.get(i, column): column for i, column in enumerate(columns)}
         known |= {str(name): name for name in own[client]}

@@ -56,6 +56,7 @@ class LearntTexts(TypedDict):
     features: list[str]
     held: list[str]
     values: NotRequired[list[str]]
+    party: NotRequired[str]
     scale: NotRequired[float]
 
 
@@ -70,6 +71,7 @@ class LearntNumbers(TypedDict):
     mean: float
     deviation: float
     whole: NotRequired[bool]
+    party: NotRequired[str]
     scale: NotRequired[float]
 
 

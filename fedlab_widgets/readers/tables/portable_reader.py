@@ -7,8 +7,8 @@ from pathlib import Path
 PACKAGE = "table_reader"
 # These modules may import only each other, the standard library, NumPy and pandas.
 CORE = ("errors", "identifiers", "text")
-READER = ("cell_formats", "csv_encoding", "csv_layout", "date_formats", "read_table", "sheet_as_csv", "table",
-          "table_limits", "table_schema", "unpack_table")
+READER = ("cell_formats", "csv_encoding", "csv_layout", "date_formats", "party_tables", "read_table", "sheet_as_csv",
+          "table", "table_limits", "table_schema", "unpack_table")
 
 
 def files() -> dict[str, bytes]:

@@ -44,10 +44,20 @@ class Roles(TypedDict):
     client: NotRequired[str | None]
 
 
+class Joined(TypedDict):
+    """The join of several parties' tables. By party: its ID column, and the joined name of each of its columns."""
+
+    how: Literal["inner", "left"]
+    labelled: str
+    ids: dict[str, str]
+    columns: dict[str, dict[str, str]]
+
+
 class Stored(TypedDict):
     columns: list[LearntTexts | LearntNumbers]
     roles: Roles
     files: list[FileForm | FrameForm]
+    join: NotRequired[Joined]
 
 
 def parse(raw: bytes) -> dict[str, Any]:

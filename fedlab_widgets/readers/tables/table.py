@@ -13,6 +13,8 @@ from .cell_formats import typed
 if TYPE_CHECKING:
     import pandas as pd  # slow to import
 
+    from .party_tables import Join
+
 
 @dataclass(frozen=True, eq=False)
 class Table:
@@ -28,6 +30,7 @@ class Table:
         row_numbers: Columns that number the rows within each source.
         other_sheets: The sheets of a workbook that were not read.
         tests: The files or frames among the sources that are named as test data. They are not in `frame`.
+        join: How the table was joined from those of several parties, if it was.
     """
 
     ID_KINDS: ClassVar[str] = "iuf"   # dtypes that a column of row numbers may have
@@ -41,6 +44,7 @@ class Table:
     row_numbers: frozenset[Any] = frozenset()
     other_sheets: tuple[str, ...] = ()
     tests: tuple[Any, ...] = ()
+    join: Join | None = None
     _written: dict[Any, pd.Series] = field(default_factory=dict, init=False)
     _identifiers: dict[tuple[Any, bool], pd.Series] = field(default_factory=dict, init=False)
 

@@ -23,6 +23,7 @@ BATCH_VALUES = 2**20   # input values in one batch
 # The modules that are exported beside this file, and where they are in FedLab Widgets.
 IN_PACKAGE = {"label_scores": "...parts.prompts.label_scores",
               "table_reader.table_schema": "...readers.tables.table_schema",
+              "table_reader.party_tables": "...readers.tables.party_tables",
               "table_reader.identifiers": "...core.identifiers"}
 
 
@@ -31,7 +32,7 @@ def predict(x: Any, folder: str | Path = HERE, group: Any = None) -> np.ndarray:
 
     Args:
         x: A data frame or file with the columns of the training table, features in the form that the model was trained
-            on, or a list of texts for a prompt.
+            on, or a list of texts for a prompt. After a join, the parties' tables as a list or as {party: table}.
         folder: The folder that `run.save_model` wrote.
         group: The name of each sample's group, if the model has a threshold per group and x lacks that column.
 
@@ -59,6 +60,9 @@ def predict(x: Any, folder: str | Path = HERE, group: Any = None) -> np.ndarray:
 
 def prepared(x: Any, schema: Any, group: Any, names: list[str] | None) -> tuple[Any, Any]:
     """The features of a frame or file, and its groups if `names` are given and `group` is not. Other x is unchanged."""
+    if schema and "join" in schema and (isinstance(x, dict) or isinstance(x, (list, tuple)) and all(
+            isinstance(each, (str, os.PathLike)) or hasattr(each, "columns") for each in x)):
+        x = _helper("table_reader.party_tables").read(x, schema)
     is_file = isinstance(x, (str, os.PathLike, bytes))
     if is_file and not schema:
         raise ValueError(f"x = {x!r:.60} is a string or path, but this model was not trained on a table; pass its "
@@ -133,10 +137,15 @@ def main() -> None:
 
     parser = argparse.ArgumentParser(description="Write the rows of a file with a prediction each, as CSV in UTF-8.")
     parser.add_argument("file", type=Path, help="a table; for a prompt, a text file with one text per line")
+    parser.add_argument("others", type=Path, nargs="*", help="after a join, the tables of the other parties")
     parser.add_argument("--group", metavar="COLUMN", help="the column of groups, for a threshold per group")
     given, about = parser.parse_args(), json.loads((HERE / "model.json").read_text("utf-8"))
     try:
-        if "prompt" in about:
+        if given.others and "join" not in (about.get("schema") or ()):
+            raise ValueError("this model was not trained on joined tables; give one file")
+        if given.others:
+            table = _helper("table_reader.party_tables").read([given.file, *given.others], about["schema"])
+        elif "prompt" in about:
             table = pd.DataFrame({"text": given.file.read_text("utf-8-sig").splitlines()})
         elif about["schema"]:
             table = _helper("table_reader.table_schema").read(given.file, about["schema"])
