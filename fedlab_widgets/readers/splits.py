@@ -191,7 +191,7 @@ def some(names: Iterable[str]) -> str:
 
 def repeated(x: np.ndarray, y: np.ndarray, test: np.ndarray) -> list[str]:
     """A note if more test samples equal a training sample than the repetitions within the training set explain."""
-    keys = _hashes(x, 0) + _hashes(y, 1)
+    keys = hashes(x, 0) + hashes(y, 1)
     trained, tested = keys[~test], keys[test]
     counts = np.unique(trained, return_counts=True)[1]
     chance, both = counts[counts > 1].sum() / len(trained), int(np.isin(tested, trained).sum())
@@ -201,7 +201,7 @@ def repeated(x: np.ndarray, y: np.ndarray, test: np.ndarray) -> list[str]:
     return []
 
 
-def _hashes(values: np.ndarray, seed: int) -> np.ndarray:
+def hashes(values: np.ndarray, seed: int) -> np.ndarray:
     """One hash [n] per sample. It ignores the last bits of floats, in which two scaled tables may differ."""
     rows, floats = np.ascontiguousarray(values).reshape(len(values), -1), values.dtype == np.float32
     words = rows.view(np.uint32 if floats else np.uint8)

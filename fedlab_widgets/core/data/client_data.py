@@ -57,6 +57,8 @@ class Data:
     feature_scales: tuple[tuple[str, float, float], ...] = ()   # without `columns`: (feature, mean, std) it had before
     origin: Tensor | None = None   # int64 [N]: equal for training samples that are one sample; None if all are distinct
     client_columns: tuple[tuple[int, ...], ...] = ()   # in vertical FL: each client's positions on the last axis of x
+    times: Tensor | None = None    # int64 [N], from 0: each client's latest samples are its validation samples
+    ids: Tensor | None = None      # int64 [N], from 0: samples with the same ID are held out together
 
     def __post_init__(self) -> None:
         if self.kind not in ("", *KINDS):
@@ -111,6 +113,9 @@ class Shards:
         draw = seeds.bits(seeds.keys(seed, "held out", 0, 0), len(owner)).reshape(-1)
         order = draw.argsort(stable=True)
         order = order[held[order]]
+        if keys := {name: getattr(data, name)[order] for name in ("times", "ids") if getattr(data, name) is not None}:
+            out = held_out_together(owner[order], held_out, seed, **keys)
+            train, order = owner[order[~out]].bincount(minlength=len(count)), torch.cat([order[~out], order[out]])
         order = order[owner[order].argsort(stable=True)]
         offsets = count.cumsum(0) - count
         x, y, group = (selected(values, order, device, dtype) for values in (data.x, data.y, data.group))
@@ -145,6 +150,24 @@ class Shards:
             return values.view(*rows.shape, *values.shape[1:])
 
         return stacked(x) if isinstance(x, Tensor) else x.map(stacked), stacked(y)
+
+
+def held_out_together(owner: Tensor, share: float, seed: int, times: Tensor | None = None,
+                      ids: Tensor | None = None) -> Tensor:
+    """A mask [n] of about `share` of each owner's samples: those of its latest times, or of IDs drawn by the seed.
+
+    No time of an owner is divided, and no ID even between owners. Each owner keeps something to train on.
+    """
+    rank: Any = times if ids is None else seeds.permutations(seeds.keys(seed, "IDs", 0, 0), int(ids.max()) + 1)[ids]
+    _, block, sizes = (owner * (rank.max() + 1) + rank).unique(return_inverse=True, return_counts=True)
+    counts = owner.bincount()
+    after, size = counts.cumsum(0)[owner] - sizes.cumsum(0)[block], sizes[block]   # the owner's samples after the block
+    wanted = (counts * share).long()[owner]
+    out = ((after + size / 2 < wanted) | (after == 0) & (wanted > 0)) & (after + size < counts[owner])
+    if ids is not None:
+        out = (2 * ids.bincount(out.float()) > ids.bincount())[ids]
+        out &= ~torch.isin(ids, ids[~torch.isin(owner, owner[~out])])
+    return out
 
 
 def selected(values: Any, rows: Tensor, device: torch.device | None, dtype: torch.dtype | None) -> Any:

@@ -16,18 +16,19 @@ import numpy as np
 import torch
 from pydantic import Field, PrivateAttr
 
-from ...core.data.client_data import Data
+from ...core.data.client_data import Data, held_out_together
 from ...core.errors import BadInput
 from ...core.identifiers import MOST_NAMES
 from ...core.spec.part import part
 from ...readers import splits
+from ...readers.dependent_samples import has_copies, has_windows, leak_note, split_keys
 from ...readers.report import REPORTS, Report
 from ...readers.unlabelled import is_unlabelled, marker_notes
 from . import array_fields
 from .array_fields import encoded, per_sample
 from .base import NODE
 from .objective import Options
-from .supervised import Supervised
+from .supervised import NO_TARGETS, Supervised
 
 
 class Rows(dict):
@@ -98,9 +99,10 @@ class Arrays(Supervised):
         y = y.float() if y.is_floating_point() else y
         client = torch.from_numpy(rows["client"])[~test] if "client" in rows else None
         given = splits.unpacked(self.used) if self.used else np.ones(len(y) - self.appended, dtype=bool)
-        index = torch.from_numpy(given.nonzero()[0])[~test[:len(y) - self.appended]]
+        of_given = {"index": given.nonzero()[0]} | {name: rows[name] for name in ("times", "ids") if name in rows}
+        trained = {name: torch.from_numpy(values)[~test[:len(values)]] for name, values in of_given.items()}
         return Data(_floats(x[~test]), y[~test], group[~test], _floats(x[test]), y[test], group[test], client=client,
-                    index=index, source_size=len(given), integer_inputs=self.integer_inputs,
+                    source_size=len(given), integer_inputs=self.integer_inputs, **trained,
                     columns=tuple((schema_of(self) or {}).get("columns", ())), **self.data_fields())
 
     def privacy_unit(self, load):
@@ -130,7 +132,7 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
                 test: Any = None, validation: float = 0.2, kind: str | None = None, loss: Any = None,
                 metrics: Any = None, higher_is_better: bool | None = None, scale_targets: bool | None = None,
                 output: Any = None, probabilities: bool | None = None, class_axis: int | None = None,
-                unlabelled: Any = None) -> Arrays:
+                unlabelled: Any = None, split_by_time: Any = None, split_by_id: Any = None) -> Arrays:
     """Create a task from arrays or tensors.
 
     Class labels, groups and clients may be numbers or strings. Their sorted values become their names; an ordered
@@ -145,7 +147,7 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
         favourable: The class that fairness metrics count as positive; by default the second of two.
         keep_rows: Save a copy of the data in run folders if it is under 50 MB. Without a copy, resuming in another
             process needs the same arrays again. It does not change the fingerprint.
-        test: `(X, y)`, `(X, y, group)`, a boolean mask, or the fraction to split off (default 0.2).
+        test: `(X, y)`, `(X, y, group)`, X if there is no y, a boolean mask, or the fraction to split off (default 0.2).
         validation: The fraction of each client's samples that is held out; may be 0.
         scale_targets: Train on standardised regression targets; metrics and `run.predict` stay in the target's units.
             On by default unless `loss` is given.
@@ -158,6 +160,10 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
         class_axis: The class axis of per-token outputs, 1 or -1, if their shape is ambiguous.
         unlabelled: The label of samples that have none, such as -1. They are left out. By default every label is a
             class, with a warning for -1 beside two or more others; False confirms that it is one.
+        split_by_time: The time of each sample, or True for their order within each client. The latest samples become
+            the test set and each client's validation samples. False confirms that a random split is right.
+        split_by_id: The ID of each sample, such as its patient, or True for equal features. Each ID is in only one of
+            the training, validation and test sets. False confirms that a random split is right.
 
     Returns:
         The task, for `fl.Experiment(task=...)`.
@@ -177,12 +183,14 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
     given = {"x": x, "y": np.zeros(len(x)) if y is None else per_sample("y", y, len(x), scalar=False),
              "group": np.zeros(len(x), int) if group is None else per_sample("group", group, len(x))}
     holder = None if client is None else per_sample("client", client, len(x))
+    keys = split_keys(split_by_time, split_by_id, x)
     if not (used := ~is_unlabelled(given["y"], unlabelled)).all():
         given = {field: values[used] for field, values in given.items()}
         x, holder = given["x"], None if holder is None else holder[used]
     if x.ndim < 2 or len(x) < 10:
         raise BadInput(f"X has shape {x.shape}; pass at least 10 samples, as [samples, features]")
-    rows, names = {}, {}
+    rows, names = {name: values[used] for name, values in keys.items()}, {}
+    test = (test, np.zeros(len(test))) if y is None and getattr(test, "ndim", 0) > 1 else test
     marks, notes = splits.marked(dict.fromkeys(holder.tolist() if holder is not None and test is None else ()), None)
     if marks:
         rows["test"] = np.isin(holder, marks)
@@ -191,8 +199,10 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
         rows["test"] = np.arange(len(given["x"])) >= len(x)
     elif not splits.is_share(test):
         rows["test"] = splits.mask_of(test, len(used), "(X, y), ")[used]
+    elif keys:
+        rows["test"], notes = _drawn_by(rows, splits.share_of(test), holder, split_by_time is True)
     rows["x"] = given["x"]
-    no_targets = given["y"], (), {"kind": "other", "metrics": ("loss",), "width": 1}
+    no_targets = given["y"], (), NO_TARGETS | {"metrics": ("loss",)}
     rows["y"], names["y"], fields = no_targets if y is None else array_fields.targets(given["y"], options)
     rows["group"], names["group"] = encoded(given["group"])
     if client is not None:
@@ -210,6 +220,11 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
         raise BadInput(f"y contains only one class, {names['y'][0]}; a task needs at least two")
     if names["y"] and "test" in rows:
         array_fields.check_test_classes(rows["y"], rows["test"], names["y"])
+    if not keys and (validation or "test" not in rows and splits.share_of(test)):
+        if split_by_time is None and has_windows(x.reshape(len(x), -1).T):
+            notes.append(leak_note("the samples are overlapping windows", "split_by_time"))
+        if split_by_id is None and has_copies(x, rows["y"][:len(x)]):
+            notes.append(leak_note("many samples are copies of others", "split_by_id"))
     notes = [*notes, *marker_notes(names["y"], unlabelled)]
     for note in (*notes, *(splits.repeated(rows["x"], rows["y"], rows["test"]) if "test" in rows else ())):
         warnings.warn(f"{name}: {note}", stacklevel=2)
@@ -228,6 +243,18 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
                                                   loss=loss, metrics=metrics).sha256)
     scaled = task.kind == "regression" and (loss is None if scale_targets is None else scale_targets)
     return task.model_copy(update=array_fields.scaling(rows["y"][~task._test_mask().numpy()])) if scaled else task
+
+
+def _drawn_by(keys: dict[str, np.ndarray], share: float, client: np.ndarray | None,
+              per_client: bool) -> tuple[np.ndarray, list[str]]:
+    """The mask of a test set that is split off by time or by ID, and a note on the clients that it takes whole."""
+    (name, ranks), = keys.items()
+    owner, names = encoded(np.zeros(len(ranks), int) if client is None else client)
+    test = held_out_together(torch.from_numpy(owner * per_client), share, 0, **{name: torch.from_numpy(ranks)}).numpy()
+    if share and not test.any():
+        raise BadInput(f"split_by_{name[:-1]} leaves no test samples; it needs at least two distinct values")
+    lost = [names[i] for i in np.setdiff1d(owner[test], owner[~test])]
+    return test, [f"clients with only test samples do not train: {splits.some(lost)}"] if lost else []
 
 
 def _with_test_set(train: dict[str, np.ndarray], test: Any, grouped: bool, unlabelled: Any) -> dict[str, np.ndarray]:

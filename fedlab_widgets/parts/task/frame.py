@@ -11,7 +11,7 @@ from __future__ import annotations
 import os
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -24,6 +24,7 @@ from ...core.text import listed
 from ...disparity.names import NO, YES
 from ...disparity.pid import MOST_GROUPS
 from ...readers import splits
+from ...readers.dependent_samples import column_signs, has_windows, leak_note
 from ...readers.report import REPORTS, Report
 from ...readers.tables import client_tables, party_tables, table_schema
 from ...readers.tables.frame_columns import (
@@ -53,6 +54,7 @@ MOST_LABELS = 50
 FEWEST_ROWS = 10
 SOME = 12   # names of columns or clients in a sentence
 PLANNED = ("outcome", "favourable", "sensitive", "client", "exclude", "missing", "withhold", "unlabelled")
+SPLIT_BY = ("split_by_time", "split_by_id")
 FEATURE_BYTES = 8   # a float32 in the task, and another once it is split for a run
 
 
@@ -102,7 +104,7 @@ class Plan:
     """
 
     rows: pd.DataFrame
-    y: Values
+    y: Values   # one value if there is no outcome
     group: Values | None
     client: Values | None
     kinds: dict[object, Kind]
@@ -113,6 +115,7 @@ class Plan:
     files: tuple[dict, ...]
     test: Any = None   # the test set that the table itself defines: a mask of the frame's rows, or files and frames
     join: party_tables.Join | None = None
+    split_by: Mapping[str, Any] = field(default_factory=dict)   # those arguments of `from_arrays`
 
     @cached_property
     def schema(self) -> dict:
@@ -137,12 +140,12 @@ class Plan:
         return x
 
 
-def from_frame(frame: pd.DataFrame, outcome, favourable=None, sensitive=None, client=None, exclude: Sequence = (),
+def from_frame(frame: pd.DataFrame, outcome=None, favourable=None, sensitive=None, client=None, exclude: Sequence = (),
                missing: str = "category", withhold: bool = True, name: str = "my data",
                keep_rows: bool = False, *, test: Any = None, validation: float = 0.2, kind: str | None = None,
                scale_targets: bool = True, unlabelled: Any = None, join: Any = None, how: str = "inner",
-               **options: Any) -> Arrays:
-    """Create a task from a pandas DataFrame with one row per sample and one outcome column.
+               split_by_time: Any = None, split_by_id: Any = None, **options: Any) -> Arrays:
+    """Create a task from a pandas DataFrame with one row per sample.
 
     Numbers and dates (as days) are standardised. Text and boolean columns are one-hot encoded, or become a single
     feature if they have two values. Rows without an outcome, sensitive or client value are always dropped.
@@ -153,7 +156,7 @@ def from_frame(frame: pd.DataFrame, outcome, favourable=None, sensitive=None, cl
 
     Args:
         frame: One frame, or one per client as a list or as {client name: frame}.
-        outcome: The column to predict.
+        outcome: The column to predict; None for unlabelled data, which only a clustering can use.
         favourable: The outcome that fairness metrics count as positive; by default the second of two.
         sensitive: The column with the sensitive attribute, whose groups are compared.
         client: The column that assigns each row to a client. It is not a feature.
@@ -169,6 +172,8 @@ def from_frame(frame: pd.DataFrame, outcome, favourable=None, sensitive=None, cl
         kind: "classification" or "regression". By default, fractional outcomes with over 50 values are regression.
         scale_targets: Train on standardised regression targets; metrics and predictions stay in the outcome's units.
         unlabelled: The outcome of rows that have none, such as -1, as in `from_arrays`.
+        split_by_time: As in `from_arrays`, or a column, or several as in ["year", "month"].
+        split_by_id: As in `from_arrays`, or one or several columns, which are not features.
         join: For vertical FL, the ID column on which the frames of several parties are joined, or {party: column}.
             False stacks them as clients even if they share IDs.
         how: "inner" keeps the IDs that all parties have, and "left" all of the party with the outcome.
@@ -193,7 +198,8 @@ def from_frame(frame: pd.DataFrame, outcome, favourable=None, sensitive=None, cl
     """
     choices = {"outcome": outcome, "favourable": favourable, "sensitive": sensitive, "client": client,
                "exclude": exclude, "missing": missing, "withhold": withhold, "test": test, "validation": validation,
-               "kind": kind, "scale_targets": scale_targets, "unlabelled": unlabelled, **options}
+               "kind": kind, "scale_targets": scale_targets, "unlabelled": unlabelled,
+               "split_by_time": split_by_time, "split_by_id": split_by_id, **options}
     several = isinstance(frame, (Mapping, list, tuple))
     earlier = None if several else partial(earlier_tables.of_frame, frame)
     joining = {"outcome": outcome, "join": join, "how": how}
@@ -202,7 +208,7 @@ def from_frame(frame: pd.DataFrame, outcome, favourable=None, sensitive=None, cl
     return made_by(task, "fl.from_frame(frames, " if several else "fl.from_frame(frame, ", choices | joining, name)
 
 
-def from_file(path: Any, outcome, **choices) -> Arrays:
+def from_file(path: Any, outcome=None, **choices) -> Arrays:
     """Create a task from a CSV, Excel or Parquet file, or from one such file per client.
 
     The file's layout and its number and date formats are inferred once and stored with each run, so that `run.predict`
@@ -211,7 +217,7 @@ def from_file(path: Any, outcome, **choices) -> Arrays:
     Args:
         path: A file. For one table per client: a folder, a list of files, or {client name: file}. Files that
             are named as splits, such as test.csv, are used as splits.
-        outcome: The column to predict.
+        outcome: The column to predict, if any.
         **choices: The arguments of `from_frame`, where `test` may also be paths, and `names` (the columns of files
             without a header), `encoding` and `sheet`.
 
@@ -277,7 +283,8 @@ def from_table(load: Callable[[], Table], earlier: Callable[[], Table] | None, c
     if aloud := planned.report.aloud():
         warnings.warn(f"{name}: {aloud}", stacklevel=3)
     task, schema = _task(planned, name, keep_rows, choices)
-    REPORTS[task.sha256] = planned.report
+    lost = len(planned.report.clients) > len(task.clients) > 0   # to a test set by time or by ID
+    REPORTS[task.sha256] = replace(planned.report, clients=task.clients) if lost else planned.report
     put_schema(task, schema)
 
     def read_as(read: Callable[[], Table]) -> str:
@@ -310,9 +317,9 @@ def _table_of(frame: Any, test: Any = None, as_earlier: bool = False, **joining:
 
 def _planning(choices: Mapping[str, Any]) -> dict[str, Any]:
     """The choices that `plan` takes."""
-    others = (*PLANNED, "test", "validation", "scale_targets")
-    options = {key: value for key, value in choices.items() if key not in others}
-    return {key: choices[key] for key in (*PLANNED, "test") if key in choices} | {"kind": Options(**options).kind}
+    taken = (*PLANNED, *SPLIT_BY, "test", "validation")
+    options = {key: value for key, value in choices.items() if key not in (*taken, "scale_targets")}
+    return {key: choices[key] for key in taken if key in choices} | {"kind": Options(**options).kind}
 
 
 def _task(planned: Plan, name: str, keep_rows: bool, choices: Mapping[str, Any]) -> tuple[Arrays, dict]:
@@ -329,12 +336,13 @@ def _task(planned: Plan, name: str, keep_rows: bool, choices: Mapping[str, Any])
         test = tuple(map(np.concatenate, zip(*sets, strict=True)))
     elif not splits.is_share(test):
         test = splits.mask_of(test, len(planned.used), "a frame, ")[planned.used]
-    y = planned.y.each if planned.kind == "regression" else planned.y.ordered
+    outcome = schema["roles"]["outcome"]
+    y = None if outcome is None else planned.y.each if planned.kind == "regression" else planned.y.ordered
     group, holder = (None if values is None else values.ordered for values in (planned.group, planned.client))
     options = {"scale_targets": True} | {key: value for key, value in choices.items() if key not in PLANNED}
     task = from_arrays(x, y, group, holder, name, choices.get("favourable"), keep_rows,
-                       **options | {"test": test, "kind": planned.kind, "unlabelled": False})
-    return task.model_copy(update={"labels": task.labels or (schema["roles"]["outcome"],),
+                       **options | {"test": test, "kind": planned.kind, "unlabelled": False, **planned.split_by})
+    return task.model_copy(update={"labels": task.labels or (() if outcome is None else (outcome,)),
                                    "used": "" if planned.used.all() else splits.packed(planned.used)}), schema
 
 
@@ -359,9 +367,11 @@ def _test_set(frame: pd.DataFrame, schema: dict, planned: Plan, drop: bool, unla
                        f"{list(frame.columns)!r:.80}. Name the training data's columns in its first row.")
     try:
         x = table_schema.features(frame, schema)
-        columns = [_test_values(frame, schema, role, values) if role != "outcome" or planned.kind != "regression"
-                   else table_schema.converted(frame.iloc[:, found[name]], name, "number", schema)
-                   for (role, name), values in zip(roles.items(), (planned.y, planned.group), strict=False)]
+        columns = [] if "outcome" in roles else [pd.Series(np.zeros(len(x)))]
+        columns += [table_schema.converted(frame.iloc[:, found[name]], name, "number", schema)
+                    if role == "outcome" and planned.kind == "regression" else
+                    _test_values(frame, schema, role, planned.y if role == "outcome" else planned.group)
+                    for role, name in roles.items()]
     except BadInput as error:
         raise BadInput(f"test: {error}") from None
     gaps = np.any([*map(gaps_of, columns), *([table_schema.incomplete(frame, schema)] if drop else [])], axis=0)
@@ -369,7 +379,7 @@ def _test_set(frame: pd.DataFrame, schema: dict, planned: Plan, drop: bool, unla
     if gaps.all():
         raise BadInput(f"test has no usable rows. Each needs a value in {' and '.join(map(repr, roles.values()))}.")
     values = [values_of(pd.Series(column.array[~gaps])) for column in columns]
-    notes = [*frame.attrs.get("notes", ()), *_total_row(roles["outcome"], values[0])]
+    notes = [*frame.attrs.get("notes", ()), *_total_row(roles.get("outcome"), values[0])]
     if notes := [*notes, *([f"{gaps.sum():,} rows with missing values are left out"] if gaps.any() else [])]:
         warnings.warn(f"test: {'; '.join(notes)}.", stacklevel=5)
     return x[~gaps], *(each.each for each in values)
@@ -389,22 +399,26 @@ def _test_values(frame: pd.DataFrame, schema: dict, role: str, trained: Values) 
 
 def plan(frame: pd.DataFrame | Table, outcome, favourable=None, sensitive=None, client=None, exclude: Sequence = (),
          missing: str = "category", withhold: bool = True, kind: str | None = None, test: Any = None,
-         unlabelled: Any = None) -> Plan:
+         unlabelled: Any = None, validation: float = 0.2, **split_by: Any) -> Plan:
     """All that `from_frame` decides before it makes features; quick, so that a form can follow. Raises BadInput."""
+    import pandas as pd
+
     table = _table_of(frame)
     if missing not in ("category", "drop"):
         raise BadInput(f'missing = {missing!r} must be "category" or "drop"')
     exclude = [_column(table, "exclude", name) for name in ([exclude] if isinstance(exclude, str) else exclude)]
     if client is None and table.client not in exclude:
         client = table.client
-    roles = {role: None if name is None and role != "outcome" else _column(table, role, name)
+    roles = {role: None if name is None else _column(table, role, name)
              for role, name in (("outcome", outcome), ("sensitive", sensitive), ("client", client))}
     outcome, sensitive, client = roles.values()
     for role in ("sensitive", "client"):
-        if roles[role] == outcome:
+        if outcome is not None and roles[role] == outcome:
             raise BadInput(f"{role} = {outcome!r} is also the outcome; choose another column, or none")
     frame, never = table.frame, {outcome, client, table.client, *exclude, *((sensitive,) if withhold else ())}
     never |= {table.join.id} if table.join else set()
+    by = {key: _split_values(table, key, split_by.get(key)) for key in SPLIT_BY}
+    never |= set(getattr(by["split_by_id"], "columns", ()))
     own_test = table.tests or None
     split, mask, split_notes = split_column(table, (outcome, sensitive), own_test if test is None else test, client)
     if split is not None:
@@ -412,13 +426,13 @@ def plan(frame: pd.DataFrame | Table, outcome, favourable=None, sensitive=None, 
         if split == client and all(map(splits.is_split, frame[split].dropna().unique())):
             client = roles["client"] = None
     others = [c for c in frame.columns if c not in never]
-    if kind is None and frame[outcome].dtype.kind == "f" and is_continuous(frame[outcome].dropna().unique()):
+    target, kind = (pd.Series(0, frame.index), "other") if outcome is None else (frame[outcome], kind)
+    if kind is None and target.dtype.kind == "f" and is_continuous(target.dropna().unique()):
         kind = "regression"
     named = {role: name for role, name in roles.items() if name is not None}
     text = {role: name for role, name in named.items() if role != "outcome" or kind != "regression"}
     table.written(text.values())
-    columns = {"outcome": frame[outcome]} | {role: table.identifiers(name, merge=role != "client")
-                                             for role, name in text.items()}
+    columns = {"outcome": target} | {role: table.identifiers(name, role != "client") for role, name in text.items()}
     gaps = {name: gaps_of(columns[role]) for role, name in named.items()}
     used, dropped = np.ones(len(frame), dtype=bool), {}
     for why, unusable in table.join.left_out.items() if table.join else ():
@@ -426,6 +440,9 @@ def plan(frame: pd.DataFrame | Table, outcome, favourable=None, sensitive=None, 
     for role, name in named.items():
         _drop(used, gaps[name], dropped, f"no value in {name} (the {role} column)")
     _drop(used, is_unlabelled(columns["outcome"], unlabelled), dropped, f"unlabelled ({outcome} is {unlabelled})")
+    given = {key: how for key, how in by.items() if isinstance(how, pd.DataFrame)}
+    for key, how in given.items():
+        _drop(used, how.isna().any(axis=1).to_numpy(), dropped, f"no value for {key}")
     gaps |= {c: gaps_of(frame[c]) for c in others}
     if missing == "drop":
         _drop(used, np.any([gaps[c] for c in others], axis=0) if others else ~used, dropped,
@@ -438,7 +455,8 @@ def plan(frame: pd.DataFrame | Table, outcome, favourable=None, sensitive=None, 
     values = {role: values_of(column if used.all() else column[used]) for role, column in columns.items()}
     y, group, holder = (values.get(role) for role in roles)
     kind = kind or ("regression" if is_continuous(y.different) else "classification")
-    _check_labels(outcome, y, favourable, kind)
+    if outcome is not None:
+        _check_labels(outcome, y, favourable, kind)
     if sensitive is not None:
         _check_groups(sensitive, group)
     converted = {*others, *([outcome] if kind == "regression" else [])}
@@ -469,12 +487,36 @@ def plan(frame: pd.DataFrame | Table, outcome, favourable=None, sensitive=None, 
                    f"training on {len(rows):,} rows of {len(features):,} features",
                    "use fewer rows, or exclude columns: " + listed(
                        [f"{name!r} makes {len(kinds[name].features)}" for name in widest]))
+    drawn = validation or own_test is None and splits.is_share(test) and splits.share_of(test)
+    if drawn and all(how is None or how is False for how in by.values()):
+        signs = [*column_signs(rows[[c for c in frame.columns if c not in (outcome, client, table.client)]])]
+        numeric = [column.head(100).to_numpy(float, na_value=np.nan) for c, column in rows.items()
+                   if c in (*kinds, outcome) and column.dtype.kind in "iuf"]
+        if numeric and has_windows(numeric):
+            signs.append(("some columns are lags of others", "split_by_time", "True"))
+        for key in SPLIT_BY:   # one warning for each, and none more from `from_arrays`
+            if by[key] is None and (sign := next((sign for sign in signs if sign[1] == key), None)):
+                notes, by[key] = (*notes, leak_note(*sign)), False
+    by |= {key: how[used] for key, how in given.items()}
     counts = {str(c): int(g.sum()) for c, g in gaps.items() if g.any()}
     trained = holder if split is None or holder is None else values_of(columns["client"][used & ~mask])
     clients = () if holder is None else tuple(map(str, trained.different))   # numbered as from_arrays does
     report = FrameReport(len(frame), len(rows), dropped, features, counts, unused, clients, notes,
                          table.join.matches if table.join else None)
-    return Plan(rows, y, group, holder, kinds, report, kind, used, roles, table.files, own_test, table.join)
+    return Plan(rows, y, group, holder, kinds, report, kind, used, roles, table.files, own_test, table.join, by)
+
+
+def _split_values(table: Table, argument: str, given: Any) -> Any:
+    """The times or IDs that an argument names or holds, as a frame. None, True and False stay as they are."""
+    import pandas as pd
+
+    if given is None or isinstance(given, bool):
+        return given
+    if np.shape(given)[:1] == (len(table.frame),):
+        return pd.DataFrame(given).add_prefix(f"{argument} ")   # these are not the table's columns
+    names = [_column(table, argument, name) for name in (given if isinstance(given, (list, tuple)) else [given])]
+    return table.frame[names] if argument == "split_by_time" else pd.DataFrame(
+        {name: table.identifiers(name, merge=False).array for name in names})
 
 
 def _column(table: Table, role: str, name: Any) -> Any:
@@ -562,15 +604,16 @@ def _drop(used: np.ndarray, gaps: np.ndarray, dropped: dict[str, int], why: str)
 def _is_literal(value: Any) -> bool:
     if isinstance(value, (list, tuple)):
         return all(isinstance(item, str) for item in value)
-    return value is None or type(value) in (str, int, float)
+    return value is None or type(value) in (str, int, float, bool)
 
 
 def made_by(task: Arrays, start: str, choices: dict, name: str) -> Arrays:
     """The task with the call that makes it again, for whoever resumes a run without its rows."""
     usual = {"favourable": None, "sensitive": None, "client": None, "exclude": (), "missing": "category",
              "withhold": True, "keep_rows": False, "test": None, "validation": 0.2, "kind": None,
-             "scale_targets": True, "loss": None, "metrics": None, "unlabelled": None, "join": None, "how": "inner"}
-    written = {k: k if k in ("test", "loss", "metrics", "output") and not _is_literal(v) else repr(v)
+             "scale_targets": True, "loss": None, "metrics": None, "unlabelled": None, "join": None, "how": "inner",
+             **dict.fromkeys(SPLIT_BY)}
+    written = {k: k if k in ("test", "loss", "metrics", "output", *SPLIT_BY) and not _is_literal(v) else repr(v)
                for k, v in {**choices, "name": name}.items()}   # objects appear as variables
     given = [f"{k}={text}" for k, text in written.items() if k not in usual or text != repr(usual[k])]
     return task.model_copy(update={"made_by": f"{start}{', '.join(given)})"})

@@ -26,6 +26,8 @@ from .needs_classes import incompatibilities
 from .objective import Functions, Objective
 from .output_checks import check_broadcasting, check_shape
 
+NO_TARGETS: dict[str, Any] = {"kind": "other", "objective": None, "width": 1}   # the fields of a task without targets
+
 
 class Supervised(Classification):
     """Settings and losses that `Arrays` and `Datasets` share. With the defaults it is plain classification."""
@@ -87,9 +89,8 @@ class Supervised(Classification):
         return self.kind == "segmentation" or output is not None or not (loss is None or criteria.is_sample_mean(loss))
 
     def misfits(self, e: Any) -> Iterable[str]:
-        unlabelled = (self.kind, self.objective, self.width) == ("other", None, 1)   # as `from_arrays` makes it
-        if unlabelled and not e.net.own_task:
-            yield Problem(f"the task has no targets, and net = {e.net.name} needs them", "pass y to fl.from_arrays, "
+        if all(getattr(self, name) == value for name, value in NO_TARGETS.items()) and not e.net.own_task:
+            yield Problem(f"the task has no targets, and net = {e.net.name} needs them", "give y or an outcome, "
                           'or cluster the samples with fl.recipe("k-means").changed(task=...)', "task net")
         yield from incompatibilities(e, self.kind)
 

@@ -3,6 +3,7 @@ a zip or gz file."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from io import BytesIO
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
 
 HEAD = 1 << 16   # bytes at the start of a file that tell what it is
 PARQUET = b"PAR1"
+LIBSVM = re.compile(rb"(\s*+(#.*+|[-+.\d]++)\s*?\n)*+\s*[-+\d][-+.,\deE]*[ \t]+(qid|\d+):[-+.\deE]+\s")   # its start
 
 
 class Content(NamedTuple):
@@ -138,6 +140,9 @@ def _parquet(content: Content, names: Sequence[str] | None) -> Table:
 def _csv(content: Content, names: Sequence[str] | None, encoding: str | None, sheet: str | None, numbered: bool,
          decimal: str, semicolons: bool) -> Table:
     raw, encoding, notes = as_utf8(content.raw, content.name, None if content.is_workbook else encoding)
+    if names is None and LIBSVM.match(raw, endpos=HEAD):
+        raise BadInput(f"{content.name} is in LIBSVM format (label index:value …); call fl.from_arrays(*sklearn."
+                       "datasets.load_svmlight_file(path)), or for several use load_svmlight_files and pass client=")
     file = CsvFile(raw, content.name, width=len(names or ()), semicolons=semicolons)
     file.name_columns(names, numbered)
     cells = file.read()

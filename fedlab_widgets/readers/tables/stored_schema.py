@@ -39,7 +39,7 @@ class FileForm(FrameForm):
 
 
 class Roles(TypedDict):
-    outcome: NotRequired[str]
+    outcome: NotRequired[str | None]
     sensitive: NotRequired[str | None]
     client: NotRequired[str | None]
 
