@@ -29,12 +29,6 @@ def is_unlabelled(labels: Any, unlabelled: Any) -> np.ndarray:
     return np.array([*marks, False])[codes]   # a missing value has the code -1
 
 
-def marker_among(classes: Collection[str]) -> str | None:
-    """The class -1 or -100, if it is the only negative one beside at least two others."""
-    negative = [name for name in map(_signed, classes) if name.startswith("-")]
-    return (match(-1, negative) or match(-100, negative)) if len(negative) == 1 and len(classes) > 2 else None
-
-
 def _signed(name: str) -> str:
     """A negative number as spreadsheets also write it: −1, (1) or 1-."""
     return re.sub(r"^(?:[−–]([\d.,]+)|\(([\d.,]+)\)|([\d.,]+)-)$", r"-\1\2\3", name)
@@ -42,7 +36,9 @@ def _signed(name: str) -> str:
 
 def marker_notes(classes: Collection[str], unlabelled: Any) -> list[str]:
     """A warning if a class looks like a mark for unlabelled samples. Even -1, 0 and 1 may be meant either way."""
-    if unlabelled is False or (marker := marker_among(classes)) is None:
+    negative = [name for name in map(_signed, classes) if name.startswith("-")]
+    marker = match(-1, negative) or match(-100, negative)
+    if unlabelled is False or marker is None or len(negative) > 1 or len(classes) < 3:
         return []
     return [f"the label {marker} is a class of its own, but often marks unlabelled samples; leave those out with "
             f"unlabelled={marker}, or confirm the class with unlabelled=False"]

@@ -158,8 +158,8 @@ def check_classes(kind: str, lowest: float, highest: float, classes: int | None)
     """Raise BadInput for class indices out of range."""
     if kind in ("classification", "segmentation") and (lowest < 0 or classes and highest >= classes):
         raise BadInput(f"The targets contain {lowest if lowest < 0 else highest:g}, which is not a valid "
-                       f"class index (0 to {classes - 1 if classes else 'classes - 1'}). Renumber the classes, drop "
-                       "unlabelled samples, or set kind=\"regression\" or \"other\".")
+                       f"class index (0 to {classes - 1 if classes else 'classes - 1'}). Renumber the classes, leave "
+                       "samples out with unlabelled=, or set kind=\"regression\" or \"other\".")
 
 
 def outputs_for(kind: str, shape: tuple[int, ...], floating: bool, highest: float, options: Options) -> dict[str, Any]:

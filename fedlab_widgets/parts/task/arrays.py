@@ -202,8 +202,8 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
     elif keys:
         rows["test"], notes = _drawn_by(rows, splits.share_of(test), holder, split_by_time is True)
     rows["x"] = given["x"]
-    no_targets = given["y"], (), NO_TARGETS | {"metrics": ("loss",)}
-    rows["y"], names["y"], fields = no_targets if y is None else array_fields.targets(given["y"], options)
+    rows["y"], names["y"], fields = (given["y"], (), NO_TARGETS) if y is None else array_fields.targets(
+        given["y"], options)
     rows["group"], names["group"] = encoded(given["group"])
     if client is not None:
         train = np.flatnonzero(~rows["test"]) if "test" in rows else slice(None)

@@ -12,16 +12,19 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from ...core.data.client_data import held_out_together
 from ...core.data.targets import evaluation_batch
 from ...core.errors import BadInput
 from ...core.identifiers import clean
 from ...core.random import seeds
+from ...core.random.rng import seeded
 from ...core.user_code.fingerprint import fingerprint
 from ...readers import splits
+from ...readers.dependent_samples import has_windows, leak_note, split_keys
 from ...readers.torch_data.dataset_reader import Reader, is_dataset, is_hugging_face
 from ...readers.torch_data.dataset_source import DatasetSource
 from ...readers.torch_data.sample_origins import origins
-from ...readers.unlabelled import marker_among
+from ...readers.unlabelled import is_unlabelled, marker_notes
 from . import array_fields
 from .arrays import telling
 from .dataset_scan import Scan, spot_check
@@ -46,6 +49,10 @@ class Request:
     test_group: Any
     client: Any
     collate: Callable | None
+    split_by_time: Any = None
+    split_by_id: Any = None
+    unlabelled: Any = None
+    labelled: tuple[np.ndarray, ...] = ()   # for each of the `readers`, the mask of the samples that it keeps
     as_earlier: Callable[[], Any] | None = None   # makes the task of versions that took splits for clients
 
     def divided(self, found: splits.Division) -> Request:
@@ -72,8 +79,12 @@ class Request:
                  for name, given in (clients or {"": self.data}).items()}
         tests = [] if self.test is None else (_per_client(self.test) or {"": self.test}).values()
         inherited = self.collate or next(iter(train.values())).collate
-        return train, [Reader(given, "test", self.collate if hasattr(given, "batch_sampler") else inherited)
-                       for given in tests]
+        tested = [Reader(each, "test", self.collate if hasattr(each, "batch_sampler") else inherited) for each in tests]
+        for reader, kept in zip([*train.values(), *tested], self.labelled, strict=False):
+            if not kept.any():
+                raise BadInput(f"{reader.name} has only samples with the label unlabelled = {self.unlabelled!r}.")
+            reader.positions, reader.indices = reader.positions[kept], reader.indices[kept]
+        return train, tested
 
 
 def _is_batch(item: Any) -> bool:
@@ -113,8 +124,18 @@ class Contents:
         self.positions = np.concatenate([start + r.positions for start, r in zip(starts, train, strict=False)])
         self.notes = [note for reader in self.source.readers for note in reader.notes]
         self.origin = torch.from_numpy(origins((reader.stored, reader.indices) for reader in self.source.readers))
-        columns = {name: key for name in ("group", "client") if isinstance(key := getattr(request, name), (str, int))}
+        columns = {name: key for name in ("group", "client", "split_by_time", "split_by_id")
+                   if isinstance(key := getattr(request, name), (str, int)) and not isinstance(key, bool)}
         self.scan = Scan(self.source, request.inputs, request.target, columns, request.options.ignore_index)
+        if request.unlabelled is not None and request.unlabelled is not False and not request.labelled:
+            labels = np.concatenate(self.scan.targets or [np.empty((1, 0))])   # large targets are not kept, and refused
+            labelled = np.split(~is_unlabelled(labels, request.unlabelled), self.source.starts[1:-1])
+            Contents.__init__(self, replace(request, labelled=tuple(labelled)))
+            return
+        by = [given if given is None or isinstance(given, bool) else self._values(name, train) for name, given in (
+            ("split_by_time", request.split_by_time), ("split_by_id", request.split_by_id))]
+        self.keys = {name: torch.from_numpy(ranks) for name, ranks in split_keys(
+            by[0], by[1], self.origin[:len(self.positions)].numpy()).items()}
         self.fields: dict[str, Any] = {"shape": (len(self.source), *self.source.sample_shape)}
         self._find_targets()
         self._find_groups(train, tests)
@@ -127,7 +148,8 @@ class Contents:
         self._add_notes()
         self.fields["sha256"] = fingerprint((
             self.scan.sha256, self.group, self.client, self.positions, self.kind, self.in_memory,
-            self.source.format.inputs, self.source.format.target, [r.batch_size for r in self.source.readers]))
+            self.source.format.inputs, self.source.format.target, [r.batch_size for r in self.source.readers],
+            *self.keys.items()))
 
     @property
     def in_memory(self) -> bool:
@@ -150,6 +172,8 @@ class Contents:
         if self.request.test is not None:
             return torch.arange(n) >= len(self.positions)
         client = torch.zeros(n, dtype=torch.int64) if self.client is None else self.client
+        if self.keys:
+            return held_out_together(client, share, 0, **self.keys)
         order = seeds.permutations(seeds.keys(0, "test rows", 0, 0), n)
         order, counts = order[client[order].argsort(stable=True)], client.bincount()
         taken = (counts.cumsum(0).double() * share).round().diff(prepend=torch.zeros(1)).minimum(counts - 1)
@@ -183,7 +207,7 @@ class Contents:
         y = None if scan.targets is None else np.concatenate(scan.targets)
         floating = scan.dtype is not None and scan.dtype.is_floating_point
         shape = (-1,) if scan.ignored and len(scan.shape) == 1 else scan.shape
-        self.kind = kind = options.kind_for(shape, floating, scan.binary)
+        self.kind = kind = "other" if source.format.target is None else options.kind_for(shape, floating, scan.binary)
         array_fields.check_kind(kind, shape, scan.binary)
         classes, names = self._classes()
         if scan.dtype is None and y is not None:
@@ -191,9 +215,7 @@ class Contents:
             if kind != "classification" or self.request.classes is not None:
                 raise BadInput(f"The targets are strings such as {names[0]!r}, which become classes in sorted order. "
                                "Convert them to numbers to set kind or classes, or choose another target=.")
-            if marker := marker_among(names):
-                self.notes.append(f"The label {marker!r} is a class of its own. If it marks unlabelled samples, leave "
-                                  "them out with torch.utils.data.Subset.")
+            self.notes += marker_notes(names, self.request.unlabelled)
             classes, source.format = len(names), replace(source.format, class_names=names)
         elif kind in ("classification", "segmentation"):
             array_fields.check_classes(kind, scan.lowest, scan.highest, classes)
@@ -290,6 +312,11 @@ class Contents:
         if both := int((tested < trained).sum()):
             self.notes.append(splits.overlap_note(both, len(tested)))
         self.fields["disjoint_test"] = not len(tested) and len(self.origin.unique()) < trained
+        if not self.keys and self.request.split_by_time is None and self.source.sample_shape:
+            with seeded(0):
+                first: list[Any] = [self.source.read(rows)[0] for rows in self.source.batches(np.arange(trained)[:18])]
+            if has_windows(array_fields.as_array(torch.cat(first).unsqueeze(-1).flatten(1).float()).T):
+                self.notes.append(leak_note("the samples are overlapping windows", "split_by_time"))
         if scan.unused:
             self.notes.append(f"Unused fields: {splits.some(scan.unused)}. inputs= chooses the model's inputs.")
         if not scan.repeatable:

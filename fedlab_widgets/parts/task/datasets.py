@@ -22,7 +22,7 @@ from .array_fields import favourable_index, scaling
 from .base import Batching
 from .dataset_contents import Contents, Request
 from .objective import Options
-from .supervised import Supervised
+from .supervised import NO_TARGETS, Supervised
 
 LARGE_TARGET = 10
 
@@ -58,7 +58,7 @@ class Datasets(UserObject, Supervised):
         contents: Contents = self.value
         train, test = (mask.nonzero()[:, 0] for mask in contents.split(self.test_share, self.disjoint_test))
         origin = contents.origin[train]
-        fields: dict[str, Any] = self.data_fields()
+        fields: dict[str, Any] = self.data_fields() | {name: ranks[train] for name, ranks in contents.keys.items()}
         for prefix, rows in (("", train), ("test_", test)):
             x: Any = LazyInputs(contents.source, rows.numpy())
             if self.target_std:
@@ -105,11 +105,12 @@ def from_datasets(data: Any, test: Any = None, *, validation: float = 0.2, kind:
                   class_axis: int | None = None, classes: int | Sequence[str] | None = None, inputs: Any = None,
                   target: int | str | None = None, group: Any = None, test_group: Any = None, client: Any = None,
                   favourable: Any = None, collate_fn: Callable | None = None, scale_targets: bool | None = None,
-                  name: str = "my data") -> Datasets:
+                  name: str = "my data", unlabelled: Any = None, split_by_time: Any = None,
+                  split_by_id: Any = None) -> Datasets:
     """Create a task from one Dataset, or from one Dataset or DataLoader per client.
 
-    Samples are `(x, y)`, `(x1, x2, y)` or dicts. They are read once now, for labels and a fingerprint, and then batch
-    by batch, so augmentation is redrawn each epoch and the data need not fit in memory.
+    Samples are `x`, `(x, y)`, `(x1, x2, y)` or dicts. They are read once now, for labels and a fingerprint, and then
+    in batches, so augmentation is redrawn each epoch and the data need not fit in memory.
 
     Args:
         data: A Dataset (PyTorch or Hugging Face) or DataLoader for the experiment's partition to divide, or a list or
@@ -131,6 +132,7 @@ def from_datasets(data: Any, test: Any = None, *, validation: float = 0.2, kind:
         classes: Their number or names. By default from the dataset, or the largest label.
         inputs: The keys or positions that go to the model. By default all numeric fields but the target.
         target: The key or position of the target. By default labels, label, targets, target, y, mask or the last one.
+            False for unlabelled data with several fields.
         group: The field that holds the sensitive attribute, or one value per sample.
         test_group: One value per sample of `test`, if `group` is not a field.
         client: For a single Dataset: the field that names the client, or one value per sample.
@@ -139,6 +141,9 @@ def from_datasets(data: Any, test: Any = None, *, validation: float = 0.2, kind:
         scale_targets: Train on standardised regression targets; metrics and `run.predict` stay in the target's
             units. By default only if no loss is given and targets exceed 10 in magnitude.
         name: Display name of the dataset. It affects no result.
+        unlabelled: The label of samples that have none, such as -1, as in `from_arrays`.
+        split_by_time: As in `from_arrays`, or a field. The test set is each client's latest samples.
+        split_by_id: As in `from_arrays`, or a field.
 
     Returns:
         The task, for `fl.Experiment(task=...)`.
@@ -156,7 +161,7 @@ def from_datasets(data: Any, test: Any = None, *, validation: float = 0.2, kind:
     options = Options(kind, loss, metrics, higher_is_better, output, probabilities, class_axis)
     settings = Datasets(title=name, validation=validation, test_share=splits.share_of(test))   # before the slow pass
     request = Request(data, None if splits.is_share(test) else test, options, classes, inputs, target, group,
-                      test_group, client, collate_fn)
+                      test_group, client, collate_fn, split_by_time, split_by_id, unlabelled)
     notes: list[str] = []
     if isinstance(data, Mapping) and test is None and (found := splits.divide({key: str(key) for key in data})).test:
         earlier = partial(_task, request, settings, splits.TEST_SHARE, favourable, scale_targets)
@@ -171,7 +176,8 @@ def _task(request: Request, settings: Datasets, test: Any, favourable: Any, scal
     if marks:
         raise BadInput(f"client has the value {marks[0]!r}, which names a split. Pass these samples as test=, or set "
                        "test=0.2 to train on them.")
-    fields = dict(settings) | options.fields(contents.kind, contents.fields["target_dims"]) | contents.fields
+    fields = dict(settings) | contents.fields | (NO_TARGETS if contents.source.format.target is None else
+                                                 options.fields(contents.kind, contents.fields["target_dims"]))
     labels = fields["labels"] or tuple(map(str, range(fields["width"])))
     fields["favourable"] = favourable_index(favourable, labels if contents.kind == "classification" else ())
     if contents.kind == "regression":

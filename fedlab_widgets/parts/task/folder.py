@@ -26,6 +26,7 @@ from ...readers.unlabelled import is_unlabelled, marker_notes
 from .array_fields import check_test_classes
 from .arrays import Arrays, earlier_read_as, rows_of, task_of
 from .objective import Options
+from .supervised import NO_TARGETS
 
 FEWEST = 10          # pictures
 LARGEST_SIDE = 1024  # pixels
@@ -34,7 +35,7 @@ TABLES = {".csv", ".tsv", ".data", ".xls", ".xlsx", ".parquet"}
 
 def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, colour: bool | None = None,
                 name: str | None = None, keep_rows: bool = False, *, test: str | Path | float | None = None,
-                validation: float = 0.2, label: str | None = None, client: str | None = None, bits: int | None = None,
+                validation: float = 0.2, label: Any = None, client: str | None = None, bits: int | None = None,
                 unlabelled: Any = None, **options: Any) -> Arrays:
     """Create a task from a folder of images with one subfolder per class, as in `cats/1.png`.
 
@@ -56,7 +57,8 @@ def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, col
         keep_rows: Save a copy of the data in run folders if it is under 50 MB.
         test: A second folder with the same classes, or the fraction to split off (default 0.2).
         validation: The fraction of each client's samples that is held out; may be 0.
-        label: The label column of Parquet files, or "coarse_label" for CIFAR-100.
+        label: The label column of Parquet files, or "coarse_label" for CIFAR-100. False for unlabelled images, whose
+            folders are then clients; images that are in no subfolder are unlabelled anyway.
         client: The column of Parquet files that names each image's client.
         bits: The bits in use in 16-bit images, 8 to 16. By default, those that the brightest pixel needs.
         unlabelled: The label or folder name of images that have no class, such as -1, as in `from_arrays`.
@@ -66,7 +68,7 @@ def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, col
         The task, for `fl.Experiment(task=...)`.
 
     Raises:
-        BadInput: For a folder without classes, fewer than 10 images, damaged dataset files, and images that do not fit
+        BadInput: For a single class, fewer than 10 images, damaged dataset files, and images that do not fit
             in the free memory.
 
     Example:
@@ -99,11 +101,15 @@ def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, col
     test = test if splits.is_share(test) else Path(str(test)).name
     report = found.report()
     title = folder.name if name is None else name
-    if len(found.x) < FEWEST or len(set(found.label)) < 2:
+    if not any(found.label):
+        fields = NO_TARGETS
+    elif not all(found.label):
+        raise BadInput(f"path = {folder.name!r}: some files have no labels. Leave them out, or set label=False.")
+    if len(found.x) < FEWEST or any(found.label) and len(set(found.label)) < 2:
         raise BadInput(f"path = {folder.name!r}: at least {FEWEST} images in two classes are needed. {report.text()}")
     task = _task(found, title, keep_rows, validation=validation, test_share=splits.share_of(test), **fields)
     earlier_read_as(task, lambda: _task(_with_test_set(folder, reading, given_test, True), title, False).sha256)
-    if isinstance(test, str):
+    if isinstance(test, str) and task.labels:
         check_test_classes(rows_of(task)["y"], rows_of(task)["test"], task.labels)
     if found.notes or found.left_out:
         warnings.warn(f"{title}: {report.text()}", stacklevel=2)
@@ -185,9 +191,9 @@ def _read(path: Path, options: ReadOptions, strict: bool = True, without: Any = 
     def ending(suffix: str) -> list[File]:
         return [file for file in files if file[-1].lower().endswith(suffix) and folder.joinpath(*file).is_file()]
 
-    def only(format: str, *applicable: str) -> None:
+    def only(format: str, *applicable: Any) -> None:
         for name, value in vars(options).items():
-            if strict and value is not None and name not in applicable:
+            if strict and value is not None and name not in applicable and (name, value) not in applicable:
                 raise BadInput(f"{name} = {value!r} does not apply to {format}, which {path.name!r} contains. Leave it "
                                "out.")
 
@@ -209,7 +215,7 @@ def _read(path: Path, options: ReadOptions, strict: bool = True, without: Any = 
     refuse_pickles(folder, files)
     suffixes, json_files = {Path(file[-1]).suffix.lower() for file in files}, ending(".json")
     if suffixes & KINDS and not any(is_leaf(folder.joinpath(*file)) for file in json_files):
-        only("images in folders by class", "size", "colour", "bits")
+        only("images in folders by class", "size", "colour", "bits", ("label", False))
         return read_pictures(folder, files, options)
     if json_files and (not suffixes & TABLES or any(is_leaf(folder.joinpath(*file)) for file in json_files)):
         only("LEAF's JSON files")
@@ -226,6 +232,7 @@ def _task(found: Pictures, title: str, keep_rows: bool, **fields: Any) -> Arrays
     official = None if found.test is None or found.test.all() else found.test
     rows, names = {"x": found.x, "group": np.zeros(len(found.x), dtype=np.int64)}, {}
     rows["y"], names["y"] = _numbered(found.label, found.label, found.classes)
+    names["y"] = tuple(filter(None, names["y"]))   # unlabelled images are in the class ""
     if found.client is not None:
         learnt = [who for who, held in zip(found.client, official, strict=True) if not held
                   ] if official is not None else found.client

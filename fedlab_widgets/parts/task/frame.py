@@ -426,7 +426,7 @@ def plan(frame: pd.DataFrame | Table, outcome, favourable=None, sensitive=None, 
         if split == client and all(map(splits.is_split, frame[split].dropna().unique())):
             client = roles["client"] = None
     others = [c for c in frame.columns if c not in never]
-    target, kind = (pd.Series(0, frame.index), "other") if outcome is None else (frame[outcome], kind)
+    target, kind = (pd.Series("unlabelled", frame.index), "other") if outcome is None else (frame[outcome], kind)
     if kind is None and target.dtype.kind == "f" and is_continuous(target.dropna().unique()):
         kind = "regression"
     named = {role: name for role, name in roles.items() if name is not None}

@@ -26,7 +26,7 @@ from .needs_classes import incompatibilities
 from .objective import Functions, Objective
 from .output_checks import check_broadcasting, check_shape
 
-NO_TARGETS: dict[str, Any] = {"kind": "other", "objective": None, "width": 1}   # the fields of a task without targets
+NO_TARGETS: dict[str, Any] = {"kind": "other", "objective": None, "width": 1, "metrics": ("loss",)}   # task fields
 
 
 class Supervised(Classification):

@@ -11,7 +11,7 @@ from pydantic import Field
 
 from ...core.data.client_data import Data
 from ...core.errors import BadInput
-from ...core.spec.part import part
+from ...core.spec.part import OMIT_DEFAULT, part
 from ...core.user_code.file_digest import digest_of
 from ...readers.report import REPORTS
 from ...readers.splits import TEST_SHARE
@@ -55,6 +55,8 @@ class TextFiles(TextTask):
     response_column: str = Field("", max_length=200, description="column of the responses, for instruction tuning; "
                                                                  "empty means completion or response, if there is one")
     label_column: str = Field("", max_length=200, description="column of the labels, for classification")
+    unlabelled: str | int | Literal[False] | None = Field(None, json_schema_extra=OMIT_DEFAULT, description=(
+        "label of texts that have none, such as -1; they are left out"))
     client_column: str = Field("", max_length=200,
                                description="column of the clients; empty means client, or the subfolders or files")
     group_column: str = Field("", max_length=200, description="column of the sensitive attribute, if any")
@@ -96,8 +98,8 @@ class TextFiles(TextTask):
     @property
     def _columns(self) -> Columns:
         text = [self.text_column or "text", self.pair_column] if self.pair_column else self.text_column
-        return Columns(*(name or None for name in (text, self.response_column, self.label_column, self.client_column,
-                                                   self.group_column)))
+        return Columns(text or None, self.response_column or None, self.label_column or None,
+                       self.client_column or None, self.group_column or None, self.unlabelled)
 
     @property
     def _format(self) -> Format:

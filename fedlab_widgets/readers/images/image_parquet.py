@@ -77,7 +77,7 @@ def read_parquet(folder: Path, files: Sequence[File], options: ReadOptions) -> P
                     decoded.bits)
 
 
-def read_table(path: Path, label: str | None, client: str | None) -> ImageTable:
+def read_table(path: Path, label: Any, client: str | None) -> ImageTable:
     """The encoded images, labels and clients of a file. Raises BadInput if a column is missing or ambiguous."""
     import pyarrow as pa
     import pyarrow.compute as pc
@@ -90,7 +90,7 @@ def read_table(path: Path, label: str | None, client: str | None) -> ImageTable:
             raise BadInput(f"{path.name} has {len(found)} image columns, and one is needed. Use fl.from_datasets.")
         others = [field.name for field in schema if field.name != found[0] and not pa.types.is_nested(field.type)]
         names = _class_names(schema)
-        label = label or _label_column([name for name in others if name != client], names, path)
+        label = None if label is False else label or _label_column([n for n in others if n != client], names, path)
         for argument, column in (("label", label), ("client", client)):
             if column is not None and column not in others:
                 raise BadInput(f"{argument} = {column!r} must be one of the columns of {path.name}: "
@@ -98,7 +98,8 @@ def read_table(path: Path, label: str | None, client: str | None) -> ImageTable:
         table = file.read([name for name in schema.names if name in (found[0], label, client)])
         images = table[found[0]]
         images = pc.struct_field(images, "bytes") if pa.types.is_struct(images.type) else images
-        return ImageTable(images.to_pylist(), _texts(table[label], names.get(label, ())),
+        labels: list[str | None] = _texts(table[label], names.get(label, ())) if label else [""] * len(table)
+        return ImageTable(images.to_pylist(), labels,
                           _texts(table[client], names.get(client, ())) if client else None, names.get(label, ()),
                           tuple(name for name in schema.names if name not in table.column_names))
 
@@ -137,13 +138,14 @@ def _class_names(schema: Any) -> dict[str, tuple[str, ...]]:
         return {}
 
 
-def _label_column(columns: list[str], named: dict[str, tuple[str, ...]], path: Path) -> str:
+def _label_column(columns: list[str], named: dict[str, tuple[str, ...]], path: Path) -> str | None:
     for candidates in ([name for name in columns if name.lower() in LABEL_COLUMNS],
                        [name for name in columns if name in named], columns):
         if len(candidates) == 1:
             return candidates[0]
-    raise BadInput(f"{path.name} has no obvious label column. Set label= to one of: {', '.join(columns)}." if columns
-                   else f"{path.name} has no label column. Leave the file out, or add one.")
+    if columns:
+        raise BadInput(f"{path.name} has no obvious label column. Set label= to False or one of: {', '.join(columns)}.")
+    return None
 
 
 def _texts(column: Any, names: tuple[str, ...]) -> list[str | None]:

@@ -53,7 +53,7 @@ def _walk(folder: str | Path, steps: File, above: tuple[tuple[int, int], ...]) -
 
 def read_pictures(folder: Path, files: Sequence[File], options: ReadOptions) -> Pictures:
     """The images among the files, at one size. Raises BadInput if the folders name no classes."""
-    places, left_out, notes = arranged(folder, files)
+    places, left_out, notes = arranged(folder, files, options.label is not False)
     decoded = decode(folder, [folder.joinpath(*place.file) for place in places], options)
     left_out |= {name_of(places[i].file): why for i, why in decoded.failed.items()}
     used = [places[i] for i in decoded.used]

@@ -28,7 +28,8 @@ class Place:
     test: bool
 
 
-def arranged(folder: Path, files: Sequence[File]) -> tuple[list[Place], dict[str, str], list[str]]:
+def arranged(folder: Path, files: Sequence[File], labelled: bool = True
+             ) -> tuple[list[Place], dict[str, str], list[str]]:
     """The images with their classes and clients, the reason for each file that is left out, and notes."""
     left_out = {name_of(file): "not a supported image format such as PNG or JPEG" for file in files
                 if Path(file[-1]).suffix.lower() not in KINDS}
@@ -36,6 +37,8 @@ def arranged(folder: Path, files: Sequence[File]) -> tuple[list[Place], dict[str
     while len({steps[:1] for steps in folders.values()}) == 1 and min(map(len, folders.values())) > 1:
         folders = {file: steps[1:] for file, steps in folders.items()}   # one folder around all the others
     folders, splits = _without_split_folders(folders, left_out)
+    if not labelled or not any(folders.values()):   # then all are in the class "", and a folder is a client
+        folders = {file: (*steps[:1], "") for file, steps in folders.items()}
     depths = Counter(len(steps) for file, steps in folders.items() if steps and splits.get(file, "train") == "train")
     if not depths or (depth := depths.most_common(1)[0][0]) > 2:
         raise BadInput(f"path = {folder.name!r}: its images are "

@@ -6,6 +6,7 @@ import math
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 
@@ -27,7 +28,7 @@ class ReadOptions:
     size: tuple[int, int] | None = None
     colour: bool | None = None
     bits: int | None = None
-    label: str | None = None
+    label: Any = None   # a column, or False for unlabelled images
     client: str | None = None
 
 

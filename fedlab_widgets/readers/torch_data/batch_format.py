@@ -20,16 +20,16 @@ ID_KEYS = ("id", "idx", "index")
 
 def fields_of(item: Any) -> dict[Any, Any]:
     """The fields of a sample or batch, by key or position."""
-    if not isinstance(item, (Mapping, tuple, list)) or len(item) < 2:
-        raise BadInput("data must yield both inputs and a target. Return (x, y), (x1, x2, y) or a dict; for an "
-                       "autoencoder, (x, x).")
+    if not isinstance(item, (Mapping, tuple, list)):
+        raise BadInput("data must yield x, (x, y), (x1, x2, y) or a dict; for an autoencoder, (x, x).")
     return dict(item.items() if isinstance(item, Mapping) else enumerate(item))
 
 
 def key_in(fields: dict[Any, Any], argument: str, key: Any) -> Any:
     found = key + len(fields) if isinstance(key, int) and key < 0 else key
     if found not in list(fields):
-        raise BadInput(f"{argument} = {key!r} is not a field of the samples. Set it to one of {list(fields)}.")
+        raise BadInput(f"{argument} = {key!r} is not a field of the samples. Set it to one of {list(fields)}"
+                       + (", or to False for unlabelled data." if argument == "target" else "."))
     return found
 
 
@@ -42,7 +42,7 @@ class Collate:
     padded: bool = False   # whether it has ever had to pad
 
     def __call__(self, samples: Sequence[Any]) -> Any:
-        if not isinstance(samples[0], (tuple, Mapping, list)):   # inputs alone, for prediction
+        if not isinstance(samples[0], (tuple, Mapping, list)):   # inputs alone
             return [self._column(list(samples), 0)]
         return self._fields(samples, self.target)
 
@@ -97,7 +97,7 @@ class BatchFormat:
     """Splits a batch into inputs and target, and joins them again."""
 
     inputs: tuple[Any, ...]
-    target: Any
+    target: Any                               # None for unlabelled data
     container: Any                            # dict, list or a named tuple's class
     tabular: bool = False                     # the inputs are scalar columns, stacked into one matrix
     label_dtype: torch.dtype | None = None    # of class labels as given; the engine gets int64 [B]
@@ -109,9 +109,10 @@ class BatchFormat:
         """Find the fields in a first batch. `reserved` fields name groups or clients."""
         fields, keyed = fields_of(batch), isinstance(batch, Mapping)
         free = [key for key in fields if key not in reserved] or list(fields)
-        if target is None:
-            target = next((key for key in TARGET_KEYS if key in free), None) if keyed else free[-1]
-        target = key_in(fields, "target", target)
+        if target is None and len(free) > 1:
+            target = key_in(fields, "target", next(filter(free.__contains__, TARGET_KEYS), None) if keyed else free[-1])
+        else:
+            target = None if target is None or target is False else key_in(fields, "target", target)
         if inputs is None:
             inputs = [key for key in free if key != target and (
                 not keyed or key not in ID_KEYS and next(tensors_in(fields[key]), None) is not None)]
@@ -122,16 +123,17 @@ class BatchFormat:
                            "(transform=ToTensor()) and tokenise text, in the Dataset or in collate_fn=.")
         tabular = table and all(isinstance(v, Tensor) and v.dim() == 1 for v in values) and any(
             v.is_floating_point() for v in values)
-        named = hasattr(batch, "_make") and len({*keys, target}) == len(fields)
+        named = hasattr(batch, "_make") and len({*keys, target} - {None}) == len(fields)
         return cls(keys, target, dict if keyed else type(batch) if named else list, tabular)
 
     def split(self, batch: Any) -> tuple[Tensor | Inputs, Any]:
-        y = _field(batch, self.target)
+        x = self.inputs_of(batch)
+        y = torch.zeros(len(next(tensors_in(x)))) if self.target is None else _field(batch, self.target)
         if self.class_names:
             y = torch.from_numpy(np.searchsorted(self.class_names, y))
         elif self.label_dtype is not None:
             y = y.reshape(-1).long()
-        return self.inputs_of(batch), y
+        return x, y
 
     def inputs_of(self, batch: Any) -> Tensor | Inputs:
         values = [_field(batch, key) for key in self.inputs]
@@ -150,6 +152,7 @@ class BatchFormat:
         else:
             values = [x] if len(self.inputs) == 1 else x.values() if self.container is dict else x
         fields = dict(zip(self.inputs, values, strict=True)) | {self.target: y[:, None] if self.column_labels else y}
+        fields.pop(None, None)
         if self.container is dict:
             return fields
         return getattr(self.container, "_make", list)(fields[key] for key in sorted(fields))

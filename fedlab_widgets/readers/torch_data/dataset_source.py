@@ -58,7 +58,8 @@ class DatasetSource:
             return [tensor.detach().index_select(0, at.to(tensor.device)) for tensor in reader.tensors]
         with _READING:
             samples = reader.samples(rows) if len(runs) == 1 else [s for one, its in runs for s in one.samples(its)]
-            return (reader.collate or self.default_collate)(samples)
+            batch = (reader.collate or self.default_collate)(samples)
+        return [batch] if isinstance(batch, Tensor) else batch
 
     def as_batch(self, x: Any, y: Tensor) -> Any:
         return self.format.join(x, y)

@@ -24,7 +24,11 @@ WORDS = {
     "target": Word(
         "The target is the column that the model learns to predict.",
         "readmitted, hired, or income above 50,000.",
-        "Choose a column with a few classes, or a numeric one for regression."),
+        "Choose a column with a few classes, or a numeric one for regression. For clustering, choose none."),
+    "test split": Word(
+        "How test and validation samples are chosen: at random, the latest ones, or all rows of some IDs.",
+        "By time for daily measurements; by ID if a patient has several rows.",
+        "Compare with a random split, whose metrics are too good on such data."),
     "kind of task": Word(
         "Classification predicts one of a few classes and is scored by accuracy. Regression predicts a number and is "
         "scored by the root mean squared error (RMSE), in the target's units. Recommendation ranks the values of the "

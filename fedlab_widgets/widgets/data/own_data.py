@@ -17,6 +17,7 @@ from ...parts.task import earlier_tables
 from ...parts.task.arrays import Arrays
 from ...parts.task.frame import from_table, made_by, plan
 from ...parts.task.interactions import from_interactions
+from ..kit.controls import NOTHING
 from ..kit.explain import explained
 from ..kit.style import Names
 from . import data_html, guess_columns
@@ -51,6 +52,7 @@ class YourFile(w.VBox):
         self.sensitive, self.client = choice("Sensitive attribute", wide), choice("Client column", wide)
         self.kind = choice("Task", wide, options=KINDS)
         self.missing = choice("Missing values", wide, options=MISSING)
+        self.split = choice("Test split", wide)
         self.keep = w.Checkbox(False, description="Keep a copy of the data in the run folder", indent=False,
                                layout=wide)
         self.leave_out: dict[object, w.Checkbox] = {}
@@ -60,12 +62,13 @@ class YourFile(w.VBox):
         self.button = w.Button(description="Use these data", icon="check", button_style="primary",
                                tooltip="Train on this file", layout=w.Layout(width="auto", align_self="flex-start"))
         self.button.on_click(lambda _: self.status.work(self.use, "Preparing the columns …"))
-        for control in (self.outcome, self.kind, self.favourable, self.sensitive, self.client, self.missing):
+        for control in (self.outcome, self.kind, self.favourable, self.sensitive, self.client, self.missing,
+                        self.split):
             control.observe(self._chosen, "value")
         named = {"target": self.outcome, "kind of task": self.kind, "favourable label": self.favourable,
                  "sensitive attribute": self.sensitive,
                  "client": self.client, "excluded columns": columns, "missing values": self.missing,
-                 "keeping a copy": self.keep}
+                 "test split": self.split, "keeping a copy": self.keep}
         rows = {name: explained(c, WORDS[name], name=name).add_class("fl-field") for name, c in named.items()}
         self._rows = tuple(rows.values())
         self._ranking_rows = tuple(rows[name] for name in ("target", "kind of task", "client", "keeping a copy"))
@@ -114,7 +117,7 @@ class YourFile(w.VBox):
             target["kind"] = self.kind.value
         files = self.chooser.table.client   # unless it is excluded, it names the clients
         unused = [files] if files is not None and chosen(self.client) is None else []
-        return {"outcome": self.outcome.value, **target,
+        return {"outcome": chosen(self.outcome), **target, **dict(self.split.value),
                 "sensitive": chosen(self.sensitive), "client": chosen(self.client), "missing": self.missing.value,
                 "exclude": (*(c for c, box in self.leave_out.items() if box.value), *unused)}
 
@@ -132,6 +135,10 @@ class YourFile(w.VBox):
                     guessed = files
                 offer(control, frame.columns, guessed, none=role != "outcome")
                 taken.append(control.value)
+            self.outcome.options, self.outcome.value = (("none", NOTHING), *self.outcome.options), self.outcome.value
+            self.split.options = [("Random", ()), *((f"By {way}: {c}", ((f"split_by_{way.lower()}", c),))
+                                                    for way in ("time", "ID") for c in frame.columns)]
+            self.split.value = ()
             suggested = set(guess_columns.to_leave_out(frame))
             old = tuple(self.leave_out.values())
             self.leave_out = {c: w.Checkbox(c in suggested, description=str(c), indent=False, layout=self.wide)
@@ -162,8 +169,10 @@ class YourFile(w.VBox):
             self._follow()
 
     def _offer_values(self) -> None:
-        values = guess_columns.outcomes(self.chooser.table, self.outcome.value)
-        self.kind.value = guess_columns.task_kind(self.chooser.frame, self.outcome.value)
+        values = []
+        if (outcome := chosen(self.outcome)) is not None:
+            values = guess_columns.outcomes(self.chooser.table, outcome)
+            self.kind.value = guess_columns.task_kind(self.chooser.frame, outcome)
         self.favourable.options = [(str(v), v) for v in values]
         self.favourable.value = values[guess_columns.favourable(values)] if values else None
 
@@ -191,7 +200,7 @@ class YourFile(w.VBox):
             return f"<p>{html.escape(str(self.plan.report))} Each user is a client.</p>"
         p, tables, notes = self.plan, [], []
         said = [p.report.text()]
-        outcome, group, client = self.outcome.value, chosen(self.sensitive), chosen(self.client)
+        outcome, group, client = self.outcome.label, chosen(self.sensitive), chosen(self.client)
         by_outcome = data_html.means if p.kind == "regression" else data_html.counts
         if client is not None and group is not None and p.kind != "regression":
             tables.append(data_html.counts(p.client, p.group, str(client), str(group)))

@@ -9,6 +9,7 @@ import torch
 from numpy.lib.stride_tricks import sliding_window_view
 from sklearn.datasets import dump_svmlight_file, load_svmlight_file
 from sklearn.model_selection import TimeSeriesSplit
+from torch.utils.data import TensorDataset
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.data.client_data import Shards
@@ -20,6 +21,7 @@ X, Y, WALK = RNG.normal(size=(N, 4)), RNG.integers(0, 2, N), RNG.normal(size=N +
 DAYS, SITES = pd.date_range("2020-01-01", periods=N // 3), np.tile(["a", "b", "c"], N // 3)
 TABLE = pd.DataFrame(X).add_prefix("x").assign(y=Y)
 SERIES, PEOPLE = TABLE.assign(day=DAYS.repeat(3), site=SITES), RNG.integers(0, 100, N)
+DATASET = TensorDataset(torch.tensor(X).float(), torch.tensor(Y))
 
 
 def sides(task, seed=0):
@@ -62,6 +64,7 @@ PARTS = SHUFFLED.assign(year=SHUFFLED.day.dt.year, month=SHUFFLED.day.dt.month, 
     lambda: fl.from_frame(SHUFFLED.set_index("day"), "y", client="site", split_by_time=pd.Index(SHUFFLED.day)),
     lambda: fl.from_arrays(X, Y, client=SHUFFLED.site, split_by_time=SHUFFLED.day.dt.tz_localize("UTC")),
     lambda: fl.from_arrays(X, Y, client=SHUFFLED.site, split_by_time=SHUFFLED.day.astype(str).tolist()),
+    lambda: fl.from_datasets(DATASET, client=SHUFFLED.site, split_by_time=SHUFFLED.day),
     lambda: fl.from_arrays(X, Y, client=SHUFFLED.site, split_by_time=torch.tensor(SHUFFLED.index // 3))])
 def test_the_latest_samples_are_held_out(make):
     day = (SHUFFLED.index // 3).to_numpy()
@@ -94,6 +97,7 @@ def test_one_large_period_is_not_taken_for_the_test_set():
 @pytest.mark.cases("all")
 @pytest.mark.parametrize("make", [
     lambda: fl.from_arrays(X, Y, split_by_id=PEOPLE),
+    lambda: fl.from_datasets([{"x": x, "y": y, "p": p} for x, y, p in zip(X, Y, PEOPLE, strict=True)], split_by_id="p"),
     lambda: fl.from_arrays(X, Y, client=PEOPLE % 3, split_by_id=PEOPLE),
     lambda: fl.from_arrays(X[PEOPLE], Y, client=SITES, split_by_id=True),
     lambda: fl.from_frame(TABLE.assign(who=[f"P{i}" for i in PEOPLE]), "y", split_by_id="who"),
@@ -165,6 +169,9 @@ def test_a_random_split_of_dependent_rows_names_a_fix_that_works(frame, keys, fi
                                sliding_window_view(X, 8, 0), sliding_window_view(X, 8, 0).transpose(0, 2, 1)])
 def test_overlapping_windows_get_a_warning(x):
     assert "split_by_time=True" in warned(lambda: fl.from_arrays(x, Y[:len(x)]))
+    samples = [*zip(x.copy(), Y, strict=False)]
+    assert "split_by_time=True" in warned(lambda: fl.from_datasets(samples))
+    assert sides(fl.from_datasets(samples, split_by_time=True))[2].min() == len(x) - len(x) // 5
 
 
 def coded(*sizes, rows=3000):

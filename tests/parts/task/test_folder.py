@@ -153,7 +153,6 @@ def test_a_run_folder_can_keep_the_pictures(tmp_path):
 
 @pytest.mark.parametrize("make, how, says", [
     (lambda folder: None, {}, "contains no images"),
-    (lambda folder: twelve(folder, "."), {}, "not in class folders"),
     (lambda folder: twelve(folder, "a/b/c", "a/b/d", "e/f/c"), {}, "3 folders deep"),
     (lambda folder: twelve(folder, "cat", "dog"), {"size": 0}, "size = 0 is not a valid image size; give 1 to 1,024"),
     (lambda folder: save(folder / "cat" / "1.png"), {}, "at least 10 images in two classes"),
