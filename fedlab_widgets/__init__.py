@@ -55,6 +55,7 @@ _IMPORTING.enter_context(_imports.no_garbage())
 from .core import old_paths
 from .core.errors import BadInput
 from .core.spec.part import catalogue, part
+from .core.spec.synonyms import missing_attribute as _missing_attribute
 from .core.version import __version__ as __version__
 from .disparity.audit import audit
 from .disparity.examples import canonical
@@ -152,7 +153,7 @@ def __getattr__(name: str) -> typing.Any:
         return cls
     if name in old_paths.OLD:
         return import_module(f".{name}", __name__)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    raise _missing_attribute(__name__, name)
 
 
 def __dir__() -> list[str]:

@@ -6,7 +6,7 @@ from typing import Any
 
 from ..core.errors import BadInput
 from ..core.spec.part import Part, Spec, catalogue, catalogue_key
-from ..core.spec.synonyms import our_name
+from ..core.spec.synonyms import paths_called
 from ..parts.local.sgd import SGD
 
 OPTIMISER = "base_optimiser"   # the field in which an `fl.Method` holds the setting's optimiser
@@ -96,8 +96,8 @@ def _get(here: Any, step: str) -> Any:
         if step in cls.model_fields:
             return cls.model_fields[step].get_default(call_default_factory=True)
     known = [k for cls in _classes(here) for k in cls.model_fields] or [k for k in here if k != "part"]
-    if ours := our_name(step, known):
-        raise BadInput(f"{step} is not a valid field; here it is called {ours!r}")
+    if ours := [path for path in paths_called(step) if path in known]:
+        raise BadInput(f"{step} is not a valid field; here it is called {ours[0]!r}")
     raise BadInput(f"{step} is not a valid "
                    "field; " + (f"the fields are {', '.join(known)}" if known else "there are none"))
 

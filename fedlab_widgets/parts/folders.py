@@ -10,6 +10,7 @@ from typing import Any
 
 from ..core.imports import import_parts
 from ..core.spec.part import Part, imported_parts
+from ..core.spec.synonyms import missing_attribute
 
 
 def built_in(name: str) -> type[Part] | None:
@@ -42,6 +43,6 @@ def parts_of(package: str, *others: Callable) -> tuple[Callable[[str], Any], Cal
             return cls
         if name[:1].islower() and name.isidentifier() and find_spec(f"{package}.{name}"):
             return import_module(f"{package}.{name}")
-        raise AttributeError(f"module {package!r} has no attribute {name!r}")
+        raise missing_attribute(package, name)
 
     return get, lambda: [*class_names(has), *vars(sys.modules[package])]

@@ -13,6 +13,7 @@ import torch
 
 from ..core.errors import BadInput
 from ..core.events import Branched, Evaluated, Event, Failed, RoundEnded, Started, Stopped, views_in
+from ..core.spec.keywords import refuse_unknown
 from ..core.spec.part import parts_in
 from ..core.types import Stop, View, never
 from ..core.user_code.client_state import SERVER_STATE, decode
@@ -29,7 +30,6 @@ from ..engine.privacy_record import PrivacyRecord
 from ..experiments.experiment import Experiment
 from .export.final_model import client_id, final_model
 from .export.trained_model import trained_model
-from .keywords import refuse_unknown
 from .privacy.privacy_corrections import warn_if_epsilon_was_wrong
 from .quick_try import cut, cut_branch
 from .replicates import run_seeds

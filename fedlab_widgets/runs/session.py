@@ -20,6 +20,7 @@ from ..core import kernels
 from ..core.errors import BadInput
 from ..core.events import Checkpointed, Evaluated, Event, Failed, RoundEnded, Started, Stopped, Warned
 from ..core.machine import short_of_memory
+from ..core.spec.keywords import refuse_unknown
 from ..core.text import listed
 from ..core.threads import float32_convolutions, float32_products, is_deterministic, one_thread
 from ..core.types import State, Stop, never
@@ -36,7 +37,6 @@ from ..engine.plan import Plan, begin, prepare
 from ..engine.round import rounds
 from ..experiments.experiment import Experiment
 from ..parts.net.hugging_face import language_model
-from .keywords import refuse_unknown
 from .privacy.privacy_corrections import ACCOUNTING
 from .quick_try import cut
 from .store.lineage import branchings

@@ -15,6 +15,7 @@ import torch
 
 from ..core.errors import BadInput
 from ..core.events import Event, Failed, RoundEnded, Started, Stopped, Warned
+from ..core.spec.keywords import refuse_unknown
 from ..core.threads import stay_on_one_thread
 from ..core.types import State, Stop, never
 from ..core.user_code.signatures import accepts
@@ -25,7 +26,6 @@ from ..engine.executors import Executor
 from ..engine.plan import Plan, begin
 from ..engine.privacy_record import PrivacyRecord
 from ..experiments.experiment import Experiment
-from .keywords import refuse_unknown
 from .progress import bar
 from .quick_try import cut
 from .round_result import RoundResult

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any, Never
 from ..core.data.headline import Headline
 from ..core.errors import BadInput
 from ..core.events import Event, Warned
+from ..core.spec.keywords import refuse_unknown
 from ..core.spec.part import Part, Spec
 from ..core.spec.problem import problems_of
 from ..core.text import listed
@@ -33,7 +34,6 @@ from ..engine.plan import begin
 from ..experiments.changes import OPTIMISER
 from ..experiments.experiment import Experiment
 from ..experiments.labels import path_label
-from ..runs.keywords import refuse_unknown
 from ..runs.parallel import Job, Runs
 from ..runs.progress import bar_console
 from ..runs.quick_try import cut

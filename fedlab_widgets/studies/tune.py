@@ -22,6 +22,7 @@ from ..core.data.client_data import Data
 from ..core.errors import BadInput
 from ..core.events import Evaluated, Failed, RoundEnded, Started
 from ..core.random.seeds import subset
+from ..core.spec.keywords import refuse_unknown
 from ..core.text import listed, size
 from ..core.types import Stop, never
 from ..core.user_code.user_objects import refreshed
@@ -30,7 +31,6 @@ from ..engine.plan import Plan
 from ..experiments.experiment import Evaluation, Experiment
 from ..experiments.paths import value_at, within
 from ..parts.evaluate.accuracy import Accuracy
-from ..runs.keywords import refuse_unknown
 from ..runs.quick_try import cut
 from ..runs.report.headline_metric import headlines_of, personalises
 from ..runs.report.primary_metric import PrimaryMetric

@@ -29,8 +29,7 @@ def test_a_suggestion_is_not_followed_by_other_punctuation(refused):
 
 def test_every_suggested_setting_recipe_and_part_exists():
     for _, setting, recipe in synonyms._METHODS.values():
-        for slot, part in eval(f"dict({setting})", {"fl": fl}).items():
-            assert not isinstance(part, str) or part in fl.catalogue(slot)
+        assert isinstance(eval(f"fl.Experiment({setting})", {"fl": fl}), fl.Experiment)
         assert not recipe or fl.recipe(recipe).name == recipe
     for slot, names in synonyms._PART_NAMES.items():
         assert names.keys() <= fl.catalogue(slot).keys()

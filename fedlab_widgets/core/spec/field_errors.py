@@ -10,7 +10,7 @@ import annotated_types as at
 from pydantic import BaseModel
 from pydantic.fields import FieldInfo
 
-from .synonyms import our_name
+from .synonyms import keyword_hint, paths_called
 
 WORDS = {int: "an integer", float: "a number", bool: "true or false", str: "a string"}
 BOUNDS = {"gt": "above", "ge": "at least", "lt": "below", "le": "at most"}
@@ -71,7 +71,7 @@ def sentence(cls: type[BaseModel], name: str | None, line: dict, shelf: dict[str
     """
     field = cls.model_fields.get(name)
     if line["type"] == "extra_forbidden":
-        return f"is not a field of {cls.__name__}; {_hint(cls, str(name), shelf)}"
+        return f"is not a field of {cls.__name__}; {_hint(cls, str(name), line['input'], shelf)}"
     if field is None:
         return line["msg"]
     if line["type"] == "missing":
@@ -84,15 +84,19 @@ def sentence(cls: type[BaseModel], name: str | None, line: dict, shelf: dict[str
     return f"is not allowed: expected {allowed(field)}{empty}{way_out}"
 
 
-def _hint(cls: type[BaseModel], name: str, shelf: dict[str, type[BaseModel]]) -> str:
+def _hint(cls: type[BaseModel], name: str, value: object, shelf: dict[str, type[BaseModel]]) -> str:
     """Where a field that is not there may have been meant."""
-    if ours := our_name(name, cls.model_fields):
-        return f"set {ours} instead, as in experiment.changed(**{{{ours!r}: ...}})" if "." in ours else (
-            f"here it is called {ours!r}")
+    slot, owners = getattr(cls, "slot", ""), [other for other, owner in shelf.items() if name in owner.model_fields]
+    # A named method's argument stands for a field of one of its parts, and says in which slot.
+    own = [f"{(field.json_schema_extra or {}).get('slot', slot)}.{known}".lstrip(".")
+           for known, field in cls.model_fields.items() if not callable(field.json_schema_extra)]
+    elsewhere = bool(slot or "local" in own) and f"{slot}.{name}" not in paths_called(name)
+    if hint := keyword_hint(name, value, own, elsewhere and not owners):
+        return hint
     near = difflib.get_close_matches(name, cls.model_fields, 1)
     if near:
         return f"did you mean {near[0]!r}?"
-    owners = [other for other, owner in shelf.items() if name in owner.model_fields]
     if owners:
-        return f"it belongs to {cls.slot} = {' or '.join(owners)}: select that part first"
+        hint = keyword_hint(name, value, own, elsewhere)
+        return f"it belongs to {slot} = {' or '.join(owners)}: select that part first" + (hint and f"; or {hint}")
     return f"its fields are {', '.join(cls.model_fields)}" if cls.model_fields else "it has no fields"

@@ -1,80 +1,77 @@
-"""What other libraries and papers call our settings, so that an unknown argument can be answered with ours."""
+"""What Flower, scikit-learn, Opacus, PyTorch and papers call our settings, and the code to write instead."""
 
 from __future__ import annotations
 
-from collections.abc import Container
+import tomllib
+from collections.abc import Callable, Container
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
 
-# Our name, or the path from an experiment to it -> other names for it.
-_OTHER_NAMES = {
-    "net": "model module model_fn model_factory architecture",
-    "task": "data dataset datasets train_data trainset",
-    "task.loss": "criterion loss_fn loss_function",
-    "aggregate": "aggregator aggregation aggregation_rule strategy defence defense",
-    "local": "optimizer optimiser client_optimizer local_optimizer train train_fn trainer",
-    "server": "server_optimizer server_optimiser",
-    "server.lr": "server_lr server_learning_rate",
-    "partition": "partitioner split non_iid",
-    "privatise": "privacy dp differential_privacy privatize",
-    "personalise": "personalize personalization personalisation",
-    "encode": "codec compression compressor",
-    "evaluate": "evaluation eval",
-    "evaluate.every": "eval_every eval_interval evaluation_interval",
-    "evaluate.readings": "evaluators",
-    "rounds": "num_rounds n_rounds communication_rounds global_epochs num_server_rounds",
-    "seed": "random_state random_seed",
-    "local.lr": "learning_rate step_size client_lr local_lr",
-    "local.batch": "batch_size local_batch_size",
-    "local.epochs": "local_epochs num_epochs n_epochs",
-    "local.steps": "local_steps num_steps n_steps",
-    "local.momentum": "",
-    "local.weight_decay": "l2",
-    "partition.clients": "num_clients n_clients num_partitions num_supernodes",
-    "partition.alpha": "concentration dirichlet_alpha",
-    "schedule.sampler": "participation fraction_fit fraction_train clients_per_round cohort_size sample_rate",
-    "privatise.epsilon": "target_epsilon eps",
-    "privatise.delta": "target_delta",
-    "privatise.clip": "max_grad_norm clip_norm clipping_norm clipping_bound l2_norm_clip",
-    "privatise.noise_multiplier": "sigma",
-    "attack.liars": "malicious malicious_clients attackers byzantine_clients",
-    "aggregate.f": "num_malicious_clients num_byzantine n_byzantine",
-    "net.hidden": "hidden_layer_sizes hidden_sizes hidden_dims",
-}
-_PATHS = {other: path for path, others in _OTHER_NAMES.items() for other in (path.rpartition(".")[2], *others.split())}
-# Methods that other libraries offer as one strategy: (published spelling, the setting that selects it, its recipe).
-_METHODS = {
-    "fedavg": ("FedAvg", "aggregate='mean'", "fedavg"),
-    "fedprox": ("FedProx", "local=fl.SGD(correct=fl.Proximal())", "fedprox"),
-    "scaffold": ("SCAFFOLD", "local=fl.SGD(correct=fl.ControlVariate())", "scaffold"),
-    "fednova": ("FedNova", "local=fl.SGD(correct=fl.NormaliseSteps())", "fednova"),
-    "fedavgm": ("FedAvgM", "server='momentum'", "fedavgm"),
-    "fedadam": ("FedAdam", "server='adaptive'", "fedadam"),
-    "fedmedian": ("FedMedian", "aggregate='median'", ""),
-    "multikrum": ("Multi-Krum", "aggregate=fl.Krum(select=3)", "multi-krum"),
-    "dpfedavg": ("DP-FedAvg", "privatise='gaussian'", "dp-fedavg"),
-    "dpsgd": ("DP-SGD", "local='private_sgd'", "dp-sgd-local"),
-    "secagg": ("secure aggregation", "encode='secure_sum'", "secure-aggregation"),
-    "fedbuff": ("FedBuff", "schedule='buffer'", "fedbuff"),
-}
-# Slot -> our name of a part -> other names for it, without underscores.
-_PART_NAMES = {
-    "aggregate": {"mean": "avg average weightedaverage", "geometric_median": "rfa", "trimmed_mean": "fedtrimmedavg"},
-    "partition": {"dirichlet": "noniid lda labelskew", "iid": "uniform random", "shards": "pathological"},
-    "privatise": {"gaussian": "dp central centraldp", "local_noise": "ldp localdp"},
-    "encode": {"quantise": "qsgd", "low_rank": "powersgd", "sign": "signsgd", "secure_sum": "secureaggregation"},
-    "server": {"apply": "sgd", "adaptive": "adam yogi adagrad fedyogi fedadagrad fedopt"},
+_TABLE = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
+_METHODS, _PART_NAMES = _TABLE["methods"], _TABLE["part_names"]
+# Our value as code, for the keywords whose value means something else there.
+_VALUES: dict[str, Callable[[Any], str]] = {
+    "train_size": lambda share: f"{1 - share:g}",
+    "verbose": lambda level: str(bool(level)),
+    "num_clients_to_keep": lambda count: str(max(count, 1)),
+    "betas": lambda pair: f"{pair[0]}, beta2={pair[1]}",
+    "hidden_layer_sizes": lambda width: f"({width:d},)",
+    "config": lambda config: str(config.num_rounds),
+    "optimizer": lambda made: f"fl.{type(made).__name__}(" + ", ".join(
+        f"{key}={made.defaults[key]}" for key in ("lr", "momentum", "weight_decay") if key in made.defaults) + ")",
+    **dict.fromkeys(("n_jobs", "num_workers"), lambda count: str(max(count, 1) if count >= 0 else None)),
+    **dict.fromkeys(("fraction_evaluate", "fraction_eval"),
+                    lambda share: f"max(1, int({share:g} * experiment.stated_clients))"),
 }
 
 
-def our_name(name: str, fields: Container[str]) -> str | None:
-    """The field among `fields`, or a dotted path that starts with one, for which `name` is another name.
+def paths_called(name: str) -> list[str]:
+    """Our settings that have this name, here or elsewhere, the likeliest first."""
+    name = name.lower().replace("-", "_")   # Flower's run config has hyphens
+    return [path for path, others in _TABLE["keywords"].items() if name in (path.split(".")[-1], *others.split())]
+
+
+def keyword_hint(name: str, value: Any, own: Container[str], elsewhere: bool = True) -> str:
+    """What to write instead of `name=value`; "" if the name is unknown.
+
+    Args:
+        name: The keyword that a call refused.
+        value: Its value. Any but a short literal is shown as `...`.
+        own: The call's own arguments, each as "slot.name", or as "name" if it has no slot.
+        elsewhere: Whether to name settings that belong to another call.
 
     Example:
-        >>> our_name("learning_rate", ["lr"]), our_name("learning_rate", ["local"]), our_name("learning_rate", ["f"])
-        ('lr', 'local.lr', None)
+        >>> keyword_hint("train_size", 0.7, ["task.test"]), keyword_hint("num_rounds", 3, [])
+        ('use test=0.3', 'set rounds, as in experiment.changed(rounds=3)')
     """
-    path = _PATHS.get(name.lower(), "")
-    head, _, last = path.rpartition(".")
-    return last if last in fields else path if head in fields else None
+    literal = isinstance(value, (int, float, str, list, tuple, type(None))) and len(repr(value)) <= 60
+    code, paths = repr(value) if literal else "...", paths_called(name) or [name] * ("." in name)
+    with suppress(KeyError, TypeError, ValueError, AttributeError, IndexError):   # it needs no conversion, or has none
+        code = _VALUES[name](value)
+    for *_, slot, field in (f".{path}".split(".") for path in paths):
+        if f"{slot}.{field}" in own or field in own:
+            return f"use {field}={code}"
+    if not elsewhere:
+        return ""
+    if paths and paths[0].startswith(("task.", "run.")):
+        taker = "fl.run or fl.sweep" if paths[0].startswith("run.") else "a reader such as fl.from_frame"
+        return f"give {paths[0].partition('.')[2]}={code} to {taker}"
+    advice = [text.format(code) for names, text in _TABLE["advice"].items() if name in names.split()]
+    return ", or ".join(advice or (f"set {path}, as in experiment.changed({_change(path, code)})" for path in paths))
+
+
+def _change(path: str, code: str) -> str:
+    for change, paths in _TABLE["parts"].items():
+        if path in paths.split():
+            return change.format(f"{path.rpartition('.')[2]}={code}")
+    return f"**{{{path!r}: {code}}}" if "." in path else f"{path}={code}"
+
+
+def missing_attribute(module: str, name: str) -> AttributeError:
+    """The error for a name that a module lacks, with ours if another library has that name."""
+    hint = "".join(f"; use {ours}" for ours, others in _TABLE["attributes"].items() if name in others.split())
+    return AttributeError(f"module {module!r} has no attribute {name!r}{hint}")
 
 
 def part_hint(slot: str, name: str) -> str:

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any
 
 from ...core.errors import BadInput
+from ...core.spec.keywords import keyword_hints
 from ...core.spec.scenario import Scenario
 from ..experiment import Experiment
 from ..labels import part_paper
@@ -84,6 +85,7 @@ def arrange(*order: str) -> None:
         BOOK[entry.name] = BOOK.pop(entry.name)
 
 
+@keyword_hints()
 def recipe(name: str) -> Experiment:
     """Return the experiment of a named recipe.
 

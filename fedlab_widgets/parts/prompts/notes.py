@@ -14,6 +14,7 @@ from torch import Tensor
 from ...core.data.client_data import Data
 from ...core.errors import BadInput
 from ...core.random import seeds
+from ...core.spec.keywords import keyword_hints
 from ...core.spec.part import part
 from ...readers.splits import is_pair
 from ...readers.text.text_corpus import Columns
@@ -43,6 +44,7 @@ def as_texts(x: Tensor) -> list[str]:
             for row in (256 * x).round().clamp(0, 255).byte().cpu().numpy()]
 
 
+@keyword_hints("group", "favourable", "metrics")
 def from_texts(texts: Any, labels: Any = None, client: Any = None, name: str = "my texts", keep_rows: bool = True, *,
                tokenizer: str | os.PathLike[str] | None = None, responses: Any = None,
                column: str | Sequence[str] | None = None, context: int | None = None, test: Any = None,

@@ -115,7 +115,7 @@ def targets(y: np.ndarray, options: Options) -> tuple[np.ndarray, tuple[str, ...
         if options.loss is not None and not is_standard(options.loss) and y.dtype.kind in "iuf" and (
                 codes != y.reshape(-1)).any():
             warnings.warn(f"loss gets the class indices 0 to {len(names) - 1}, not the labels {', '.join(names[:5])}. "
-                          "To pass the labels unchanged, set kind=\"other\".", stacklevel=3)
+                          "To pass the labels unchanged, set kind=\"other\".", stacklevel=4)
         return codes, names, options.fields(kind, 0) | {"float_labels": floating, "column_labels": bool(shape)}
     try:
         y = y.astype(np.float64 if kind == "regression" else np.float32 if floating else np.int64, order="C")
@@ -177,4 +177,4 @@ def check_test_classes(y: np.ndarray, test: np.ndarray, names: tuple[str, ...]) 
     if len(unseen) and np.isin(y[test], unseen).all():
         raise BadInput(f"{problem} Spell them as in training, for example {names[y[~test][0]]!r}.")
     if len(unseen):
-        warnings.warn(f"{problem} The model cannot learn them.", stacklevel=3)
+        warnings.warn(f"{problem} The model cannot learn them.", stacklevel=4)

@@ -19,6 +19,7 @@ from pydantic import Field, PrivateAttr
 from ...core.data.client_data import Data, held_out_together
 from ...core.errors import BadInput
 from ...core.identifiers import MOST_NAMES
+from ...core.spec.keywords import keyword_hints
 from ...core.spec.part import part
 from ...readers import splits
 from ...readers.dependent_samples import has_copies, has_windows, leak_note, split_keys
@@ -128,6 +129,7 @@ class Arrays(Supervised):
         return f"the dataset “{self.title}” ({' × '.join(map(str, self.shape))}, SHA-256 {self.sha256[:12]}…)"
 
 
+@keyword_hints()
 def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favourable=None, keep_rows: bool = True, *,
                 test: Any = None, validation: float = 0.2, kind: str | None = None, loss: Any = None,
                 metrics: Any = None, higher_is_better: bool | None = None, scale_targets: bool | None = None,
@@ -227,11 +229,11 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
             notes.append(leak_note("many samples are copies of others", "split_by_id"))
     notes = [*notes, *marker_notes(names["y"], unlabelled)]
     for note in (*notes, *(splits.repeated(rows["x"], rows["y"], rows["test"]) if "test" in rows else ())):
-        warnings.warn(f"{name}: {note}", stacklevel=2)
+        warnings.warn(f"{name}: {note}", stacklevel=3)
     if x.ndim == 2 and (far := float(max(x.max(), -x.min()))) > FAR:
         warnings.warn(f"{name}: X contains values up to {far:,.0f}, and unscaled features train poorly; standardise "
                       "them with X = (X - X.mean(0)) / X.std(0), or use fl.from_frame, which does so"
-                      + " (token IDs need no scaling)" * integer, stacklevel=2)
+                      + " (token IDs need no scaling)" * integer, stacklevel=3)
     task = task_of(rows, names, name, keep_rows, array_fields.favourable_index(favourable, names["y"]),
                    ("all",) if group is None else names["group"], validation=validation, integer_inputs=integer,
                    test_share=splits.share_of(test), appended=len(rows["x"]) - len(x),

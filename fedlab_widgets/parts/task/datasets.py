@@ -15,6 +15,7 @@ from pydantic import Field
 from ...core.data.client_data import Data
 from ...core.data.lazy_inputs import LazyInputs
 from ...core.errors import BadInput
+from ...core.spec.keywords import keyword_hints
 from ...core.spec.part import part
 from ...core.user_code.user_objects import UserObject
 from ...readers import splits
@@ -99,6 +100,7 @@ class Datasets(UserObject, Supervised):
         return f"the dataset “{self.title}” ({' × '.join(map(str, self.shape))}, SHA-256 {self.sha256[:12]}…)"
 
 
+@keyword_hints()
 def from_datasets(data: Any, test: Any = None, *, validation: float = 0.2, kind: str | None = None,
                   loss: Callable | None = None, metrics: Any = None, higher_is_better: bool | None = None,
                   output: int | str | Callable | None = None, probabilities: bool | None = None,
@@ -183,7 +185,7 @@ def _task(request: Request, settings: Datasets, test: Any, favourable: Any, scal
     if contents.kind == "regression":
         fields |= _scaling(contents, settings.test_share, scale_targets)
     for note in dict.fromkeys([*(notes or doubts), *contents.notes]):
-        warnings.warn(f"{settings.title}: {note}", stacklevel=3)
+        warnings.warn(f"{settings.title}: {note}", stacklevel=4)
     return Datasets.holding(contents, **fields)
 
 

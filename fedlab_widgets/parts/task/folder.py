@@ -13,6 +13,7 @@ from typing import Any
 import numpy as np
 
 from ...core.errors import BadInput
+from ...core.spec.keywords import keyword_hints
 from ...readers import splits
 from ...readers.images.cifar_binary import find_cifar, read_cifar, refuse_pickles
 from ...readers.images.idx_files import is_idx, read_idx
@@ -33,6 +34,7 @@ LARGEST_SIDE = 1024  # pixels
 TABLES = {".csv", ".tsv", ".data", ".xls", ".xlsx", ".parquet"}
 
 
+@keyword_hints("loss", "metrics")
 def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, colour: bool | None = None,
                 name: str | None = None, keep_rows: bool = False, *, test: str | Path | float | None = None,
                 validation: float = 0.2, label: Any = None, client: str | None = None, bits: int | None = None,
@@ -112,7 +114,7 @@ def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, col
     if isinstance(test, str) and task.labels:
         check_test_classes(rows_of(task)["y"], rows_of(task)["test"], task.labels)
     if found.notes or found.left_out:
-        warnings.warn(f"{title}: {report.text()}", stacklevel=2)
+        warnings.warn(f"{title}: {report.text()}", stacklevel=3)
     REPORTS[task.sha256] = report
     given = {"size": size, "colour": colour, "name": name, "test": test, "label": label, "client": client, "bits": bits,
              "validation": None if validation == 0.2 else validation, "unlabelled": unlabelled}

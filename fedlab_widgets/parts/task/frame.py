@@ -20,6 +20,7 @@ import numpy as np
 
 from ...core.errors import BadInput
 from ...core.identifiers import NUMBER, alike, match
+from ...core.spec.keywords import keyword_hints
 from ...core.text import listed
 from ...disparity.names import NO, YES
 from ...disparity.pid import MOST_GROUPS
@@ -140,6 +141,7 @@ class Plan:
         return x
 
 
+@keyword_hints("loss", "metrics")
 def from_frame(frame: pd.DataFrame, outcome=None, favourable=None, sensitive=None, client=None, exclude: Sequence = (),
                missing: str = "category", withhold: bool = True, name: str = "my data",
                keep_rows: bool = False, *, test: Any = None, validation: float = 0.2, kind: str | None = None,
@@ -208,6 +210,7 @@ def from_frame(frame: pd.DataFrame, outcome=None, favourable=None, sensitive=Non
     return made_by(task, "fl.from_frame(frames, " if several else "fl.from_frame(frame, ", choices | joining, name)
 
 
+@keyword_hints("name", "test", "validation", "sensitive", "client", "favourable", "exclude", "loss", "metrics")
 def from_file(path: Any, outcome=None, **choices) -> Arrays:
     """Create a task from a CSV, Excel or Parquet file, or from one such file per client.
 
@@ -281,7 +284,7 @@ def from_table(load: Callable[[], Table], earlier: Callable[[], Table] | None, c
     """
     planned = plan(load(), **_planning(choices))
     if aloud := planned.report.aloud():
-        warnings.warn(f"{name}: {aloud}", stacklevel=3)
+        warnings.warn(f"{name}: {aloud}", stacklevel=4)
     task, schema = _task(planned, name, keep_rows, choices)
     lost = len(planned.report.clients) > len(task.clients) > 0   # to a test set by time or by ID
     REPORTS[task.sha256] = replace(planned.report, clients=task.clients) if lost else planned.report
@@ -381,7 +384,7 @@ def _test_set(frame: pd.DataFrame, schema: dict, planned: Plan, drop: bool, unla
     values = [values_of(pd.Series(column.array[~gaps])) for column in columns]
     notes = [*frame.attrs.get("notes", ()), *_total_row(roles.get("outcome"), values[0])]
     if notes := [*notes, *([f"{gaps.sum():,} rows with missing values are left out"] if gaps.any() else [])]:
-        warnings.warn(f"test: {'; '.join(notes)}.", stacklevel=5)
+        warnings.warn(f"test: {'; '.join(notes)}.", stacklevel=6)
     return x[~gaps], *(each.each for each in values)
 
 

@@ -11,12 +11,14 @@ from torch import Tensor
 
 from ...core.errors import BadInput
 from ...core.random import seeds
+from ...core.spec.keywords import keyword_hints
 from ...readers import splits
 from .arrays import Arrays, from_arrays
 
 STEPS = 2   # how far a node sees, as through the two layers of the usual graph convolutional net
 
 
+@keyword_hints("group", "favourable", "loss", "metrics")
 def from_graph(edges: Any, features: Any, labels: Any, client: Any, name: str = "my graph", *, test: Any = None,
                validation: float = 0.2, neighbours: int | None = None, **options: Any) -> Arrays:
     """Create a node classification task from a graph that is split into one subgraph per client.

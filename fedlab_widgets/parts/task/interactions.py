@@ -14,6 +14,7 @@ import numpy as np
 
 from ...core.errors import BadInput
 from ...core.identifiers import alike, in_order, spell
+from ...core.spec.keywords import keyword_hints
 from ...core.spec.part import part
 from ...core.text import listed
 from ...readers import splits
@@ -71,6 +72,7 @@ class InteractionReport(Report):
         return " ".join(f"{line[:1].upper()}{line[1:]}." for line in (*said, *self.notes))
 
 
+@keyword_hints()
 def from_interactions(source: Any, user: Any, item: Any, *, time: Any = None, test: Any = None,
                       validation: float = 0.2, k: int = 10, primary_metric: Literal["recall", "ndcg"] = "recall",
                       name: str | None = None, keep_rows: bool = False, names: list[str] | None = None,
@@ -160,7 +162,7 @@ def from_interactions(source: Any, user: Any, item: Any, *, time: Any = None, te
     REPORTS[task.sha256] = InteractionReport(read, len(x), int(held.sum()), len(users), len(items), tuple(
         str(column) for column in table.frame.columns if column not in (*used, split)), tuple(notes))
     if notes:
-        warnings.warn(f"{title}: {'; '.join(notes)}", stacklevel=2)
+        warnings.warn(f"{title}: {'; '.join(notes)}", stacklevel=3)
     return task
 
 

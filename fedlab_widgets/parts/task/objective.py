@@ -71,7 +71,7 @@ class Options:
                            "function loss(outputs, targets).")
         if isinstance(loss, nn.Module) and any(p.requires_grad for p in loss.parameters()):
             warnings.warn(f"loss = {_name(loss)} has parameters, which are not trained. Move them into the model.",
-                          stacklevel=3)
+                          stacklevel=4)
         self.loss, self.metrics, self.output = criteria.as_module(loss), _by_name(metrics), output
         self.named = [named(metric) for metric in self.metrics.values() if isinstance(metric, str)]
         self.higher_is_better, self.class_axis = higher_is_better, class_axis

@@ -103,7 +103,7 @@ def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep
         if not report.random_test:
             array_fields.check_test_classes(rows["labels"], rows["test"], labels)
     for note in report.warnings:
-        warnings.warn(f"{name}: {note}", stacklevel=3)
+        warnings.warn(f"{name}: {note}", stacklevel=4)
     pair = any(isinstance(text, tuple) for text in corpus.texts)
     named = columns.text_columns
     task = Texts(title=name, sha256=arrays.kept(rows, codes, name), shape=(len(rows["lengths"]),), labels=labels,

@@ -1,0 +1,51 @@
+"""The error for a keyword that a public function does not take."""
+
+from __future__ import annotations
+
+import difflib
+import functools
+import inspect
+from collections.abc import Callable, Mapping
+from typing import Any, TypeVar, cast
+
+from ..errors import BadInput
+from .synonyms import keyword_hint, paths_called
+
+Function = TypeVar("Function", bound=Callable[..., Any])
+
+
+class UnknownKeyword(BadInput, TypeError):
+    """Also a TypeError, which is what Python raises for an unknown keyword."""
+
+
+def refuse_unknown(function: Callable[..., object], unknown: Mapping[str, Any], *forwarded: str) -> None:
+    """Raise if there are `unknown` keywords, and say what to write for each. `function` also takes those `forwarded`.
+
+    Callers collect them as `**unknown: Never`, so that type checkers still reject them.
+    """
+    parameters = inspect.signature(function).parameters
+    arguments = [*(name for name, each in parameters.items() if each.kind is not each.VAR_KEYWORD), *forwarded]
+    own, problems = [f"{slot}.{name}" for slot in ("task", "run") for name in arguments], []
+    for name, value in unknown.items():
+        near = difflib.get_close_matches(name, arguments, 1)
+        otherwise = f"did you mean {near[0]!r}?" if near else f"its arguments are {', '.join(arguments)}"
+        problems.append(f"{name} is not an argument of fl.{function.__name__}; "
+                        f"{keyword_hint(name, value, own) or otherwise}")
+    if problems:
+        raise UnknownKeyword(". ".join(problems).replace("?.", "?")) from None
+
+
+def keyword_hints(*forwarded: str) -> Callable[[Function], Function]:
+    """Decorate a function so that `refuse_unknown` words Python's error. It takes `forwarded` through `**options`."""
+    def decorate(function: Function) -> Function:
+        @functools.wraps(function)
+        def call(*arguments: Any, **keywords: Any) -> Any:
+            try:
+                return function(*arguments, **keywords)
+            except TypeError as error:   # Python names only the first, and through `**options` only in an inner call
+                known = {*inspect.signature(function).parameters, *forwarded}
+                refuse_unknown(function, {name: value for name, value in keywords.items() if name not in known and (
+                    f"argument {name!r}" in str(error) or paths_called(name))}, *forwarded)
+                raise
+        return cast(Function, call)
+    return decorate
