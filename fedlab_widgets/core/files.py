@@ -65,10 +65,9 @@ def put_in_place(draft: Path, path: Path) -> None:
     """Let the draft take the place of a file, in one step, and for good. Raises OSError."""
     patiently(lambda: os.replace(draft, path))
     if os.name == "posix":   # the folder's own entry
-        folder = os.open(path.parent, os.O_RDONLY)
-        try:
-            os.fsync(folder)
-        except OSError:   # some file systems know no such thing
-            pass
-        finally:
-            os.close(folder)
+        with suppress(OSError):   # some file systems know no such thing, and a drop box may not be read
+            folder = os.open(path.parent, os.O_RDONLY)
+            try:
+                os.fsync(folder)
+            finally:
+                os.close(folder)

@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 from ..core.errors import BadInput
+from ..core.files import write_whole
 from ..readers.shipped import data_folder
 
 _INSTALLED = Path(__file__).parents[1] / "notebooks"
@@ -64,7 +65,7 @@ def _copy(file: Path, copy: Path) -> None:
     if file.suffix == ".md":
         for link, moved in MOVED_LINKS.items():
             content = content.replace(link.encode(), moved.encode())
-    copy.write_bytes(content)
+    write_whole(copy, [content])   # a torn copy would be kept for ever
 
 
 def open_lab(wanted: Path | None = None, browser: bool = True) -> int:

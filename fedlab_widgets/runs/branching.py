@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import warnings
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -24,6 +23,7 @@ from ..engine.round import Driver
 from ..experiments.experiment import Experiment
 from .session import folder_for, placed
 from .store import event_log
+from .store.folder_lock import new_folder
 from .store.lineage import SHARED_NOISE, branchings, changes_between, experiment_in
 from .store.placement import last_settings
 from .store.run_folder import BEST, EVENTS, PARENT, SNAPSHOT, RunFolder
@@ -145,17 +145,16 @@ def create(lineage: Lineage, round: int, new: Experiment, out: str | Path | None
         known.append(Warned(round, NOT_REPEATED))
     if changes and (plan.ledger is not None or new.local.protected_unit):
         known.append(Warned(round, SHARED_NOISE))
-    folder = RunFolder.create(folder_for(new, out), new, by, numbered or out is None)
-    try:
-        with folder.writing():
-            folder.write(EVENTS, map(event_log.line_of, known))
-            folder.write(PARENT, map(event_log.line_of, later))
-            for name, state in states.items():
-                folder.keep(state, plan.world.layout, name)
-    except BaseException:
-        shutil.rmtree(folder.path, ignore_errors=True)   # without its first rounds it would resume as another run
-        raise
-    return folder, plan, states[SNAPSHOT], executor
+
+    def fill(draft: Path) -> None:
+        folder = RunFolder(draft)
+        folder.fill(new, by)
+        folder.write(EVENTS, map(event_log.line_of, known))
+        folder.write(PARENT, map(event_log.line_of, later))
+        for name, state in states.items():
+            folder.keep(state, plan.world.layout, name)
+
+    return RunFolder(new_folder(folder_for(new, out), numbered or out is None, fill)), plan, states[SNAPSHOT], executor
 
 
 def warn(known: Sequence[Event]) -> None:

@@ -802,9 +802,9 @@ def run(experiment: Experiment, out: str | Path | None = None, executor: Executo
         folders = [RunFolder.create(base, experiment, by, numbered=out is None)]
         base = folders[0].path
     else:
-        About.of(by)   # refuses an invalid name before there is a folder
-        base = new_folder(base, numbered=out is None)
-        folders = [RunFolder.create(base / f"seed-{e.seed}", e, by) for e in each]   # so a resume knows what is due
+        due = {f"seed-{e.seed}": e for e in each}   # all at once, so that a resume knows what is due
+        base = new_folder(base, out is None, lambda draft: [RunFolder(draft / n).fill(e, by) for n, e in due.items()])
+        folders = [RunFolder(base / name) for name in due]
     try:
         if seeds == 1:
             run_to_end(folders[0], plan, begin(plan), settled, stop, progress, [], on_round)

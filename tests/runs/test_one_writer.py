@@ -137,15 +137,16 @@ def test_a_name_that_is_taken_at_the_last_moment(start, six_rounds, tmp_path, mo
     Path("runs").mkdir()
     theirs = []
 
-    def mkdir(path, *args, real=os.mkdir, **kwargs):
-        if not theirs and Path(path).parent.name == "runs":
-            real(path)
-            theirs.append(Path(path))
-        real(path, *args, **kwargs)
+    def taken(draft, path, real=folder_lock.put_in_place):
+        if not theirs:
+            path.mkdir()
+            (path / "theirs").touch()
+            theirs.append(path)
+        real(draft, path)
 
-    monkeypatch.setattr(os, "mkdir", mkdir)
+    monkeypatch.setattr(folder_lock, "put_in_place", taken)
     assert start(six_rounds.changed(rounds=1)).name == f"{theirs[0].name}-2"
-    assert not list(theirs[0].iterdir())
+    assert os.listdir(theirs[0]) == ["theirs"]
 
 
 def test_a_tilde_is_the_home_folder(six_rounds, tmp_path, monkeypatch):

@@ -5,10 +5,6 @@ from __future__ import annotations
 import io
 import json
 import os
-import secrets
-import shutil
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -19,7 +15,7 @@ from torch import Tensor, nn
 
 from ...core.data.model_io import Inputs, map_tensors
 from ...core.errors import BadInput, DiskProblem
-from ...core.files import put_in_place, write_new
+from ...core.files import write_new
 from ...core.random.rng import seeded
 from ...parts.net.hugging_face import language_model
 from ...parts.prompts import label_scores
@@ -29,6 +25,7 @@ from ...parts.task.benchmarks.austen import CHARACTERS
 from ...parts.task.datasets import Datasets
 from ...parts.task.language import is_tokenised
 from ...readers.tables import portable_reader
+from ..store.folder_lock import whole_folder
 from . import new_rows
 from .final_model import EMULATOR, FinalModel
 from .predict import Predictor, as_model_input
@@ -40,12 +37,20 @@ FIXED_BATCH = 16   # samples per batch, for a model that cannot be traced for an
 def save_model(model: FinalModel, folder: Path) -> Path:
     """See `Run.save_model`."""
     about = {"model": model.description, "round": model.round, "kind": model.kind, "labels": model.labels}
-    with _whole_or_absent(folder) as draft:
+
+    def fill(draft: Path) -> None:
         if (found := _write_language_model(model, draft)) is None:
             found = _write_prompt(model.net, draft) if isinstance(model.net, Prompted) else _write_graph(model, draft)
             write_new(draft / "new_rows.py", [Path(new_rows.__file__).read_bytes()])
         write_new(draft / "model.json", [json.dumps(about | found, ensure_ascii=False, indent=1).encode()])
-    return folder
+
+    try:
+        return whole_folder(folder, fill=fill)
+    except (OSError, SafetensorError) as error:
+        if os.path.lexists(folder):
+            raise BadInput(f"path = {str(folder)!r} already exists; choose a new folder") from None
+        raise DiskProblem(f"{folder} cannot be written ({getattr(error, 'strerror', None) or error}); free up space or "
+                          "choose another folder") from None
 
 
 def _write_language_model(model: FinalModel, folder: Path) -> dict[str, Any] | None:
@@ -57,26 +62,6 @@ def _write_language_model(model: FinalModel, folder: Path) -> dict[str, Any] | N
         return None
     found = write_pretrained(model.net, inner, folder)
     return found and found | {"pad_token_id": inner.model.config.pad_token_id} if inner.kind == "classifier" else found
-
-
-@contextmanager
-def _whole_or_absent(folder: Path) -> Iterator[Path]:
-    """A hidden folder to write into, which gets its name only when it is complete."""
-    taken = BadInput(f"path = {str(folder)!r} already exists; choose a new folder")
-    if os.path.lexists(folder):
-        raise taken
-    draft = folder.with_name(f".model-{secrets.token_hex(6)}.part")
-    try:
-        draft.mkdir(parents=True)
-        yield draft
-        put_in_place(draft, folder)   # fails if another export has finished first
-    except (OSError, SafetensorError) as error:
-        if os.path.lexists(folder):
-            raise taken from None
-        raise DiskProblem(f"{folder} cannot be written ({getattr(error, 'strerror', None) or error}); free up space or "
-                          "choose another folder") from None
-    finally:
-        shutil.rmtree(draft, ignore_errors=True)
 
 
 def _write_graph(model: FinalModel, folder: Path) -> dict[str, Any]:

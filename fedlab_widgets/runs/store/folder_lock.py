@@ -1,52 +1,92 @@
-"""Exclusive access to run folders: creating one that nobody else gets, and locking one while it is written."""
+"""Exclusive access to run folders: creating a whole one that nobody else gets, and locking one while it is written."""
 
 from __future__ import annotations
 
 import itertools
 import os
+import platform
+import secrets
+import shutil
 import stat
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from filelock import FileLock, Timeout
 
 from ...core.errors import BadInput, DiskProblem
+from ...core.files import put_in_place
 
 WRITER, ABOUT_WRITER = ".writer.lock", ".about.lock"
 WAIT = 2.0   # seconds; `has_writer` in another process holds the lock for a moment
 
 
-def new_folder(path: Path, numbered: bool = False) -> Path:
-    """Create an empty folder. Of several simultaneous callers, exactly one gets each name.
+def new_folder(path: Path, numbered: bool = False, fill: Callable[[Path], object] | None = None) -> Path:
+    """`whole_folder` for a run or sweep. Raises BadInput if the name is taken, and DiskProblem."""
+    try:
+        return whole_folder(path, numbered, fill)
+    except OSError as error:
+        if not numbered and os.path.lexists(path):
+            raise BadInput(f"out = {str(path)!r} already exists, and runs are never overwritten; choose another "
+                           "folder, or continue that run with fedlab resume") from None
+        cause = error.__context__ if isinstance(error, DiskProblem) else None   # its own message names the draft
+        raise DiskProblem.of(cause if isinstance(cause, OSError) else error, path,
+                             "free up space or choose another folder with out=") from None
+
+
+def whole_folder(path: Path, numbered: bool = False, fill: Callable[[Path], object] | None = None) -> Path:
+    """Create a folder that appears complete or not at all. Of simultaneous callers, exactly one gets each name.
 
     Args:
         path: The folder to create.
-        numbered: If the name is taken, append -2, -3, ... instead of raising BadInput.
+        numbered: If the name is taken, append -2, -3, ... instead of raising OSError.
+        fill: Writes the content into the hidden folder that it is given, and leaves no file open.
 
     Returns:
-        The folder that was created. Example: `new_folder(Path("runs/first"), numbered=True)`.
+        The folder that was created. Example: `whole_folder(Path("model"), fill=lambda draft: (draft / "a").touch())`.
     """
-    for number in itertools.count(1):
-        folder = path if number == 1 else path.with_name(f"{path.name}-{number}")
-        try:
-            folder.mkdir(parents=True)
-            break
-        except OSError as error:
-            if not os.path.lexists(folder):
-                raise DiskProblem.of(error, folder, "free up space or choose another folder with out=") from None
-            if not numbered:
-                raise BadInput(f"out = {str(path)!r} already exists, and runs are never overwritten; choose another "
-                               "folder, or continue that run with fedlab resume") from None
+    if not numbered and os.path.lexists(path):
+        raise FileExistsError(path)
+    with _draft_in(path.parent) as draft:
+        if fill:
+            fill(draft)
+        for number in itertools.count(1):
+            folder = path if number == 1 else path.with_name(f"{path.name}-{number}")
+            try:
+                if fill and not os.path.lexists(folder):   # on POSIX, a rename would replace an empty folder
+                    put_in_place(draft, folder)
+                else:
+                    folder.mkdir()
+                break
+            except OSError:
+                if not (numbered and os.path.lexists(folder)):
+                    raise
     return folder
 
 
 @contextmanager
-def locked(file: Path) -> Iterator[None]:
+def _draft_in(parent: Path) -> Iterator[Path]:
+    """A temporary hidden folder. Those that killed processes have left beside it are removed."""
+    prefix = f".draft-{platform.node()[:16]}-"   # a network drive may not show the locks of other machines
+    parent.mkdir(parents=True, exist_ok=True)
+    for lock in parent.glob(f"{prefix}*.lock"):
+        with suppress(BadInput, OSError), locked(lock, wait=0):
+            shutil.rmtree(lock.with_suffix(".part"))
+    draft = parent / f"{prefix}{secrets.token_hex(6)}.part"
+    with locked(draft.with_suffix(".lock"), wait=60):   # outside: Windows renames no folder that holds an open file
+        try:
+            draft.mkdir()
+            yield draft
+        finally:
+            shutil.rmtree(draft, ignore_errors=True)
+
+
+@contextmanager
+def locked(file: Path, wait: float | None = None) -> Iterator[None]:
     """Hold a lock that the operating system releases if this process is killed. Raises BadInput and OSError."""
     if _is_no_lock(file):
         file.unlink()
-    lock = FileLock(file, timeout=WAIT, thread_local=False)   # a generator may be closed from another thread
+    lock = FileLock(file, WAIT if wait is None else wait, thread_local=False)   # another thread may close a generator
     try:
         lock.acquire()
     except Timeout:

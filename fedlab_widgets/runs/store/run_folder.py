@@ -13,7 +13,6 @@ import inspect
 import json
 import os
 import re
-import shutil
 import stat
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
@@ -60,28 +59,28 @@ class RunFolder:
     def create(cls, path: Path, experiment: Experiment, by: str | None = None, numbered: bool = False) -> RunFolder:
         """A new folder with the spec in it, and whose run it is: see `About.of`. If the name is taken, the next free
         one is used if `numbered`, else BadInput is raised."""
-        about, external = About.of(by), file_fingerprints(experiment)
-        folder = cls(new_folder(Path(path).expanduser(), numbered))
-        try:
-            if isinstance(experiment.task, arrays.Arrays) and experiment.task.keep_rows:
-                rows = arrays.rows_of(experiment.task)
-                if sum(a.nbytes for a in rows.values()) <= LARGEST_COPY:
-                    tensors = {name: torch.from_numpy(a) for name, a in rows.items()}
-                    folder._write(DATA, tensor_file.pieces(tensors, {"digest": _digest(tensors)}))
-            if schema := frame.schema_of(experiment.task) if isinstance(experiment.task, arrays.Arrays) else None:
-                folder._write(COLUMNS, [json.dumps(schema, ensure_ascii=False).encode()])
-            sources = _sources(experiment)
-            if sources:
-                folder._write(SOURCES, [json.dumps(sources, indent=2).encode()])
-            if external:
-                folder._write(EXTERNAL, [json.dumps(external, indent=2).encode()])
-            if about != About():
-                folder._write(ABOUT, [about.to_json().encode()])
-            folder._write(SPEC, [experiment.to_json().encode()])   # last: from here on others can open the run
-        except OSError as error:
-            shutil.rmtree(folder.path, ignore_errors=True)   # half a folder could be neither run into nor resumed
-            raise folder._problem(error) from None
-        return folder
+        return cls(new_folder(Path(path).expanduser(), numbered, lambda draft: cls(draft).fill(experiment, by)))
+
+    def fill(self, experiment: Experiment, by: str | None = None) -> None:
+        """Write all that a resume needs before the first round, into a draft of `new_folder`."""
+        from .supplied_objects import keep_initial_weights  # it imports this module
+
+        self.path.mkdir(exist_ok=True)
+        if (about := About.of(by)) != About():
+            self._write(ABOUT, [about.to_json().encode()])
+        if external := file_fingerprints(experiment):
+            self._write(EXTERNAL, [json.dumps(external, indent=2).encode()])
+        if isinstance(experiment.task, arrays.Arrays) and experiment.task.keep_rows:
+            rows = arrays.rows_of(experiment.task)
+            if sum(a.nbytes for a in rows.values()) <= LARGEST_COPY:
+                tensors = {name: torch.from_numpy(a) for name, a in rows.items()}
+                self._write(DATA, tensor_file.pieces(tensors, {"digest": _digest(tensors)}))
+        if schema := frame.schema_of(experiment.task) if isinstance(experiment.task, arrays.Arrays) else None:
+            self._write(COLUMNS, [json.dumps(schema, ensure_ascii=False).encode()])
+        if sources := _sources(experiment):
+            self._write(SOURCES, [json.dumps(sources, indent=2).encode()])
+        keep_initial_weights(self, experiment)
+        self._write(SPEC, [experiment.to_json().encode()])
 
     @classmethod
     def open(cls, path: str | Path) -> RunFolder:
