@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from typing import Any
 
 import numpy as np
@@ -52,12 +53,12 @@ def column_signs(frame: Any) -> Iterator[tuple[str, str, str]]:
         yield "the index holds ordered times", "split_by_time", "frame.index"
     for name, column in frame.items():
         words, entity = words_in(name), ENTITY.fullmatch(str(name))
-        if (column.dtype.kind == "M" or words & TIMES) and _is_ordered(column):
-            yield f"the rows are ordered by column {name!r}", "split_by_time", repr(name)
-        # An ID with few values, such as type_id, is a category.
-        elif (entity or words & {"id", "uuid"}) and (
-                10 if entity else max(20, len(column) ** 0.5)) <= column.nunique() <= 0.95 * column.count():
-            yield f"column {name!r} repeats IDs", "split_by_id", repr(name)
+        fewest = 10 if entity else max(20, len(column) ** 0.5)   # with fewer values, type_id is a category
+        with suppress(TypeError):   # an excluded column may hold lists
+            if (column.dtype.kind == "M" or words & TIMES) and _is_ordered(column):
+                yield f"the rows are ordered by column {name!r}", "split_by_time", repr(name)
+            elif (entity or words & {"id", "uuid"}) and fewest <= column.nunique() <= 0.95 * column.count():
+                yield f"column {name!r} repeats IDs", "split_by_id", repr(name)
 
 
 def _is_ordered(times: Any) -> bool:

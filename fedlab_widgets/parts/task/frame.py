@@ -518,7 +518,7 @@ def _split_values(table: Table, argument: str, given: Any) -> Any:
     if np.shape(given)[:1] == (len(table.frame),):
         return pd.DataFrame(given).add_prefix(f"{argument} ")   # these are not the table's columns
     names = [_column(table, argument, name) for name in (given if isinstance(given, (list, tuple)) else [given])]
-    return table.frame[names] if argument == "split_by_time" else pd.DataFrame(
+    return table.frame[list(dict.fromkeys(names))] if argument == "split_by_time" else pd.DataFrame(
         {name: table.identifiers(name, merge=False).array for name in names})
 
 

@@ -88,8 +88,12 @@ class Supervised(Classification):
         loss, _, output = self.functions
         return self.kind == "segmentation" or output is not None or not (loss is None or criteria.is_sample_mean(loss))
 
+    @property
+    def lacks_targets(self) -> bool:
+        return all(getattr(self, name) == value for name, value in NO_TARGETS.items())
+
     def misfits(self, e: Any) -> Iterable[str]:
-        if all(getattr(self, name) == value for name, value in NO_TARGETS.items()) and not e.net.own_task:
+        if self.lacks_targets and not e.net.own_task:
             yield Problem(f"the task has no targets, and net = {e.net.name} needs them", "give y or an outcome, "
                           'or cluster the samples with fl.recipe("k-means").changed(task=...)', "task net")
         yield from incompatibilities(e, self.kind)

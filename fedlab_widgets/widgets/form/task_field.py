@@ -182,11 +182,12 @@ def _task_of(chosen: Any) -> Task | None:
 
 
 def _method_for(e: Experiment) -> dict[str, Any]:
-    """The method that comes with new data: recommenders work only on interactions, and other built-in models do not."""
+    """The method that comes with new data: recommenders for interactions alone, and k-means without targets."""
     ranks = isinstance(e.task, Recommendation)
-    if ranks == hasattr(e.local, "item_scores") or supplied_in(e.net) or supplied_in(e.local):
+    clusters = getattr(e.task, "lacks_targets", False) and not e.net.own_task
+    if ranks == hasattr(e.local, "item_scores") and not clusters or supplied_in(e.net) or supplied_in(e.local):
         return {}
-    method = BOOK["federated-mf"].experiment if ranks else USUAL
+    method = BOOK["federated-mf" if ranks else "k-means"].experiment if ranks or clusters else USUAL
     kept = ("task", "partition", "network", "seed", "precision", "deterministic")
     return {slot: value for slot, value in method if slot not in kept}
 

@@ -186,7 +186,8 @@ def coded(*sizes, rows=3000):
     (TABLE.assign(patient=PEOPLE), {"client": "patient"}), (TABLE.assign(id=range(N), type_id=PEOPLE % 8), {}),
     (TABLE.assign(patient_age=PEOPLE, hour=np.arange(N) % 24), {}), (TABLE * (np.arange(N) % 2)[:, None], {}),
     (coded(2, 3, 4), {}), (coded(*[2] * 10), {}), (coded(60, 5, 2).assign(square=lambda f: f.c0 ** 2), {}),
-    (coded(20, 10, 8).map("v{}".format), {}), (coded(1000), {})])
+    (coded(20, 10, 8).map("v{}".format), {}), (coded(1000), {}),
+    (TABLE.assign(user_id=[[1]] * N), {"exclude": ["user_id"]})])
 def test_ordinary_tables_get_no_warning(frame, keys):
     assert not warned(lambda: fl.from_frame(frame, "y", **keys))
 

@@ -14,6 +14,7 @@ from torch.utils.data import DataLoader, TensorDataset
 
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.data.own_data import YourFile
+from fedlab_widgets.widgets.form.task_field import _method_for
 
 CLUSTER = np.arange(40) % 2
 X = (4 * CLUSTER[:, None] + np.random.default_rng(0).normal(0, 0.3, (40, 2))).astype("float32")
@@ -95,6 +96,11 @@ def test_k_means_finds_the_clusters(reader):
     experiment = fl.Experiment(task=task, partition=partition, net=fl.Centres(clusters=2), local=fl.KMeans(), rounds=4)
     run = fl.run(experiment, out="run", progress=False)
     assert adjusted_rand_score(CLUSTER, np.ravel(run.predict(samples))) == 1 and "adjusted_rand" not in run.history
+
+
+def test_the_lab_chooses_k_means_for_data_without_targets():
+    experiment = fl.Experiment().model_copy(update={"task": uploaded()})
+    assert isinstance(_method_for(experiment)["local"], fl.KMeans)
 
 
 def test_the_upload_can_be_split_by_time():
