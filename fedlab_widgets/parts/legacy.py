@@ -19,7 +19,7 @@ from torch import Tensor
 from ..core import messages as kinds
 from ..core.imports import PARTS
 from ..core.messages import Message
-from ..core.spec.part import EARLIER_NAMES, Part
+from ..core.spec.part import Part, inserted
 from ..core.stages import ModelState, Order, Point, RoundPart, Stage
 from ..core.types import Cohort, Memory, Space, State, Stop, payload_bytes
 from ..core.user_code.user_objects import implements, is_custom_class, user_defines
@@ -32,16 +32,7 @@ if TYPE_CHECKING:
     from ..experiments.experiment import Experiment
 
 _Result = TypeVar("_Result")
-_Class = TypeVar("_Class", bound=type)
 MANY = 1000   # clients, for a fact that does not depend on their number
-
-
-def _without_aliases(cls: _Class) -> _Class:
-    """For base classes newer than 0.5. Which aliases `Part` writes into a user's class depends on those of its bases,
-    and stored fingerprints include them: without this, an unchanged class would look edited."""
-    for name in {*EARLIER_NAMES, *EARLIER_NAMES.values()} & vars(cls).keys():
-        delattr(cls, name)
-    return cls
 
 
 class LegacyAggregate(RoundPart):
@@ -62,7 +53,7 @@ class LegacyAttack(RoundPart):
     poisons: ClassVar[bool] = False
 
 
-@_without_aliases
+@inserted
 class LegacyServerStep(RoundPart):
     def settle(self, world: World, value: dict[str, Tensor], memory: Memory, share: float) -> dict[str, Tensor]:
         """The aggregated blocks for the server optimiser; `share` is the fraction of clients that they represent."""
@@ -111,7 +102,7 @@ class LegacyDistribute(RoundPart):
         return plan.experiment.distribute.price(plan.world)
 
 
-@_without_aliases
+@inserted
 class LegacyEncode(RoundPart):
     def price(self, space: Space, dtype: torch.dtype) -> int:
         """See `encode.base.encoded_bytes`."""
@@ -141,7 +132,7 @@ class LegacyLocal(LegacyServerStep):
         return rows[:, :0]
 
 
-@_without_aliases
+@inserted
 class LegacyNetwork(RoundPart):
     def through(self, keys: Tensor, begun: Tensor, bytes: Tensor, up: bool, direct: bool = False) -> Tensor:
         """See `network.traffic.finish_times`."""
@@ -156,7 +147,7 @@ class LegacyNetwork(RoundPart):
         return unwrap(cycle_times)(self, keys, work, down, up)
 
 
-@_without_aliases
+@inserted
 class LegacyPersonalise(RoundPart):
     def learn(self, world: World, local: Any, start: Tensor, end: Tensor, cohort: Cohort, mine: Memory, keys: Tensor,
               stop: Stop) -> dict[str, Tensor]:
@@ -186,7 +177,7 @@ class LegacyProbe(RoundPart):
     access: ClassVar[str] = "what one client sends"   # a label that nothing reads
 
 
-@_without_aliases
+@inserted
 class LegacySampler(Part):
     certain: ClassVar[Any] = property(lambda self: _is_older(self) or _declared(self, MANY).exact)
 
@@ -231,7 +222,7 @@ class LegacySchedule(RoundPart):
         return 0.0
 
 
-@_without_aliases
+@inserted
 class LegacyTask(Part):
     good_news: ClassVar[str] = ""   # a description of the favourable label that nothing reads
 
