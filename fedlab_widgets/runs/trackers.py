@@ -5,11 +5,13 @@ from __future__ import annotations
 import hashlib
 import json
 import math
+import os
 import re
 import time
 import warnings
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
@@ -113,7 +115,8 @@ class MLflow(Tracker):
     run. If logging fails, there is one warning and the run continues.
 
     Args:
-        experiment: The name of the MLflow experiment, which is created if needed.
+        experiment: The name of the MLflow experiment, which is created if needed. By default that of the active run,
+            else the one selected with `mlflow.set_experiment` or MLflow's environment variables, else "fedlab".
         tracking_uri: The tracking server or store, such as "sqlite:///mlflow.db". By default MLflow's own setting.
 
     Raises:
@@ -124,7 +127,7 @@ class MLflow(Tracker):
         >>> run = fl.run(fl.Experiment(), on_round=fl.MLflow(tracking_uri="sqlite:///mlflow.db"))  # doctest: +SKIP
     """
 
-    def __init__(self, experiment: str = "fedlab", tracking_uri: str | None = None):
+    def __init__(self, experiment: str | None = None, tracking_uri: str | None = None):
         super().__init__("mlflow")
         self.experiment, self.tracking_uri = experiment, tracking_uri
 
@@ -133,18 +136,28 @@ class MLflow(Tracker):
         from mlflow.entities import Param
 
         client = self._client = mlflow.MlflowClient(self.tracking_uri)
-        found = client.get_experiment_by_name(self.experiment)
-        experiment = found.experiment_id if found else client.create_experiment(self.experiment)
+        parent, active = None, mlflow.active_run()
+        with suppress(mlflow.MlflowException):   # the active run may be in another store
+            parent = client.get_run(active.info.run_id).info if active else None
+        experiment = os.getenv("MLFLOW_EXPERIMENT_ID")   # `set_experiment` sets it, for MLflow's own store
+        if parent or self.tracking_uri not in (None, mlflow.get_tracking_uri()):
+            experiment = parent.experiment_id if parent else None
+        if self.experiment or not experiment:
+            name = self.experiment or os.getenv("MLFLOW_EXPERIMENT_NAME") or "fedlab"
+            found = client.get_experiment_by_name(name)
+            experiment = found.experiment_id if found else client.create_experiment(name)
         folder = result.path.resolve()
         key = hashlib.sha256(bytes(folder)).hexdigest()   # unlike a path, it needs no quoting in a search
-        earlier = client.search_runs([experiment], f"tags.`fedlab.key` = '{key}'", max_results=1)
+        others = client.search_experiments() if result.round > 1 and not self.experiment else []   # where it began
+        earlier = client.search_runs([experiment, *(other.experiment_id for other in others)],
+                                     f"tags.`fedlab.key` = '{key}'", max_results=1)
         if earlier and result.round > 1:
             self._id, self._logged = earlier[0].info.run_id, int(earlier[0].data.metrics.get("round", 0))
             client.update_run(self._id, status="RUNNING")
             client.set_tag(self._id, "fedlab.rounds", result.experiment.rounds)   # a parameter cannot be changed
             return
-        parent = {"mlflow.parentRunId": active.info.run_id} if (active := mlflow.active_run()) else {}
-        tags = {"fedlab.folder": str(folder), "fedlab.key": key, **parent}
+        child = {"mlflow.parentRunId": parent.run_id} if parent else {}
+        tags = {"fedlab.folder": str(folder), "fedlab.key": key, **child}
         self._id, self._logged = client.create_run(experiment, tags=tags, run_name=_name(result)).info.run_id, 0
         client.log_batch(self._id, params=[Param(_key(name), value) for name, value in _settings(result).items()])
 

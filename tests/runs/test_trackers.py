@@ -101,6 +101,51 @@ def test_mlflow_makes_a_child_of_the_active_run(tmp_path, logged, store, monkeyp
     assert [found.data.tags["mlflow.parentRunId"] for found in runs()] == [parent.info.run_id]
 
 
+@pytest.fixture
+def selectable(store, tmp_path, monkeypatch):
+    """MLflow on the tests' store with nothing selected, and a function that names the experiments of a run's logs."""
+    import mlflow
+
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("MLFLOW_TRACKING_URI", store)
+    monkeypatch.setattr("mlflow.tracking.fluent._active_experiment_id", None)
+    for variable in ("MLFLOW_EXPERIMENT_ID", "MLFLOW_EXPERIMENT_NAME"):
+        monkeypatch.setenv(variable, "")   # so that it is restored
+        monkeypatch.delenv(variable)
+
+    def experiments(run, uri=store):
+        client = mlflow.MlflowClient(uri)
+        return [each.name for each in client.search_experiments() for found in client.search_runs([each.experiment_id])
+                if found.data.tags.get("fedlab.folder") == str(run.path.resolve())]
+
+    return mlflow, experiments
+
+
+def test_mlflow_prefers_the_named_experiment_then_the_parents_then_the_selected(tmp_path, selectable, monkeypatch):
+    mlflow, experiments = selectable
+
+    def logged_to(*arguments):
+        return experiments(fl.run(E.changed(rounds=1), on_round=fl.MLflow(*arguments)), *arguments[1:])
+
+    assert logged_to() == ["fedlab"]
+    monkeypatch.setenv("MLFLOW_EXPERIMENT_NAME", "variable")
+    assert logged_to() == ["variable"]
+    monkeypatch.delenv("MLFLOW_EXPERIMENT_NAME")
+    mlflow.set_experiment("selected")
+    assert logged_to() == ["selected"]
+    with mlflow.start_run(experiment_id=mlflow.create_experiment("parent's")):
+        assert logged_to() == ["parent's"]
+        assert logged_to("named") == ["named"]
+        assert logged_to(None, f"sqlite:///{tmp_path / 'other.db'}") == ["fedlab"]   # IDs mean nothing in another store
+
+
+def test_mlflow_resumes_a_run_in_the_experiment_where_it_began(tmp_path, selectable):
+    mlflow, experiments = selectable
+    run = fl.run(E, tmp_path / "run", on_round=[fl.MLflow(), after(1)])
+    mlflow.set_experiment("later")
+    assert experiments(run.resume(on_round=fl.MLflow())) == ["fedlab"]
+
+
 @pytest.mark.parametrize("where", ["folder", "store", "_log", "_close"])
 def test_a_failing_tracker_warns_once_and_the_run_is_whole(tmp_path, monkeypatch, facts, where):
     (tmp_path / "file").touch()
