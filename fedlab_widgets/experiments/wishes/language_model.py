@@ -105,7 +105,7 @@ def _on_disk(name: str, messages: Messages, timeout: float) -> str:
     if not length or int(ids.max()) >= rows:
         raise BadInput(f"model = {name!r} has a vocabulary of {rows:,} tokens, but its tokenizer has "
                        f"{len(tokenizer):,}; save the model's own tokenizer there.")
-    if length + TOKENS > (context := getattr(net.config, "max_position_embeddings", length + TOKENS)):
+    if length + TOKENS > (context := getattr(net.config.get_text_config(), "max_position_embeddings", 2**63)):
         raise BadInput(f"model = {name!r} has a context of {context:,} tokens, but {length + TOKENS:,} are needed; "
                        "choose one with a longer context.")
     began = time.monotonic()

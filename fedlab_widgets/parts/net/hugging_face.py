@@ -49,7 +49,11 @@ class LanguageModel(nn.Module):
         self.vocabulary = len(tokenizer)
         # A masked model fills in a gap at the end; one with a decoder of its own begins its answer.
         self.first = tokenizer.cls_token_id
-        self.ask = tokenizer.mask_token_id if kind == "masked" else getattr(model.config, "decoder_start_token_id", 0)
+        start = getattr(model.config, "decoder_start_token_id", None)
+        self.ask = tokenizer.mask_token_id if kind == "masked" else start
+        if kind == "seq2seq" and self.ask is None:   # as in `generate`
+            start = model.generation_config.decoder_start_token_id
+            self.ask = model.generation_config.bos_token_id if start is None else start
         known = inspect.signature(model.forward).parameters
         self.options = {k: v for k, v in {"use_cache": False, "logits_to_keep": 1}.items() if k in known}
         self.cache_name = "cache" if "cache" in known else "past_key_values"   # renamed within transformers 5
@@ -123,9 +127,10 @@ def language_model(net: nn.Module) -> LanguageModel | None:
 
 def longest_row(model: Any, kind: str) -> float:
     """How many tokens of text a model of transformers reads at most."""
-    places = getattr(model.config, "max_position_embeddings", None) or 0
-    if "roberta" in model.config.model_type and kind == "classifier":   # its positions begin after the pad token's
-        places -= 2
+    places = getattr(model.config.get_text_config(), "max_position_embeddings", None) or 0
+    # Where the table of positions has a row for padding, as RoBERTa's has, the positions begin after that row.
+    places -= max((table.padding_idx + 1 for name, table in model.named_modules() if name.endswith(
+        ".position_embeddings") and getattr(table, "padding_idx", None) is not None), default=0)
     return places - 2 * (kind == "masked") if places > 0 else torch.inf
 
 
@@ -191,7 +196,9 @@ class HuggingFace(Net):
             kind, loader = self._kind(config) if inputs else self._text_kind(config, outputs)
             if kind == "classifier":
                 config.num_labels, config.problem_type = outputs, None
-                config.pad_token_id = pad_id(tokenizer_of("net.path", self.path))   # decoders find the last token by it
+                # Decoders find the last token by it, some in the outer configuration and some in that of the text.
+                config.pad_token_id = config.get_text_config().pad_token_id = pad_id(
+                    tokenizer_of("net.path", self.path))
             with torch.device("meta"):   # shapes without memory
                 self._check(loader.from_config(config, trust_remote_code=False), kind, context)
             model, found = loader.from_pretrained(

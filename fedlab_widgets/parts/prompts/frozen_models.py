@@ -13,7 +13,7 @@ from ...core.activity import track
 from ...core.errors import BadInput
 from ...readers.text.tokenizer import folder_of, token_ids
 from ..net.austen_transformer import CONTEXT, AustenTransformer
-from ..net.hugging_face import HuggingFace
+from ..net.hugging_face import HuggingFace, longest_row
 from ..task.benchmarks.austen import CHARACTERS, encoded
 from ..task.benchmarks.austen_text import OPENING
 from .label_scores import FrozenModel, Tokens
@@ -56,7 +56,7 @@ class OnDisk(FrozenModel):
             raise BadInput(f"net.path = {path!r} contains a model that {why}; use a complete causal model, such as "
                            "GPT-2")
         self.net, self.tokenizer, self.tokens = net, net.tokenizer, net.vocabulary
-        self.longest = getattr(net.model.config, "max_position_embeddings", None) or 2048
+        self.longest = 2048 if (longest := longest_row(net.model, net.kind)) == torch.inf else int(longest)
 
     def encode(self, text: str) -> Tokens:
         return tuple(token_ids(self.tokenizer, text))

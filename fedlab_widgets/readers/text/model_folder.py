@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import glob
 import json
 import os
+from collections.abc import Sequence
 from contextlib import suppress
+from fnmatch import fnmatch
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Literal
+from typing import Any, Literal
 
 from ...core.errors import BadInput
 from ...core.user_code.file_digest import digest_of
@@ -16,6 +19,7 @@ Needs = Literal["config", "tokenizer", "weights"]
 TOKENIZER = ("tokenizer*", "vocab*", "merges.txt", "special_tokens_map.json", "added_tokens.json", "*.model",
              "*.tiktoken", "chat_template*")
 WEIGHTS = ("model.safetensors", "model-*.safetensors", "model.safetensors.index.json")
+OPTIONAL = ("tekken.json", "additional_chat_templates/*.jinja")   # a tokenizer reads them too, if they exist
 
 
 def folder_of(field: str, path: str, needs: Needs = "config") -> Path:
@@ -27,35 +31,33 @@ def folder_of(field: str, path: str, needs: Needs = "config") -> Path:
     if not all(map(find_spec, ("transformers", "peft"))):
         raise BadInput(f"{field} = {path!r} needs the libraries transformers and peft; install them with pip install "
                        "'.[llm]' in a checkout")
-    if os.path.isdir(folder := os.path.expanduser(path)):
-        return Path(folder).resolve()
-    from huggingface_hub.utils import validate_repo_id
-
-    try:
-        validate_repo_id(path)
-    except ValueError:
-        raise BadInput(f"{field} = {path!r} is neither a folder on this machine nor a model's name on the Hugging Face "
-                       "Hub; give a folder written by save_pretrained, or a name such as "
-                       "distilbert/distilgpt2") from None
-    cached = _cached(path)
-    return cached if cached and _has(cached, needs) else _downloaded(field, path, needs, cached)
+    folder = _on_disk(path, needs) or _downloaded(field, path, needs, _on_disk(path))
+    if needs == "weights" and not _has(folder, needs):
+        raise BadInput(f"{field} = {path!r} contains no readable model (its safetensors weights or their index are "
+                       "missing or damaged; pickled weights are never loaded); check the network for a hub name, or "
+                       "load the model with transformers and give the folder that save_pretrained writes")
+    return folder
 
 
 def fingerprint(field: str, path: str, what: Needs) -> dict[str, str]:
     """The SHA-256 of a model's weights or tokenizer under the name `field`; nothing if they are not on this machine."""
-    folder = Path(os.path.expanduser(path)) if os.path.isdir(os.path.expanduser(path)) else _cached(path)
-    if folder is None or not _has(folder, what):
+    if (folder := _on_disk(path, what)) is None:
         return {}
-    patterns = ("config.json", *WEIGHTS) if what == "weights" else TOKENIZER
-    return {f"{field} = {path!r}": digest_of(files_in(folder, patterns))}
+    # Earlier versions stored the first digest only, so it keeps to the files that they knew.
+    usual = files_in(folder, ("config.json", *WEIGHTS) if what == "weights" else TOKENIZER)
+    others = {*files_in(folder, (*_declared(folder, what), *(OPTIONAL if what == "tokenizer" else ())))} - {*usual}
+    return {f"{field} = {path!r}": digest_of(usual), f"a file of {field} = {path!r}": digest_of(sorted(others))}
 
 
-def _cached(name: str) -> Path | None:
+def _on_disk(name: str, needs: Needs = "config") -> Path | None:
+    """The folder at a path, or that of a hub name in the cache if it has what is needed."""
+    if os.path.isdir(folder := os.path.expanduser(name)):
+        return Path(folder).resolve()
     with suppress(ImportError, ValueError):
         from huggingface_hub import try_to_load_from_cache
 
         if name and isinstance(config := try_to_load_from_cache(name, "config.json"), str):
-            return Path(config).parent
+            return Path(config).parent if _has(Path(config).parent, needs) else None
     return None
 
 
@@ -63,25 +65,54 @@ def files_in(folder: Path, patterns: tuple[str, ...]) -> list[Path]:
     return sorted({file for pattern in patterns for file in folder.glob(pattern) if file.is_file()})
 
 
+def _declared(folder: Path, needs: Needs, beyond: Sequence[str] = ()) -> list[str]:
+    """Patterns of the files that the configuration, the index or the tokenizer's class names, `beyond` some known."""
+    def read(name: str) -> Any:
+        return json.loads((folder / name).read_bytes()) if (folder / name).is_file() else {}
+
+    names = ["tokenizer.json"] if needs == "tokenizer" else []
+    with suppress(OSError, ValueError, LookupError, TypeError, AttributeError, ImportError):   # loading reports these
+        config = read("config.json")
+        if needs == "tokenizer":
+            from transformers.models.auto import tokenization_auto as auto
+
+            name = (config | read("tokenizer_config.json")).get("tokenizer_class")
+            kind: Any = auto.tokenizer_class_from_name(name or auto.TOKENIZER_MAPPING_NAMES[config["model_type"]] or "")
+            names = list(kind.vocab_files_names.values())
+        elif needs == "weights":
+            first = config.get("transformers_weights") or WEIGHTS[0 if (folder / WEIGHTS[0]).is_file() else -1]
+            shards = {*read(first).get("weight_map", {}).values()} if first.endswith(".index.json") else {first}
+            adapter = ["adapter_config.json", "adapter_model.safetensors"] if read("adapter_config.json") else []
+            if all(shard.endswith(".safetensors") and not Path(shard).anchor for shard in shards):   # others: unpickled
+                names = sorted({first, *shards, *adapter})
+    return [glob.escape(name) for name in names if not any(fnmatch(name, pattern) for pattern in beyond)]
+
+
 def _has(folder: Path, needs: Needs) -> bool:
-    if needs == "tokenizer":
-        return bool(files_in(folder, ("tokenizer.json", "vocab*", "*.model", "*.tiktoken")))
-    if needs == "config" or (folder / WEIGHTS[0]).is_file():
-        return (folder / "config.json").is_file()
-    with suppress(OSError, ValueError, LookupError):
-        return all((folder / shard).is_file()
-                   for shard in json.loads((folder / WEIGHTS[-1]).read_bytes())["weight_map"].values())
-    return False
+    names = _declared(folder, needs)
+    if needs == "tokenizer":   # the usual vocabularies are alternatives, and a tokenizer of bytes declares none
+        found = not names or files_in(folder, (*names, "tokenizer.json", "vocab*", "*.model", "*.tiktoken", *OPTIONAL))
+        return bool(found) and all(files_in(folder, (name,)) for name in _declared(folder, needs, TOKENIZER))
+    return needs == "config" or bool(names) and all(files_in(folder, (name,)) for name in names)
 
 
 def _downloaded(field: str, name: str, needs: Needs, cached: Path | None) -> Path:
     """Download the missing files, of the revision that is cached if one is."""
     from huggingface_hub import errors, snapshot_download
 
-    patterns = ["config.json", "generation_config.json", *TOKENIZER, *(WEIGHTS if needs == "weights" else ())]
+    more = ["config.json", "generation_config.json", *TOKENIZER, *OPTIONAL, *(WEIGHTS if needs == "weights" else ())]
+    # The Hub's * also matches subfolders, which hold other formats of the model.
+    ignored, asked = ["*.py", "*.bin", "*.pt", "*.pkl", *(each.replace("*", "*/*") for each in more if "*" in each)], []
     try:
-        folder = Path(str(snapshot_download(name, revision=cached.name if cached else None, allow_patterns=patterns,
-                                            ignore_patterns=["*/*"])))
+        while more:   # the configuration can name an index, which names the shards
+            asked += more
+            folder = Path(str(snapshot_download(name, revision=cached.name if cached else None, allow_patterns=asked,
+                                                ignore_patterns=ignored)))
+            cached, more = folder, _declared(folder, needs, asked)
+    except errors.HFValidationError:
+        raise BadInput(f"{field} = {name!r} is neither a folder on this machine nor a model's name on the Hugging Face "
+                       "Hub; give a folder written by save_pretrained, or a name such as "
+                       "distilbert/distilgpt2") from None
     except errors.GatedRepoError:
         raise BadInput(f"{field} = {name!r} is a gated model; accept its licence on the Hugging Face Hub and run hf "
                        "auth login") from None
@@ -92,8 +123,4 @@ def _downloaded(field: str, name: str, needs: Needs, cached: Path | None) -> Pat
         raise BadInput(f"{field} = {name!r} is neither a folder on this machine nor a complete model in the Hugging "
                        f"Face cache, and it cannot be downloaded ({type(error).__name__}); check the name, the network "
                        f"and HF_HUB_OFFLINE, or copy the folder that hf download {name} --local-dir writes") from None
-    if not _has(folder, needs):
-        raise BadInput(f"{field} = {name!r} has no {'safetensors ' * (needs == 'weights')}{needs} in the Hugging Face "
-                       "cache, and none could be downloaded; check the network, or load the model with transformers "
-                       "and give the folder that save_pretrained writes")
     return folder

@@ -21,7 +21,7 @@ from fedlab_widgets.engine import build_world
 class Handler(BaseHTTPRequestHandler):
     def do_HEAD(self):
         self.server.requests.append((self.command, self.path))
-        content = self.server.files.get(self.path)
+        content = self.server.files.get(self.path, self.server.files.get(self.path.partition("?")[0]))
         if self.server.fault == "hangs up":
             return
         if content is None or self.server.fault == "unavailable":
@@ -29,7 +29,8 @@ class Handler(BaseHTTPRequestHandler):
         self.send_response(200)
         self.send_header("Content-Length", str(len(content)))
         self.send_header("ETag", f'"{hashlib.sha256(content).hexdigest()}"')
-        self.send_header("X-Repo-Commit", hashlib.sha1(b"".join(self.server.files.values())).hexdigest())
+        self.send_header("X-Repo-Commit",
+                         self.server.commit or hashlib.sha1(b"".join(self.server.files.values())).hexdigest())
         self.end_headers()
         if self.command == "GET":
             corrupt = self.server.fault == "corrupts" and "/api/" not in self.path
@@ -48,7 +49,7 @@ def hub(tmp_path, monkeypatch):
     from sklearn.datasets import _openml
 
     server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-    server.files, server.requests, server.fault = {}, [], None
+    server.files, server.requests, server.fault, server.commit = {}, [], None, None
     server.url = f"http://127.0.0.1:{server.server_port}"
     threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
     monkeypatch.setenv("FEDLAB_CACHE", str(tmp_path / "cache"))
