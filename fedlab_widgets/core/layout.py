@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import fnmatch
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from copy import deepcopy
 from dataclasses import dataclass
 from itertools import pairwise
@@ -20,6 +20,29 @@ LINE = 16  # elements: 64 bytes of float32, so that every tensor starts on a cac
 NORM = "@norm"   # a pattern that matches the tensors of all normalisation layers
 HEAD = "@head"   # and one that matches those of the last layer on the way to the prediction
 NORM_LAYERS = (nn.modules.batchnorm._NormBase, nn.GroupNorm, nn.LayerNorm, nn.RMSNorm)
+
+
+class Names(frozenset[str]):
+    """A set that iterates in sorted order, as do those derived from it: a plain one has its own order in each process.
+
+    >>> list(Names("cab") - {"b"})
+    ['a', 'c']
+    """
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(sorted(super().__iter__()))
+
+
+def _keep_sorted(method: str) -> None:
+    def derived(self: Names, *others: Iterable[str]) -> Names:
+        found = getattr(frozenset, method)(self, *others)
+        return found if found is NotImplemented else Names(found)
+
+    setattr(Names, method, derived)
+
+
+for _method in "__and__ __or__ __sub__ __xor__ copy difference intersection symmetric_difference union".split():
+    _keep_sorted(_method)
 
 
 class Buffer(NamedTuple):
@@ -95,7 +118,7 @@ class Layout:
             placed.append(Buffer(name, tensors[name].shape, at))
             at += tensors[name].numel()
         return cls(tuple(names), tuple(shapes), tuple(offsets), at, tuple(placed),
-                   frozenset(name for name, layer in net.named_modules() if isinstance(layer, NORM_LAYERS)), server)
+                   Names(name for name, layer in net.named_modules() if isinstance(layer, NORM_LAYERS)), server)
 
     @property
     def real(self) -> Columns:

@@ -6,9 +6,10 @@ import atexit
 import os
 import threading
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
+from functools import partial, reduce
 from typing import Any
 from weakref import WeakSet
 
@@ -93,15 +94,46 @@ def one_thread() -> Iterator[None]:
             torch.set_num_threads(before)
 
 
-def float32_products(wanted: str = "") -> str:
-    """How a GPU multiplies float32 numbers, which is for its owner to say: "ieee", or "tf32" with 10 bits of fraction.
-    With `wanted` it is set, as on a worker that is to do as its driver does."""
-    matmul = torch.backends.cuda.matmul
-    if hasattr(matmul, "fp32_precision"):   # torch 2.9: the older name may raise
-        matmul.fp32_precision = wanted or matmul.fp32_precision
-        return "tf32" if matmul.fp32_precision == "tf32" else "ieee"
-    matmul.allow_tf32 = wanted == "tf32" if wanted else matmul.allow_tf32
-    return "tf32" if matmul.allow_tf32 else "ieee"
+def _switches() -> Iterator[tuple[str, Callable[[], Any], Callable[[Any], None]]]:
+    """The name, getter and setter of each switch. One that overwrites others comes before them."""
+    def attributes(*paths: str) -> Iterator[Any]:
+        for path in paths:
+            *owners, name = path.split(".")
+            owner = reduce(lambda outer, inner: getattr(outer, inner, None), owners, backends)
+            yield path, partial(getattr, owner, name), partial(setattr, owner, name)
+
+    backends: Any = torch.backends
+    yield from attributes("cuda.matmul.allow_tf32", "cudnn.allow_tf32", "mkldnn.allow_tf32")
+    yield "matmul", torch.get_float32_matmul_precision, torch.set_float32_matmul_precision
+    owners = "cudnn cuda.matmul cudnn.conv cudnn.rnn mkldnn.matmul mkldnn.conv mkldnn.rnn".split()
+    yield from attributes("fp32_precision", *(f"{owner}.fp32_precision" for owner in owners),
+                          *(f"cuda.matmul.allow_{half}_reduced_precision_reduction" for half in ("fp16", "bf16")),
+                          "cuda.matmul.allow_fp16_accumulation", "cudnn.enabled", "cudnn.benchmark",
+                          "cudnn.deterministic", "mkldnn.enabled", "mkldnn.deterministic", "opt_einsum.enabled")
+    cuda = backends.cuda
+    for kernel in ("flash", "mem_efficient", "math", "cudnn"):   # of attention, also on the CPU
+        yield kernel, getattr(cuda, f"{kernel}_sdp_enabled"), getattr(cuda, f"enable_{kernel}_sdp")
+    yield "half attention", cuda.fp16_bf16_reduction_math_sdp_allowed, cuda.allow_fp16_bf16_reduction_math_sdp
+    yield "fast attention", backends.mha.get_fastpath_enabled, backends.mha.set_fastpath_enabled
+
+
+def torch_switches(wanted: Mapping[str, Any] | None = None) -> dict[str, Any]:
+    """Torch's process-wide choices of precision and kernels. A worker then sets them to those `wanted`."""
+    found = {}
+    for name, read, write in _switches():
+        # Older versions lack some, and reading an older switch raises if the newer ones contradict it.
+        with suppress(AttributeError, RuntimeError):
+            found[name] = read()
+        if wanted and name in wanted and found.get(name) != wanted[name]:
+            write(wanted[name])
+    return found
+
+
+def float32_products() -> str:
+    """How a GPU multiplies float32 numbers, which is for its owner to say: "ieee", or "tf32" (10 bits of fraction)."""
+    matmul = torch.backends.cuda.matmul   # since torch 2.9, the older name may raise
+    tf32 = matmul.fp32_precision == "tf32" if hasattr(matmul, "fp32_precision") else matmul.allow_tf32
+    return "tf32" if tf32 else "ieee"
 
 
 def float32_convolutions() -> str:

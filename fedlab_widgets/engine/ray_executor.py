@@ -30,7 +30,7 @@ import torch
 from torch import Tensor
 
 from ..core.errors import BadInput
-from ..core.threads import float32_products, stay_on_one_thread
+from ..core.threads import stay_on_one_thread, torch_switches
 from ..core.types import Interrupted, chunks_of
 from ..core.user_code.module_copy import move
 from ..core.version import __version__
@@ -291,15 +291,15 @@ def _task():
     return ray_connection.ray_module().remote(max_retries=RETRIES)(_train)
 
 
-def _terms() -> tuple[tuple[str, str], ...]:
+def _terms() -> tuple[tuple[str, object], ...]:
     """What must be the same on every machine."""
     return (("fedlab-widgets", __version__), ("torch", torch.__version__.split("+")[0]),
-            ("MKL_CBWR", os.environ.get("MKL_CBWR", "")), (PRODUCTS, float32_products()))
+            ("MKL_CBWR", os.environ.get("MKL_CBWR", "")), (SWITCHES, torch_switches()))
 
 
 # --- on a worker ----------------------------------------------------------------------------------------------------
 
-PRODUCTS = "float32 products"
+SWITCHES = "torch's switches"
 _AT_HAND: dict[str, Plan] = {}   # the plan of the run that this worker works for
 _LOOKED = [0.0]                  # when it last asked whether to stop
 
@@ -321,8 +321,8 @@ def _agree(terms) -> None:
     for (name, here), (_, there) in zip(_terms(), terms, strict=True):
         if name == "MKL_CBWR" and here != there and not _AT_HAND:
             os.environ[name] = there   # read at the first product, which is still to come
-        elif name == PRODUCTS:
-            float32_products(there)
+        elif name == SWITCHES:
+            torch_switches(there)
         elif here != there:
             raise BadInput(f"this run uses {name} {there}, but {platform.node()} of the Ray cluster has "
                            f"{here or 'none'}; install the same version on every machine")

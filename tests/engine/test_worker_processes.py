@@ -23,6 +23,8 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Started, Stopped
+from fedlab_widgets.core.threads import torch_switches
+from fedlab_widgets.core.user_code import fingerprint
 from fedlab_widgets.engine.workers import crew, pool
 from fedlab_widgets.engine.workers.payload import pack, unpack
 from fedlab_widgets.engine.workers.shipment import StaysHere, checksum, pack_code
@@ -85,7 +87,7 @@ def assert_same(one, other):
 
 
 def away(run):
-    """The share of each round's clients that trained in a worker. The very first one always trains here too."""
+    """The share of each round's clients that trained in a worker. The first one always trains here too."""
     return run.history.train_away.tolist()
 
 
@@ -112,6 +114,79 @@ def test_tensors_and_arrays_keep_their_layout():
     for before, after in zip(values, tensors, strict=True):
         assert torch.equal(before, after) and (type(before), before.requires_grad) == (type(after), after.requires_grad)
     assert all(a.dtype == b.dtype and np.array_equal(a, b) for a, b in zip(arrays, back, strict=True))
+
+
+SERIES = torch.randn(5000, 4, generator=torch.Generator().manual_seed(0))
+VIEWS = {
+    "unfold": lambda: [SERIES.unfold(0, 300, 1), SERIES[300:, 0]],
+    "expand": lambda: [SERIES[0].expand(10**5, 4), SERIES.bfloat16().expand(9, -1, -1)],
+    "slices": lambda: [SERIES[i:i + 1000] for i in range(0, 4000, 100)],
+    "stride tricks": lambda: [np.lib.stride_tricks.sliding_window_view(SERIES.numpy(), 300, 0)[::-1], SERIES],
+    "broadcast": lambda: [np.broadcast_to(np.arange(3).astype("M8[D]"), (10**5, 3))],
+    "parameters": lambda: [nn.Parameter(SERIES[i:]) for i in range(9)],
+    "pieces of a large tensor": lambda: [(large := SERIES.repeat(1, 50))[:, 0], large[7], large[::900, ::2].T],
+    "other types": lambda: [SERIES[1:].view(torch.uint8)[:, 1:9], SERIES[1:, :1], SERIES[:9].cfloat().conj()]}
+
+
+@pytest.mark.parametrize("copy", [True, False])
+@pytest.mark.parametrize("make", VIEWS.values(), ids=VIEWS)
+def test_views_are_not_expanded(make, copy):
+    packed = pack(views := make())
+    assert sum(map(len, packed)) < 1.1 * SERIES.nbytes
+    for before, after in zip(views, unpack(packed, copy=copy), strict=True):
+        assert (type(before), before.dtype, before.shape) == (type(after), after.dtype, after.shape)
+        assert (before == after).all()
+    assert checksum(views) == checksum(views)
+
+
+def test_a_change_behind_a_view_is_noticed_and_reaches_the_other_views():
+    series = torch.zeros(50)
+    windows, same = unpack(pack((series.unfold(0, 9, 1), series.numpy())), copy=True)
+    before = checksum(windows)
+    same[-1] = 1
+    assert windows[-1, -1] == 1 and checksum(windows) != before and not series.any()
+
+
+@pytest.mark.parametrize("piece", [3, 100, 5000])
+def test_a_fingerprint_reads_a_view_in_pieces(piece, monkeypatch):
+    windows = SERIES[:40].unfold(0, 20, 1)
+    expected = fingerprint.fingerprint([windows.contiguous(), windows.numpy().copy()])
+    monkeypatch.setattr(fingerprint, "PIECE", piece)
+    assert fingerprint.fingerprint([windows, windows.numpy()]) == expected
+    assert max(each.nbytes for each in fingerprint._pieces(windows)) <= max(piece, 4)
+
+
+@pytest.mark.parametrize("change", [
+    lambda: torch.set_float32_matmul_precision("high"), lambda: torch.set_float32_matmul_precision("medium"),
+    lambda: setattr(torch.backends.cuda.matmul, "allow_tf32", True),
+    lambda: setattr(torch.backends.cudnn, "allow_tf32", False),
+    lambda: setattr(torch.backends.mkldnn.conv, "fp32_precision", "bf16"),
+    lambda: setattr(torch.backends, "fp32_precision", "tf32"), lambda: torch.backends.cuda.enable_flash_sdp(False),
+    lambda: torch.backends.mha.set_fastpath_enabled(False)])
+def test_torchs_switches_can_be_taken_over_and_back(change):
+    usual = torch_switches()
+    try:
+        change()
+        changed = torch_switches()
+        torch_switches(usual)
+        assert torch_switches() == usual != changed
+        torch_switches(changed)
+        assert torch_switches() == changed
+    finally:
+        torch_switches(usual)
+
+
+def test_a_worker_has_the_precision_of_this_process(tmp_path):
+    def reads(model, loader, client):
+        return train(model, loader, client) | {"high": torch.get_float32_matmul_precision() == "high"}
+
+    usual = torch_switches()
+    try:
+        torch.set_float32_matmul_precision("high")
+        run = fl.run(experiment(reads, rounds=1), tmp_path / "run", workers=2)
+    finally:
+        torch_switches(usual)
+    assert (away(run), run.history.train_high[0]) == ([0.75], 1)
 
 
 def test_the_old_module_path_still_imports():
@@ -142,13 +217,11 @@ def test_a_memory_map_is_opened_again_instead_of_copied(tmp_path):
         pack_code(mapped[5:])
 
 
-def test_string_hashes_and_displays_stay_here(monkeypatch):
+def test_displays_stay_here():
     from IPython.display import display
 
-    monkeypatch.delenv("PYTHONHASHSEED", raising=False)
-    for function in (lambda text: [hash(word) for word in text], lambda value: display(value)):
-        with pytest.raises(StaysHere):
-            pack_code(function)
+    with pytest.raises(StaysHere):
+        pack_code(lambda value: display(value))
 
 
 # --- clients --------------------------------------------------------------------------------------------------------
@@ -161,7 +234,7 @@ def test_workers_give_the_same_run_and_resume_with_any_number(tmp_path, fields):
     alone = fl.run(e, tmp_path / "alone", workers=1)
     together, notices = with_notices(fl.run, e, tmp_path / "together", workers=2)
     assert_same(alone, together)
-    assert (away(alone), away(together), notices) == ([0, 0, 0], [0.75, 1, 1], 0)
+    assert (away(alone), away(together), notices) == ([0, 0, 0], [0.75] * 3, 0)
     for first, second in ((1, 2), (2, 1)):
         half = fl.run(e, tmp_path / f"{first}", workers=first, on_round=lambda result: result.round == 1)
         assert_same(alone, half.resume(workers=second))
@@ -174,7 +247,7 @@ def test_the_data_are_sent_once_and_evaluation_uses_the_workers(tmp_path, monkey
         [evaluator.round] * len(blocks)) or read(evaluator, blocks))
     fl.run(experiment(), tmp_path / "run", workers=2)
     assert sum(load is not None for load in loads) == 2 and len(loads) > 12
-    assert reads == [1]   # the block that is compared
+    assert reads == [1, 2, 3]   # the blocks that are compared
 
 
 def appends(model, loader, client):
@@ -282,7 +355,7 @@ def test_prints_warnings_and_logs_arrive_in_order(tmp_path, capsys, monkeypatch)
     logging.getLogger("mine").setLevel(logging.INFO)
     monkeypatch.setattr(logging.getLogger("mine"), "handlers", [logging.StreamHandler(log := io.StringIO())])
     with pytest.warns(FutureWarning, match="careful"):
-        assert away(fl.run(experiment(talks, rounds=2), tmp_path / "run", workers=2)) == [0.75, 1]
+        assert away(fl.run(experiment(talks, rounds=2), tmp_path / "run", workers=2)) == [0.75] * 2
     assert capsys.readouterr().out.split("\n")[:-1] == [f"{r} {i}" for r in (1, 2) for i in range(4)]
     assert log.getvalue().splitlines() == [f"client {i}" for i in range(4)] * 2
 
@@ -305,7 +378,7 @@ def test_a_global_that_changes_between_rounds_reaches_the_workers(tmp_path, monk
         runs.append(fl.run(experiment(), tmp_path / f"{workers}", workers=workers,
                            on_round=lambda result: SETTINGS.update(lr=0.1 / (1 + result.round))))
     assert_same(*runs)
-    assert away(runs[1]) == [0.75, 1, 1]
+    assert away(runs[1]) == [0.75] * 3
 
 
 def test_a_module_is_sent_as_this_process_has_it(tmp_path, monkeypatch):
@@ -322,7 +395,7 @@ def test_a_module_is_sent_as_this_process_has_it(tmp_path, monkeypatch):
 
         return train(model, loader, client) | {"value": value()}
 
-    for helpers.VALUE, function, share in ((2, uses, 1), (3, imports, 0), (4, uses, 1)):
+    for helpers.VALUE, function, share in ((2, uses, 0.75), (3, imports, 0), (4, uses, 0.75)):
         run = with_notices(fl.run, experiment(function, rounds=2), tmp_path / f"{helpers.VALUE}", workers=2)[0]
         assert (run.history.train_value.tolist(), away(run)[-1]) == ([helpers.VALUE] * 2, share)
 
@@ -335,6 +408,34 @@ def test_a_patched_library_is_noticed(tmp_path, monkeypatch, seeds):
     assert notices == 1
 
 
+def perturbing(names, since):
+    def perturbs(model, loader, client):
+        for name in names(client) if client.round >= since else ():
+            model[3].bias.data += len(name) * sum(name.encode()) * 1e-4 * torch.randn(2)
+        return train(model, loader, client)
+
+    return perturbs
+
+
+@pytest.mark.parametrize("names, since, shares", [
+    (lambda client: client.head | set("abcdefghijklmn"), 2, [0.75] * 3),
+    (lambda client: set("abcdefghijklmn"), 3, [0.75, 0.75, 0]),
+    (lambda client: [str(*map(hash, ["a"]))] * (client.id == 3), 2, [0.75, 0, 0]),
+    (lambda client: [str(hash(client.id))], 1, [0.75] * 3)], ids=["head", "own set", "hash", "hash of a number"])
+def test_the_hash_seed_of_a_worker_changes_no_result(tmp_path, names, since, shares):
+    e = experiment(perturbing(names, since))
+    together = with_notices(fl.run, e, tmp_path / "together", workers=2)[0]
+    assert_same(fl.run(e, tmp_path / "alone", workers=1), together)
+    if not os.environ.get("PYTHONHASHSEED"):   # else the workers have this process's
+        assert away(together)[0] == shares[0] and away(together)[-1] == shares[-1]
+
+
+def test_seeds_that_hash_strings_have_the_values_of_this_process(tmp_path):
+    e = experiment(perturbing(lambda client: [str(hash("a"))], 2))
+    together = with_notices(fl.run, e, tmp_path / "together", seeds=2, workers=2)[0]
+    assert_same(fl.run(e, tmp_path / "alone", workers=1), together)
+
+
 def test_workers_start_unasked_only_when_it_pays(tmp_path, monkeypatch):
     monkeypatch.delenv(pool.AUTOMATIC, raising=False)
     monkeypatch.setattr("fedlab_widgets.engine.executors.processors", lambda: 2)
@@ -342,7 +443,7 @@ def test_workers_start_unasked_only_when_it_pays(tmp_path, monkeypatch):
     assert away(short) == [0, 0, 0]
     monkeypatch.setattr(crew.Crew, "_timed", lambda self, results: self._seconds[self._round].fill(100) or results)
     long = fl.run(experiment(), tmp_path / "long")
-    assert away(long) == [0, 0.75, 1]
+    assert away(long) == [0, 0.75, 0.75]
     assert_same(short, long)
     monkeypatch.setenv(pool.AUTOMATIC, "0")
     assert away(fl.run(experiment(), tmp_path / "off")) == [0, 0, 0]
@@ -492,7 +593,7 @@ def test_a_worker_that_exited_while_idle_gets_the_data_again(tmp_path, monkeypat
     while pool._FREE:
         pool._FREE.pop().kill()
     monkeypatch.setattr(pool, "IDLE", 1)
-    assert away(fl.run(experiment(rounds=2), tmp_path / "run", workers=2, on_round=until_they_exit)) == [0.75, 1]
+    assert away(fl.run(experiment(rounds=2), tmp_path / "run", workers=2, on_round=until_they_exit)) == [0.75] * 2
     while pool._FREE:
         pool._FREE.pop().kill()
 
@@ -516,7 +617,7 @@ def test_a_script_needs_no_main_guard_and_leaves_no_process(tmp_path, killed):
     (tmp_path / "script.py").write_text(SCRIPT)
     with subprocess.Popen([sys.executable, "script.py"], cwd=tmp_path, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                           text=True) as script:
-        assert script.stdout.readline() == "[0.5, 1.0]\n"
+        assert script.stdout.readline() == "[0.5, 0.5]\n"
         children = psutil.Process(script.pid).children()
         if killed:
             script.kill()

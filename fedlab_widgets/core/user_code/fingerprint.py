@@ -25,6 +25,7 @@ PACKAGE = __name__.partition(".")[0]
 STDLIB = sysconfig.get_path("stdlib")
 SCALARS = (type(None), bool, int, float, complex, str, bytes, range, slice, Enum, PurePath, np.generic, torch.dtype)
 MAX_DEPTH = 80
+PIECE = 2**22   # bytes of an array that are made contiguous at a time
 # The same source compiles differently in a cell and in a file: these instructions are what differs.
 SKIPPED = {"PUSH_NULL", "EXTENDED_ARG", "NOP"}
 ALIASES = {"LOAD_METHOD": "LOAD_ATTR"}
@@ -173,15 +174,27 @@ def _class(cls: type) -> Iterator[Any]:
 
 
 def _array_digest(array: Tensor | np.ndarray) -> str:
-    shape = f"{tuple(array.shape)}{array.dtype}"
-    if isinstance(array, Tensor):
-        if array.is_meta:
-            return shape
-        array = array.detach().cpu().to_dense().resolve_conj().resolve_neg().contiguous()
-        array = array.as_strided((array.numel(),), (1,)).view(torch.uint8).numpy()
-    if array.dtype.hasobject:
+    shape, digest = f"{tuple(array.shape)}{array.dtype}", hashlib.sha256()
+    if isinstance(array, Tensor) and array.is_meta:
+        return shape
+    if isinstance(array, np.ndarray) and array.dtype.hasobject:
         return shape + fingerprint(array.tolist())
-    return shape + hashlib.sha256(np.ascontiguousarray(array).reshape(-1).view(np.uint8).data).hexdigest()
+    for piece in _pieces(array.detach().to_dense() if isinstance(array, Tensor) else np.asarray(array)):
+        if isinstance(piece, Tensor):
+            piece = piece.cpu().resolve_conj().resolve_neg().contiguous()
+            piece = piece.as_strided((piece.numel(),), (1,)).view(torch.uint8).numpy()
+        digest.update(np.ascontiguousarray(piece).reshape(-1).view(np.uint8).data)
+    return shape + digest.hexdigest()
+
+
+def _pieces(array: Any) -> Iterator[Any]:
+    """An array in order, in small pieces: a view, such as sliding windows, may be far larger than its memory."""
+    if array.nbytes <= PIECE or not array.ndim:
+        yield array
+        return
+    step = len(array) * PIECE // array.nbytes
+    for start in range(0, len(array), step or 1):
+        yield from _pieces(array[start:start + step] if step else array[start, ...])
 
 
 @lru_cache(maxsize=1024)

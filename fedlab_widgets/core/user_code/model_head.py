@@ -13,7 +13,7 @@ from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils.weak import WeakIdKeyDictionary
 
 from ..data.model_io import call, map_tensors, tensors_in
-from ..layout import named_tensors
+from ..layout import Names, named_tensors
 from .module_copy import copy_module
 
 if TYPE_CHECKING:
@@ -111,7 +111,7 @@ def head_of(world: World) -> frozenset[str]:
         with world.seeded("trial", 0, 0):
             model = copy_module(world.net, share_frozen=True).eval()
             select = partial(world.task.prediction, data=world.data)
-            _HEADS[world.net] = head_names(model, world.trial_batch()[0], select)
+            _HEADS[world.net] = Names(head_names(model, world.trial_batch()[0], select))
     return _HEADS[world.net]
 
 

@@ -21,7 +21,7 @@ from ...core.user_code.user_objects import runs_user_code
 from ..scoring import in_threads
 from . import inside, pool
 from .client_inputs import own_state, shared_state, with_own
-from .payload import pack
+from .payload import split
 from .shipment import Shipment, StaysHere
 
 if TYPE_CHECKING:
@@ -113,8 +113,9 @@ class Crew:
         """Results are accepted in order, so each one was computed from the state that this process would have had."""
         device, shipment = plan.world.device, self._current(plan)
         each = pool.BASE + 3 * shipment.size + 8 * plan.world.layout.total * plan.world.dtype.itemsize
-        # A worker can differ in ways that nobody can list, such as a patched library. So both do the first piece.
-        compare, expected = kind not in self._compared, list[Any]()
+        # A worker can differ in ways that nobody can list, such as a patched library or the order of a set, and these
+        # may begin to matter in any round. So both do the first piece. A GPU need not repeat its results.
+        compare, expected = device.type == "cpu" or kind not in self._compared, list[Any]()
         busy, arrived, sent, done = dict[pool.Worker, int](), dict[int, Any](), 0, 0
         with pool.borrowed(min(self.count, len(pieces)), device, each, shipment.key) as workers:
             while done < len(pieces):
@@ -150,8 +151,8 @@ class Crew:
                     if not compare:
                         pool.replay(output, self._warnings)
                         yield from results
-                    elif device.type == "cpu" and _numbers(results[0]) != numbers:   # a GPU need not repeat itself
-                        raise StaysHere("a worker's result differs from this process's")
+                    elif device.type == "cpu" and _numbers(results[0]) != numbers:
+                        raise StaysHere("a worker's result differs from this process's, as when code iterates a set")
                     compare = False
                     self._compared.add(kind)
 
@@ -181,7 +182,7 @@ def _suits(plan: Plan) -> bool:
 
 def _numbers(result: Any) -> list[bytes]:
     """The tensors of a result, without the metrics of a training function, which may include times."""
-    return [array.tobytes() for array in pack(getattr(result, "payload", result))[1:]]
+    return [array.tobytes() for array in split(getattr(result, "payload", result))[1]]
 
 
 def _each(work: Callable[[Any], Any], pieces: list) -> tuple[list, inside.Output]:

@@ -6,6 +6,7 @@ compared afterwards. So a task that fails or has side effects leaves no trace, a
 
 from __future__ import annotations
 
+import builtins
 import gc
 import io
 import logging
@@ -81,6 +82,14 @@ def start() -> None:
             _audit("open", (f, "w", os.O_WRONLY))
         _save(value, f, *args, **kwargs)
 
+    def hash(value: Any, _hash: Any = builtins.hash) -> int:
+        caller = sys._getframe(1)
+        if (caller.f_code.co_name != "__hash__" and not isinstance(value, (int, float))
+                and is_user_code(caller.f_globals.get("__name__")) and HERE.settings["hash"] != _hash(PACKAGE)):
+            HERE.effect = "your code calls hash(), whose values differ between processes"
+        return _hash(value)
+
+    hash.__module__, hash.__qualname__, builtins.hash = "builtins", "hash", hash   # type: ignore[assignment]
     sys.stdout, sys.stderr, warnings.showwarning = _Stream("stdout"), _Stream("stderr"), warn   # type: ignore[assignment]
     logging.root.addHandler(_Log())
     save.__module__, save.__qualname__ = torch.save.__module__, "save"

@@ -7,6 +7,9 @@ import io
 import pickle
 import warnings
 from collections.abc import Callable, Sequence
+from contextlib import nullcontext
+from functools import cache
+from types import SimpleNamespace
 from typing import Any
 
 import cloudpickle
@@ -15,16 +18,32 @@ import torch
 from torch import Tensor
 
 Packed = list[np.ndarray]
+Place = tuple[int, int, tuple[int, ...], tuple[int, ...], str]   # of an array: buffer, offset, shape, strides, dtype
+BY_SIZE = {1: torch.uint8, 2: torch.int16, 4: torch.int32, 8: torch.int64, 16: torch.complex128}   # NumPy has these
 
 
 def pack(value: Any, known: Sequence[Any] = (), reduce: Callable[[Any], Any] = lambda _: None) -> Packed:
-    """[pickle, tensor, tensor, …] as bytes. Code from a notebook cell is packed by value.
+    """[pickle, the places of its tensors, buffer, buffer, …] as bytes. Code from a notebook cell is packed by value.
 
     The receiver already has the objects `known`. `reduce` sees all others, and may raise or replace `__reduce__`.
+    Memory that views share, such as the series behind sliding windows, is packed once.
 
     >>> unpack(pack({"w": torch.arange(3.)}))
     {'w': tensor([0., 1., 2.])}
     """
+    pickled, arrays = split(value, known, reduce)
+    buffers, places = list[np.ndarray](), dict[int, Place]()
+    for start, size, views in (span for group in _overlapping(arrays) for span in _spans(group)):
+        for i, view in views.items():
+            places[i] = len(buffers), view.ctypes.data - start, view.shape, view.strides, view.dtype.str
+        memory = {"data": (start, True), "shape": (size,), "typestr": "|u1", "version": 3}
+        buffers.append(np.asarray(SimpleNamespace(__array_interface__=memory, owners=views)))
+    return [np.frombuffer(pickled, np.uint8), np.frombuffer(pickle.dumps(places), np.uint8), *buffers]
+
+
+def split(value: Any, known: Sequence[Any] = (),
+          reduce: Callable[[Any], Any] = lambda _: None) -> tuple[memoryview, list[np.ndarray]]:
+    """A pickle without the tensors and arrays, and views of those. The arguments are those of `pack`."""
     arrays, places = list[np.ndarray](), {id(thing): i for i, thing in enumerate(known)}
 
     class Pickler(cloudpickle.Pickler):
@@ -34,19 +53,46 @@ def pack(value: Any, known: Sequence[Any] = (), reduce: Callable[[Any], Any] = l
             if type(thing) is torch.device and thing.type != "cpu":
                 return _reference, ("device",)
             if type(thing) is Tensor and thing.layout is torch.strided:
-                order = sorted(range(thing.dim()), key=lambda axis: -thing.stride()[axis])   # kernels depend on it
-                dense = thing.detach().permute(order).cpu().contiguous()
-                arrays.append(dense.as_strided((dense.numel(),), (1,)).view(torch.uint8).numpy())
-                return _reference, ("tensor", len(arrays), thing.dtype, tuple(dense.shape), order,
-                                    thing.device.type == "cpu", thing.is_leaf and thing.requires_grad)
-            if type(thing) is np.ndarray and thing.dtype.kind in "biuf" and thing.flags.c_contiguous:
-                arrays.append(thing.reshape(-1).view(np.uint8))
-                return _reference, ("array", len(arrays), thing.dtype.str, thing.shape)
+                arrays.append(thing.detach().cpu().resolve_conj().resolve_neg().view(BY_SIZE[thing.itemsize]).numpy())
+                return _reference, ("tensor", len(arrays) - 1, thing.dtype, thing.device.type == "cpu",
+                                    thing.is_leaf and thing.requires_grad)
+            if type(thing) is np.ndarray and thing.dtype.kind in "biufcmM":
+                arrays.append(thing)
+                return _reference, ("array", len(arrays) - 1)
             return reduce(thing) or super().reducer_override(thing)
 
     file = io.BytesIO()
     Pickler(file, protocol=5).dump(value)
-    return [np.frombuffer(file.getbuffer(), np.uint8), *arrays]
+    return file.getbuffer(), arrays
+
+
+def _bounds(array: np.ndarray) -> tuple[int, int]:
+    """The address of an array's first byte, and that after its last."""
+    start = array.ctypes.data
+    if array.flags.c_contiguous:
+        return start, start + array.nbytes
+    reach = [(count - 1) * stride for count, stride in zip(array.shape, array.strides, strict=True)]
+    return start + sum(min(r, 0) for r in reach), start + sum(max(r, 0) for r in reach) + array.itemsize
+
+
+def _overlapping(arrays: list[np.ndarray]) -> list[dict[int, np.ndarray]]:
+    """The arrays by index, grouped where their memory overlaps, in an order that does not depend on addresses."""
+    groups, size, end = list[list[int]](), 0, 0
+    for itemsize, (start, stop), i in sorted((a.itemsize, _bounds(a), i) for i, a in enumerate(arrays)):
+        if itemsize != size or start >= end:   # items of another size might not be aligned in the buffer
+            groups.append([])
+            size, end = itemsize, stop
+        groups[-1].append(i)
+        end = max(end, stop)
+    return [{i: arrays[i] for i in group} for group in sorted(map(sorted, groups))]
+
+
+def _spans(views: dict[int, np.ndarray]) -> list[tuple[int, int, dict[int, np.ndarray]]]:
+    """The address, size and views of the memory to pack: theirs, unless copies are smaller, as for a column."""
+    starts, stops = zip(*map(_bounds, views.values()), strict=True)
+    if (size := max(stops) - min(starts)) <= sum(view.nbytes for view in views.values()):
+        return [(min(starts), size, views)]
+    return [span for i, view in views.items() for span in _spans({i: view if len(views) > 1 else view.copy("K")})]
 
 
 def unpack(arrays: Packed, device: torch.device | str = "cpu", copy: bool = False, known: Sequence[Any] = (),
@@ -55,12 +101,17 @@ def unpack(arrays: Packed, device: torch.device | str = "cpu", copy: bool = Fals
 
     Without a copy, tensors read the arrays' own memory, which nobody may write.
     """
-    def tensor(place: int, dtype: torch.dtype, shape: tuple, order: list[int], on_cpu: bool, learns: bool) -> Tensor:
-        found = _bytes(arrays[place], copy).view(dtype).view(shape).permute([*map(order.index, range(len(order)))])
-        return (found.to(device) if move_all or not on_cpu else found).detach().requires_grad_(learns)
+    places: dict[int, Place] = pickle.loads(arrays[1].data)
+    private = cache(lambda i: _copied(arrays[2 + i]))
 
-    def array(place: int, dtype: str, shape: tuple) -> np.ndarray:
-        return np.require(arrays[place], requirements="W").view(dtype).reshape(shape)
+    def array(index: int, writable: bool = True) -> np.ndarray:
+        buffer, offset, shape, strides, dtype = places[index]
+        return np.ndarray(shape, dtype, private(buffer) if writable else arrays[2 + buffer], offset, strides)
+
+    def tensor(index: int, dtype: torch.dtype, on_cpu: bool, learns: bool) -> Tensor:
+        with warnings.catch_warnings(action="ignore") if not copy else nullcontext():   # that it cannot be written
+            found = torch.from_numpy(array(index, copy)).view(dtype)
+        return (found.to(device) if move_all or not on_cpu else found).detach().requires_grad_(learns)
 
     kinds: dict[str, Callable] = {"tensor": tensor, "array": array, "known": known.__getitem__,
                                   "device": lambda: torch.device(device)}
@@ -70,18 +121,17 @@ def unpack(arrays: Packed, device: torch.device | str = "cpu", copy: bool = Fals
             found = super().find_class(module, name)
             return (lambda kind, *args: kinds[kind](*args)) if found is _reference else found
 
-    return Unpickler(io.BytesIO(arrays[0].data)).load()
+    try:
+        return Unpickler(io.BytesIO(arrays[0].data)).load()
+    finally:
+        private.cache_clear()   # the class above would hold the copies until the next garbage collection
 
 
 def _reference(kind: str, *args: Any) -> None:
     """Stands in a pickle for what is kept outside it. `unpack` supplies the implementation."""
 
 
-def _bytes(array: np.ndarray, copy: bool) -> Tensor:
-    if copy or not len(array):
-        out = torch.empty(len(array), dtype=torch.uint8)
-        out.numpy()[:] = array
-        return out
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore")   # that it cannot be written is what is wanted
-        return torch.from_numpy(array)
+def _copied(buffer: np.ndarray) -> np.ndarray:
+    copy = torch.empty(len(buffer), dtype=torch.uint8).numpy()   # aligned as torch's kernels expect
+    copy[:] = buffer
+    return copy

@@ -46,6 +46,7 @@ class Worker:
         from joblib.externals.loky import ProcessPoolExecutor
 
         environment = ONE_CORE | ({} if self.card is None else {"CUDA_VISIBLE_DEVICES": self.card})
+        environment["PYTHONHASHSEED"] = os.environ.get("PYTHONHASHSEED") or "0"   # one worker then stands for all
         self._scratch = tempfile.TemporaryDirectory(prefix="fedlab-worker-", ignore_cleanup_errors=True)
         self._process = ProcessPoolExecutor(1, timeout=IDLE, env=environment, initializer=inside.start_process,
                                             initargs=(os.getpid(), self._scratch.name, environment))

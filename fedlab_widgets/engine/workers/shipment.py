@@ -20,6 +20,7 @@ import cloudpickle
 import numpy as np
 import torch
 
+from ...core.threads import torch_switches
 from ...core.user_code.fingerprint import PACKAGE, _names, is_user_code
 from .payload import Packed, pack
 
@@ -65,11 +66,8 @@ def pack_code(value: Any, known: Sequence[Any] = (), loadable: bool = True) -> P
             undo.callback(cloudpickle.unregister_pickle_by_value, sys.modules[name])
         if isinstance(thing, type) and is_user_code(name):
             copyreg._slotnames(thing)   # type: ignore[attr-defined]  # else the first copy of an instance adds it
-        elif isinstance(thing, FunctionType) and is_user_code(name):
-            if not loadable:   # cloudpickle would search all imported modules for each function
-                return list, (), None, _state(thing)
-            if _hashes(thing):
-                raise StaysHere(f"{thing.__qualname__} calls hash(), whose values differ between processes")
+        elif isinstance(thing, FunctionType) and is_user_code(name) and not loadable:
+            return list, (), None, _state(thing)   # cloudpickle would search all imported modules for each function
         return None
 
     with _REGISTRY, ExitStack() as undo:
@@ -117,30 +115,17 @@ def _state(function: FunctionType) -> Iterator[Any]:
     yield id(function.__code__), function.__closure__, function.__defaults__, function.__kwdefaults__, vars(function)
 
 
-def _hashes(function: FunctionType) -> bool:
-    return (function.__name__ != "__hash__" and not os.environ.get("PYTHONHASHSEED", "").isdigit()
-            and "hash" in _names(function.__code__, "LOAD_GLOBAL"))
-
-
 def _reopened(array: np.memmap) -> Any:
     if array.mode != "r" or not isinstance(array.base, mmap.mmap):
         raise StaysHere("your data include a memory-mapped array that is writable or a slice")
     return np.memmap, (array.filename, array.dtype, "r", array.offset, array.shape, "CF"[np.isfortran(array)])
 
 
-def _switches() -> list[tuple[Any, str]]:
-    cudnn, matmul = torch.backends.cudnn, torch.backends.cuda.matmul
-    owners = (matmul, getattr(cudnn, "conv", None), getattr(cudnn, "rnn", None))
-    precision = [(owner, "fp32_precision") for owner in owners if hasattr(owner, "fp32_precision")]   # since torch 2.9
-    return [(cudnn, "enabled"), (cudnn, "benchmark"), (cudnn, "deterministic"), (torch.backends.mkldnn, "enabled"),
-            *(precision or [(matmul, "allow_tf32"), (cudnn, "allow_tf32")])]
-
-
 def process_settings() -> dict[str, Any]:
     """What a new process would not have in common with this one."""
     loggers = [logging.root, *logging.root.manager.loggerDict.copy().values()]
     return {"folder": os.getcwd(), "path": list(sys.path), "environment": dict(os.environ),
-            "dtype": torch.get_default_dtype(), "switches": [getattr(*switch) for switch in _switches()],
+            "dtype": torch.get_default_dtype(), "switches": torch_switches(), "hash": PACKAGE.__hash__(),
             "deterministic": (torch.are_deterministic_algorithms_enabled(),
                               torch.is_deterministic_algorithms_warn_only_enabled()),
             "levels": {log.name: log.level for log in loggers if isinstance(log, logging.Logger) and log.level}}
@@ -154,9 +139,7 @@ def adopt(settings: dict[str, Any], own: dict[str, str] | None) -> None:
         os.environ.clear()
         os.environ.update(settings["environment"] | own)
     torch.set_default_dtype(settings["dtype"])
-    for switch, value in zip(_switches(), settings["switches"], strict=True):
-        if getattr(*switch) != value:
-            setattr(*switch, value)
+    torch_switches(settings["switches"])
     strict, warn_only = settings["deterministic"]
     if strict or torch.are_deterministic_algorithms_enabled():   # the call imports the compiler, which takes seconds
         torch.use_deterministic_algorithms(strict, warn_only=warn_only)

@@ -92,7 +92,7 @@ class Client:
 
     @property
     def head(self) -> frozenset[str]:
-        """The names of the tensors of the model's last layer on the way to its prediction."""
+        """The names of the tensors of the model's last layer on the way to its prediction, in sorted order."""
         return self._world.of_kind(int(kinds_of(self._world.net, torch.tensor(self.id))))[0].head
 
     def predict(self, model: nn.Module, x: Any) -> Tensor:
