@@ -9,6 +9,7 @@ import numpy as np
 
 EVERY_ROUND = 200   # rounds that are all recorded; after that, half as many for each doubling of the run's length
 SKETCH = 64         # numbers that stand for a model or an update across rounds
+EXACT = 8192        # coordinates of an update, beyond which angles are estimated
 
 
 def is_recorded(round: int) -> bool:
@@ -37,7 +38,7 @@ class Geometry:
         mean: The vector of the weighted mean of all honest updates.
         aggregate: The vector of the aggregator's result.
         variance: The share of the updates' squared norms that lies in the plane.
-        coordinates: How many coordinates were read, and how many an update has.
+        coordinates: How many coordinates were read, and how many an update has. Earlier versions read a sample.
         start: A sketch of the global model before the round.
         steps: Sketches of its change in the round, and of the first updates.
         step_scale: The unit of `steps`.

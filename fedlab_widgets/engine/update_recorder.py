@@ -1,6 +1,6 @@
-"""Records the geometry of a round's updates from a bounded sample of clients and coordinates.
+"""Records the geometry of a round's updates from a bounded sample of clients, and a sketch of all coordinates.
 
-The sample stays on the run's device until the round has ended, and is then copied to the CPU once.
+The record stays on the run's device until the round has ended, and is then copied to the CPU once.
 """
 
 from __future__ import annotations
@@ -15,8 +15,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from ..core.geometry import SKETCH, Geometry, is_recorded, packed
-from ..core.layout import Columns
+from ..core.geometry import EXACT, SKETCH, Geometry, is_recorded, packed
 from ..core.round_state import Round, RoundContext
 from ..core.types import Kind
 from .effective_weights import TOLERANCE, effective_weights
@@ -28,7 +27,9 @@ if TYPE_CHECKING:
 
 CLIENTS = 64         # whose updates are recorded, at most
 SKETCHED = 12        # of these, whose endpoints the path of the model shows
-COORDINATES = 8192   # that are read of each update, at most
+BUCKETS = 8191       # of the sketch of a larger update; a prime, so that a column of a matrix spreads over all
+FOLDS = 64           # times as many coordinates are sketched at a time
+SAMPLED = 2048       # coordinates, about, that are also read as they are: a sketch of a median tells no weights
 LARGEST = 1e30       # beyond which a value counts as infinite, so that no square overflows
 
 
@@ -42,8 +43,8 @@ def records(plan: Plan, round: int) -> bool:
 def keep_unmasked(updates: Tensor, ctx: RoundContext) -> Tensor:
     """A stage on the clients, for runs whose server receives only the sum."""
     if records(ctx.plan, ctx.round) and ctx.plan.space == ctx.plan.meant:
-        update, columns = updates[:, :ctx.world.sent.width], _coordinates(ctx.plan)[0][0].to(updates.device)
-        ctx.scratch["unmasked"] = torch.cat([_read(update, columns), update.norm(dim=1, keepdim=True)], dim=1)
+        update = updates[:, :ctx.world.sent.width]
+        ctx.scratch["unmasked"] = torch.cat([_read(update), update.norm(dim=1, keepdim=True)], dim=1)
     return updates
 
 
@@ -60,10 +61,7 @@ class UpdateRecorder:
         honest = self._shares * ~self._malicious
         means = np.stack([honest / max(honest.sum(), 1e-300), self._shares])
         self._coefficients = torch.from_numpy(means).to(world.dtype).to(world.device)
-        indices, self._scale = _coordinates(round.plan)
-        self._columns, self._model_columns, self._rows = (   # one copy, because each makes a GPU wait
-            torch.cat([*indices, torch.from_numpy(self._places)]).to(world.device).split(
-                [indices.shape[1], indices.shape[1], len(self._places)]))
+        self._rows = torch.from_numpy(self._places).to(world.device)
         self._means: Tensor | None = None   # of the honest updates and of all, over the whole cohort
         self._samples: list[Tensor] = []
         self._norms: list[Tensor] = []
@@ -76,26 +74,24 @@ class UpdateRecorder:
         updates = (contributed if self._clips else decoded)[:, :self._width]
         if self._clips:
             self._unclipped.append(self._recorded(decoded[:, :self._width]).norm(dim=1))
-        chosen = self._recorded(updates)
-        self._add(_read(updates, self._columns), _read(chosen, self._columns), chosen.norm(dim=1))
+        self._add(_read(updates), self._recorded(updates).norm(dim=1))
 
     def unmasked(self, chunks: Iterable[ClientResults]) -> Iterator[ClientResults]:
         """Pass the clients' results on, without the samples that `keep_unmasked` has added."""
         for result in chunks:
             if result.unmasked is not None:
-                sample = result.unmasked.to(self._columns.device)
-                chosen = self._recorded(sample)
-                self._add(sample[:, :-1], chosen[:, :-1], chosen[:, -1].clone())
+                sample = result.unmasked.to(self._rows.device)
+                self._add(sample[:, :-1], self._recorded(sample[:, -1]).clone())
             yield result if result.unmasked is None else replace(result, unmasked=None)
 
-    def _add(self, values: Tensor, chosen: Tensor, norms: Tensor) -> None:
-        """Take in the read coordinates of the next clients, and those and the norms of the chosen among them."""
+    def _add(self, values: Tensor, norms: Tensor) -> None:
+        """Take in what was read of the next clients' updates, and the norms of the chosen among them."""
+        self._samples.append(self._recorded(values).clone())   # a view would keep the whole chunk
         span = slice(self._count, self._count + len(values))
         if self._malicious[span].any():   # their NaN must not reach the honest mean
             values = values.nan_to_num(0.0, 0.0, 0.0)
         part = self._coefficients[:, span].to(values.dtype) @ values
         self._means = part if self._means is None else self._means.add_(part)
-        self._samples.append(chosen.clone())   # a view would keep the whole chunk
         self._norms.append(norms)
         self._count = span.stop
 
@@ -106,37 +102,38 @@ class UpdateRecorder:
 
     def stepped(self, model: Tensor) -> None:
         """Note the model that the server optimiser made, which a method's stages may still change."""
-        self._stepped = model.index_select(0, self._model_columns)
+        self._stepped = _read(self._round.plan.world.sent.take(model)).clone()
 
     def geometry(self, result: Aggregated | None) -> dict[str, Any] | None:
         """The fields of the round's `Geometry`, once the model has been updated; None without updates or a result."""
         if result is None or self._means is None or self._stepped is None or self._count != len(self._malicious):
             return None
-        round, n, read = self._round, len(self._places), len(self._columns)
+        round, n, read = self._round, len(self._places), len(self._stepped)
         e, ids = round.plan.experiment, round.cohort.ids.numpy()[self._places]
-        start = self._before.index_select(0, self._model_columns)
-        end = round.state.model.index_select(0, self._model_columns)
-        step, noisy = end - start, e.privatise is not None and (e.privatise.central or e.encode.sums)
-        results = [_read(value[:self._width], self._columns)
-                   for value in (result.blocks["update"], result.combined.value)]
+        before, after = map(round.plan.world.sent.take, (self._before, round.state.model))
+        end, step = _read(after), _read(after - before)   # a difference of two sketches would lose a small step
+        noisy = e.privatise is not None and (e.privatise.central or e.encode.sums)
+        update = _read(result.blocks["update"][:self._width])
+        results = [update, _read(result.combined.value[:self._width]) if noisy else update]
         if not (noisy or e.encode.sums):   # a method that sets the model itself has replaced the aggregate
             results[0] = torch.where((end != self._stepped).any(), step, results[0])
         honest, mean_of_all = self._means
-        pieces = [*self._samples, honest, *results, mean_of_all, start, step, *self._norms, *self._unclipped]
+        pieces = [*self._samples, honest, *results, mean_of_all, end - step, step, *self._norms, *self._unclipped]
         flat = torch.cat([piece.detach().flatten() for piece in pieces]).cpu().double().numpy()
         vectors, norms, unclipped = np.split(flat, [(n + 6) * read, (n + 6) * read + n])
         vectors, finite = vectors.reshape(-1, read), norms < LARGEST
         vectors[:n][~finite], norms[~finite] = 0, math.nan
         if not np.abs(vectors[n:]).max() < LARGEST:
             return None
-        if read < self._width:
-            vectors *= self._scale
+        vectors, sampled = np.hsplit(vectors, [BUCKETS if self._width > EXACT else read])
         updates, (_, aggregate, noise, mean, model, moved) = vectors[:n], vectors[n:]
 
         factor = self._multiple_of_mean(mean, aggregate, noisy or e.encode.sums)
         weights = None if factor is None else factor * self._shares[self._places]
         if weights is None and n == self._count and finite.all():
             weights = effective_weights(updates, aggregate)
+            if weights is None and sampled[n + 1].any():
+                weights = effective_weights(sampled[:n], sampled[n + 1])
         if noisy and factor is not None:
             noise -= factor * mean   # it was the aggregator's result
         malicious = self._malicious[self._places]
@@ -149,7 +146,7 @@ class UpdateRecorder:
             participants=self._count, ids=ids.tolist(), updates=rows[:n], malicious=ids[malicious].tolist(),
             weights=None if weights is None else [_rounded(weight) or 0.0 for weight in weights.tolist()],
             reduced=ids[self._reduced(weights)].tolist(), mean=rows[n], aggregate=rows[n + 1],
-            variance=_rounded(variance) or 0.0, coordinates=[read, self._width], start=packed(sketches[0], "<f4"),
+            variance=_rounded(variance) or 0.0, coordinates=[self._width] * 2, start=packed(sketches[0], "<f4"),
             steps=packed(sketches[1:] / unit, "<f2"), step_scale=unit, clip=self._clip(),
             unclipped=[*map(_rounded, unclipped.tolist())] if self._clips else None,
             noise=rows[n + 2] if noisy else None, masked=e.encode.sums))
@@ -187,28 +184,29 @@ def _chosen(malicious: np.ndarray) -> np.ndarray:
     return np.sort(np.concatenate([places[np.arange(count) * len(places) // max(count, 1)] for places, count in kinds]))
 
 
-def _coordinates(plan: Plan) -> tuple[Tensor, np.ndarray]:
-    """The coordinates that are read [2, n], as positions in an update and in the model, and the factors [n] that make
-    inner products of the sample unbiased."""
-    sizes, sent = plan.meant.blocks[0].sizes, plan.world.sent
-    return _stratified(tuple(sizes) if sum(sizes) == sent.width else (sent.width,), sent, COORDINATES)
+def _read(vectors: Tensor) -> Tensor:
+    """Short vectors [..., D] as they are. Of longer ones a count sketch [..., BUCKETS], followed by some coordinates.
+
+    Each coordinate is added to a bucket with a random sign, which keeps inner products however sparse the vectors are.
+    """
+    if (width := vectors.shape[-1]) <= EXACT:
+        return vectors
+    inner, outer = _bucket_signs(width, vectors.dtype, vectors.device)
+    total = vectors.new_zeros(*vectors.shape[:-1], BUCKETS)
+    for piece, signs in zip(vectors.split(len(inner), -1), outer, strict=True):
+        signed, whole = piece * inner[:piece.shape[-1]], piece.shape[-1] // BUCKETS * BUCKETS
+        folded = signed[..., :whole].unflatten(-1, (whole // BUCKETS, BUCKETS)).sum(-2)
+        folded[..., :piece.shape[-1] - whole] += signed[..., whole:]
+        total.addcmul_(folded, signs)
+    return torch.cat([total, vectors[..., ::width // SAMPLED | 1]], -1)
 
 
 @lru_cache(4)
-def _stratified(sizes: tuple[int, ...], sent: Columns, most: int) -> tuple[Tensor, np.ndarray]:
-    """Small tensors, such as biases and heads, hold much of an update's norm, and so are sampled more densely."""
-    each, draw = most / sum(map(math.sqrt, sizes)), np.random.RandomState(0)
-    counts = [size if sent.width <= most else min(size, max(int(each * math.sqrt(size)), 1)) for size in sizes]
-    chosen = np.concatenate([end - size + np.arange(count) * size // count + draw.randint(size // count, size=count)
-                             for size, count, end in zip(sizes, counts, np.cumsum(sizes), strict=True) if size])
-    starts, stops = np.array(sent.ranges).T
-    ends = (stops - starts).cumsum()
-    indices = np.stack([chosen, chosen + (stops - ends)[ends.searchsorted(chosen, "right")]])
-    return torch.from_numpy(indices.astype(np.int64)), np.sqrt(np.repeat(sizes, counts) / np.repeat(counts, counts))
-
-
-def _read(updates: Tensor, columns: Tensor) -> Tensor:
-    return updates if len(columns) == updates.shape[-1] else updates.index_select(-1, columns)
+def _bucket_signs(width: int, dtype: torch.dtype, device: torch.device) -> tuple[Tensor, Tensor]:
+    """A coordinate's sign is that of its place in a piece times that of its piece and bucket, which saves memory."""
+    size = min(width, FOLDS * BUCKETS)
+    signs = torch.from_numpy(_signs(size + math.ceil(width / size) * BUCKETS, 2)).to(dtype).to(device)
+    return signs[:size], signs[size:].view(-1, BUCKETS)
 
 
 def _projected(vectors: np.ndarray, malicious: np.ndarray) -> tuple[np.ndarray, float]:
@@ -237,8 +235,8 @@ def _projected(vectors: np.ndarray, malicious: np.ndarray) -> tuple[np.ndarray, 
 
 
 @lru_cache(4)
-def _signs(width: int) -> np.ndarray:
-    return 2.0 * np.random.RandomState(1).randint(2, size=width) - 1
+def _signs(width: int, seed: int = 1) -> np.ndarray:
+    return 2.0 * np.random.RandomState(seed).randint(2, size=width) - 1
 
 
 def _sketch(vectors: list[np.ndarray]) -> np.ndarray:

@@ -25,7 +25,9 @@ class ModelPath:
     """
 
     def __init__(self, rounds: Mapping[int, Geometry], earlier: ModelPath | None = None) -> None:
-        self.rounds = rounds
+        # An earlier version's sketches of a large model do not fit those of the rounds that resumed its run.
+        latest = rounds[max(rounds)].coordinates
+        self.rounds = rounds = {round: found for round, found in rounds.items() if found.coordinates == latest}
         sketches = {round: found.sketches() for round, found in rounds.items()}
         origin = next(iter(sketches.values()))[0]
         # Per round: the model before it, the model after it, and the clients' endpoints.
@@ -53,7 +55,7 @@ class ModelPath:
 
     def chart(self, until: int | None = None) -> Chart:
         """The path up to a round, whose clients stand out. Without one, all stand out, for a slider to choose from."""
-        shown = [round for round in self.points if until is None or round <= until]
+        shown = [round for round in self.points if until is None or round <= until] or [min(self.points)]
         models = np.array([self.points[shown[0]][0], *(self.points[round][1] for round in shown)])
         marks: list[Mark] = []
         for round in shown[::-math.ceil(len(shown) / FANS)][::-1]:

@@ -10,7 +10,7 @@ from typing import Any
 import numpy as np
 
 from ...core.events import Event, RoundEnded, Started
-from ...core.geometry import Geometry
+from ...core.geometry import EXACT, Geometry
 from ...core.language import numerals, translate
 from ...drawing.chart import Axis, Band, Chart, Label, Line, Mark, Point, Points, Segments, Vectors
 from ...drawing.numbers import number
@@ -107,6 +107,8 @@ def notes(found: Geometry) -> Iterator[str]:
     if found.coordinates[0] < found.coordinates[1]:
         yield translate("Angles are estimated from {some:,} of {n:,} coordinates.", some=found.coordinates[0],
                         n=found.coordinates[1])
+    elif found.coordinates[1] > EXACT:
+        yield translate("Angles are estimated from a sketch of all {n:,} coordinates.", n=found.coordinates[1])
     if found.weights is None:
         yield translate("The clients' weights cannot be told from this aggregate.")
 

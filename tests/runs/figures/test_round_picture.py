@@ -2,6 +2,7 @@
 
 import math
 import zipfile
+from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
 
@@ -173,14 +174,72 @@ def test_the_record_is_bounded_for_many_clients_and_large_models(monkeypatch):
     sampled = RoundPictures([ended]).rounds[1]
     assert len(ended.to_json()) < 9000 and sampled.malicious == [199] and len([*notes(sampled)]) == 3
     assert (len(sampled.ids), sampled.participants, sampled.coordinates[1]) == (64, 200, 30_010)
-    assert 7000 < sampled.coordinates[0] <= 8192
     monkeypatch.setattr(update_recorder, "CLIENTS", 200)
-    monkeypatch.setattr(update_recorder, "COORDINATES", 40_000)
+    monkeypatch.setattr(update_recorder, "EXACT", 40_000)
     whole = first(e)
     exact = np.array(whole.updates)[sampled.ids]
     assert np.array(sampled.updates)[:, 2].tolist() == exact[:, 2].tolist()
-    assert np.array(sampled.updates)[:, 3] == pytest.approx(exact[:, 3], abs=0.06)
+    assert np.array(sampled.updates)[:, 3] == pytest.approx(exact[:, 3], abs=0.04)
     assert sampled.mean[2] == pytest.approx(whole.mean[2], rel=0.05)
+
+
+class Bag(torch.nn.Module):
+    def __init__(self, frozen=False):
+        super().__init__()
+        self.words, self.scores = torch.nn.Embedding(2**14, 4).requires_grad_(not frozen), torch.nn.Embedding(2**14, 2)
+
+    def forward(self, tokens):
+        return (self.scores(tokens.long()) + self.words(tokens.long())[..., :2]).sum(1)
+
+
+def bag(**changes):
+    draw = np.random.default_rng(0)
+    words, picks = draw.choice(2**14, 60, replace=False), draw.integers(0, 60, (90, 3))
+    return fl.Experiment(**{"task": fl.from_arrays(words[picks], picks[:, 0] % 2), "partition": fl.IID(clients=6),
+                            "net": Bag, "rounds": 1} | changes)
+
+
+WIDE = BASE.changed(net=fl.MLP(hidden=(400,)), rounds=1)
+SPARSE = {"embedding": bag, "frozen layer": lambda: bag(net=Bag(frozen=True)),
+          "Krum": lambda: bag(aggregate=fl.Krum(f=1)), "top-k": lambda: WIDE.changed(encode=fl.TopK(fraction=0.001)),
+          "local layer": lambda: bag(distribute=fl.KeepLayers(layers=("words.*",)))}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("make", SPARSE.values(), ids=SPARSE)
+def test_sparse_updates_have_their_cosines_and_weights(make, tmp_path):
+    run, (updates,) = observed(make(), tmp_path)
+    found, sizes = RoundPictures(run.events).rounds[1], torch.tensor(run.clients.train.tolist()).double()
+    mean = sizes @ updates / sizes.sum()
+    assert [u[3] for u in found.updates] == pytest.approx(torch.cosine_similarity(updates, mean[None]), abs=0.04)
+    assert found.mean[2] == pytest.approx(float(mean.norm()), rel=0.04)
+    assert float((torch.tensor(found.weights).double() @ updates).norm()) == pytest.approx(found.aggregate[2], rel=0.04)
+    assert sum(found.weights) == pytest.approx(1, abs=2e-3)
+
+
+@pytest.mark.long
+def test_secure_sums_and_medians_of_a_large_model():
+    plain, masked = first(bag()), first(bag(encode="secure_sum"))
+    assert np.array(masked.updates)[:, 2:] == pytest.approx(np.array(plain.updates)[:, 2:], abs=1e-3)
+    found = first(WIDE.changed(aggregate=fl.Median(), partition=fl.IID(), attack=fl.SignFlip(liars=(2, 7), scale=20)))
+    assert sum(found.weights) == pytest.approx(1, abs=2e-3) and max(found.weights[2], found.weights[7]) < 0.02
+
+
+@pytest.mark.parametrize("width", [8193, 2 * 8191, 64 * 8191 + 5, 1_200_000])
+def test_the_sketch_keeps_the_products_of_regular_vectors(width):
+    at = torch.arange(width)
+    vectors = torch.stack([at >= 0, at % 1024 == 0, at % 2 == 0, at >= width - 99, at < width // 2]).float()
+    vectors /= vectors.norm(dim=1, keepdim=True)
+    sketch = update_recorder._read(vectors)[:, :update_recorder.BUCKETS]
+    torch.testing.assert_close(sketch @ sketch.T, vectors @ vectors.T, atol=0.06, rtol=0)
+
+
+def test_rounds_that_an_earlier_version_sampled_are_drawn_but_stay_out_of_a_later_path():
+    drawn = pictures(BASE)
+    drawn.rounds[1] = replace(drawn.rounds[1], coordinates=[500, drawn.rounds[1].coordinates[1]])
+    assert "500" in drawn.chart(1).note and [*ModelPath({1: drawn.rounds[1]}).points] == [1]
+    path = ModelPath(drawn.rounds)
+    assert [*path.points] == [2] and path.chart(1).marks
 
 
 @pytest.mark.parametrize("value", [math.nan, math.inf, 1e30, 1e6, 0.0])
