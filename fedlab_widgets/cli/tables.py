@@ -21,6 +21,7 @@ from ..runs.privacy.privacy_account import joint_epsilon
 from ..runs.report import headline
 from ..runs.report.headline_metric import ON_TEST_SET, headline_of
 from ..runs.report.primary_metric import PrimaryMetric
+from ..runs.report.run_metrics import guarantee
 from ..runs.run import COLUMNS, Run
 from ..runs.store.lineage import described
 from ..runs.store.run_list import Listed, titles
@@ -133,10 +134,11 @@ def _reading(run: Run, last) -> list[str]:
                      f"masked up to {last.masked_hi:.4f} bits.")
     if not math.isnan(last.epsilon):
         record = PrivacyRecord(run.experiment, run.events)
-        delta = (guarantee := record.of_training()) and guarantee.delta
+        delta = (spent := guarantee(run)) and spent.delta
         at = f" at delta {delta:.2g}" if delta else ""
-        lines.append(f"Privacy spent: epsilon {last.epsilon:.3g}{at}, for {record.scope()}; it does "
-                     "not cover the metrics above. The noise is seeded, so this is a simulation.")
+        lines.append(f"Privacy spent: epsilon {last.epsilon:.3g}{at}, for {record.scope()}; it "
+                     f"does not cover the metrics above{spent.qualification if spent else ''}. The noise is seeded, so "
+                     "this is a simulation.")
     return lines
 
 

@@ -165,6 +165,7 @@ class Warned(Event):
     text: str
     chunk: int | None = None   # clients side by side from here on, where memory was short
     mark: str = ""             # a clause for the run's row in a comparison, such as "ignores the optimiser"
+    caveat: str = ""           # the kind of `Caveat`, if the warning qualifies the run's privacy guarantee
 
     @property
     def topic(self) -> str:
@@ -211,7 +212,7 @@ def _plain(value: Any) -> Any:
     if isinstance(value, float):
         return value if math.isfinite(value) else None
     if is_dataclass(value):
-        value = {name: field for name, field in vars(value).items() if name != "mark" or field}
+        value = {name: field for name, field in vars(value).items() if name not in ("mark", "caveat") or field}
     if isinstance(value, dict):
         return {k: _plain(v) for k, v in value.items()}
     if isinstance(value, (list, tuple)):

@@ -40,7 +40,8 @@ if TYPE_CHECKING:
 # 2: on a GPU, noise and the dropout masks of stacked clients come from the device's generator.
 # 3: in simulated time, clients train while an overlapped update is in transit.
 # 4: the personalised models of Ditto and APFL keep their optimiser's state if the setting does.
-REVISION = 4
+# 5: private training scales regression targets with the test set's statistics.
+REVISION = 5
 TRIAL_BATCH = 4
 
 

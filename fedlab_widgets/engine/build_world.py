@@ -46,6 +46,7 @@ from .model_probe import explained, probed
 
 _LOADING = threading.RLock()   # who comes second waits, instead of reading the same rows beside the first
 _KEPT: WeakSet[KeptRows] = WeakSet()
+TEST_SCALING = 5   # the revision from which private runs use `trained_task` and record their caveats
 DATA_SHARE = 0.9   # of a GPU's free memory that data may take
 
 
@@ -173,17 +174,28 @@ def _world(task: Task, net: Net, partition: Partition, seed: int, precision: str
     return world
 
 
+def trains_privately(e: Experiment) -> bool:
+    """Whether training has a differential privacy mechanism that adds noise."""
+    return any(part.slot in ("privatise", "local") and part.protected_unit
+               and dict(part).get("noise_multiplier") != 0 for part in parts_in(e))
+
+
+def trained_task(e: Experiment, revision: int) -> Task:
+    """The task, which for private training scales no target with the statistics of other training samples."""
+    return e.task.for_private_training(rows_of) if revision >= TEST_SCALING and trains_privately(e) else e.task
+
+
 def world_of(experiment: Experiment, device: torch.device, revision: int = REVISION, warm: bool = True) -> World:
     """The world of an experiment. Recent data splits and built-in models are cached; a user's model is built anew.
 
     Without `warm`, the model's pretraining is skipped: such a world is for checks, not for a run.
     """
-    e = experiment
+    e, task = experiment, trained_task(experiment, revision)
     make = _world.__wrapped__ if runs_user_code(e.net) else _world
     code = (_source(e.task), *class_fingerprints(e.task, e.partition).values(),
             *file_fingerprints(e.task, e.net).values())
     with _LOADING:
-        world = make(e.task, e.net, e.partition, e.seed, e.precision, torch.device(device), e.local.common_rows,
+        world = make(task, e.net, e.partition, e.seed, e.precision, torch.device(device), e.local.common_rows,
                      e.evaluate.validation, code, warm or not implements(e.net, "warm"))
     patterns = e.distribute.kept(world.layout)
     world = with_head(world) if HEAD in patterns else world
@@ -201,7 +213,7 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
     if withheld := e.local.withheld_tensors(world):
         read_only = (name for name in layout.buffer_names if name in withheld or name in layout.server_buffers)
         world = replace(world, layout=replace(layout, server_buffers=tuple(read_only)))
-    task = e.net.own_task or e.task.adapted_to(world.data)
+    task = e.net.own_task or task.adapted_to(world.data)
     world = replace(world, task=task, private_by=e.privatise.name if e.privatise else "",
                     sent=layout.columns((*patterns, *map(glob.escape, withheld)), outside=True),
                     rounds=e.rounds, fairness=e.fairness, eligible=e.participation(world.clients).eligible,

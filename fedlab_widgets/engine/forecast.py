@@ -60,6 +60,7 @@ class Forecast:
         stops_early: Whether the run may end before `rounds`. All figures are those of a run that does not.
         state_budget: The size up to which each table of client state stays in the device's memory.
         omitted: The kinds of message that have no forecast, and so are missing from the upload and download.
+        qualification: The caveats of `epsilon`, as in `Guarantee`.
     """
 
     rounds: int
@@ -80,12 +81,13 @@ class Forecast:
     stops_early: bool = False
     state_budget: int = client_table.HELD
     omitted: tuple[str, ...] = ()
+    qualification: str = ""
 
     def __str__(self) -> str:
         about = "" if self.exact else "≈ "
         privacy = (self.own_account or "no privacy mechanism") if self.epsilon is None else (
             f"epsilon {self.epsilon:.3g} at delta {self.delta:.2g} for {self.covers} "
-            f"({relation_text(self.relation or '')}; seeded noise, for simulation only)")
+            f"({relation_text(self.relation or '')}; seeded noise, for simulation only){self.qualification}")
         rounds = f"{self.rounds} round{'s' if self.rounds > 1 else ''}"
         without = f" without {listed(self.omitted)}" if self.omitted else ""
         if self.stops_early:
@@ -132,7 +134,8 @@ def forecast(e: Experiment, device: str | None = None) -> Forecast:
                     gettempdir() if any(largest * t.width > budget for t in tables) else None,
                     record.scope() or Forecast.covers, e.local.optimiser_in_force.own_account, stops_early, budget,
                     tuple(kind for kind, m in plan.pipeline.messages.items()
-                          if m.expected is None and kind not in plan.pipeline.standard))
+                          if m.expected is None and kind not in plan.pipeline.standard),
+                    spent.qualification if spent else "")
 
 
 def _depends_on_user_code(plan: Plan) -> bool:

@@ -173,6 +173,8 @@ def prepare(experiment: Experiment, world: World, stored: bool = False) -> Plan:
 
     A `stored` run whose privacy claim does not hold must still open and resume, so it gets a warning instead.
     """
+    from .privacy_record import planned_caveats  # which imports this module
+
     spell_out_missing_characters()   # for its reports, if the output was redirected after the import
     e, N = experiment, world.clients
     eligible = world.eligible
@@ -203,7 +205,8 @@ def prepare(experiment: Experiment, world: World, stored: bool = False) -> Plan:
     notes += (*world.notices, *buffers.notices(plan), *_batch_notices(plan),
               *(f"the privacy guarantee of this run does not hold: {problem}" for problem in privacy))
     Pipeline.of(e)   # refuses stages and messages that cannot work
-    return replace(plan, notes=(*notes, *(remark for part in parts_in(e) for remark in part.remarks(plan))))
+    notes += tuple(remark for part in parts_in(e) for remark in part.remarks(plan))
+    return replace(plan, notes=(*notes, *(caveat.text for caveat in planned_caveats(e, world.revision))))
 
 
 def examined(e: Experiment, device: str | None = None, memory: bool = True, warm: bool = True

@@ -2,21 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
 from typing import Any
 
+from torch import nn
+
 from ..core.data.client_data import Data
-from ..core.events import Event, RoundEnded, Started
-from ..core.spec.guarantee import Guarantee
-from ..core.spec.part import parts_in
+from ..core.events import Branched, Event, RoundEnded, Started, Warned
+from ..core.spec.data_fields import Shape, shown
+from ..core.spec.guarantee import FITTED, GIVEN, SHARED_NOISE, SIDE_CHANNEL, Caveat, Guarantee
+from ..core.spec.part import parts_in, paths_in
+from ..core.user_code.outside_state import ADVICE
+from ..core.world import REVISION
 from ..experiments.experiment import Experiment
 from ..experiments.supplied import is_supplied
 from ..parts.partition.natural import Natural
-from .build_world import cpu_world, rows_of
+from ..parts.task.preprocessing import data_dependent_steps
+from .build_world import TEST_SCALING, cpu_world, rows_of, trained_task, trains_privately
 
 ORDER = ("privatise", "local", "encode", "fairness", "evaluate")   # differential privacy of the training first
+BRANCH = Caveat(SHARED_NOISE, "ε covers this branch with the rounds before it, but not its parent's later rounds; both "
+                              "draw the same noise, so releasing both can reveal far more than the sum of their ε")
 
 
 class PrivacyRecord:
@@ -74,10 +82,24 @@ class PrivacyRecord:
         known = e.participation(self.clients)
         return part.ledger(known.sampling, len(known.eligible), e.rounds)
 
+    @cached_property
+    def caveats(self) -> tuple[Caveat, ...]:
+        """The recorded caveats. Those of a planned run, or of an earlier version's, are derived."""
+        revision = self.start.settings.get("revision", 0) if self.start else REVISION
+        found = [] if self.start and revision >= TEST_SCALING else [*planned_caveats(self.experiment, revision)]
+        for event in self.events:
+            if isinstance(event, Warned) and (event.caveat or ADVICE in event.text):
+                found.append(Caveat(event.caveat or SIDE_CHANNEL, event.text))
+            elif isinstance(event, Branched) and event.changes:
+                found.append(BRANCH)
+        return tuple(dict.fromkeys(found))
+
     def guarantees(self) -> tuple[Guarantee, ...]:
-        """The guarantees of all parts."""
+        """The guarantees of all parts, with their caveats."""
         found = [replace(guarantee, slot="local" if part.slot == "correct" else part.slot, rounds=self.rounds)
                  for part in parts_in(self.experiment) for guarantee in type(part).guarantees(part, self)]
+        found = [replace(each, caveats=tuple(c for c in self.caveats if each.spent or c.kind == SIDE_CHANNEL))
+                 for each in found]
         return tuple(sorted(found, key=lambda each: ORDER.index(each.slot) if each.slot in ORDER else len(ORDER)))
 
     def of_training(self) -> Guarantee | None:
@@ -90,3 +112,28 @@ class PrivacyRecord:
             return self.experiment.privatise.covers
         guarantee = self.of_training()
         return f"what a client's updates reveal about any one {guarantee.unit}" if guarantee else ""
+
+
+def planned_caveats(e: Experiment, revision: int) -> Iterator[Caveat]:
+    """What reaches private training without noise. The built-in datasets are published, and so are their statistics."""
+    if not trains_privately(e):
+        return
+    steps, fitted = dict(data_dependent_steps(e.task)) if is_supplied(e.task) else {}, []
+    if "feature statistics" in steps and e.local.protected_unit != "label" and not e.net.undoes_feature_scaling:
+        fitted.append(f"the feature statistics ({steps['feature statistics']}); to avoid this, prepare the data with "
+                      "public values and use fl.from_arrays")
+    if "target statistics" in steps and not e.net.own_task:
+        fitted.append(f"the target statistics of the {'training' if trained_task(e, revision) is e.task else 'test'} "
+                      "set; to avoid this, scale the targets with public values and pass scale_targets=False")
+    if "item catalogue" in steps:
+        fitted.append(steps["item catalogue"])
+    if steps and (count := e.net.public_rows + e.local.common_rows):
+        fitted.append(f"up to {count:,} training samples, which are set aside and used without noise")
+    yield from (Caveat(FITTED, f"ε treats as public {what}") for what in fitted)
+    given = [f"{path}.{name}" for path, part in paths_in(e) if part.slot not in ("task", "partition", "evaluate")
+             for name, field in type(part).model_fields.items()
+             if not field.repr and isinstance(shown(getattr(part, name), type(part), name), Shape)]
+    objective = getattr(e.task, "objective", None)
+    if objective and objective.available and isinstance(loss := objective.value.loss, nn.Module) and [*loss.buffers()]:
+        given.append("the loss's class weights")
+    yield from (Caveat(GIVEN, f"ε treats {what} as public: never take them from the data") for what in given)

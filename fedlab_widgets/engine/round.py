@@ -38,6 +38,7 @@ from .early_stopping import Monitor
 from .evaluation import measure, readings, slow_readings, started
 from .executors import Executor, PlaceLost, TooBig, short_of_memory
 from .plan import Plan
+from .privacy_record import planned_caveats
 from .server_side import Aggregated, aggregate, commit, receive, step
 from .transfers import record_downloads, simulate_network
 from .update_recorder import UpdateRecorder, records
@@ -239,7 +240,8 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
     start = started(driver.plan, state, settings or {})
     monitor.observe(start)
     yield start, None
-    yield from ((Warned(0, str(note)), None) for note in plan.notes)
+    kinds = {text: kind for kind, text in planned_caveats(e, plan.world.revision)}
+    yield from ((Warned(0, str(note), caveat=kinds.get(note, "")), None) for note in plan.notes)
     marked = {event.topic for event in known if isinstance(event, Warned) and event.round <= state.round}
     with BackgroundMetrics() as background, driver.loaders:
         while state.round < e.rounds and not monitor.verdict:

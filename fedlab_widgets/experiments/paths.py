@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from ..core.spec.part import Part, Spec
+from ..core.spec.data_fields import shown
+from ..core.spec.part import Part, Spec, catalogue
 from ..core.user_code.user_function import UserFunction
 from .changes import OPTIMISER
 
@@ -43,6 +44,34 @@ def has_path(spec: Any, path: str) -> bool:
 def within(path: str, other: str) -> bool:
     """Whether a dotted path is the other one, or leads into it."""
     return f"{path}.".startswith(f"{other}.")
+
+
+def shown_at(spec: Any, path: str, value: Any) -> Any:
+    """A value for a dotted path, with only the shape of any data. The spec need not have that path."""
+    parent, _, name = path.rpartition(".")
+    if not parent or isinstance(value, dict) and "part" in value:
+        return without_data(value)
+    owners = [type(value_at(spec, parent))] if has_path(spec, path) else [
+        cls for shelf in catalogue().values() for cls in shelf.values() if name in cls.model_fields]
+    return shown(value, next(iter(owners), None), name)
+
+
+def without_data(spec: Any) -> Any:
+    """The JSON of a spec, with only the shape of any data. Parts that are not defined count as the user's."""
+    if isinstance(spec, list):
+        return [*map(without_data, spec)]
+    if not isinstance(spec, dict):
+        return spec
+    if "part" not in spec:
+        return {name: without_data(value) for name, value in spec.items()}
+    owners = [shelf[spec["part"]] for shelf in catalogue().values() if spec["part"] in shelf]
+    return {name: without_data(value) if name in ("part", "title") or _holds_parts(value) else
+            shown(value, next((cls for cls in owners if name in cls.model_fields), None), name)
+            for name, value in spec.items()}
+
+
+def _holds_parts(value: Any) -> bool:
+    return any(isinstance(item, dict) and "part" in item for item in (value if isinstance(value, list) else [value]))
 
 
 def _keywords(spec: Any) -> dict[str, Any]:

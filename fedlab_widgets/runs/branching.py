@@ -19,12 +19,13 @@ from ..engine.carry_over import carried, check_plans, check_settings
 from ..engine.early_stopping import Monitor
 from ..engine.executors import Executor
 from ..engine.plan import Plan, begin
+from ..engine.privacy_record import BRANCH, PrivacyRecord
 from ..engine.round import Driver
 from ..experiments.experiment import Experiment
 from .session import folder_for, placed
 from .store import event_log
 from .store.folder_lock import new_folder
-from .store.lineage import SHARED_NOISE, branchings, changes_between, experiment_in
+from .store.lineage import branchings, changes_between, experiment_in
 from .store.placement import last_settings
 from .store.run_folder import BEST, EVENTS, PARENT, SNAPSHOT, RunFolder
 from .store.supplied_objects import SLOTS, supplied
@@ -143,8 +144,10 @@ def create(lineage: Lineage, round: int, new: Experiment, out: str | Path | None
     known.append(point)
     if not lineage.repeated:
         known.append(Warned(round, NOT_REPEATED))
-    if changes and (plan.ledger is not None or new.local.protected_unit):
-        known.append(Warned(round, SHARED_NOISE))
+    # A branch without changes still differs from a parent that changed its settings later.
+    differs = changes or not lineage.repeated or BRANCH in PrivacyRecord(old, lineage.events).caveats
+    if differs and any(guarantee.spent for guarantee in PrivacyRecord(new, known).guarantees()):
+        known.append(Warned(round, BRANCH.text, caveat=BRANCH.kind))
 
     def fill(draft: Path) -> None:
         folder = RunFolder(draft)
@@ -159,7 +162,7 @@ def create(lineage: Lineage, round: int, new: Experiment, out: str | Path | None
 
 def warn(known: Sequence[Event]) -> None:
     """Issue the warnings that `create` recorded."""
-    for text in {NOT_REPEATED, SHARED_NOISE} & {e.text for e in known if isinstance(e, Warned)}:
+    for text in {NOT_REPEATED, BRANCH.text} & {e.text for e in known if isinstance(e, Warned)}:
         warnings.warn(text, stacklevel=3)
 
 

@@ -23,14 +23,15 @@ class RoundResult:
         weights: Their aggregation weights [C], which sum to 1.
         path: The run folder.
         experiment: The experiment that is running.
+        caveats: The kind and text of each fact that qualifies `metrics["epsilon"]` so far.
     """
 
-    def __init__(self, plan: Plan, completed: Completed, path: Path):
+    def __init__(self, plan: Plan, completed: Completed, path: Path, caveats: tuple[tuple[str, str], ...] = ()):
         assert completed.uploads is not None
         cohort, self._updates = completed.uploads.cohort, completed.uploads.updates
         self._world, self._model, self.stopped = plan.world, completed.state.model, False
         self.round, self.path, self.clients = cohort.round, path, cohort.ids.tolist()
-        self.experiment = plan.experiment
+        self.experiment, self.caveats = plan.experiment, caveats
         self.metrics = completed.ended.columns() | completed.metrics
         weights = plan.experiment.aggregate.weigh(cohort.sizes) * cohort.weights
         self.weights = (weights / weights.sum().clamp(min=torch.finfo(weights.dtype).tiny)).to(self._model)

@@ -152,6 +152,7 @@ class Run:
         - `seconds`: wall-clock time on this machine; `simulated`: simulated client and network time, if there is a
         network.
         - `epsilon`: the privacy spent so far, by the first guarantee of `fl.privacy_guarantees` that covers training.
+          `attrs["epsilon_caveats"]` names what qualifies it.
         """
         import pandas as pd
 
@@ -161,6 +162,8 @@ class Run:
             # Only `privatise` writes epsilon into the events.
             if len(table) and e.privatise is None and (guarantee := PrivacyRecord(e, self.events).of_training()):
                 table["epsilon"] = [guarantee.epsilon_after(round) for round in table["round"]]
+            if e.is_private:
+                table.attrs["epsilon_caveats"] = dict(PrivacyRecord(e, self.events).caveats)
         extra = [c for c in table.columns if c not in COLUMNS]
         table = table.reindex(columns=[*COLUMNS, *extra])
         return table.astype({c: float for c in table.columns if table[c].dtype == object})
@@ -404,7 +407,7 @@ class Run:
         from .export.save_model import save_model
 
         with cpu_only(self.events):
-            return save_model(final_model(self, client, best, thresholds, plugged_in), Path(path).expanduser())
+            return save_model(final_model(self, client, best, thresholds, plugged_in), Path(path).expanduser(), self)
 
     def synthetic(self):
         """The synthetic data of a run with `net=fl.SyntheticTable()`.

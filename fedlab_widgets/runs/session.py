@@ -334,6 +334,7 @@ def settings(plan: Plan, executor: Executor) -> dict:
             "directions": {metric.name: metric.higher_is_better for metric in world.task.scoring(world.data)
                            if metric.function is None},
             **({"activation": world.data.activation} if world.data.activation else {}),
+            **({"targets": [world.data.target_mean, world.data.target_std]} if world.data.target_std else {}),
             "code": code_versions(plan.experiment), "privacy_accounting": ACCOUNTING, "revision": world.revision}
 
 

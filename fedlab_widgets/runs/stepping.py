@@ -122,19 +122,20 @@ def _results(folder: RunFolder, plan: Plan, state: State, executor: Executor, st
              known: list[Event], observe: bool, stacklevel: int = 4) -> Generator[RoundResult, None, None]:
     """Run with a progress bar and warnings. Yields each round if `observe`."""
     stopped, threads, seen = False, torch.get_num_threads(), list(known)
-    accounts_locally = observe and plan.experiment.privatise is None and plan.experiment.local.protected_unit
+    private = observe and plan.experiment.is_private
     events = record(folder, plan, state, executor, lambda: stopped or stop(), known, observe, warn=False)
     with closing(events), bar(plan.experiment, state.round, progress) as draw:
         for event in events:
             draw(event)
-            if accounts_locally and isinstance(event, (Started, RoundEnded)):
+            if private and isinstance(event, (Started, RoundEnded, Warned)):
                 seen.append(event)
             if isinstance(event, (Warned, Failed)):
                 place = f"round {event.round}: " if isinstance(event, Warned) and event.round else ""
                 warnings.warn(place + event.text, stacklevel=stacklevel)
             elif isinstance(event, Completed):
-                result = RoundResult(plan, event, folder.path)
-                if accounts_locally and (guarantee := PrivacyRecord(plan.experiment, seen).of_training()):
+                privacy = PrivacyRecord(plan.experiment, seen)
+                result = RoundResult(plan, event, folder.path, privacy.caveats if private else ())
+                if private and plan.experiment.privatise is None and (guarantee := privacy.of_training()):
                     result.metrics["epsilon"] = guarantee.epsilon_after(result.round)
                 torch.set_num_threads(threads)   # the caller's code runs in between, perhaps in other cells
                 try:

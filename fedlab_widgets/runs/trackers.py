@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from ..core.errors import BadInput
+from ..experiments.paths import without_data
 from .round_result import RoundResult
 
 MAX_TEXT = 500   # characters of a setting: a list of sample indices has far more
@@ -38,6 +39,7 @@ class Tracker(ABC):
             self._guarded(self._open, result)
         metrics = {name: float(value) for name, value in result.metrics.items()
                    if name != "round" and isinstance(value, (int, float)) and math.isfinite(value)}
+        metrics |= {f"epsilon caveat {kind}": 1.0 for kind, _ in result.caveats}
         self._guarded(self._log, result.round, metrics)
         if result.round == result.experiment.rounds:
             self.close("finished")
@@ -193,4 +195,4 @@ def _settings(result: RoundResult) -> dict[str, str]:
         else:
             yield path, (value if isinstance(value, str) else json.dumps(value))[:MAX_TEXT]
 
-    return dict(flattened(result.experiment.model_dump(mode="json"), ""))
+    return dict(flattened(without_data(result.experiment.model_dump(mode="json")), ""))

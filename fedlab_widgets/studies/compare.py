@@ -102,7 +102,9 @@ class Comparison:
             if (run := self.runs.get(key)) is None or not (rows := _over_seeds(run, name, x)):
                 missing.append(called)
                 continue
-            table += [{"run": key, **row} for row in rows]
+            spent = guarantee(run) if name == "epsilon" else None
+            caveats = {"caveats": ", ".join(spent.caveat_kinds)} if spent and spent.caveats else {}
+            table += [{"run": key, **row, **caveats} for row in rows]
             at, mean, std = ([row[key] for row in rows] for key in (AXES[x][0], "mean", "std"))
             if run.replicates:
                 low, high = ([metric.factor * (m + sign * s) for m, s in zip(mean, std, strict=True)]
@@ -120,8 +122,8 @@ class Comparison:
         if metric.about:
             notes.append(metric.about)
         if name == "epsilon":   # values of ε compare only for the same unit and δ
-            terms = {called: f"per {spent.unit}, δ = {spent.delta:.2g}" for called, run in self.runs.items()
-                     if called not in missing and (spent := guarantee(run))}
+            terms = {called: f"per {spent.unit}, δ = {spent.delta:.2g}{spent.qualification}"
+                     for called, run in self.runs.items() if called not in missing and (spent := guarantee(run))}
             notes += ([f"ε is {each}." for each in set(terms.values())] if len(set(terms.values())) == 1 else
                       [f"{called}: {each}." for called, each in terms.items()])
         if missing:

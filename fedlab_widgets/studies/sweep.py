@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any, Never
 from ..core.data.headline import Headline
 from ..core.errors import BadInput
 from ..core.events import Event, Warned
+from ..core.spec.data_fields import Shape, shown
 from ..core.spec.keywords import refuse_unknown
 from ..core.spec.part import Part, Spec
 from ..core.spec.problem import problems_of
@@ -34,12 +35,13 @@ from ..engine.plan import begin
 from ..experiments.changes import OPTIMISER
 from ..experiments.experiment import Experiment
 from ..experiments.labels import path_label
+from ..experiments.paths import shown_at
 from ..runs.parallel import Job, Runs
 from ..runs.progress import bar_console
 from ..runs.quick_try import cut
 from ..runs.report.headline_metric import PERSONAL, headlines_of, personalises
 from ..runs.report.primary_metric import PrimaryMetric
-from ..runs.report.run_metrics import Metric, describe, final_values
+from ..runs.report.run_metrics import Metric, describe, final_values, guarantee
 from ..runs.run import Run
 from ..runs.session import folder_for, ready, record, reopened
 from ..runs.store.external_files import check_unchanged
@@ -451,8 +453,9 @@ class Grid:
         last = {**its.history.iloc[-1], **final_values(its)} if finished else {}
         last = {name: value for name, value in last.items() if name not in APART}
         warned = [event.mark for event in its.events if isinstance(event, Warned)]
+        caveats = [f"has a caveat on ε ({kind})" for kind in spent.caveat_kinds] if (spent := guarantee(its)) else []
         return {**dict(zip(self.axes, names, strict=True)), "seed": seed, "status": its.status, "reason": its.reason,
-                "notes": len(warned), "marks": (*self.marks.get(names, ()), *filter(None, warned)),
+                "notes": len(warned), "marks": (*self.marks.get(names, ()), *filter(None, warned), *caveats),
                 **last, "round": len(its.history),
                 **{name: float(its.history[name].sum()) for name in ("seconds", "simulated") if name in its.history},
                 **(read(its) if read and finished else {}),
@@ -627,7 +630,9 @@ def by_name(path: str, values: Any, e: Experiment, argument: str = "axes") -> di
                        f"{{{path!r}: [{values!r:.60}]}}")
     else:
         values = list(values)
-        found = {row_name(e, value) if path == METHOD else _name_of(value): value for value in values}
+        names = [row_name(e, value) if path == METHOD else _name_of(shown_at(e, path, value)) for value in values]
+        found = {f"{name} ({i})" if isinstance(shown_at(e, path, value), Shape) else name: value
+                 for i, (name, value) in enumerate(zip(names, values, strict=True), 1)}
         if len(found) < len(values):
             raise BadInput(f"{argument}: two values of {path} have the same name; pass names and values, as in "
                            f'{{{path!r}: {{"first": …, "second": …}}}}')
@@ -645,8 +650,8 @@ def _name_of(value: Any) -> str:
     if isinstance(value, type) and issubclass(value, Part) or isinstance(value, Part):
         return value.name.replace("_", " ")
     if isinstance(value, partial):
-        return " ".join([_name_of(value.func), *map(_name_of, value.args),
-                         *(f"{key}={_name_of(item)}" for key, item in value.keywords.items())])
+        return " ".join([_name_of(value.func), *(_name_of(shown(item)) for item in value.args),
+                         *(f"{key}={_name_of(shown(item))}" for key, item in value.keywords.items())])
     if callable(value):
         return getattr(value, "__name__", type(value).__name__).strip("<>")
     return "none" if value is None else str(value)

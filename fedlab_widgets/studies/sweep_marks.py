@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, NamedTuple
 
+from ..core.spec.data_fields import shown
 from ..core.spec.part import Part, Spec
 from ..core.text import listed
 from ..experiments.experiment import Experiment
@@ -45,7 +46,8 @@ def marks_of(e: Experiment, changes: Mapping[str, Any], cell: Experiment, tuned:
             own[_noun(slot)] = None
         elif value is not None or path not in ("local.epochs", "local.steps"):
             owner, _, name = path.rpartition(".")
-            own[f"{field_label(type(value_at(kept, owner)), name, inline=True)} ({_shown(value)})"] = None
+            cls = type(value_at(kept, owner))
+            own[f"{field_label(cls, name, inline=True)} ({_shown(shown(value, cls, name))})"] = None
     return [*marks, Mark(f"has its own {listed([*own])}")] if own else marks
 
 
@@ -75,7 +77,8 @@ def described(value: Any, path: str, varied: Collection[str]) -> str:
     """A part with its main fields and those that differ from their defaults, as in "SGD (learning rate 0.1)"."""
     if not isinstance(value, Spec) or isinstance(value, Part) and is_supplied(value):
         return _shown(value)
-    fields = [f"{field_label(type(value), name, inline=True)} {described(inner, f'{path}.{name}', varied)}"
+    fields = [f"{field_label(type(value), name, inline=True)} "
+              + described(shown(inner, type(value), name), f"{path}.{name}", varied)
               for name, inner in value if inner is not None and f"{path}.{name}" not in varied
               and (name in MAIN_FIELDS or f"{path}.{name}" == "partition.clients"
                    or inner != type(value).model_fields[name].default)]

@@ -14,7 +14,7 @@ from ..experiments.labels import method_label, value_label
 from ..experiments.methods import recipes
 from ..experiments.methods.algorithm import DEFAULTS, METHOD_SLOTS, Algorithm, as_method, label_of, named
 from ..experiments.methods.swap import METHOD, folder_name, name_for, separate, swap
-from ..experiments.paths import differences, has_path, paths_of, within
+from ..experiments.paths import differences, has_path, paths_of, shown_at, within
 from ..parts.partition.iid import IID
 from ..runs.quick_try import cut
 
@@ -121,7 +121,8 @@ def row_name(e: Experiment, value: Any) -> str:
         as_method(value)   # refuses what is no method
         return _label("", value)
     start = [row_name(e, value[METHOD])] if METHOD in value else []
-    return " + ".join([*start, *(_label(path, each) for path, each in value.items() if path != METHOD)]) or "FedAvg"
+    return " + ".join([*start, *(_label(path, shown_at(e, path, each)) for path, each in value.items()
+                                 if path != METHOD)]) or "FedAvg"
 
 
 def _label(path: str, value: Any) -> str:

@@ -6,10 +6,22 @@ import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import cached_property
+from typing import NamedTuple
 
 from ..errors import BadInput
 
 UNSTATED = "as the part states"
+# The kinds of caveat. Run folders store these words, and tables show them.
+SIDE_CHANNEL, SHARED_NOISE = "side channel", "noise shared with a branch"
+FITTED, GIVEN = "preprocessing fitted on the data", "given values treated as public"
+WRONG, UNCHECKED = "the recorded ε is wrong", "run of an earlier version"
+
+
+class Caveat(NamedTuple):
+    """A fact that qualifies a guarantee. A run records it as a `Warned` event whose `caveat` is the kind."""
+
+    kind: str
+    text: str
 
 
 @dataclass(frozen=True)
@@ -28,7 +40,8 @@ class Guarantee:
         delta: 0.0 for pure DP, None for protection without an epsilon.
         spent: A function from a round, 1 to `rounds`, to the epsilon after it; None for protection without one.
         rounds: The rounds that were run, or are planned; filled in likewise.
-        warning: Why the epsilon that a stored run recorded is wrong, or "".
+        warning: Why the epsilon that a run recorded is wrong or may be, or "".
+        caveats: What qualifies the guarantee in this experiment or run; filled in likewise.
 
     Example:
         >>> print(Guarantee("randomised response", "label", delta=0.0, spent=lambda round: 0.5 * round, rounds=4))
@@ -45,6 +58,7 @@ class Guarantee:
     spent: Callable[[int], float] | None = field(default=None, repr=False, compare=False)
     rounds: int = 0
     warning: str = ""
+    caveats: tuple[Caveat, ...] = field(default=(), compare=False)
 
     def epsilon_after(self, round: int) -> float | None:
         """Epsilon after a round, from 0 to `rounds`: an upper bound, infinite without noise."""
@@ -62,9 +76,18 @@ class Guarantee:
         """Epsilon after round 1, 2, ...; empty for protection without an epsilon."""
         return () if self.spent is None else tuple(map(self.spent, range(1, self.rounds + 1)))
 
+    @property
+    def caveat_kinds(self) -> tuple[str, ...]:
+        """Each kind of caveat once."""
+        return tuple(dict.fromkeys(caveat.kind for caveat in self.caveats))
+
+    @property
+    def qualification(self) -> str:
+        """What follows epsilon wherever it is shown, such as "; caveat: side channel"; "" without a caveat."""
+        return f"; caveat: {', '.join(self.caveat_kinds)}" if self.caveats else ""
+
     def __str__(self) -> str:
         if self.epsilon is None:
-            return f"{self.mechanism} (no ε)"
+            return f"{self.mechanism} (no ε){self.qualification}"
         amount = "∞" if self.epsilon == math.inf else f"{self.epsilon:.3g}"
-        return (f"ε = {amount}, δ = {self.delta or 0:.2g} per {self.unit} ({self.mechanism})"
-                + "; the recorded ε is wrong" * bool(self.warning))
+        return f"ε = {amount}, δ = {self.delta or 0:.2g} per {self.unit} ({self.mechanism}){self.qualification}"

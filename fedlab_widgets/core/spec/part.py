@@ -28,6 +28,7 @@ from pydantic_core import InitErrorDetails, PydanticCustomError
 
 from ..errors import BadInput
 from ..imports import PARTS, import_parts
+from .data_fields import shown
 from .field_errors import field_at, sentence
 from .problem import Problem
 from .saved_spec import BUILT_IN, SavedSpec
@@ -190,7 +191,8 @@ class Part(Spec):
 
     def phrase(self) -> str:
         """A clause that describes the part in a methods section, such as "the server averaged them"."""
-        fields = ", ".join(f"{name} = {getattr(self, name)}" for name in type(self).model_fields)
+        cls = type(self)
+        fields = ", ".join(f"{name} = {shown(getattr(self, name), cls, name)}" for name in cls.model_fields)
         return f"{self.lead}the custom {self.slot} {type(self).__name__}" + (f" ({fields})" if fields else "")
 
     def misfits(self, e) -> Iterable[str]:

@@ -11,16 +11,19 @@ from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import Any, NamedTuple
 
 from ..events import Event, Failed, RoundEnded, Stopped, Warned
+from ..spec.guarantee import SIDE_CHANNEL
 from ..spec.part import Spec, parts_in
 from .fingerprint import _cells, _names, is_user_code
 from .state_sample import Sampler, attributes
 from .user_function import UserFunction
-from .user_objects import is_custom_class
+from .user_objects import UserObject, is_custom_class
 
 Steps = Generator[tuple[Event, Any], None, None]
 ADVICE = ("It is not reset between runs, saved in checkpoints or counted in bytes, so results can depend on earlier "
           "runs. Keep state in server.state or client.state of an fl.Method, and record values with server.log or as "
           "returned metrics")
+BYPASS = ". It can also carry data past the privacy mechanism, so the privacy guarantee may not hold"
+_WRITTEN: dict[Any, int] = {}   # the id of each variable's value, by key: a repeated run writes it again unnoticed
 
 
 class Variable(NamedTuple):
@@ -34,6 +37,8 @@ def watch(steps: Steps, experiment: Spec, pauses: tuple[type, ...] = (), known: 
           warn: bool = True) -> Steps:
     """The steps of a run, with one `Warned` for each variable of the user's code that changes during them.
 
+    In a private run each is a side channel, and every round is checked so that a branch inherits what preceded it.
+
     Args:
         steps: Pairs of an event and a state.
         experiment: The experiment that they belong to.
@@ -42,7 +47,8 @@ def watch(steps: Steps, experiment: Spec, pauses: tuple[type, ...] = (), known: 
         warn: Also issue Python warnings, for callers such as sweeps that do not show a run's events.
     """
     sampler, rounds, round = Sampler(), 0, 0   # `rounds` counts from where the run was resumed
-    owners = [*_owners(experiment, sampler)]
+    private = any(part.protected_unit for part in parts_in(experiment))
+    owners, advice = [*_owners(experiment, sampler, private)], ADVICE + BYPASS if private else ADVICE
     if not owners:
         yield from steps
         return
@@ -56,20 +62,22 @@ def watch(steps: Steps, experiment: Spec, pauses: tuple[type, ...] = (), known: 
         for place, (variable, contents) in after.items():
             old, old_contents = before.get(place, (None, None))
             is_ours = variable.assignable or old is not None and old.value is variable.value
-            if is_ours and contents != old_contents and variable.key not in reported:
+            written_before = private and _WRITTEN.get(variable.key) == id(variable.value)
+            if (is_ours and contents != old_contents or written_before) and variable.key not in reported:
                 reported.add(variable.key)
-                yield f"{variable.description} changed while {place[0]} was running. {ADVICE}"
+                _WRITTEN[variable.key] = id(variable.value)
+                yield f"{variable.description} changed while {place[0]} was running. {advice}"
 
     with closing(steps):
         last = sample()
         for event, state in steps:
             rounds, round = rounds + isinstance(event, RoundEnded), getattr(event, "round", round)
             ended, paused = isinstance(event, (Stopped, Failed)), isinstance(event, pauses)
-            if ended or paused or isinstance(event, RoundEnded) and rounds.bit_count() == 1:   # rounds 1, 2, 4, …
+            if ended or paused or isinstance(event, RoundEnded) and (private or rounds.bit_count() == 1):   # 1, 2, 4…
                 if rounds == 1 or ended and not pauses:
                     sampler.forget()
                 for text in [text for text in changes(last, sample()) if text not in texts]:
-                    yield Warned(round, text), None
+                    yield Warned(round, text, caveat=SIDE_CHANNEL if private else ""), None
                     if warn and threading.current_thread() is threading.main_thread():   # a lab shows the event
                         warnings.warn(text, stacklevel=2)
             yield event, state
@@ -77,11 +85,13 @@ def watch(steps: Steps, experiment: Spec, pauses: tuple[type, ...] = (), known: 
                 last = sample()
 
 
-def _owners(experiment: Spec, sampler: Sampler) -> Iterator[tuple[str, Any]]:
+def _owners(experiment: Spec, sampler: Sampler, private: bool) -> Iterator[tuple[str, Any]]:
     """The functions, classes and objects whose variables are watched, each with the part that uses it."""
     for part in parts_in(experiment):
         if isinstance(part, UserFunction):
             user, root = f"{part.slot} = {part.title}", part.value
+        elif private and isinstance(part, UserObject) and part.slot in ("net", "task"):   # models and losses
+            user, root = f"{part.slot} = {part.title}", part.captured
         elif is_custom_class(part):
             user, root = f"{part.slot} = {type(part).__name__}", part
         else:

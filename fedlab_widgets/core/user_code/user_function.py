@@ -8,6 +8,7 @@ from typing import Any, ClassVar, Self
 from pydantic import ConfigDict, ValidationError, model_validator
 from pydantic_core import PydanticCustomError
 
+from ..spec.data_fields import shown
 from ..spec.part import RESERVED, Spec, worded
 from .signatures import keyword_spec, with_tuples
 from .user_objects import UserObject
@@ -77,7 +78,7 @@ class UserFunction(UserObject):
     @property
     def described(self) -> str:
         """The function's name and the keywords that were set, for a methods section."""
-        keywords = ", ".join(f"{name} = {value!r}" for name, value in self.keywords.items())
+        keywords = ", ".join(f"{name} = {shown(value)!r}" for name, value in self.keywords.items())
         return f"{self.title} ({keywords})" if keywords else self.title
 
     def remarks(self, plan: Any) -> Iterator[str]:

@@ -141,7 +141,7 @@ def argument(cls: type[Part], name: str, default: Any = None) -> Any:
     """A named method's field that sets the field `name` of a part, with the same range, description and default."""
     source = cls.model_fields[name]
     field = Field(source.default if default is None else default, description=source.description,
-                  json_schema_extra={"sets": [cls.__name__, name], "slot": cls.slot})
+                  repr=source.repr, json_schema_extra={"sets": [cls.__name__, name], "slot": cls.slot})
     field.metadata = source.metadata
     return field
 

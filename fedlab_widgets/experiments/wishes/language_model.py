@@ -15,7 +15,7 @@ from ...core.machine import memory
 from ...core.spec.part import catalogue
 from ...core.text import size
 from ..experiment import Experiment
-from ..paths import slot_path
+from ..paths import slot_path, without_data
 from .endpoint import MODEL, Messages, complete
 
 TOKENS = 200   # of the answer of a model on disk, at most
@@ -70,7 +70,7 @@ def _prompt(text: str, unknown: tuple[str, ...], e: Experiment) -> Messages:
         "You set up a federated learning experiment. Most of a wish is already in the settings. Answer with one JSON "
         'object: "changes" holds what the words left ask for, by dotted path, and nothing else; "unknown" lists those '
         f"that mean no setting.\nParts and their fields:\n{parts}\n"
-        f"Settings: {json.dumps(now | {'task': e.task.name})}")}]
+        f"Settings: {json.dumps(without_data(now) | {'task': e.task.name})}")}]
     for wish, words, answer in EXAMPLES:
         messages += [asked(wish, words), {"role": "assistant", "content": json.dumps(answer)}]
     return [*messages, asked(text, unknown)]

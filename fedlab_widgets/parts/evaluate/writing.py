@@ -28,7 +28,7 @@ class Writing(Evaluate):
 
     label = "Generated text"
 
-    prompt: str = Field("Emma", max_length=200, description="the text to continue")
+    prompt: str = Field("Emma", max_length=200, repr=False, description="the text to continue")
     length: int = Field(160, ge=1, le=2000, description="number of characters or tokens to generate")
     temperature: float = Field(0.7, ge=0, le=10,
                                description="sampling temperature: 1 uses the model's probabilities, lower values "

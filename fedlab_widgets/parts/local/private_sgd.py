@@ -200,9 +200,6 @@ class PrivateSGD(Optimiser):
         unit, limit = world.task.privacy_unit(lambda: world.data)
         if limit:
             yield f"epsilon protects one {unit}: {limit}"
-        if pooled := pooled_statistics(world.task):
-            yield (f"epsilon treats {pooled} as public, although each sample affects them and through them all other "
-                   "samples; to avoid this, scale the data with public statistics and use fl.from_arrays")
         if world.revision and (isinstance(world.data.x, LazyInputs) or world.task.needs_whole_batch):
             yield ("DP-SGD loads and scores each sample as a batch of its own: sequences are not padded to a common "
                    "length, and a collate_fn or loss cannot use other samples. Evaluation uses ordinary batches")

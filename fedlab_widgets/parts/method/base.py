@@ -18,6 +18,7 @@ from ...core.errors import BadInput
 from ...core.layout import named_tensors
 from ...core.messages import MODEL, Message, Protection
 from ...core.net_kinds import net_of, nets_in
+from ...core.spec.data_fields import shown
 from ...core.spec.part import OMIT_DEFAULT, part, slot
 from ...core.spec.problem import Problem
 from ...core.spec.sharing import in_setting
@@ -403,7 +404,7 @@ class Method(Local):
 
     def phrase(self) -> str:
         held = self.base_optimiser
-        shown = [f"{name} = {value}" for name, value in self
-                 if name != "base_optimiser" and not (held and name in ("lr", "epochs", "batch"))]
-        text = f"{self.label} ({', '.join(shown)})" if shown else self.label
+        fields = [f"{name} = {shown(value, type(self), name)}" for name, value in self
+                  if name != "base_optimiser" and not (held and name in ("lr", "epochs", "batch"))]
+        text = f"{self.label} ({', '.join(fields)})" if fields else self.label
         return f"{text} with {held.phrase()}" if held else text

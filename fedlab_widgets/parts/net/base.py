@@ -33,6 +33,7 @@ class Net(Part):
     needs_rows: ClassVar[bool] = False   # whether the trained weights are no model without what `warm` makes of rows
     pretrained: ClassVar[bool] = False   # whether the initial weights have been trained already
     makes: ClassVar[tuple[str, ...]] = ()   # live readings that are the result itself: the lab shows them unasked
+    undoes_feature_scaling: ClassVar[Any] = False   # whether it works in a table's own units, not its scaled ones
     own_task: ClassVar[Any] = None   # a task whose loss and metrics replace the experiment's, if targets play no part
 
     @classmethod

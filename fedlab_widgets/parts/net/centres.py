@@ -47,7 +47,8 @@ class Centres(FittedNet):
     makes = ("centres",)
 
     clusters: int = Field(10, ge=1, le=1000, title="clusters", description="number of clusters, k")
-    init: Points = Field((), title="initial centres", description="one list of features per cluster; random if empty")
+    init: Points = Field((), title="initial centres", repr=False,
+                         description="one list of features per cluster; random if empty")
 
     def build(self, inputs: torch.Size, outputs: int) -> SquaredDistances:
         if not self.init:

@@ -130,7 +130,8 @@ class Notes(Classification):
 
     households: int = Field(2000, ge=2, le=100_000, description="number of households, with 10 notes each")
     odd: float = Field(0.05, ge=0, le=1, description="label noise: the fraction of notes with random advice")
-    secret: str = Field("lydia has run away", max_length=100, description="the text that only household 0 has")
+    secret: str = Field("lydia has run away", max_length=100, repr=False,
+                        description="the text that only household 0 has")
 
     def load(self) -> Data:
         rows = EACH * self.households

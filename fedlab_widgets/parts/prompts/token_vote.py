@@ -50,7 +50,7 @@ class TokenVote(ServerStep):
     examples: int = Field(5, ge=1, le=100, description="number of samples that a client uses per vote")
     temperature: float = Field(0.7, ge=0, le=10,
                                description="sampling temperature: 1 uses the writer's probabilities, 0 is greedy")
-    template: str = Field("{examples}", max_length=2000,
+    template: str = Field("{examples}", max_length=2000, repr=False,
                           description="the writer's input: {examples} is replaced by the client's samples, {prompt} by "
                                       "the prompt so far")
 

@@ -83,6 +83,10 @@ class SyntheticTable(Net):
     standardised: bool = Field(False, description="bin standardised numbers within reach instead; the synthetic data "
                                                   "then reveal each column's exact mean and standard deviation")
 
+    @property
+    def undoes_feature_scaling(self) -> bool:
+        return not self.standardised
+
     @field_validator("bounds", mode="before")
     @classmethod
     def _valid_bounds(cls, bounds: Any) -> Any:

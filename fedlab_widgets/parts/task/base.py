@@ -134,6 +134,10 @@ class Task(LegacyTask):
         """
         return "sample", ""
 
+    def for_private_training(self, load: Callable[[Task], Data]) -> Task:
+        """The task with as few statistics of the training samples as possible. `load` returns a task's data."""
+        return self
+
     def scoring(self, data: Data) -> tuple[Metric, ...]:
         """The metrics to record, the primary one first."""
         return tuple(map(named, default_metrics(data.kind, data.y.dim() - 1)))

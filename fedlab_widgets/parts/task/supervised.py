@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import lru_cache
 from typing import Any, ClassVar, Literal
 
+import numpy as np
 import torch
 from pydantic import Field
 from torch import Tensor, nn
@@ -21,6 +22,7 @@ from ...core.spec.problem import Problem
 from ...core.user_code.module_copy import copy_module
 from ...readers.splits import TEST_SHARE
 from . import criteria
+from .array_fields import scaling
 from .base import Classification, OutputSpec
 from .needs_classes import incompatibilities
 from .objective import Functions, Objective
@@ -51,8 +53,8 @@ class Supervised(Classification):
     objective: Objective | None = Field(None, description="your own loss and metric functions")
     width: int | None = Field(None, ge=1, description="number of outputs that a model needs; empty means one per class")
     target_dims: int = Field(0, ge=0, description="number of axes of one sample's target")
-    target_mean: tuple[float, ...] = Field((), description="subtracted from regression targets for training")
-    target_std: tuple[float, ...] = Field((), description="divisor of the centred regression targets")
+    target_mean: tuple[float, ...] = Field((), repr=False, description="subtracted from regression targets in training")
+    target_std: tuple[float, ...] = Field((), repr=False, description="divisor of the centred regression targets")
     channel_masks: bool = Field(False, description="whether targets are one binary mask per output channel")
     float_labels: bool = Field(False, description="whether class labels were given as floats")
     column_labels: bool = Field(False, description="whether class labels were given with shape [n, 1]")
@@ -110,6 +112,13 @@ class Supervised(Classification):
         if data.probabilities and not self.probabilities:
             return self.model_copy(update={"probabilities": True})
         return self
+
+    def for_private_training(self, load: Callable[[Any], Data]) -> Supervised:
+        if not self.target_std:
+            return self
+        raw = load(self.model_copy(update={"target_mean": (), "target_std": ()}))
+        fitted = np.allclose(scaling(raw.y.numpy())["target_std"], self.target_std, rtol=1e-3, atol=0)   # else given
+        return self.model_copy(update=scaling(raw.test_y.numpy())) if fitted and len(raw.test_y) > 1 else self
 
     def scaled(self, y: Tensor) -> Tensor:
         """Targets as the model is trained on them."""

@@ -78,7 +78,10 @@ def final_model(run: Run, client: int | str | None, best: bool, thresholds: bool
     if not best and round < len(run.rows):
         warnings.warn(f"the last checkpoint is of round {round}, but {len(run.rows)} rounds are recorded; resume the "
                       "run to get its latest model", stacklevel=3)
-    return FinalModel(net, e.task, start.kind, start.labels, start.groups, row_shape(e), _selector(e), folder.schema(),
+    task = e.task
+    if isinstance(task, Supervised) and (scale := start.settings.get("targets")):   # private training has its own
+        task = task.model_copy(update={"target_mean": tuple(scale[0]), "target_std": tuple(scale[1])})
+    return FinalModel(net, task, start.kind, start.labels, start.groups, row_shape(e), _selector(e), folder.schema(),
                       offsets, description, round, runs_user_code(e.net))
 
 

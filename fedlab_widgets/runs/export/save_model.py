@@ -25,6 +25,8 @@ from ...parts.task.benchmarks.austen import CHARACTERS
 from ...parts.task.datasets import Datasets
 from ...parts.task.language import is_tokenised
 from ...readers.tables import portable_reader
+from ..report.run_metrics import guarantee
+from ..run import Run
 from ..store.folder_lock import whole_folder
 from . import new_rows
 from .final_model import EMULATOR, FinalModel
@@ -34,9 +36,11 @@ from .save_language_model import write_pretrained, write_tokenizer
 FIXED_BATCH = 16   # samples per batch, for a model that cannot be traced for any batch size
 
 
-def save_model(model: FinalModel, folder: Path) -> Path:
+def save_model(model: FinalModel, folder: Path, run: Run) -> Path:
     """See `Run.save_model`."""
     about = {"model": model.description, "round": model.round, "kind": model.kind, "labels": model.labels}
+    if spent := guarantee(run):
+        about["privacy"] = {"guarantee": str(spent), "covers": spent.covers, "caveats": spent.caveat_kinds}
 
     def fill(draft: Path) -> None:
         if (found := _write_language_model(model, draft)) is None:

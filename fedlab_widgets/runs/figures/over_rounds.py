@@ -215,8 +215,9 @@ def epsilon(run: Run, x: str = "rounds") -> Plot:
     rounds = _Rounds(run, x)
     y = list(spent.by_round[:len(rounds.x)])
     return Plot(Chart(rounds.axis, Axis.around(y, f"ε per {spent.unit} (δ = {spent.delta:.2g})", zero=True),
-                      [Line(rounds.x, y, 2.5, name="ε", colour="blue", legend=False)]),
-                rounds.columns | {"epsilon so far": y})
+                      [Line(rounds.x, y, 2.5, name="ε", colour="blue", legend=False)],
+                      note=str(spent) if spent.caveats else ""),
+                rounds.columns | {f"epsilon so far{spent.qualification}": y})
 
 
 def started(run: Run) -> Started:

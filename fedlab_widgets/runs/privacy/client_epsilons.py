@@ -12,6 +12,7 @@ from ...engine.build_world import rows_of
 from ...engine.privacy_record import PrivacyRecord
 from ...parts.privatise.accountant import Everyone, Ledger, PoissonSampling
 from ...parts.privatise.local_ledger import LocalLedger
+from .privacy_guarantees import privacy_guarantees
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -41,7 +42,7 @@ def client_epsilons(run) -> pd.DataFrame:
 
     Returns:
         A data frame with one row per client: its sample count n_k, rounds, q_k, steps, delta, epsilon, and `whose`, the
-        protected unit, which is also in `frame.attrs`.
+        protected unit, which is also in `frame.attrs`. A qualified guarantee adds a column `caveats`.
 
     Raises:
         BadInput: If the run has neither mechanism, or has not started.
@@ -67,6 +68,8 @@ def client_epsilons(run) -> pd.DataFrame:
     table = table[["train"]].rename(columns={"train": "rows"}).assign(
         rounds=len(ended) if whole else run.clients.trips)
     start = next(event for event in run.events if isinstance(event, Started))
+    if kinds := privacy_guarantees(run)[0].caveat_kinds:
+        table["caveats"] = ", ".join(kinds)
     if per_sample:
         sizes = {} if local.epsilon is None else PrivacyRecord(e, [start]).training_sizes()
         unit, _ = e.task.privacy_unit(lambda: rows_of(e.task))

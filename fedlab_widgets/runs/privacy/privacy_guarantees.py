@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ...core.events import Event
-from ...core.spec.guarantee import Guarantee
+from ...core.events import Event, Warned
+from ...core.spec.guarantee import SIDE_CHANNEL, UNCHECKED, WRONG, Caveat, Guarantee
 from ...engine.privacy_record import PrivacyRecord
 from ...experiments.experiment import Experiment
-from .privacy_corrections import correction
+from .privacy_corrections import caveats, correction
 
 if TYPE_CHECKING:
     from ..run import Run
@@ -24,7 +24,8 @@ def privacy_guarantees(source: Experiment | Run, events: Sequence[Event] | None 
         events: With an experiment, the events of its run so far.
 
     Returns:
-        The guarantees, differential privacy of the training first. Empty without a privacy mechanism.
+        The guarantees, differential privacy of the training first. Empty without a privacy mechanism. Each has
+        the `caveats` that qualify it.
 
     Example:
         >>> import fedlab_widgets as fl
@@ -32,6 +33,14 @@ def privacy_guarantees(source: Experiment | Run, events: Sequence[Event] | None 
         ε = 8, δ = 1e-05 per client (central DP)
     """
     e, events = (source, events or ()) if isinstance(source, Experiment) else (source.experiment, source.events)
-    warning = correction(e, events)
-    return tuple(replace(guarantee, warning=warning if guarantee.slot in ("privatise", "local") else "")
-                 for guarantee in PrivacyRecord(e, events).guarantees())
+    for other in getattr(source, "replicates", ()):   # their results are reported together
+        events = [*events, *(event for event in other.events if isinstance(event, Warned))]
+    wrong = correction(e, events)
+    earlier = [Caveat(WRONG, wrong)] if wrong else []
+    earlier += [Caveat(UNCHECKED, text) for text in caveats(e, events)]
+    found = []
+    for guarantee in PrivacyRecord(e, events).guarantees():
+        every = (*earlier, *guarantee.caveats) if guarantee.slot in ("privatise", "local") else guarantee.caveats
+        warning = next((text for kind, text in every if kind in (WRONG, SIDE_CHANNEL)), "")
+        found.append(replace(guarantee, warning=warning, caveats=every))
+    return tuple(found)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Literal
 
 from ...core.events import Event, RoundEnded
 from ...core.messages import BUFFERS, UPDATE, Message, Protection
+from ...core.spec.guarantee import GIVEN
 from ...core.spec.part import parts_in
 from ...core.text import size
 from ...core.threads import one_thread
@@ -22,8 +23,7 @@ from ...parts.contributions import BUFFER_MESSAGES, declared_messages
 from ...parts.correct.base import Correct
 from ...parts.privacy_conflicts import privacy_conflicts
 from ...parts.task.preprocessing import data_dependent_steps
-from ..store.lineage import SHARED_NOISE, branchings, experiment_in
-from .privacy_corrections import caveats
+from ..store.lineage import branchings, experiment_in
 from .privacy_guarantees import Guarantee, privacy_guarantees
 
 if TYPE_CHECKING:
@@ -111,6 +111,7 @@ class PrivacyReport:
             return ["No privacy mechanism is used: nothing below has a formal guarantee."]
         return [*(f"Guarantee: {g}. Neighbouring datasets: {g.relation}. Covers: {g.covers}. Assumes: {g.assumes}."
                   for g in self.guarantees),
+                *(f"Caveat: {text}." for kind, text in self.guarantees[0].caveats if kind == GIVEN),
                 "Noise and keys follow from the run's seed: this simulates the mechanisms and protects no real data."]
 
     def _sections(self) -> Iterator[tuple[str, list[Disclosure]]]:
@@ -136,18 +137,17 @@ def privacy_report(source: Experiment | Run, events: Sequence[Event] | None = No
         [('update', 'yes'), ('participation', 'no'), ('sample count', 'no')]
     """
     e, events = (source, events or ()) if isinstance(source, Experiment) else (source.experiment, source.events)
-    guarantees, sent = privacy_guarantees(e, events), _uploaded(e, events)
+    guarantees, sent = privacy_guarantees(source, events), _uploaded(e, events)
     warnings = tuple(dict.fromkeys(g.warning for g in guarantees if g.warning)) or tuple(privacy_conflicts(e))
     training = [g for g in guarantees if g.slot in ("privatise", "local")]
     disclosures = (*_messages(e, sent, training, bool(warnings)), *_metadata(e, training), *_preprocessing(e),
                    *_other_uses(e, sent), *_simulation(e, guarantees, events))
-    notes = [*caveats(e, events)]
+    notes = [text for g in guarantees for kind, text in g.caveats if kind != GIVEN]
     if points := [point for point in branchings(events) if point.changes]:
         # What a branch disclosed with its earlier settings stays disclosed.
         earlier = privacy_report(experiment_in(points[-1].round, e, events), events[:events.index(points[-1])])
         disclosures = _with_earlier(disclosures, earlier.disclosures, points[-1].round)
-        notes += [SHARED_NOISE] if any(g.spent for g in training) else []
-    return PrivacyReport(guarantees, disclosures, (*warnings, *notes))
+    return PrivacyReport(guarantees, disclosures, tuple(dict.fromkeys((*warnings, *notes))))
 
 
 def _with_earlier(now: Sequence[Disclosure], earlier: Sequence[Disclosure], round: int) -> tuple[Disclosure, ...]:

@@ -18,6 +18,7 @@ from ...core.spec.saved_spec import CUSTOM_PARTS
 from ...core.user_code.user_function import UserFunction
 from ...experiments.experiment import Experiment
 from ...experiments.labels import method_label, part_label
+from ...experiments.paths import without_data
 from ...experiments.supplied import SUPPLIED
 
 Settings = Mapping[str, Any]   # dotted path -> a value that JSON knows; of a part its name, and its fields below that
@@ -41,7 +42,7 @@ def settings(spec: Mapping[str, Any]) -> dict[str, Any]:
     ('krum', 1, None, 3)
     """
     found: dict[str, Any] = {}
-    for name, value in spec.items():
+    for name, value in without_data(spec).items():
         if name not in NO_NUMBERS:
             _lay_out(name, value, found)
     if "attack" in found and found["attack"] is None:

@@ -15,6 +15,7 @@ from ..store.lineage import described
 from .accuracy_picture import accuracy_picture
 from .headline_metric import headline_of
 from .primary_metric import PrimaryMetric, group_values
+from .run_metrics import guarantee
 from .summaries import convergence_summary
 from .upload_share import against_full_tuning
 
@@ -82,6 +83,8 @@ def html(run: Run) -> str:
     said = [f"{run.experiment.name} {_ended(run)}: {len(history):,} of {run.experiment.rounds:,} rounds."]
     if changes := described(run.events):
         said.append(f"It is a branch: {changes}.")
+    if (spent := guarantee(run)) and spent.caveats:
+        said.append(f"Privacy: {spent}.")
     drawn = ""
     if len(read):
         said += [*made(run), result(run, read.iloc[-1]), against_full_tuning(run.events)]

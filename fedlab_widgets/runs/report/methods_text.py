@@ -17,7 +17,6 @@ from ...disparity.reading import METHOD, Rate, read, signed, wilson
 from ...engine.forecast import size
 from ...parts.privatise.correlated_noise import CorrelatedNoise
 from ...parts.schedule.samplers import Full
-from ...parts.synthetic_data.schema import from_table
 from ..privacy.participation import verify_participation
 from ..privacy.privacy_account import account, joint_epsilon
 from ..privacy.privacy_guarantees import privacy_guarantees
@@ -118,8 +117,9 @@ def _guarded(run, start):
     if (own := guarantees.get("local")) and own.delta and own.epsilon is not None and 0 < own.epsilon < math.inf:
         yield (f"The largest epsilon of any {own.unit} is {own.epsilon:.3g} at delta = {own.delta:.2g} (neighbouring "
                f"datasets: {own.relation}). Assumptions: {own.assumes}.")
-    if wrong := next((guarantee.warning for guarantee in guarantees.values() if guarantee.warning), ""):
-        yield wrong
+    caveats = dict.fromkeys(caveat for guarantee in guarantees.values() for caveat in guarantee.caveats)
+    yield from (f"Caveat ({kind}): {text.rstrip('.')}." for kind, text in caveats)
+    wrong = any(guarantee.warning for guarantee in guarantees.values())
     if e.privatise is None:
         return
     spent, used = run.history.epsilon.dropna(), start.settings
@@ -137,9 +137,6 @@ def _guarded(run, start):
                f"{guarantee.assumes}.")
         if isinstance(e.privatise, CorrelatedNoise):
             yield f"{_capital(verify_participation(run))}."
-    if z and from_table(e.task) and guarantees["privatise"].unit == "client":
-        yield ("Features were standardised and encoded with statistics of the pooled data, which epsilon does not "
-               "cover.")
     if z:
         yield ("The noise was derived from the run's seed and can be removed by anyone who knows it, so the run "
                "simulates the mechanism and protects no real data.")

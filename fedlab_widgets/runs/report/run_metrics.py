@@ -31,6 +31,7 @@ OF_PRIMARY = {"mean_client": "Mean client {}", "worst_client": "Worst client {}"
 ON_OWN_DATA = ("Each client's model, personalised if the method has one, is scored on that client's validation "
                "samples.")
 ON_TEST_SET = "Personalised models are scored on the global test set here, not on their own clients' data."
+ONE_RUN = "Each ε holds for one run alone: runs with the same seed draw the same noise."
 GAPS = {"parity_gap": "Demographic parity difference", "opportunity_gap": "Equal opportunity difference",
         "odds_gap": "Equalised odds difference"}
 COSTS = {"loss": "Test loss", "epsilon": "Privacy spent (ε)", "megabytes": "Communication (MB)",
@@ -97,7 +98,7 @@ def describe(name: str, primary: PrimaryMetric = PrimaryMetric(), headlines: Seq
     if name in GAPS:
         return Metric(name, f"{GAPS[name]}, absolute", "points", False)
     if name in COSTS:
-        return Metric(name, COSTS[name], "", False, about=about)
+        return Metric(name, COSTS[name], "", False, about=ONE_RUN if name == "epsilon" else about)
     if declared := next((each for each in headlines if column_of(each) == name), None):
         return Metric(name, declared.label, "%" * (declared.scale == "percent"), declared.higher_is_better)
     if name in ("accuracy", "attack_success"):

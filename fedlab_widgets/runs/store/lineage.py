@@ -11,14 +11,12 @@ from ...core.language import translate, translate_label
 from ...core.spec.part import Part
 from ...experiments.experiment import Experiment
 from ...experiments.labels import part_label, path_label
-from ...experiments.paths import differences
+from ...experiments.paths import differences, shown_at
 from ...experiments.supplied import is_supplied
 from . import event_log
 from .run_folder import PARENT, RunFolder
 
 LONGEST = 48   # characters of a marker's label
-SHARED_NOISE = ("ε covers this branch with the rounds before it, but not its parent's later rounds; both draw the same "
-                "noise, so releasing both can reveal far more than the sum of their ε")
 
 
 def branchings(events: Iterable[Event]) -> list[Branched]:
@@ -43,7 +41,7 @@ def changes_between(old: Experiment, new: Experiment) -> dict[str, str]:
         was = getattr(old, slot)
         whole = is_supplied(now) and getattr(was, "sha256", None) != getattr(now, "sha256", None)
         found |= {slot: now} if whole else dict(differences(was, now, slot))
-    return {path: _text(value) for path, value in found.items() if path != "name"}
+    return {path: _text(shown_at(new, path, value)) for path, value in found.items() if path != "name"}
 
 
 def _text(value: Any) -> str:

@@ -13,6 +13,7 @@ from pydantic import BaseModel
 
 from ...core.errors import BadInput
 from ...core.language import translate, translate_label
+from ...core.spec.data_fields import shown
 from ...core.spec.field_errors import allowed
 from ...core.spec.part import Part, Spec, catalogue
 from ...core.text import listed
@@ -156,8 +157,8 @@ def settings(value: Spec, everything: bool = False, skip: tuple[str, ...] = ()) 
         if held is None or held == () or name in skip or (same and (held is False or not everything)):
             continue
         words.append(_malicious(held) if key_of(cls, name) == "attack.liars" else
-                     _setting(SHORT.get(key_of(cls, name), _inline(cls, name)), held))
-    words += [_setting(name, held) for name, held in (value.model_extra or {}).items()]   # a function's keywords
+                     _setting(SHORT.get(key_of(cls, name), _inline(cls, name)), shown(held, cls, name)))
+    words += [_setting(name, shown(held)) for name, held in (value.model_extra or {}).items()]   # a function's
     return [PLAIN.get(word, word) for word in words]
 
 

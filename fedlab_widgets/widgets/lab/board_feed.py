@@ -14,7 +14,7 @@ from ...core.events import Branched, Evaluated, Event, RoundEnded, Started, Stop
 from ...core.language import numerals, translate, translate_label
 from ...experiments.experiment import Experiment
 from ...experiments.labels import method_label
-from ...experiments.paths import differences, value_at
+from ...experiments.paths import differences, shown_at, value_at
 from ...experiments.supplied import hidden_fields, is_supplied
 from ...parts.evaluate.decomposition import Decomposition
 from ...runs.report.gaps import signed_gap
@@ -102,8 +102,10 @@ def show_privacy(board: Board, e: Experiment, events: Sequence[Event], rounds: S
     if guarantee is None:
         return ""
     mechanism = translate(guarantee.mechanism)
+    kinds = ", ".join(map(translate, guarantee.caveat_kinds))
+    caveats = f"; {translate('caveat: {kinds}', kinds=kinds)}" if kinds else ""
     if guarantee.epsilon is None:
-        return translate("Privacy: {mechanism} (no ε)", mechanism=mechanism)
+        return translate("Privacy: {mechanism} (no ε)", mechanism=mechanism) + caveats
     for number in rounds[::-math.ceil(len(rounds) / CURVE)] if guarantee.slot != "privatise" else ():
         if math.isfinite(epsilon := guarantee.epsilon_after(number) or 0.0):
             board.add({"round": number, "epsilon": epsilon})
@@ -112,7 +114,7 @@ def show_privacy(board: Board, e: Experiment, events: Sequence[Event], rounds: S
                      delta=numerals(f"{guarantee.delta:.2g}").replace("e-0", "e-"), unit=translate(guarantee.unit))
     if guarantee.slot in ("evaluate", "fairness"):
         text = translate("{guarantee}; the model is not covered", guarantee=text)
-    return f"{translate('Incorrect:')} {text}. {guarantee.warning}" if guarantee.warning else text
+    return text + caveats
 
 
 def blank(board: Board, e: Experiment) -> None:
@@ -165,7 +167,7 @@ def compared(former: Experiment | None, e: Experiment) -> str | None:
 
 
 def _change(former: Experiment, e: Experiment, path: str) -> str:
-    before, now = (numerals(field_texts.brief(value_at(each, path))) for each in (former, e))
+    before, now = (numerals(field_texts.brief(shown_at(each, path, value_at(each, path)))) for each in (former, e))
     if is_supplied(value_at(e, path)) and before == now:
         return translate("{name} was changed", name=now)
     return f"{field_texts.label(*_holder(e, path))}: {before} → {now}"

@@ -262,7 +262,8 @@ def _gap_and_epsilon(path: Path, _modified: int) -> dict[str, str]:
         (name, value), = gaps.items()
         found |= {"gap": describe(name).format(value), "gap_about": describe(name).title}
     if spent is not None:
-        found |= {"epsilon": "∞" if spent.epsilon == math.inf else f"{spent.epsilon:.3g}", "epsilon_about": str(spent)}
+        amount = "∞" if spent.epsilon == math.inf else f"{spent.epsilon:.3g}"
+        found |= {"epsilon": f"{amount}*" if spent.caveats else amount, "epsilon_about": str(spent)}
     return found
 
 
