@@ -345,6 +345,8 @@ def _task(planned: Plan, name: str, keep_rows: bool, choices: Mapping[str, Any])
     options = {"scale_targets": True} | {key: value for key, value in choices.items() if key not in PLANNED}
     task = from_arrays(x, y, group, holder, name, choices.get("favourable"), keep_rows,
                        **options | {"test": test, "kind": planned.kind, "unlabelled": False, **planned.split_by})
+    if planned.join:
+        planned.join.check_split(planned.rows, task._test_mask().numpy()[:len(x)], tables)
     return task.model_copy(update={"labels": task.labels or (() if outcome is None else (outcome,)),
                                    "used": "" if planned.used.all() else splits.packed(planned.used)}), schema
 
@@ -419,8 +421,12 @@ def plan(frame: pd.DataFrame | Table, outcome, favourable=None, sensitive=None, 
         if outcome is not None and roles[role] == outcome:
             raise BadInput(f"{role} = {outcome!r} is also the outcome; choose another column, or none")
     frame, never = table.frame, {outcome, client, table.client, *exclude, *((sensitive,) if withhold else ())}
-    never |= {table.join.id} if table.join else set()
     by = {key: _split_values(table, key, split_by.get(key)) for key in SPLIT_BY}
+    if table.join:
+        never.add(table.join.id)
+        by_time = by["split_by_time"] is not None and by["split_by_time"] is not False
+        if by["split_by_id"] is None and not by_time and table.join.keys.dropna().duplicated().any():
+            by["split_by_id"] = table.join.keys.to_frame(table.join.id)
     never |= set(getattr(by["split_by_id"], "columns", ()))
     own_test = table.tests or None
     split, mask, split_notes = split_column(table, (outcome, sensitive), own_test if test is None else test, client)

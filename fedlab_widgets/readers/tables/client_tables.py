@@ -56,8 +56,11 @@ class Sources(NamedTuple):
         """One table of the training tables, with the test data and the notes. The rest is as in `from_frame`."""
         if join is None:
             _refuse_parties(tables, outcome)
-        table = (joined(tables) if join is None or join is False
-                 else join_tables({name: tables[name] for name in self.order}, outcome, join, how))
+        if join is None or join is False:
+            table = joined(tables)
+        else:   # after the join, row numbers may repeat or be missing
+            numbers = {c: frozenset(name for name in t.frame if counts_rows(t.frame[name])) for c, t in tables.items()}
+            table = join_tables({c: replace(tables[c], row_numbers=numbers[c]) for c in self.order}, outcome, join, how)
         if self.pooled and table.client:
             table = replace(table, frame=table.frame.drop(columns=table.client), client=None)
         return replace(table, notes=(*self.notes, *table.notes), tests=self.test)

@@ -37,6 +37,7 @@ class Join(NamedTuple):
     """How a table was joined. It has the rows of the labelled party, and `left_out` marks unusable ones by reason."""
 
     id: Any
+    keys: pd.Series   # each row's ID, in one spelling
     stored: dict[str, Any]   # see `stored_schema.Joined`
     matches: dict[str, Matches]
     left_out: dict[str, np.ndarray]
@@ -44,6 +45,13 @@ class Join(NamedTuple):
     def added_to(self, schema: dict[str, Any]) -> dict[str, Any]:
         owner = {name: party for party, names in self.stored["columns"].items() for name in names.values()}
         return schema | {"columns": [c | {"party": owner[c["name"]]} for c in schema["columns"]], "join": self.stored}
+
+    def check_split(self, rows: pd.DataFrame, tested: np.ndarray, tables: list[Any]) -> None:
+        """Warn if the test rows, or test tables, that the user chose have IDs of training rows."""
+        tests = [rows[self.id][tested], *(each[self.id] for each in tables if self.id in getattr(each, "columns", ()))]
+        if any(len(ids) and id_overlap(rows[self.id][~tested], ids) for ids in tests):
+            warnings.warn(f"some IDs in column {self.id!r} are in both the training and the test data, so the test "
+                          "metrics may be too good for new IDs", stacklevel=5)
 
 
 def join_tables(tables: Mapping[str, Table], outcome: Any, on: Any, how: str) -> Table:
@@ -64,8 +72,10 @@ def join_tables(tables: Mapping[str, Table], outcome: Any, on: Any, how: str) ->
               for party, names in own.items() for c in names}
     if len(origin) < uses.total():
         raise BadInput("join: a column is already named like party.column; rename it, or name the parties differently")
-    rows, matches, notes = _match({party: table.written([ids[party]])[0] for party, table in tables.items()},
-                                  {party: tables[party].frame[own[party]] for party in tables}, first)
+    keys, notes = _keys({party: table.written([ids[party]])[0] for party, table in tables.items()}, first)
+    rows, matches = _match(keys, {party: tables[party].frame[own[party]] for party in tables}, first)
+    if any(counts.repeated for counts in matches.values()):
+        notes.append(f"IDs repeat: every row of {first} is a sample, and other parties' repeated rows are used once")
     notes += [f"{party}: {note}" for party, table in tables.items() for note in table.notes]
     notes += [f"{outcome!r} is taken from {first}, and that of {party} is ignored" for party in labels.keys() - {first}]
     left_out = {f"no ID in {first}": rows[first] < 0}
@@ -88,7 +98,9 @@ def join_tables(tables: Mapping[str, Table], outcome: Any, on: Any, how: str) ->
     stored = {"how": how, "labelled": first, "ids": {party: str(name) for party, name in ids.items()},
               "columns": {party: {str(c): str(name) for name, (owner, c) in origin.items() if owner == party}
                           for party in tables}}
-    return Table(frame, as_written, tuple(files), tuple(notes), said, join=Join(ids[first], stored, matches, left_out))
+    numbering = frozenset(name for name, (party, c) in origin.items() if c in tables[party].row_numbers)
+    return Table(frame, as_written, tuple(files), tuple(notes), said, row_numbers=numbering,
+                 join=Join(ids[first], keys[first], stored, matches, left_out))
 
 
 def read(sources: Any, schema: table_schema.Schema, keep_all: bool = True) -> pd.DataFrame:
@@ -113,7 +125,8 @@ def read(sources: Any, schema: table_schema.Schema, keep_all: bool = True) -> pd
                 column = table_schema.converted(column, names[own], sort, schema)
             frames[party][names[own]] = column.array
     tables = {party: pd.DataFrame(columns, index=range(len(ids[party]))) for party, columns in frames.items()}
-    rows, _, notes = _match(ids, tables, first := join["labelled"])
+    keys, notes = _keys(ids, first := join["labelled"])
+    rows = _match(keys, tables, first)[0]
     lacking, drop = np.min([*rows.values()], axis=0) < 0, join["how"] == "inner" and not keep_all
     if lacking.any():
         notes.append(f"{lacking.sum():,} of the {len(lacking):,} rows of {first} have no match at another party, and "
@@ -150,10 +163,9 @@ def _id_column(frame: pd.DataFrame, party: str, name: Any) -> Any:
     return frame.columns[found[str(name)]]
 
 
-def _match(ids: Mapping[str, pd.Series], frames: Mapping[str, pd.DataFrame],
-           first: str) -> tuple[dict[str, np.ndarray], dict[str, Matches], list[str]]:
-    """For each row of the party `first`, the row of every party that has its ID, or -1; counts; and notes."""
-    keys, notes = _keys(ids, first)
+def _match(keys: Mapping[str, pd.Series], frames: Mapping[str, pd.DataFrame],
+           first: str) -> tuple[dict[str, np.ndarray], dict[str, Matches]]:
+    """For each row of the party `first`, the row of every party that has its ID, or -1; and the counts."""
     shared, rows, matches = set.intersection(*(set(key.dropna()) for key in keys.values())), {}, {}
     if not shared:
         examples = "; ".join(f"{party} has {key.dropna()[:3].tolist()}" for party, key in keys.items())
@@ -169,10 +181,9 @@ def _match(ids: Mapping[str, pd.Series], frames: Mapping[str, pd.DataFrame],
         if (unclear := differ[differ.duplicated()]).size:
             raise BadInput(f"join: {party} has different rows for {unclear.nunique():,} IDs, such as "
                            f"{unclear.iloc[0]!r}. Only {first} may repeat an ID; aggregate those rows first")
-        notes += [f"{party} repeats whole rows, which are used once"] if twice.size else []
         place = {name: at for at, name in key.dropna().items()}
         rows[party] = np.array([place.get(name, -1) for name in keys[first]], dtype=np.int64)
-    return rows, matches, notes
+    return rows, matches
 
 
 def _keys(ids: Mapping[str, pd.Series], first: str) -> tuple[dict[str, pd.Series], list[str]]:

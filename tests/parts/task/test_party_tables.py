@@ -11,6 +11,7 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.data.client_data import Shards
 from fedlab_widgets.readers.tables.original_columns import original_columns
 from fedlab_widgets.runs.export import new_rows
 
@@ -111,6 +112,21 @@ def test_a_row_that_a_party_repeats_is_used_once():
     task = join(bank, pd.concat([shop, shop[:9]]))
     assert task.report.matches["shop"].repeated == 9
     assert_same(task, join(bank, shop))
+
+
+def test_a_repeated_id_is_in_one_split_only_and_row_numbers_stay_no_features():
+    bank, shop = parties(120)
+    loans = pd.concat([bank.assign(x0=bank.x0 + i, id=bank.id.map(form.format)) for i, form in
+                       enumerate(["{}", "{}.0", "{}"])])
+    task = join(loans, shop.assign(row_nr=range(len(shop))))
+    assert task.report.matches["bank"] == (240, 60, 0, 200) and "row_nr" not in task.report.features
+    data, at = task.load(), task.report.features.index("shop.x0")
+    shards = Shards.of(data, torch.zeros(len(data.y), dtype=torch.int64), 1, seed=0)
+    parts = [set(x[:, at].tolist()) for x in (*shards.x.tensor_split(shards.train), data.test_x)]
+    assert all(parts) and sum(map(len, parts)) == len(set.union(*parts))
+    for choices in ({"test": np.arange(300) >= 200}, {"test": [bank, shop]}, {"split_by_id": False}):
+        with pytest.warns(UserWarning, match="IDs in column 'id'"):
+            join(loans, shop, **choices)
 
 
 @pytest.mark.parametrize("change", [
