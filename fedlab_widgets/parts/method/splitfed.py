@@ -3,6 +3,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from copy import deepcopy
 from functools import partial
+from typing import Any
 
 import torch
 from pydantic import Field
@@ -80,9 +81,14 @@ class SplitFed(fl.Method):
                              "distribute personalise", [{"distribute": fl.Broadcast(), "personalise": None}])
 
     def problems_with_data(self, plan: fl.Plan) -> Iterator[str]:
+        task, data, (x, y) = plan.world.task, plan.world.data, plan.world.trial_batch()
+
+        def used(outputs: Any) -> torch.Tensor:   # the loss may read further outputs, such as an auxiliary head's
+            return torch.cat([task.prediction(outputs, data).flatten(), task.batch_loss(outputs, y, data).flatten()])
+
         def fault(cut: int | str) -> str:
             try:
-                fl.ModelCut.check(plan.world.net, cut, plan.world.trial_batch()[0])
+                fl.ModelCut.check(plan.world.net, cut, x, used)
             except fl.BadInput as error:
                 return str(error)
             return ""
