@@ -185,9 +185,11 @@ def _refuse_parties(tables: Mapping[str, Table], outcome: Any) -> None:
         one, other = tables[labelled[0]].frame, tables[client].frame
         found = find_columns(other.columns, list(map(str, one.columns)))
         for name in sorted((c for c in one if str(c) in found), key=lambda c: "id" not in words_in(c)):
-            pair, named = (one[name].dropna(), other.iloc[:, found[str(name)]].dropna()), words_in(name) & NUMBERED
-            if all(c.astype(str).nunique() > len(c) * (0.1 if named else 0.9) and not (
-                    c.dtype.kind == "f" and (c % 1).any()) for c in pair) and id_overlap(*pair) > (0 if named else 0.2):
+            pair = one[name].dropna(), other.iloc[:, found[str(name)]].dropna()
+            if any(column.dtype.kind == "f" and (column % 1).any() for column in pair):
+                continue
+            distinct, shared = (0.1, 0.0) if words_in(name) & NUMBERED else (0.9, 0.2)   # other names need more proof
+            if all(c.astype(str).nunique() > distinct * len(c) for c in pair) and id_overlap(*pair) > shared:
                 raise BadInput(f"{labelled[0]} and {client} share IDs in column {name!r}, but {client} has no "
                                f"{outcome!r}. To join their columns for vertical learning, pass join={name!r}; if "
                                "they hold different samples, pass join=False")

@@ -13,12 +13,15 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import numpy as np
 
 from ...core.errors import BadInput
-from ...core.identifiers import identifiers, spell
+from ...core.identifiers import PLACEHOLDERS, spell
 from . import table_schema
 from .table import Table
 
 if TYPE_CHECKING:
     import pandas as pd  # slow to import
+
+WHOLE = re.compile(r"(-?\d+)[.,]00?")
+NO_ID = PLACEHOLDERS | {"", "?"}
 
 
 class Matches(NamedTuple):
@@ -49,7 +52,7 @@ class Join(NamedTuple):
     def check_split(self, rows: pd.DataFrame, tested: np.ndarray, tables: list[Any]) -> None:
         """Warn if the test rows, or test tables, that the user chose have IDs of training rows."""
         tests = [rows[self.id][tested], *(each[self.id] for each in tables if self.id in getattr(each, "columns", ()))]
-        if any(len(ids) and id_overlap(rows[self.id][~tested], ids) for ids in tests):
+        if (tables or not self.keys.is_unique) and any(id_overlap(rows[self.id][~tested], ids) for ids in tests):
             warnings.warn(f"some IDs in column {self.id!r} are in both the training and the test data, so the test "
                           "metrics may be too good for new IDs", stacklevel=5)
 
@@ -140,8 +143,8 @@ def read(sources: Any, schema: table_schema.Schema, keep_all: bool = True) -> pd
 
 def id_overlap(one: pd.Series, other: pd.Series) -> float:
     """The share of the smaller set of IDs that the other has too, however they are written."""
-    sets = [{_plain(spell(value)) for value in column} for column in (one, other)]
-    return len(sets[0] & sets[1]) / min(map(len, sets))
+    sets = [{_plain(_text(value)) for value in column.tolist()} - {None} for column in (one, other)]
+    return len(sets[0] & sets[1]) / max(1, min(map(len, sets)))
 
 
 def _by_party(sources: Any, parties: list[str]) -> dict[str, Any]:
@@ -194,8 +197,8 @@ def _keys(ids: Mapping[str, pd.Series], first: str) -> tuple[dict[str, pd.Series
     for party, column in ids.items():
         if column.dtype.kind == "f" and column.abs().max() >= 2.0 ** (24 if column.dtype.itemsize == 4 else 53):
             raise BadInput(f"join: {party} has long IDs as floats, which lose digits; read {column.name!r} as text")
-        codes, values = pd.factorize(identifiers(column))
-        texts = [re.sub(r"^(-?\d+)[.,]00?$", r"\1", spell(value)) for value in values]
+        codes, values = pd.factorize(column)
+        texts = [_text(value) for value in values.tolist()]
         exact[party], loose[party] = (pd.Series(np.array([*each, None], dtype=object)[codes], dtype=object)
                                       for each in (texts, map(_plain, texts)))
     strict = any(loose[party].nunique() < exact[party].nunique() for party in ids)
@@ -208,8 +211,18 @@ def _keys(ids: Mapping[str, pd.Series], first: str) -> tuple[dict[str, pd.Series
     return exact if strict else loose, notes
 
 
-def _plain(text: str) -> str:
-    return (text.lstrip("0") or "0") if text.isdecimal() else text.casefold()
+def _text(value: Any) -> str | None:
+    """An ID without the ".0" that programs add; None for words such as NULL, which must not match each other."""
+    text = spell(value)
+    if whole := WHOLE.fullmatch(text):
+        return whole[1]
+    return None if text.lower() in NO_ID else text
+
+
+def _plain(text: str | None) -> str | None:
+    if text and text.isdecimal():
+        return text.lstrip("0") or "0"
+    return text and text.casefold()
 
 
 def _taken(column: pd.Series, rows: np.ndarray) -> pd.Series:

@@ -98,10 +98,10 @@ def test_ids_that_one_party_tells_apart_stay_apart_with_a_warning():
         assert join(bank, shop).report.matches["bank"].matched == 40
 
 
-@pytest.mark.parametrize("how", ["inner", "left"])
-def test_missing_ids_never_match_each_other(how):
-    bank, shop = parties()
-    bank["id"], shop["id"] = bank.id.where(bank.index >= 3), shop.id.where(shop.index < 58)
+@pytest.mark.parametrize(("how", "gap"), [("inner", np.nan), ("left", np.nan), ("inner", "NULL"), ("left", " ")])
+def test_missing_ids_never_match_each_other(how, gap):
+    bank, shop = (table.assign(id=table.id.map("C{}".format)) if isinstance(gap, str) else table for table in parties())
+    bank["id"], shop["id"] = bank.id.where(bank.index >= 3, gap), shop.id.where(shop.index < 58, gap)
     report = join(bank, shop, how=how).report
     assert report.matches == {"bank": (40, 7, 3, 0), "shop": (40, 8, 2, 0)}
     assert report.rows_used == {"inner": 40, "left": 47}[how]
