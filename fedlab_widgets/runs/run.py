@@ -365,7 +365,7 @@ class Run:
 
         Args:
             x: A data frame or file with the columns of the training table, features in the task's form (arrays, a
-                Dataset or a DataLoader), or a list of texts for a prompt.
+                Dataset or a DataLoader), or a list of texts for a prompt. After a join, a list or dict of the tables.
             client: The ID or name of the client whose personalised model and thresholds are used.
             group: The name of each sample's group. Required with `fl.FairThresholds`, unless x has the sensitive
                 column.
