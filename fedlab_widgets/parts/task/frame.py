@@ -142,7 +142,7 @@ class Plan:
 
 
 @keyword_hints("loss", "metrics")
-def from_frame(frame: pd.DataFrame, outcome=None, favourable=None, sensitive=None, client=None, exclude: Sequence = (),
+def from_frame(frame: Any, outcome=None, favourable=None, sensitive=None, client=None, exclude: Sequence = (),
                missing: str = "category", withhold: bool = True, name: str = "my data",
                keep_rows: bool = False, *, test: Any = None, validation: float = 0.2, kind: str | None = None,
                scale_targets: bool = True, unlabelled: Any = None, join: Any = None, how: str = "inner",
