@@ -13,7 +13,8 @@ from ..core.errors import BadInput
 from .splits import hashes
 from .tables.frame_columns import words_in
 
-TIMES = {"time", "timestamp", "ts", "date", "datetime", "year", "quarter", "period"}   # not hours or days, which cycle
+TIMES = {"time", "timestamp", "ts", "date", "datetime", "year", "quarter", "period"}
+CYCLES = {"month", "week", "day", "hour"}   # times only if they never start again
 ENTITY = re.compile(r"(?i)(patient|subject|participant|person|user|customer|household|speaker|device|session|account)"
                     r"[\W_]*(id|no|nr|nbr|number|name|key)?")
 PROBED = 2048   # samples and features that are looked at, once the data are suspect
@@ -55,7 +56,8 @@ def column_signs(frame: Any) -> Iterator[tuple[str, str, str]]:
         words, entity = words_in(name), ENTITY.fullmatch(str(name))
         fewest = 10 if entity else max(20, len(column) ** 0.5)   # with fewer values, type_id is a category
         with suppress(TypeError):   # an excluded column may hold lists
-            if (column.dtype.kind == "M" or words & TIMES) and _is_ordered(column):
+            timed = column.dtype.kind == "M" or words & TIMES or words & CYCLES and column.is_monotonic_increasing
+            if timed and _is_ordered(column):
                 yield f"the rows are ordered by column {name!r}", "split_by_time", repr(name)
             elif (entity or words & {"id", "uuid"}) and fewest <= column.nunique() <= 0.95 * column.count():
                 yield f"column {name!r} repeats IDs", "split_by_id", repr(name)

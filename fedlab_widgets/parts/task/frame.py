@@ -282,7 +282,8 @@ def from_table(load: Callable[[], Table], earlier: Callable[[], Table] | None, c
         reading: The arguments with which earlier versions read a test file.
         undivided: Reads the source as version 0.5 did, which took splits for clients.
     """
-    planned = plan(load(), **_planning(choices))
+    planning = _planning(choices)   # refuses unknown arguments before a large file is read
+    planned = plan(load(), **planning)
     if aloud := planned.report.aloud():
         warnings.warn(f"{name}: {aloud}", stacklevel=4)
     task, schema = _task(planned, name, keep_rows, choices)

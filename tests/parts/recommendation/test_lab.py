@@ -15,7 +15,7 @@ def test_the_file_panel_recognises_interactions_and_can_be_overruled(clicks, tas
     panel.client.index = 0
     assert panel.button.disabled and "needs a column of users" in panel.status.value
     panel.kind.value = "classification"
-    assert (panel.kind.value, panel.outcome.description, len(panel.choices.children)) == ("classification", "Target", 8)
+    assert (panel.kind.value, panel.outcome.description, len(panel.choices.children)) == ("classification", "Target", 9)
 
 
 def test_the_method_follows_the_data_and_the_data_survive_a_change_of_method(task, tmp_path):
