@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import fnmatch
 import math
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from copy import deepcopy
 from dataclasses import dataclass
+from functools import partialmethod
 from itertools import pairwise
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import torch
 from torch import Tensor, nn
@@ -32,17 +33,12 @@ class Names(frozenset[str]):
     def __iter__(self) -> Iterator[str]:
         return iter(sorted(super().__iter__()))
 
-
-def _keep_sorted(method: str) -> None:
-    def derived(self: Names, *others: Iterable[str]) -> Names:
-        found = getattr(frozenset, method)(self, *others)
-        return found if found is NotImplemented else Names(found)
-
-    setattr(Names, method, derived)
+    def _derived(self, method: Callable[..., Any], *others: Iterable[str]) -> Any:
+        return found if (found := method(self, *others)) is NotImplemented else Names(found)
 
 
-for _method in "__and__ __or__ __sub__ __xor__ copy difference intersection symmetric_difference union".split():
-    _keep_sorted(_method)
+for _name in "__and__ __or__ __sub__ __xor__ copy difference intersection symmetric_difference union".split():
+    setattr(Names, _name, partialmethod(Names._derived, getattr(frozenset, _name)))
 
 
 class Buffer(NamedTuple):

@@ -3,7 +3,6 @@
 import json
 import multiprocessing
 import random
-import shutil
 import signal
 import subprocess
 import sys
@@ -148,8 +147,6 @@ def survive(processes, folder, spec, seconds, kills, dice):
     """Kill a run `kills` times or until it is done, let it end, and return how often it was killed."""
     count, before = 0, b""
     while True:
-        if folder.exists() and not (folder / "spec.json").exists():
-            shutil.rmtree(folder)   # killed before there was a run
         process = child(processes, folder, spec, every=dice.choice((0.0, 0.01, 0.1)))
         try:
             if count < kills:
@@ -185,16 +182,18 @@ def test_a_killed_scaffold_run_ends_with_the_same_bits(tmp_path, processes, undi
     ("before the rename", 1, 0), ("before the rename", 5, 0), ("after the rename", 5, 0),
     ("half a line", 1, 0), ("half a line", 17, 0), ("half a line", 86, 1e9),
     ("client rows half written", 7, 0), ("client rows half written", 8, 0),
-    ("before the rename", 2, 1e9), ("after the rename", 2, 1e9)])
+    ("before the rename", 2, 0), ("after the rename", 2, 0),
+    ("before the rename", 3, 1e9), ("after the rename", 3, 1e9)])
 def test_the_worst_moments(tmp_path, processes, undisturbed, at, n, every):
-    """The first rename is the spec, the others are snapshots. With every = 1e9 there is one snapshot only, at the end,
-    and 86 lines: started, 40 rounds, their readings, 4 slow ones; the last says that the run has finished."""
+    """The first rename is the spec, the second the folder, the others are snapshots. With every = 1e9 there is one
+    snapshot only, at the end, and 86 lines: started, 40 rounds, their readings, 4 slow ones; the last says that the
+    run has finished."""
     reference, _ = undisturbed("scaffold+top_k")
     folder = tmp_path / "run"
     process = child(processes, folder, SCAFFOLD, every, AT[at].format(n=n))
     process.join(60)
     assert process.exitcode == -signal.SIGKILL, "the moment never came"
-    if (at, n) == ("before the rename", 1):
+    if at == "before the rename" and n <= 2:
         with pytest.raises(fl.BadInput, match="contains no run"):
             fl.open_run(folder)
         return

@@ -20,10 +20,11 @@ from torch import Tensor
 Packed = list[np.ndarray]
 Place = tuple[int, int, tuple[int, ...], tuple[int, ...], str]   # of an array: buffer, offset, shape, strides, dtype
 BY_SIZE = {1: torch.uint8, 2: torch.int16, 4: torch.int32, 8: torch.int64, 16: torch.complex128}   # NumPy has these
+_bounds = getattr(np.lib, "array_utils", np).byte_bounds   # NumPy 2 has moved it
 
 
 def pack(value: Any, known: Sequence[Any] = (), reduce: Callable[[Any], Any] = lambda _: None) -> Packed:
-    """[pickle, the places of its tensors, buffer, buffer, …] as bytes. Code from a notebook cell is packed by value.
+    """[pickles, buffer, buffer, …] as bytes. Code from a notebook cell is packed by value.
 
     The receiver already has the objects `known`. `reduce` sees all others, and may raise or replace `__reduce__`.
     Memory that views share, such as the series behind sliding windows, is packed once.
@@ -38,7 +39,7 @@ def pack(value: Any, known: Sequence[Any] = (), reduce: Callable[[Any], Any] = l
             places[i] = len(buffers), view.ctypes.data - start, view.shape, view.strides, view.dtype.str
         memory = {"data": (start, True), "shape": (size,), "typestr": "|u1", "version": 3}
         buffers.append(np.asarray(SimpleNamespace(__array_interface__=memory, owners=views)))
-    return [np.frombuffer(pickled, np.uint8), np.frombuffer(pickle.dumps(places), np.uint8), *buffers]
+    return [np.frombuffer(pickle.dumps(places) + pickled, np.uint8), *buffers]
 
 
 def split(value: Any, known: Sequence[Any] = (),
@@ -64,15 +65,6 @@ def split(value: Any, known: Sequence[Any] = (),
     file = io.BytesIO()
     Pickler(file, protocol=5).dump(value)
     return file.getbuffer(), arrays
-
-
-def _bounds(array: np.ndarray) -> tuple[int, int]:
-    """The address of an array's first byte, and that after its last."""
-    start = array.ctypes.data
-    if array.flags.c_contiguous:
-        return start, start + array.nbytes
-    reach = [(count - 1) * stride for count, stride in zip(array.shape, array.strides, strict=True)]
-    return start + sum(min(r, 0) for r in reach), start + sum(max(r, 0) for r in reach) + array.itemsize
 
 
 def _overlapping(arrays: list[np.ndarray]) -> list[dict[int, np.ndarray]]:
@@ -101,12 +93,12 @@ def unpack(arrays: Packed, device: torch.device | str = "cpu", copy: bool = Fals
 
     Without a copy, tensors read the arrays' own memory, which nobody may write.
     """
-    places: dict[int, Place] = pickle.loads(arrays[1].data)
-    private = cache(lambda i: _copied(arrays[2 + i]))
+    places: dict[int, Place] = pickle.load(file := io.BytesIO(arrays[0].data))
+    private = cache(lambda i: _copied(arrays[1 + i]))
 
     def array(index: int, writable: bool = True) -> np.ndarray:
         buffer, offset, shape, strides, dtype = places[index]
-        return np.ndarray(shape, dtype, private(buffer) if writable else arrays[2 + buffer], offset, strides)
+        return np.ndarray(shape, dtype, private(buffer) if writable else arrays[1 + buffer], offset, strides)
 
     def tensor(index: int, dtype: torch.dtype, on_cpu: bool, learns: bool) -> Tensor:
         with warnings.catch_warnings(action="ignore") if not copy else nullcontext():   # that it cannot be written
@@ -122,7 +114,7 @@ def unpack(arrays: Packed, device: torch.device | str = "cpu", copy: bool = Fals
             return (lambda kind, *args: kinds[kind](*args)) if found is _reference else found
 
     try:
-        return Unpickler(io.BytesIO(arrays[0].data)).load()
+        return Unpickler(file).load()
     finally:
         private.cache_clear()   # the class above would hold the copies until the next garbage collection
 

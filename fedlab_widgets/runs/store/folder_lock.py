@@ -9,7 +9,7 @@ import secrets
 import shutil
 import stat
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from filelock import FileLock, Timeout
@@ -47,8 +47,17 @@ def whole_folder(path: Path, numbered: bool = False, fill: Callable[[Path], obje
     """
     if not numbered and os.path.lexists(path):
         raise FileExistsError(path)
-    with _draft_in(path.parent) as draft:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    prefix = f".draft-{platform.node()[:16]}-"   # a network drive may not show the locks of other machines
+    for lock in path.parent.glob(f"{prefix}*.lock"):   # remove what killed processes have left
+        with suppress(BadInput, OSError), locked(lock, wait=0):
+            shutil.rmtree(lock.with_suffix(".part"))
+    draft = path.parent / f"{prefix}{secrets.token_hex(6)}.part"
+    # The lock is outside the draft, because Windows renames no folder that holds an open file.
+    with locked(draft.with_suffix(".lock"), wait=60), ExitStack() as undo:
         if fill:
+            draft.mkdir()
+            undo.callback(shutil.rmtree, draft, ignore_errors=True)
             fill(draft)
         for number in itertools.count(1):
             folder = path if number == 1 else path.with_name(f"{path.name}-{number}")
@@ -62,23 +71,6 @@ def whole_folder(path: Path, numbered: bool = False, fill: Callable[[Path], obje
                 if not (numbered and os.path.lexists(folder)):
                     raise
     return folder
-
-
-@contextmanager
-def _draft_in(parent: Path) -> Iterator[Path]:
-    """A temporary hidden folder. Those that killed processes have left beside it are removed."""
-    prefix = f".draft-{platform.node()[:16]}-"   # a network drive may not show the locks of other machines
-    parent.mkdir(parents=True, exist_ok=True)
-    for lock in parent.glob(f"{prefix}*.lock"):
-        with suppress(BadInput, OSError), locked(lock, wait=0):
-            shutil.rmtree(lock.with_suffix(".part"))
-    draft = parent / f"{prefix}{secrets.token_hex(6)}.part"
-    with locked(draft.with_suffix(".lock"), wait=60):   # outside: Windows renames no folder that holds an open file
-        try:
-            draft.mkdir()
-            yield draft
-        finally:
-            shutil.rmtree(draft, ignore_errors=True)
 
 
 @contextmanager
