@@ -74,7 +74,7 @@ class Audit(Predictions):
         shown = worst_first(r.clients, MOST_LINES)
         left = len(r.clients) - len(shown)
         pair = f"{people(r.gap.first.group)} − {people(r.gap.second.group)}"
-        lines = [*r.sentences, "", f"{capital(r.place)}: {pair} in points (95% CI); {RATES[r.among]}s"]
+        lines = [*r.sentences, "", f"{capital(r.place)}: {pair} in points (simultaneous 95% CI); {RATES[r.among]}s"]
         for c in shown:
             rates = ", ".join(f"{people(p.group)} {p.positives:,} of {p.n:,} ({percent(p.rate)})" for p in c.rates)
             gap = "one group only" if c.gap is None else (f"{signed(c.gap.points)} ({signed(c.gap.low)} to "

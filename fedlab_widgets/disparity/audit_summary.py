@@ -68,8 +68,8 @@ LIMITS = (
     "The report describes the people in this table, as recorded. It says nothing about people who are not in the data, "
     "or about why groups differ. Recorded outcomes may reflect earlier unfairness.",
     "Predictions are treated as hard labels. Another threshold gives other labels and another report.",
-    "Disparities are estimated from this sample; a component within its null range is not significant. With several "
-    "groups the pair furthest apart is shown, and the largest of several differences tends to be too large.",
+    "Disparities are estimated from this sample; a component within its null range is not significant. Tests of "
+    "gaps allow for all pairs of groups and all clients, but the size of a selected gap tends to be overestimated.",
     "Small counts are suppressed, and the vertices of the plot are rounded to the nearest ten people. No noise is "
     "added: this is not differential privacy, and two reports on nearly the same table can reveal an individual.",
     "Decomposition: Hamman and Dutta, arXiv:2307.11333. The hull and the null ranges are specific to this software.",
@@ -263,7 +263,7 @@ def hull_svg(audit, grain: int) -> str:
     for z, told in found.items():
         pair = np.stack([np.delete(table, z, 0).sum(0), table[z]])
         names = (groups[some[0]], groups[z]) if len(found) == 1 else ("all others", groups[z])
-        said = sentence(told)
+        said = sentence(told, len(found))
         head = headline(told, pair) if len(found) == 1 else f"{shortened(groups, 24)[z]}: {bits(told.unique)} bits"
         drawn.append(f"<figure>{_square(told, pair.sum((1, 2)), names, grain)}<p><b>{safe(head)}.</b> "
                      f"{safe(said) if len(found) < 4 else ''}</p></figure>")

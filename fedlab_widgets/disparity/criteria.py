@@ -47,12 +47,6 @@ def subset(counts: np.ndarray, favourable: int, among: str) -> np.ndarray:
 
 
 def comparable(counts: np.ndarray, favourable: int, criterion: str) -> dict[str, np.ndarray]:
-    """The criterion's subsets that contain at least two groups, the one with the largest gap first."""
-    def spread(among: str) -> float:
-        whole = tables[among].sum((0, 2))
-        whole = whole[whole.sum(1) > 0]
-        return float(np.ptp(whole[:, favourable] / whole.sum(1)))
-
-    tables = {among: table for among in CRITERIA[criterion].among
-              if np.count_nonzero((table := subset(counts, favourable, among)).sum((0, 2, 3))) > 1}
-    return {among: tables[among] for among in sorted(tables, key=spread, reverse=True)}
+    """The criterion's subsets that contain at least two groups."""
+    return {among: table for among in CRITERIA[criterion].among
+            if np.count_nonzero((table := subset(counts, favourable, among)).sum((0, 2, 3))) > 1}

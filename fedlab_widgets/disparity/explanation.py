@@ -10,6 +10,7 @@ if TYPE_CHECKING:
     from .reading import Reading
 
 MINORITY = 0.1   # share of the clients that must clearly favour each group before their gaps are called opposite
+MARGIN = 0.25    # of a null range's width: the best of three parts exceeds it by that much in under 5% of fair tables
 
 
 class Explanation(NamedTuple):
@@ -22,12 +23,13 @@ class Explanation(NamedTuple):
 def explain(r: Reading) -> Explanation:
     """Interpret the parts that exceed their null ranges. Directions come from the clients' gaps, never from a part."""
     above = {atom.name: atom.bits - atom.high for atom in r.atoms if atom.above}
-    if not above and r.gap.clear:
+    found = any(atom.above and above[atom.name] > MARGIN * (atom.high - atom.low) for atom in r.atoms)
+    if not found and r.gap.clear:
         return Explanation(translate("The gap is significant, but {n:,} samples are too few to tell which part it "
                                      "belongs to; a global mitigation can reduce it.", n=r.n), "global")
-    if not above:
-        return Explanation(translate("No part exceeds its null range with {n:,} samples; more samples could still "
-                                     "reveal disparity.", n=r.n), "")
+    if not found:
+        return Explanation(translate("No part clearly exceeds its null range with {n:,} samples; more samples could "
+                                     "still reveal disparity.", n=r.n), "")
     clear = [client.direction for client in r.clients if client.gap and client.gap.clear]
     ways, largest = [client.direction for client in r.clients], max(above, key=above.__getitem__)
     first, second = r.gap.first.group, r.gap.second.group

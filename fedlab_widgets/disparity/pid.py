@@ -225,7 +225,8 @@ def chance(counts, draws=200, seed=0, level=0.95):
     two ways, and the one that reaches further is taken:
 
     - predictions that do not follow the group: groups are shuffled inside each client for unique and masked, over
-      everybody for redundant (fair clients that differ really have some);
+      everybody for redundant (fair clients that differ really have some). There the global disparity is the reference,
+      as all of it is redundant where the clients' group mixes differ, which that shuffle undoes;
     - clients that do not matter, for redundant and masked: people, with group and prediction, are dealt to the clients
       anew. Where predictions follow the group everywhere alike, small samples alone make some of the disparity look
       redundant and masked, which shuffled groups do not show. Such a deal leaves the global disparity as it is and
@@ -282,14 +283,16 @@ def limits(tables, level):
 
 def _limits(atoms, level):
     edges, draws = [(1 - level) / 2, (1 + level) / 2], len(atoms["unique"])
-    return Band({name: tuple(map(float, np.quantile(bits, edges))) for name, bits in atoms.items()}, draws, level)
+    method = "weibull" if draws * (1 - level) < 9 else "linear"   # the default is too narrow if few draws lie outside
+    return Band({name: tuple(map(float, np.quantile(bits, edges, method=method))) for name, bits in atoms.items()},
+                draws, level)
 
 
 def furthest(band):
     """`chance` from the bands that band(shuffle) draws."""
     inside, over_all, people = map(band, SHUFFLES)
-    further = {name: max(one[name], people[name], key=lambda ends: ends[1])
-               for name, one in (("redundant", over_all), ("masked", inside))}
+    further = {name: max(one, people[name], key=lambda ends: ends[1])
+               for name, one in (("redundant", over_all["global_disparity"]), ("masked", inside["masked"]))}
     return Band({"redundant": further["redundant"], "unique": inside["unique"], "masked": further["masked"]},
                 inside.draws, inside.level)
 

@@ -8,28 +8,25 @@ nothing about gaps inside clients, and a masked one says nothing about their sig
 
 from __future__ import annotations
 
-import itertools
 import math
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
-from statistics import NormalDist
 
 import numpy as np
 
 from ..core.errors import BadInput
 from ..core.language import speaking
 from ..core.text import listed
-from .criteria import CRITERIA, RATES, comparable
+from .criteria import CRITERIA, RATES, comparable, subset
 from .explanation import explain
+from .group_gaps import FEW, Gap, Rate, criterion_gaps, gap, group_rates, ranked_gaps, simultaneous_gap, too_small
+from .group_gaps import wilson as wilson
 from .names import answer, capital, many, people, short, spoken
 from .pid import Disparity
 from .predictions import ATOMS, Predictions
 from .private_tables import Private
 
-FEW = 20          # rows of a group in a client below which a gap counts for a direction only if its interval is clear
-Z = 1.959963984540054   # of a 95 % interval
-METHOD = "Newcombe's hybrid score method"
 MEANS = {"redundant": "information about the group that both the predictions and the client reveal",
          "unique": "information about the group that the predictions reveal and the client does not",
          "masked": "information about the group that the predictions reveal only given the client"}
@@ -38,44 +35,6 @@ TABLES = ("The three components need one table per client. Plain secure aggregat
           "enough for the global disparity but not for the components.")
 NOISY = ("The components, global and local disparity and the null ranges are computed from noisy tables. Rates, gaps "
          "and accuracies, here and elsewhere in the lab, use the true counts and are not protected.")
-
-
-@dataclass(frozen=True)
-class Rate:
-    """So many of the n rows of a group were given the favourable answer. `rate` is 0 to 1, NaN for n = 0."""
-
-    group: str
-    n: int
-    positives: int
-
-    @property
-    def rate(self) -> float:
-        return self.positives / self.n if self.n else math.nan
-
-
-@dataclass(frozen=True)
-class Gap:
-    """Rate of `first` minus rate of `second`, in percentage points, with the ends of its 95 % interval."""
-
-    first: Rate
-    second: Rate
-    points: float
-    low: float
-    high: float
-
-    @property
-    def clear(self) -> bool:
-        """Whether the interval leaves zero out."""
-        return self.low > 0 or self.high < 0
-
-    @property
-    def least(self) -> float:
-        """How far the interval stays from zero, below 0 where it holds zero."""
-        return max(self.low, -self.high)
-
-    @property
-    def few(self) -> bool:
-        return min(self.first.n, self.second.n) < FEW
 
 
 @dataclass(frozen=True)
@@ -126,11 +85,15 @@ class Atom:
 
 @dataclass(frozen=True)
 class ErrorGap:
-    """The gap `among` actual positives or negatives, and the number of clients at which it is significant."""
+    """The gap `among` actual positives or negatives, and the number of clients at which it is significant.
+
+    `places` and `significant`, which is about all clients together, allow for all the tests behind `Reading.verdict`.
+    """
 
     among: str
     gap: Gap
     places: int
+    significant: bool = False
 
 
 @dataclass(frozen=True)
@@ -138,10 +101,10 @@ class Reading:
     """What a table of counts says. Gaps are in percentage points, disparities in bits, accuracy is 0 to 1.
 
     `held_out`: whether the n rows are a run's, that no client trained on; else they are whatever was handed over.
-    `gap` is the largest over the pairs of groups, larger rate first; `data_gap` the same pair and order in the labels.
+    `gap` is the first of `pairs` (see `ranked_gaps`); `data_gap` and the clients' gaps are of the same pair and order.
     `global_disparity` is read from the whole-number sums over clients, so that who holds whom cannot move its last bit.
     private: how noisy tables were released, where parts and disparities are read from those; all else is of the counts.
-    Rates and gaps are of the samples `among`: all (""), or the subset in which the `criterion` has its largest gap.
+    Rates and gaps are of the samples `among`: all (""), or the subset in which the `criterion` has its clearest gap.
     `errors` has the gaps in the true and false positive rate that these are not.
     """
 
@@ -163,6 +126,7 @@ class Reading:
     criterion: str = "parity"
     among: str = ""
     errors: tuple[ErrorGap, ...] = ()
+    pairs: tuple[Gap, ...] = ()
 
     @property
     def answer(self) -> str:
@@ -199,13 +163,8 @@ class Reading:
 
     @cached_property
     def standing_out(self) -> tuple[Client, ...]:
-        """The clients whose own gap, whichever way, is surely larger than that of everybody, largest first.
-
-        Surely: by an interval that allows for the number of clients, as one in twenty would stand out by chance.
-        """
-        z = NormalDist().inv_cdf(1 - 0.025 / len(self.clients))
-        seen = [c for c in self.clients if c.gap and c.gap.least > self.gap.points and len(self.clients) > 1]
-        found = [c for c in seen if gap(c.gap.first, c.gap.second, z).least > self.gap.points]
+        """The clients whose own gap, whichever way, is surely larger than that of everybody, largest first."""
+        found = [c for c in self.clients if c.gap and c.gap.least > self.gap.points and len(self.clients) > 1]
         return tuple(sorted(found, key=lambda c: -abs(c.gap.points)))
 
     @cached_property
@@ -235,8 +194,8 @@ class Reading:
     @property
     def verdict(self) -> str:
         """The headline. Unequal error rates are part of it where the headline alone would understate them."""
-        worse = [each for each in self.errors if each.gap.clear and each.gap.least > self.gap.points
-                 or not self.gap.clear and (each.gap.clear or each.places)]
+        worse = [each for each in self.errors if each.significant and each.gap.least > self.gap.points
+                 or not self.gap.clear and (each.significant or each.places)]
         return " ".join([headline(self), *(f"But {error_rates(self, each)}" for each in worse[:1])])
 
     @property
@@ -266,11 +225,8 @@ class Reading:
     @cached_property
     def message(self) -> tuple[str, ...]:
         """What needs no bits: see `headline`, `rates`, `in_data` and `directions`."""
-        many = len(self.groups) > 2
-        pair = (f"The furthest apart of {math.comb(len(self.groups), 2)} pairs of groups is shown; its interval is for "
-                "that pair alone, and the largest of several differences tends to be too large.")
         data = [in_data(self)] if self.truth_known and not self.among else []
-        return headline(self), rates(self), *data, *([pair] if many else []), capital(directions(self)) + "."
+        return headline(self), rates(self), *data, *other_pairs(self), capital(directions(self)) + "."
 
     @cached_property
     def in_bits(self) -> tuple[str, ...]:
@@ -289,69 +245,38 @@ def read(predictions: Predictions, draws: int = 200) -> Reading:
     """
     p, found, reached = predictions, predictions.decomposition, predictions.chance(draws)
     good, everybody, intervals = p.favourable, p.counts.sum(0), p.intervals(draws)
-    among, counts = next(iter(comparable(p.counts, good, p.criterion).items()))
-    whole, people = counts.sum(0), counts.sum((0, 2, 3))
-    others = comparable(p.counts, good, "odds") if p.truth_known else {}
-    first, second = _pair(whole[:, :, good].sum(1), people)
-    rows, given = counts.sum((2, 3)), counts[:, :, :, good].sum(2)
-    of = [_rates(p.groups, n, k) for n, k in zip(rows, given, strict=True)]
-    overall, real = (_rates(p.groups, people, k.sum(1)) for k in (whole[:, :, good], whole[:, good]))
+    among, pairs = criterion_gaps(p.counts, p.groups, good, p.criterion)
+    counts, shown = subset(p.counts, good, among), pairs[0]
+    whole = counts.sum(0)
+    others = [name for name in comparable(p.counts, good, "odds") if name != among and p.truth_known]
+    overall, real = (group_rates(table, p.groups, good) for table in (whole, whole.swapaxes(1, 2)))
+    first, second = overall.index(shown.first), overall.index(shown.second)
     return Reading(
         p.groups, p.labels[good], int(np.sum(p.compared)), float(np.einsum("gll->", everybody) / everybody.sum()),
-        gap(overall[first], overall[second]), gap(real[first], real[second]), overall, real,
-        tuple(Client(i, r, gap(r[first], r[second])) for i, r in zip(p.clients, of, strict=True)),
+        shown, simultaneous_gap(real[first], real[second], shown.comparisons), overall, real,
+        _clients(p, counts, shown),
         tuple(Atom(a, getattr(found, a), getattr(found.corrected, a, math.nan), *reached[a], intervals[a])
               for a in ATOMS),
         p.global_disparity, found, p.held_out, p.private, p.columns, p.criterion, among,
-        tuple(_error_gap(name, table, p.groups, good) for name, table in others.items() if name != among))
+        tuple(_error_gap(p, name, len(others)) for name in others), tuple(pairs))
 
 
-def _error_gap(among: str, counts: np.ndarray, groups: Sequence[str], good: int) -> ErrorGap:
-    """The pair of groups furthest apart in a subset. Its tests allow for the number of pairs and clients."""
-    n, given = counts.sum((2, 3)), counts[:, :, :, good].sum(2)
-    pair, pairs = _pair(given.sum(0), n.sum(0)), math.comb(np.count_nonzero(n.sum(0)), 2)
-    z = NormalDist().inv_cdf(1 - 0.025 / (2 * pairs * len(n)))
-    pooled, *each = ([Rate(groups[g], int(total[g]), int(k[g])) for g in pair]
-                     for total, k in zip((n.sum(0), *n), (given.sum(0), *given), strict=True))
-    places = sum(bool((found := gap(*rates, z)) and found.clear) for rates in each)
-    return ErrorGap(among, gap(*pooled, NormalDist().inv_cdf(1 - 0.025 / pairs)), places if len(n) > 1 else 0)
+def _clients(p: Predictions, counts: np.ndarray, pooled: Gap) -> tuple[Client, ...]:
+    """Each client's gap between the groups of `pooled`. The intervals allow for that choice and for all clients."""
+    a, b = p.groups.index(pooled.first.group), p.groups.index(pooled.second.group)
+    each = [group_rates(table, p.groups, p.favourable) for table in counts]
+    comparisons = pooled.comparisons * sum(bool(r[a].n and r[b].n) for r in each)
+    return tuple(Client(name, r, simultaneous_gap(r[a], r[b], comparisons) if r[a].n and r[b].n else None)
+                 for name, r in zip(p.clients, each, strict=True))
 
 
-def gap(first: Rate, second: Rate, z: float = Z) -> Gap | None:
-    """The difference of two rates with its 95 % interval, in percentage points; None where a group has no rows.
-
-    z: another quantile of the normal distribution, for another interval.
-
-    Source: Newcombe, Statistics in Medicine 17 (1998) 873, method 10: Wilson's limits l and u of each rate p give
-    d - sqrt((p1 - l1)^2 + (u2 - p2)^2) to d + sqrt((u1 - p1)^2 + (p2 - l2)^2). Recalled; its example is in the tests.
-
-    >>> told = gap(Rate("A", 70, 56), Rate("B", 80, 48))
-    >>> round(told.points, 2), round(told.low, 2), round(told.high, 2)
-    (20.0, 5.24, 33.39)
-    """
-    if not first.n or not second.n:
-        return None
-    (l1, u1), (l2, u2), p1, p2 = wilson(first, z), wilson(second, z), first.rate, second.rate
-    low, high = math.hypot(p1 - l1, u2 - p2), math.hypot(u1 - p1, p2 - l2)
-    return Gap(first, second, *(100 * d for d in (p1 - p2, p1 - p2 - low, p1 - p2 + high)))
-
-
-def wilson(rate: Rate, z: float = Z) -> tuple[float, float]:
-    """The 95 % limits of a rate, 0 to 1. Source: Wilson, JASA 22 (1927) 209."""
-    n, p = rate.n, rate.rate
-    middle, half = p + z * z / (2 * n), z * math.sqrt(p * (1 - p) / n + z * z / (4 * n * n))
-    return max(0.0, (middle - half) / (1 + z * z / n)), min(1.0, (middle + half) / (1 + z * z / n))
-
-
-def _rates(names, n, positives) -> tuple[Rate, ...]:
-    return tuple(Rate(name, int(a), int(b)) for name, a, b in zip(names, n, positives, strict=True))
-
-
-def _pair(positives: np.ndarray, n: np.ndarray) -> tuple[int, int]:
-    """The two groups whose rates lie furthest apart, larger rate first; empty groups do not count."""
-    some = [g for g in range(len(n)) if n[g]]
-    return max(itertools.permutations(some, 2),
-               key=lambda p: float(positives[p[0]] / n[p[0]] - positives[p[1]] / n[p[1]]))
+def _error_gap(p: Predictions, among: str, subsets: int) -> ErrorGap:
+    """The clearest gap in one of so many subsets, each of which is tested overall and within the clients."""
+    counts, several = subset(p.counts, p.favourable, among), len(p.clients) > 1
+    shown = ranked_gaps(group_rates(counts.sum(0), p.groups, p.favourable), len(CRITERIA[p.criterion].among))[0]
+    strict = simultaneous_gap(shown.first, shown.second, shown.comparisons * subsets * (2 if several else 1))
+    places = sum(c.gap.clear for c in _clients(p, counts, strict) if c.gap) if several else 0
+    return ErrorGap(among, shown, places, strict.clear)
 
 
 def worst_first(clients: Sequence[Client], most: int) -> list[Client]:
@@ -438,6 +363,17 @@ def in_data(r: Reading) -> str:
     return (f"In the data of {rows} “{r.truth}” is the outcome for {percent(first.rate)} of {people(first.group)} and "
             f"{percent(second.rate)} of {people(second.group)}: {signed(r.data_gap.points)} points, {span(r.data_gap)}"
             f"{chance}.")
+
+
+def other_pairs(r: Reading) -> Iterator[str]:
+    """How the gap was chosen among more than two groups, the other significant gaps, and the groups left unjudged."""
+    if len(r.pairs) > 1:
+        yield f"The clearest gap of {len(r.pairs)} pairs of groups is shown; its interval allows for all pairs."
+        if more := [f"{people(g.first.group)} − {people(g.second.group)} ({signed(g.points)})" for g in r.pairs[1:]
+                    if g.clear]:
+            yield f"Also significant: {_names(more)}."
+        if small := too_small(r.pairs):
+            yield f"Too small to judge, with fewer than {FEW} samples: {listed([*map(people, small)])}."
 
 
 def directions(r: Reading) -> str:

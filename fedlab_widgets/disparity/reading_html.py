@@ -13,7 +13,7 @@ from collections.abc import Sequence
 
 from .criteria import CRITERIA, RATES
 from .names import capital, many, people
-from .reading import METHOD, TABLES, WHOSE, Atom, Gap, Rate, Reading, bits, percent, signed, span, worst_first
+from .reading import TABLES, WHOSE, Atom, Gap, Rate, Reading, bits, percent, signed, span, worst_first
 
 MOST_ROWS = 40   # clients shown in a table
 HANDFUL = 50     # rows of a group below which no single number stands in large type
@@ -102,10 +102,10 @@ def headline(r: Reading) -> str:
                  f"{percent(less.rate)} of {people(less.group)}")
     rows = f"n = {sum(rate.n for rate in r.rates):,}{' validation samples' if r.held_out else ''}"
     if min(r.gap.first.n, r.gap.second.n) < HANDFUL:
-        return (f"<p><b>{signed(r.gap.low)} to {signed(r.gap.high)}</b> {what}<small>95% CI ({METHOD}); {rows}: too "
-                f"few for a point estimate</small>{whose}</p>")
+        return (f"<p><b>{signed(r.gap.low)} to {signed(r.gap.high)}</b> {what}<small>95% CI ({r.gap.method}); {rows}: "
+                f"too few for a point estimate</small>{whose}</p>")
     return (f"<p><span class=big>{signed(r.gap.points)}</span> {what}<small>{CRITERIA[r.criterion].name} "
-            f"difference, {span(r.gap)} ({METHOD}); {rows}</small>{whose}</p>")
+            f"difference, {span(r.gap)} ({r.gap.method}); {rows}</small>{whose}</p>")
 
 
 def _safe(text) -> str:
@@ -154,8 +154,8 @@ def by_client(r: Reading, named: bool = False) -> str:
             f"aria-label='{_safe(capital(many(r.place)))}'><table><caption>{capital(RATES[r.among])} of "
             f"“{_safe(r.answer)}” by "
             f"{_safe(r.place)}{more}{f'<small>{UNPROTECTED}</small>' if r.private else ''}</caption><thead><tr><th "
-            f"scope=col>{_safe(r.place)}<th scope=col>{_minus(r.gap)}<small>points, 95% CI</small><th "
-            f"scope=col>{axis}{head}</thead><tbody>{rows}</table></div>")
+            f"scope=col>{_safe(r.place)}<th scope=col>{_minus(r.gap)}<small>points, simultaneous 95% "
+            f"CI</small><th scope=col>{axis}{head}</thead><tbody>{rows}</table></div>")
 
 
 def _minus(gap: Gap) -> str:

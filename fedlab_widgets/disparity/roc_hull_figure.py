@@ -17,7 +17,8 @@ from ..core.errors import BadInput
 from ..drawing.axes import _axis, plain_names
 from ..drawing.figure import INCHES, PIXELS
 from ..drawing.theme import BLUE, CARD, INK, SOFT, VERMILLION
-from .pid import Disparity, band, decompose
+from .group_gaps import LEVEL
+from .pid import Band, Disparity, band, decompose
 from .predictions import Predictions
 from .reading import bits
 from .roc_hull import Hull
@@ -58,7 +59,7 @@ def hull_figure(given: Predictions) -> go.Figure:
         clients, labels = (plain_names(names)
                            for names in (given.clients, given.labels))
         _square(fig, i // across + 1, i % across + 1, told, pair, (other, groups[z]), clients, labels, i == 0,
-                len(found) > 1, reach)
+                len(found), reach)
     if len(found) > 1:
         whole = decompose(table) if given.private else given.decomposition
         fig.add_annotation(text=_all_groups(whole, len(some)), xref="paper", yref="paper", x=0, y=1,
@@ -94,12 +95,12 @@ def hull_data(given: Predictions) -> pd.DataFrame:
     return pd.DataFrame(rows)
 
 
-def sentence(told: Hull) -> str:
+def sentence(told: Hull, panels: int = 1) -> str:
     """What the picture says where nothing is shaded, of the masked part, which it never shows, and of a clients' curve
-    that chance alone would lift as far; else "".
+    that chance alone would lift as far; else "". Its tests allow for the number of `panels`.
     """
     d = told.told
-    by_chance = {side: _within_chance(d.counts, axis) for side, axis in (("predictions", 2), ("clients", 1))}
+    by_chance = {side: _within_chance(d.counts, axis, panels) for side, axis in (("predictions", 2), ("clients", 1))}
     said = []
     if not told.added:
         nothing = d.global_disparity < 1e-9
@@ -109,22 +110,27 @@ def sentence(told: Hull) -> str:
     return " ".join(said + ([LIFTED] if by_chance["clients"] else []))
 
 
-def _within_chance(counts, axis: int) -> bool:
+def _within_chance(counts, axis: int, panels: int) -> bool:
     """Whether one thing tells the group, but no more than it would after the groups were dealt out at random."""
     if counts is None or counts.sum() >= MOST_PEOPLE:
         return False
     alone = counts.sum(axis)[:, :, None]
     told = decompose(alone).global_disparity
-    return 1e-9 < told <= band(alone)["global_disparity"][1]
+    return 1e-9 < told <= _null(alone, panels)["global_disparity"][1]
 
 
-def headline(told: Hull, counts, reach: float | None = None) -> str:
+def _null(counts: np.ndarray, panels: int) -> Band:
+    """Null ranges that hold for all panels of a figure at once (Bonferroni)."""
+    return band(counts, max(200, 40 * panels), level=1 - LEVEL / panels)
+
+
+def headline(told: Hull, counts, reach: float | None = None, panels: int = 1) -> str:
     """The unique disparity in bits and, of whole numbers, what chance reaches: drawn, where it is not handed over."""
     text = f"Unique disparity: {bits(told.unique)} bits"
     if told.told.counts is None or counts.sum() >= MOST_PEOPLE:
         return text
     if reach is None:
-        reach = band(told.told.counts)["unique"][1]   # as in `pid.chance`, of which it is a third
+        reach = _null(told.told.counts, panels)["unique"][1]   # as in `pid.chance`, of which it is a third
     if told.unique > reach + 1e-12:
         return f"{text} (null range up to {bits(reach)})"
     return text if told.unique < 1e-9 else f"{text}, which could be chance (null range up to {bits(reach)})"
@@ -152,10 +158,10 @@ def _all_groups(d: Disparity, n: int) -> str:
             "components do not add up to these.")
 
 
-def _square(fig, row, col, told: Hull, pair, groups, clients, predictions, first, small, reach):
+def _square(fig, row, col, told: Hull, pair, groups, clients, predictions, first, panels, reach):
     """One pair of curves. pair [2, prediction, client], groups: the names of the other and of the group."""
     where = {"row": row, "col": col}
-    rest, group = groups
+    (rest, group), small = groups, panels > 1
     ring = [*told.hull, *reversed(told.clients)]
     if told.added:
         fig.add_scatter(x=[v.x for v in ring], y=[v.y for v in ring], mode="lines", fill="toself", hoverinfo="skip",
@@ -183,7 +189,7 @@ def _square(fig, row, col, told: Hull, pair, groups, clients, predictions, first
                      scaleanchor=fig.get_subplot(row, col).xaxis.plotly_name.replace("axis", ""), **where)
     for update in (fig.update_xaxes, fig.update_yaxes):
         update(title_font_size=11 if small else 13, **where)
-    _words(fig, where, [headline(told, pair, reach), sentence(told)], group, small)
+    _words(fig, where, [headline(told, pair, reach, panels), sentence(told, panels)], group, small)
     if first:
         _key(fig, where, bool(told.added), small)
 

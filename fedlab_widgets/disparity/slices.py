@@ -13,7 +13,7 @@ import numpy as np
 
 from ..core.errors import BadInput
 from ..drawing.numbers import significant
-from .reading import Rate, wilson
+from .group_gaps import LEVEL, exact_limits
 from .slice_attributes import Attribute, attribute
 from .slice_search import SliceSearch
 
@@ -53,7 +53,7 @@ class Slice:
         size: Its number of samples in both halves.
         share: The same as a fraction of all samples.
         error: Its error rate or mean error.
-        interval: The 95% confidence interval of `error`.
+        interval: The 95% confidence interval of `error`, which holds for all candidates at once.
         rest: The error of all other samples.
         p_value: Of the one-sided test that its error is higher, adjusted for the number of candidates.
         index: Its rows in `Slices.samples`. For an audit these are the labels of your frame's index.
@@ -181,7 +181,7 @@ def discover(data: SampleErrors, by: Columns | None = None, exclude: Columns = (
     for (rule, mask), p in zip(masks.items(), _confirm(held, [mask[~first] for mask in masks.values()]), strict=True):
         inside, outside = held[mask[~first]], held[~mask[~first]]
         slices.append(Slice(search.texts(rule), int(mask.sum()), float(mask.mean()), float(inside.mean()),
-                            _interval(inside), float(outside.mean()), p, frame.index[mask]))
+                            _interval(inside, len(masks)), float(outside.mean()), p, frame.index[mask]))
     slices.sort(key=lambda s: -s.interval[0])
     return Slices(tuple(s for s in slices if s.p_value <= alpha), tuple(s for s in slices if s.p_value > alpha),
                   data.metric, float(errors.mean()), alpha, frame, errors, data.samples, data.note)
@@ -245,10 +245,11 @@ def _p_value(inside: np.ndarray, outside: np.ndarray) -> float:
     return float(mannwhitneyu(inside, outside, alternative="greater").pvalue)
 
 
-def _interval(errors: np.ndarray) -> tuple[float, float]:
+def _interval(errors: np.ndarray, candidates: int) -> tuple[float, float]:
     if errors.dtype == bool:
-        return wilson(Rate("", len(errors), int(errors.sum())))
+        return exact_limits(len(errors), int(errors.sum()), candidates)
     from scipy.special import stdtrit
 
-    mean, half = errors.mean(), stdtrit(len(errors) - 1, 0.975) * errors.std(ddof=1) / math.sqrt(len(errors))
+    mean = errors.mean()
+    half = stdtrit(len(errors) - 1, 1 - LEVEL / 2 / candidates) * errors.std(ddof=1) / math.sqrt(len(errors))
     return float(max(mean - half, 0) if errors.min() >= 0 else mean - half), float(mean + half)

@@ -68,7 +68,7 @@ def test_one_client_will_do():
 def test_text_and_html():
     told = audit(frame(), **COLUMNS)
     assert isinstance(told, Audit) and told.text().startswith("m get “p: 1” 3.6 points less often than f")
-    assert "\nBonn: +1.6 (−12.0 to +15.1); f 51 of 97" in told.text() and "<caption>" in told._repr_html_()
+    assert "\nBonn: +1.6 (−14.7 to +17.8); f 51 of 97" in told.text() and "<caption>" in told._repr_html_()
     assert repr(told) == "<Audit of 400 predictions, 2 clients, groups f, m>"
 
 

@@ -243,7 +243,7 @@ def test_of_a_handful_of_people_no_number_stands_in_large_type():
 def test_three_groups_show_the_pair_furthest_apart():
     r = told(((100, 50), (100, 20), (100, 30)), ((100, 60), (100, 10), (100, 30)), groups=("a", "b", "c"), draws=20)
     assert (r.gap.first.group, r.gap.second.group) == ("a", "b")
-    assert "The furthest apart of 3 pairs of groups is shown" in text(r)
+    assert len(r.pairs) == 3 and "of 3 pairs of groups is shown" in text(r)
 
 
 def test_one_client():

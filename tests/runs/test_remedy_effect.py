@@ -5,8 +5,10 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.events import Started
 from fedlab_widgets.core.language import speaking
 from fedlab_widgets.core.spec.part import _CATALOGUE
+from fedlab_widgets.runs.report import remedy_effect
 from fedlab_widgets.runs.report.remedy_effect import (
     RIGHT,
     Effect,
@@ -116,3 +118,15 @@ def test_the_figure_draws_its_table(folder):
     traces = {t.name: t for t in drawn.figure.data if t.name}
     assert [traces[name].x[0] for name in marks.what] == [*marks.across]
     assert {"unattainable", "randomised post-processing"} <= traces.keys()
+
+
+def test_a_tiny_group_does_not_hide_what_a_mitigation_did(folder, monkeypatch):
+    run, before = fl.open_run(folder / "remedy"), fl.open_run(folder / "plain")
+    start = next(event for event in run.events if isinstance(event, Started))
+    start.groups.append("tiny")
+    monkeypatch.setattr(fl.Run, "events", [start])
+    monkeypatch.setattr(remedy_effect, "_counts", lambda which: np.array(
+        [[[[1000 - k, 0], [0, k]] for k in (300, 320 if which is run else 600)] + [[[0, 0], [0, 1]]]]))
+    found = effect(run, before)
+    assert (found.before.across.value, found.after.across.value) == pytest.approx((30, 2))
+    assert found.left_out == ("tiny",) and "tiny" in found.sentences[-1]

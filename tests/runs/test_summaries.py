@@ -65,6 +65,11 @@ def test_the_interval_of_three_groups_is_wider():
     assert float(re.findall(r"CI (\S+)", three.note)[0]) < float(re.findall(r"CI (\S+)", two.note)[0])
 
 
+def test_a_tiny_group_is_named_and_does_not_lead():
+    gap = summaries(selected((300, 1000), (600, 1000), (1, 1)), ("north", "south", "coast"))[1]
+    assert gap.value == "+30.0 points" and gap.note.startswith("south − north") and "coast" in gap.text
+
+
 def test_a_small_test_set_comes_with_its_interval():
     assert "65% to 90%" in summaries(selected((2, 40), (30, 40)), test_rows=40)[0].text   # Wilson, 32 of 40
 

@@ -93,7 +93,7 @@ def partition(run, _):
 
 
 def clients(run, _):
-    """Each client's gap between the two groups furthest apart, with its 95 % interval; filled where it leaves 0 out."""
+    """Each client's gap with its simultaneous 95 % interval, filled where that excludes 0, and its unadjusted one."""
     told = reading.read(run.predictions(), draws=0)
     shown = [Client("all", told.rates, told.gap), *told.clients[:MOST_ROWS]]
     gaps = [c.gap for c in shown]
@@ -103,11 +103,16 @@ def clients(run, _):
         table[f"predicted {told.favourable}, {group}"] = [c.rates[g].positives for c in shown]
     for column in ("points", "low", "high"):
         table[column] = [getattr(gap, column) if gap else math.nan for gap in gaps]
+    unadjusted = [gap and reading.gap(gap.first, gap.second) for gap in gaps]
+    for column in ("low", "high"):
+        table[f"{column}_unadjusted"] = [getattr(gap, column) if gap else math.nan for gap in unadjusted]
     first, second, good = plain_names((told.gap.first.group, told.gap.second.group, told.favourable), TICK)
     fig = _blank("", _some(MOST_ROWS, len(told.clients)))
     fig.add_vline(x=0, line={"color": SOFT, "width": 1.5})
     rows = list(range(len(shown)))
-    for clear, label in ((True, "95% CI excludes 0"), (False, "95% CI includes 0")):
+    fig.add_bar(x=table.high_unadjusted - table.low_unadjusted, base=table.low_unadjusted, y=rows, orientation="h",
+                width=0.4, marker_color=SOFT, opacity=0.35, name="unadjusted 95% CI", hoverinfo="skip")
+    for clear, label in ((True, "adjusted CI excludes 0"), (False, "adjusted CI includes 0")):
         at = [i for i in rows if gaps[i] and gaps[i].clear == clear]
         some = table.iloc[at]
         fig.add_scatter(

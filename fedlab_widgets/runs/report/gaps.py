@@ -2,76 +2,28 @@
 
 from __future__ import annotations
 
-import itertools
 import math
 from collections.abc import Sequence
-from statistics import NormalDist
-from typing import NamedTuple
 
 import numpy as np
 
-from ...disparity.criteria import comparable
-from ...disparity.reading import Gap, Rate, gap
-
-LEVEL = 0.05   # the rate of false findings that intervals and tests allow
+from ...disparity.group_gaps import LEVEL, Gap, criterion_gaps, simultaneous_gap
 
 
-class GroupGap(NamedTuple):
-    """The two groups furthest apart among `among` groups: `gap` in percentage points, larger rate first."""
-
-    gap: Gap
-    among: int
-
-
-def largest_gap(table: np.ndarray, groups: Sequence[str], favourable: int | None) -> GroupGap | None:
-    """The largest difference between two groups in selection rate or, without a favourable label, in accuracy.
-
-    Args:
-        table: Counts of shape [client, group, label, prediction].
-        groups: The names of the groups.
-        favourable: The index of the favourable label, or None.
-
-    Returns:
-        The gap, whose interval holds for all pairs at once; None if fewer than two groups have samples.
-    """
-    whole = table.sum(0)
-    given = whole[:, :, favourable].sum(1) if favourable is not None else np.einsum("gll->g", whole)
-    rates = [Rate(name, int(n), int(k)) for name, n, k in zip(groups, whole.sum((1, 2)), given, strict=True) if n]
-    if len(rates) < 2:
-        return None
-    first, second = max(itertools.permutations(rates, 2), key=lambda pair: pair[0].rate - pair[1].rate)
-    found = gap(first, second, simultaneous_z(math.comb(len(rates), 2)))
-    return GroupGap(found, len(rates)) if found else None
+def signed_gaps(table: np.ndarray, groups: Sequence[str], favourable: int | None,
+                criterion: str = "parity") -> tuple[str, list[Gap]]:
+    """`criterion_gaps` with a sign that is comparable between rounds and runs: of two groups, second minus first."""
+    among, gaps = criterion_gaps(table, groups, favourable, criterion)
+    if len(groups) == 2 and gaps and gaps[0].first.group == groups[0]:
+        return among, [simultaneous_gap(gaps[0].second, gaps[0].first, gaps[0].comparisons)]
+    return among, gaps
 
 
-def signed_gap(table: np.ndarray, groups: Sequence[str], favourable: int | None) -> Gap | None:
-    """`largest_gap` with a sign that is comparable between rounds and runs: of two groups, the second minus the first.
-
-    Of more groups it is the highest rate minus the lowest, and so never negative.
-    """
-    found = largest_gap(table, groups, favourable)
-    if found is None:
-        return None
-    if len(groups) == 2 and found.gap.first.group == groups[0]:
-        return gap(found.gap.second, found.gap.first)
-    return found.gap
-
-
-def criterion_gap(table: np.ndarray, groups: Sequence[str], favourable: int | None,
-                  criterion: str) -> tuple[str, Gap | None]:
-    """The subset of samples in which a criterion has its largest gap, and `signed_gap` in it."""
-    if favourable is None or criterion == "parity":
-        return "", signed_gap(table, groups, favourable)
-    subsets = comparable(table, favourable, criterion)
-    among = next(iter(subsets), "")
-    found = signed_gap(subsets[among], groups, favourable) if subsets else None
-    pairs = math.comb(np.count_nonzero(table.sum((0, 2, 3))), 2)
-    return among, found and gap(found.first, found.second, simultaneous_z(pairs * len(subsets)))
-
-
-def simultaneous_z(comparisons: int) -> float:
-    """The normal quantile of 95% intervals that hold for several comparisons at once (Bonferroni)."""
-    return NormalDist().inv_cdf(1 - LEVEL / 2 / comparisons)
+def gap_columns(table: np.ndarray, groups: Sequence[str], favourable: int | None,
+                criterion: str = "parity") -> dict[str, float]:
+    """The first of `signed_gaps` and its interval as fractions, for the lab's plot; empty if there is none."""
+    gap = next(iter(signed_gaps(table, groups, favourable, criterion)[1]), None)
+    return {"apart": gap.points / 100, "apart_lo": gap.low / 100, "apart_hi": gap.high / 100} if gap else {}
 
 
 def lagging_client(samples: np.ndarray, correct: np.ndarray) -> tuple[int, float] | None:

@@ -13,7 +13,7 @@ from statistics import mean, stdev
 from ...core.events import RoundEnded, Started
 from ...core.messages import UPDATE
 from ...core.text import listed, span
-from ...disparity.reading import METHOD, Rate, read, signed, wilson
+from ...disparity.reading import Rate, other_pairs, read, signed, wilson
 from ...engine.forecast import size
 from ...parts.privatise.correlated_noise import CorrelatedNoise
 from ...parts.schedule.samplers import Full
@@ -204,11 +204,12 @@ def _disparity(run, last):
     if _known(last, "parity_gap") and run.counts() is not None:
         told = read(run.predictions(), draws=0)
         a, b = told.gap.first, told.gap.second
-        pair = ", the two groups furthest apart" if len(told.groups) > 2 else ""
+        method = told.gap.method + (" and a Bonferroni correction" if told.gap.comparisons > 1 else "")
         yield (f"On the validation samples, “{told.favourable}” was predicted for {100 * a.rate:.1f}% of {a.group} (n "
-               f"= {a.n:,}) and {100 * b.rate:.1f}% of {b.group} (n = {b.n:,}){pair}: a demographic parity difference "
+               f"= {a.n:,}) and {100 * b.rate:.1f}% of {b.group} (n = {b.n:,}): a demographic parity difference "
                f"of {told.gap.points:.1f} percentage points (95% CI {signed(told.gap.low)} to {signed(told.gap.high)}, "
-               f"{METHOD}); the difference in the true labels is {told.data_gap.points:.1f}.")
+               f"{method}); the difference in the true labels is {told.data_gap.points:.1f}.")
+        yield from other_pairs(told)
     if _known(last, "unique"):
         parts = listed(f"{last[a]:.4f} {a}" for a in ATOMS)
         yield ("Disparity, measured as the mutual information between prediction and group (Hamman & Dutta, ICLR "

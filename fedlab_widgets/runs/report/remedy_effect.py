@@ -20,12 +20,11 @@ from ...core.errors import BadInput
 from ...core.events import Started
 from ...core.language import translate
 from ...disparity.gap_limits import best_within
-from ...disparity.reading import Rate, wilson
+from ...disparity.group_gaps import FEW, Rate, criterion_gaps, exact_limits, too_small, wilson
 from ...experiments.remedies import remedies
 from ..store.run_folder import SPEC
 from ..store.run_list import _read, _settings, began
 from .differences import settings
-from .gaps import largest_gap, simultaneous_z
 from .predictions import favourable_of
 
 if TYPE_CHECKING:
@@ -54,7 +53,7 @@ class Effect:
     """`before` is the run without a remedy, None where there is none. Above the line `possible` [n, 2] nobody can be;
     `corrected` [n, 2] is reached without training, by changing answers of the run before at random, group by group; a
     remedy should lie above it. None where that is not defined. `taken`: how many of 100 people got the good answer
-    before and after, where every group gets it less often."""
+    before and after, where every group gets it less often. All of this is without the groups `left_out`."""
 
     whom: str
     after: Place
@@ -62,6 +61,7 @@ class Effect:
     possible: np.ndarray | None
     corrected: np.ndarray | None
     taken: tuple[float, float] | None = None
+    left_out: tuple[str, ...] = ()
 
     @property
     def names(self) -> tuple[str, str]:
@@ -89,8 +89,10 @@ class Effect:
     @property
     def sentences(self) -> list[str]:
         """What the remedy moved, what it cost, and what is possible."""
+        note = [translate("Groups with fewer than {n} samples are left out: {groups}.", n=FEW,
+                          groups=", ".join(self.left_out))] if self.left_out else []
         if self.before is None:
-            return []
+            return note
         (across, up), (x, y) = self.after, self.before
         if self.whom == "clients":
             return [_said(WORST, y, up), _said(MEAN, x, across)]
@@ -105,7 +107,7 @@ class Effect:
         if self.corrected is not None and closed:
             other = float(np.interp(across.value, *self.corrected.T))
             said.append(translate(RANDOM[(up.low > other) - (up.high < other) + 1], other=other))
-        return said
+        return said + note
 
 
 # Less, the same, more.
@@ -140,8 +142,14 @@ def effect(run: Run, before: Run | None = None) -> Effect:
         return Effect(whom, _clients(table), _clients(_counts(before)) if before else None, line, None)
     start = next(e for e in run.events if isinstance(e, Started))
     good = favourable_of(run.experiment.task, start.groups)
+    # Otherwise the largest gap would often be that of a tiny group, which no mitigation moves.
+    tables = [table, *([_counts(before)] if before else [])]
+    small = too_small([gap for each in tables for gap in criterion_gaps(each, start.groups, good)[1]])
+    kept = ~np.isin(start.groups, small)
+    if np.count_nonzero(table.sum((0, 2, 3))[kept]) < 2:
+        kept[:], small = True, []
+    table, old = table * kept[:, None, None], tables[1] * kept[:, None, None] if before else None
     place = _groups(table, start.groups, good)
-    old = None if before is None else _counts(before)
     possible = corrected = taken = None
     if good is not None:
         gaps = np.linspace(0, 1, GAPS + 1) ** 2
@@ -151,7 +159,8 @@ def effect(run: Run, before: Run | None = None) -> Effect:
         if old is not None and len(start.labels) == 2:
             corrected = 100 * np.stack([gaps, best_within(_favoured(old, good), gaps, corrected=True)], 1)
         taken = None if old is None else _taken(old, table, good)
-    return Effect(whom, place, None if old is None else _groups(old, start.groups, good), possible, corrected, taken)
+    return Effect(whom, place, None if old is None else _groups(old, start.groups, good), possible, corrected, taken,
+                  tuple(small))
 
 
 def without_remedy(run: Run) -> Run | None:
@@ -225,12 +234,12 @@ def _taken(old: np.ndarray, new: np.ndarray, good: int) -> tuple[float, float] |
 
 
 def _groups(table: np.ndarray, groups: Sequence[str], good: int | None) -> Place:
-    found = largest_gap(table, groups, good)
-    if found is None:
+    _, gaps = criterion_gaps(table, groups, good)
+    if not gaps:
         raise BadInput("this dataset has no sensitive groups, so there is no gap to reduce; choose another dataset, or "
                        "a method for fairness among clients")
-    gap = found.gap
-    return Place(Read(gap.points, max(gap.low, 0.0), gap.high),
+    # Simultaneous intervals bound the largest gap, whichever pair has it.
+    return Place(Read(max(g.points for g in gaps), max(0.0, *(g.low for g in gaps)), max(g.high for g in gaps)),
                  _share(int(table.sum()), int(np.einsum("kgll->", table))))
 
 
@@ -238,15 +247,16 @@ def _clients(table: np.ndarray) -> Place:
     rows, right = table.sum((1, 2, 3)), np.einsum("kgll->k", table)
     rows, right = rows[rows > 0], right[rows > 0]
     rates = right / rows
-    worst, mean = int(np.argmin(rates)), float(rates.mean())
+    mean = float(rates.mean())
     spread = 1.96 * math.sqrt(float((rates * (1 - rates) / rows).sum())) / len(rows)
     # Of many clients the lowest is that by luck as well: its interval allows for their number.
+    low, high = 100 * np.min([exact_limits(n, k, len(rows)) for n, k in zip(rows, right, strict=True)], 0)
     return Place(Read(100 * mean, 100 * max(mean - spread, 0), 100 * min(mean + spread, 1)),
-                 _share(int(rows[worst]), int(right[worst]), simultaneous_z(len(rows))))
+                 Read(100 * float(rates.min()), float(low), float(high)))
 
 
-def _share(n: int, right: int, z: float = 1.96) -> Read:
-    return Read(100 * right / n, *(100 * end for end in wilson(Rate("", n, right), z)))
+def _share(n: int, right: int) -> Read:
+    return Read(100 * right / n, *(100 * end for end in wilson(Rate("", n, right))))
 
 
 def _said(sentences: tuple[str, str, str], before: Read, after: Read) -> str:

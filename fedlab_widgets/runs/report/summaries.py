@@ -13,9 +13,10 @@ from ...core.data.headline import Headline
 from ...core.events import Evaluated, Event, RoundEnded, Started
 from ...core.language import numerals, translate
 from ...disparity.criteria import CRITERIA, RATES
-from ...disparity.reading import Gap, Rate, signed, wilson
+from ...disparity.group_gaps import FEW, Gap, Rate, too_small, wilson
+from ...disparity.reading import signed
 from ...experiments.experiment import Experiment
-from .gaps import criterion_gap, lagging_client
+from .gaps import lagging_client, signed_gaps
 from .headline_metric import ON_TEST_SET, formatted, headline_of, last_evaluation
 from .predictions import favourable_of
 from .primary_metric import PrimaryMetric, client_values, group_values
@@ -116,9 +117,9 @@ def disparity_summary(experiment: Experiment, events: Sequence[Event], criterion
     table = _counts(last)
     if len(start.groups) > 1 and table is not None:
         favourable = favourable_of(experiment.task, start.groups)
-        subset, gap = criterion_gap(table, start.groups, favourable, criterion)
-        if gap:
-            return _group_gap(gap, start, favourable, int((table.sum((0, 2, 3)) > 0).sum()), criterion, subset)
+        subset, gaps = signed_gaps(table, start.groups, favourable, criterion)
+        if gaps:
+            return _group_gap(gaps, start, favourable, criterion, subset)
     if (parity := last.metrics.get("parity_gap")) is not None and math.isfinite(parity):
         return Summary(translate("Parity gap"), translate("{points} points", points=numerals(f"{100 * parity:.1f}")),
                        translate("unsigned"), translate("The table of counts is too large to record, so the gap has "
@@ -131,7 +132,8 @@ def disparity_summary(experiment: Experiment, events: Sequence[Event], criterion
     return _clients(start, last, metric)
 
 
-def _group_gap(gap: Gap, start: Started, favourable: int | None, among: int, criterion: str, subset: str) -> Summary:
+def _group_gap(gaps: Sequence[Gap], start: Started, favourable: int | None, criterion: str, subset: str) -> Summary:
+    gap, small = gaps[0], too_small(gaps)
     points, low, high = (numerals(signed(value)) for value in (gap.points, gap.low, gap.high))
     rates = {"first": gap.first.group, "second": gap.second.group, "a": 100 * gap.first.rate,
              "b": 100 * gap.second.rate}
@@ -141,13 +143,15 @@ def _group_gap(gap: Gap, start: Started, favourable: int | None, among: int, cri
     if subset:
         what = translate("{rate}: {first} {a:.1f}%, {second} {b:.1f}%.", **rates,
                          rate=translate(RATES[subset].capitalize()))
-    pair = translate("These are the furthest apart of {n:,} groups; the interval allows for all pairs.",
-                     n=among) if among > 2 else ""
+    pair = translate("This is the clearest gap of {n:,} groups; the interval allows for all pairs.",
+                     n=len({rate.group for each in gaps for rate in (each.first, each.second)})) if gaps[1:] else ""
+    unjudged = translate("Too small to judge, with fewer than {n} samples: {groups}.", n=FEW,
+                         groups=", ".join([*small[:5], "…"] if small[5:] else small)) if small and pair else ""
     chance = "" if gap.clear else translate("With {n:,} samples, this could be chance.", n=gap.first.n + gap.second.n)
     return Summary(translate("Accuracy gap") if favourable is None else translate(CRITERIA[criterion].gap),
                    translate("{points} points", points=points),
                    translate("{first} − {second}, 95% CI {low} to {high}", low=low, high=high, **rates),
-                   _joined(what, pair, chance))
+                   _joined(what, pair, chance, unjudged))
 
 
 def _clients(start: Started, last: Evaluated, metric: PrimaryMetric) -> Summary:

@@ -17,7 +17,7 @@ from ...experiments.labels import method_label
 from ...experiments.paths import differences, shown_at, value_at
 from ...experiments.supplied import hidden_fields, is_supplied
 from ...parts.evaluate.decomposition import Decomposition
-from ...runs.report.gaps import signed_gap
+from ...runs.report.gaps import gap_columns
 from ...runs.report.headline_metric import headline_of
 from ...runs.report.predictions import favourable_of
 from ...runs.report.primary_metric import PrimaryMetric, client_values, group_values
@@ -88,8 +88,7 @@ def _cause(former: Experiment | None, e: Experiment) -> str:
 
 def _apart(counts: np.ndarray, groups: Sequence[str], e: Experiment) -> dict[str, float]:
     """The difference between groups as a share, with its interval: of two the second less the first."""
-    gap = signed_gap(counts, groups, favourable_of(e.task, groups)) if len(groups) > 1 else None
-    return {} if gap is None else {"apart": gap.points / 100, "apart_lo": gap.low / 100, "apart_hi": gap.high / 100}
+    return gap_columns(counts, groups, favourable_of(e.task, groups)) if len(groups) > 1 else {}
 
 
 def show_privacy(board: Board, e: Experiment, events: Sequence[Event], rounds: Sequence[int]) -> str:

@@ -19,7 +19,7 @@ from ...disparity.criteria import CRITERIA
 from ...disparity.explanation import explain
 from ...disparity.predictions import Predictions
 from ...experiments.experiment import Experiment
-from ...runs.report.gaps import criterion_gap
+from ...runs.report.gaps import gap_columns
 from ...runs.report.predictions import of_events
 from .board import BITS, Advice, Board, _Shown
 
@@ -136,6 +136,5 @@ def _predictions(run: _Shown, round: int | None = None) -> Predictions | None:
 def _values(like: Predictions, counts: np.ndarray) -> dict[str, float]:
     """A row of the board for other counts of the same samples."""
     parts = like.with_counts(counts).decomposition
-    _, gap = criterion_gap(counts, like.groups, like.favourable, like.criterion)
-    ends = {"apart": gap.points / 100, "apart_lo": gap.low / 100, "apart_hi": gap.high / 100} if gap else {}
+    ends = gap_columns(counts, like.groups, like.favourable, like.criterion)
     return {name: getattr(parts, name) for name in BITS} | ends
