@@ -58,6 +58,6 @@ def gap_intervals(answer: Callable) -> str | None:
         gaps = [gap(Rate("", n[0], k[0]), Rate("", n[1], k[1]), z) for k, n in zip(selected, sizes, strict=True)]
         given = torch.tensor(selected).double(), torch.tensor(sizes).double(), alpha
         if wrong := expect(answer, given, [[one.low, one.high] for one in gaps if one],
-                           f"with z = {z:.3f} the lab gives"):
+                           f"with z = {z:.3f} Newcombe's method gives"):
             return wrong
     return None
