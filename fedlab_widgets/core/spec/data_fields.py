@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import zlib
 from collections.abc import Mapping
 from typing import Any
 
@@ -40,7 +41,7 @@ def shown(value: Any, owner: type | None = None, name: str = "") -> Any:
         return value
     shape = Shape(f"{len(value)} characters" if isinstance(value, str) else
                   f"{' × '.join(map(str, _sizes(value))) or 1} values")
-    shape.digest = hash(repr(value))
+    shape.digest = zlib.crc32(repr(value).encode())
     return shape
 
 

@@ -61,7 +61,8 @@ def _lay_out(path: str, value: Any, found: dict[str, Any]) -> None:
                 for name in sorted(value.keys() - {"part", *cls.model_fields}):
                     _lay_out(f"{path}.{name}", value[name], found)
             if path != "task":
-                found[f"{path}.version"] = f"{zlib.crc32(str(value.get('sha256') or value).encode()):08x}"[:6]
+                content = value.get("sha256") or [getattr(inner, "digest", inner) for inner in value.values()]
+                found[f"{path}.version"] = f"{zlib.crc32(str(content).encode()):08x}"[:6]
             elif value.get("objective"):
                 _lay_out("objective", value["objective"], found)
             return

@@ -172,6 +172,7 @@ def regression(reader, last=TARGET[99]):
     return BASE.changed(task=task, partition=fl.IID(clients=1), rounds=1, **DP_SGD)
 
 
+@pytest.mark.cases(1)
 @pytest.mark.parametrize("reader", ["arrays", "two targets", "frame", "datasets"])
 def test_one_target_moves_the_sum_by_two_clipping_norms_at_most(reader, tmp_path):
     a, b = (fl.run(regression(reader, last), tmp_path / str(last)) for last in (0, 1e6))

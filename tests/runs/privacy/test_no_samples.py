@@ -114,6 +114,11 @@ def test_values_of_one_shape_stay_apart(tmp_path):
     assert not found([fl.sweep(a, {"rounds": [1]}, seeds=1, out=tmp_path / "shared").to_latex()])
 
 
+def test_index_lists_of_one_shape_stay_apart():
+    both = (BASE.changed(partition=lists) for lists in ([[0, 1], [2, 3]], [[0, 2], [1, 3]]))
+    assert differing([settings(json.loads(e.to_json())) for e in both]) == ["partition.version"]
+
+
 def test_ordinary_settings_and_code_keep_their_values():
     assert "0.9, 0.99" in stated(BASE.changed(local=train).changed(**{"local.anchor": (0.9, 0.99)}))
     assert "0.125" in stated(fl.recipe("heterofl").changed(**{"local.widths": (1, 0.5, 0.25, 0.125)}))
