@@ -118,7 +118,7 @@ def planned_caveats(e: Experiment, revision: int) -> Iterator[Caveat]:
     """What reaches private training without noise. The built-in datasets are published, and so are their statistics."""
     if not trains_privately(e):
         return
-    steps, fitted = dict(data_dependent_steps(e.task)) if is_supplied(e.task) else {}, []
+    steps, fitted = dict(data_dependent_steps(e.task)) if is_supplied(e.task) else {}, list[str]()
     if "feature statistics" in steps and e.local.protected_unit != "label" and not e.net.undoes_feature_scaling:
         fitted.append(f"the feature statistics ({steps['feature statistics']}); to avoid this, prepare the data with "
                       "public values and use fl.from_arrays")

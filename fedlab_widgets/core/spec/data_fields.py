@@ -36,7 +36,7 @@ def shown(value: Any, owner: type | None = None, name: str = "") -> Any:
     if field is not None and not field.repr:
         hidden = value is not None and repr(value) not in (repr(field.default), "[]")
     else:
-        hidden = not (field and owner.__module__.startswith("fedlab_widgets.")) and _resembles_data(value)
+        hidden = not (owner and field and owner.__module__.startswith("fedlab_widgets.")) and _resembles_data(value)
     if not hidden:
         return value
     shape = Shape(f"{len(value)} characters" if isinstance(value, str) else
