@@ -161,3 +161,15 @@ def too_small(gaps: Sequence[Gap]) -> list[str]:
     """The groups of these gaps that have few samples and differ significantly from no other."""
     judged = {rate.group for each in gaps if each.clear for rate in (each.first, each.second)}
     return sorted({rate.group for each in gaps for rate in (each.first, each.second) if rate.n < FEW} - judged)
+
+
+def lower_tail(n: int, k: int, total: int, good: int) -> float:
+    """Fisher's exact test: P(X <= k) for a hypergeometric X and k below its mean. scipy.stats is slow to import."""
+    others = total - n
+    here = math.exp(_log_comb(n, k) + _log_comb(others, good - k) - _log_comb(total, good))
+    i = np.arange(k, max(good - others, 0), -1.0)
+    return here * (1 + float(np.cumprod(i * (others - good + i) / ((n - i + 1) * (good - i + 1))).sum()))
+
+
+def _log_comb(n: int, k: int) -> float:
+    return math.lgamma(n + 1) - math.lgamma(k + 1) - math.lgamma(n - k + 1)

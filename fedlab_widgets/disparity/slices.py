@@ -13,7 +13,7 @@ import numpy as np
 
 from ..core.errors import BadInput
 from ..drawing.numbers import significant
-from .group_gaps import LEVEL, exact_limits
+from .group_gaps import LEVEL, exact_limits, lower_tail
 from .slice_attributes import Attribute, attribute
 from .slice_search import SliceSearch
 
@@ -231,15 +231,8 @@ def _p_value(inside: np.ndarray, outside: np.ndarray) -> float:
     if not len(inside) or not len(outside) or inside.mean() <= outside.mean():
         return 1.0
     if inside.dtype == bool:
-        from scipy.special import gammaln  # importing scipy.stats takes five times as long as a search on Adult
-
-        def log_choose(n: int, k: Any) -> np.ndarray:
-            return gammaln(n + 1) - gammaln(k + 1) - gammaln(n - k + 1)
-
-        wrong = inside.sum() + outside.sum()
-        k = np.arange(inside.sum(), min(len(inside), wrong) + 1)
-        return float(np.exp(log_choose(len(inside), k) + log_choose(len(outside), wrong - k)
-                            - log_choose(len(inside) + len(outside), wrong)).sum())
+        correct = int((~inside).sum())
+        return lower_tail(len(inside), correct, len(inside) + len(outside), correct + int((~outside).sum()))
     from scipy.stats import mannwhitneyu
 
     return float(mannwhitneyu(inside, outside, alternative="greater").pvalue)

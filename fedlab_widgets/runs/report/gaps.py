@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Sequence
 
 import numpy as np
 
-from ...disparity.group_gaps import LEVEL, Gap, criterion_gaps, simultaneous_gap
+from ...disparity.group_gaps import LEVEL, Gap, criterion_gaps, lower_tail, simultaneous_gap
 
 
 def signed_gaps(table: np.ndarray, groups: Sequence[str], favourable: int | None,
@@ -37,19 +36,7 @@ def lagging_client(samples: np.ndarray, correct: np.ndarray) -> tuple[int, float
     for client in np.argsort(rates, kind="stable")[:clients].tolist():
         if rates[client] >= good / total:
             break
-        p = clients * _lower_tail(int(samples[client]), int(correct[client]), total, good)
+        p = clients * lower_tail(int(samples[client]), int(correct[client]), total, good)
         if p < LEVEL:
             return client, p
     return None
-
-
-def _lower_tail(n: int, k: int, total: int, good: int) -> float:
-    """P(X <= k) for a hypergeometric X and k below its mean. Importing scipy.stats would delay the first plot."""
-    others = total - n
-    here = math.exp(_log_comb(n, k) + _log_comb(others, good - k) - _log_comb(total, good))
-    i = np.arange(k, max(good - others, 0), -1.0)
-    return here * (1 + float(np.cumprod(i * (others - good + i) / ((n - i + 1) * (good - i + 1))).sum()))
-
-
-def _log_comb(n: int, k: int) -> float:
-    return math.lgamma(n + 1) - math.lgamma(k + 1) - math.lgamma(n - k + 1)

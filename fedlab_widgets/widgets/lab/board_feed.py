@@ -64,7 +64,8 @@ def show(board: Board, event: Event, e: Experiment, baseline: str = "", start: S
         row |= {name: value for name, curve in board.curves.items()
                 if math.isfinite(value := curve.value(event.metrics))}
         if event.counts is not None:
-            row |= _apart(np.array(event.counts).reshape(event.shape or -1), board.groups, e)
+            counts = np.array(event.counts).reshape(event.shape or -1)
+            row |= gap_columns(counts, board.groups, favourable_of(e.task, board.groups))
         elif board.metric.kind != "classification" and len(groups := group_values([event])) > 1:
             row["apart"] = (groups[board.groups[1]] - groups[board.groups[0]] if len(board.groups) == 2 else
                             max(groups.values()) - min(groups.values()))
@@ -84,11 +85,6 @@ def _cause(former: Experiment | None, e: Experiment) -> str:
     if former.local == e.local:
         return translate("The server's attack only observes, and does not change the model.")
     return translate("The runs differ in local training; the server's attack only observes.")
-
-
-def _apart(counts: np.ndarray, groups: Sequence[str], e: Experiment) -> dict[str, float]:
-    """The difference between groups as a share, with its interval: of two the second less the first."""
-    return gap_columns(counts, groups, favourable_of(e.task, groups)) if len(groups) > 1 else {}
 
 
 def show_privacy(board: Board, e: Experiment, events: Sequence[Event], rounds: Sequence[int]) -> str:
