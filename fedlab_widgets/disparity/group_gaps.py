@@ -119,14 +119,15 @@ def simultaneous_gap(first: Rate, second: Rate, comparisons: float = 1) -> Gap:
 
 
 def ranked_gaps(rates: Sequence[Rate], families: int = 1) -> list[Gap]:
-    """The gaps of all pairs of non-empty groups, each with the higher rate first, and the clearest gap first.
+    """The gaps of all pairs of non-empty groups, each with the higher rate first, by the lower end of their intervals.
 
     The intervals hold together, also with those of other calls if these are `families` in all. Pairs with a small group
-    share a tenth of the error rate, so that no number of such groups can take the power from the others.
+    share a tenth of the error rate, so that no number of such groups can take the power from the others. Unless
+    they are significant, they come last.
 
     >>> found = ranked_gaps([Rate("north", 1000, 300), Rate("south", 1000, 600), Rate("coast", 1, 1)])[0]
     >>> found.first.group, found.second.group, round(found.low, 1), round(found.high, 1)
-    ('south', 'north', 25.7, 34.3)
+    ('south', 'north', 25.6, 34.3)
     """
     pairs = list(itertools.combinations(sorted((rate for rate in rates if rate.n), key=lambda rate: -rate.rate), 2))
     large = math.comb(sum(rate.n >= FEW for rate in rates), 2)
@@ -134,21 +135,20 @@ def ranked_gaps(rates: Sequence[Rate], families: int = 1) -> list[Gap]:
     if 0 < large < len(pairs):
         of_large, of_small = large / (1 - FEW_SHARE), (len(pairs) - large) / FEW_SHARE
     found = (simultaneous_gap(a, b, families * (of_small if min(a.n, b.n) < FEW else of_large)) for a, b in pairs)
-    return sorted(found, key=_evidence, reverse=True)
-
-
-def _evidence(found: Gap) -> tuple[bool, float]:
-    """Gaps rank by the lower end of their interval. Those of groups too small to judge come last."""
-    return found.clear or not found.few, found.low
+    return sorted(found, key=lambda each: (each.clear or not each.few, each.low), reverse=True)
 
 
 def criterion_gaps(counts: np.ndarray, groups: Sequence[str], favourable: int | None,
                    criterion: str = "parity") -> tuple[str, list[Gap]]:
-    """The subset of counts [client, group, label, prediction] with a criterion's clearest gap, and its ranked gaps."""
+    """The subset of counts [client, group, label, prediction] with a criterion's gap, and its ranked gaps.
+
+    Equalised odds takes the larger of its two gaps, unless only the other is significant, or large enough to judge.
+    """
     subsets = comparable(counts, favourable or 0, "parity" if favourable is None else criterion)
     found = {among: ranked_gaps(group_rates(table.sum(0), groups, favourable), len(subsets))
              for among, table in subsets.items()}
-    return max(found.items(), key=lambda item: _evidence(item[1][0]), default=("", []))
+    rank = {among: (gap.clear, gap.clear or not gap.few, gap.points) for among, (gap, *_) in found.items()}
+    return max(found.items(), key=lambda item: rank[item[0]], default=("", []))
 
 
 def group_rates(counts: np.ndarray, groups: Sequence[str], favourable: int | None) -> tuple[Rate, ...]:

@@ -104,7 +104,7 @@ class Reading:
     `gap` is the first of `pairs` (see `ranked_gaps`); `data_gap` and the clients' gaps are of the same pair and order.
     `global_disparity` is read from the whole-number sums over clients, so that who holds whom cannot move its last bit.
     private: how noisy tables were released, where parts and disparities are read from those; all else is of the counts.
-    Rates and gaps are of the samples `among`: all (""), or the subset in which the `criterion` has its clearest gap.
+    Rates and gaps are of the samples `among`: all (""), or the subset in which the `criterion` has its gap.
     `errors` has the gaps in the true and false positive rate that these are not.
     """
 
