@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any, Never
 from ..core.data.headline import Headline
 from ..core.errors import BadInput
 from ..core.events import Event, Warned
-from ..core.spec.data_fields import Shape, shown
+from ..core.spec.data_fields import shown
 from ..core.spec.keywords import refuse_unknown
 from ..core.spec.part import Part, Spec
 from ..core.spec.problem import problems_of
@@ -347,7 +347,8 @@ class Grid:
         if not isinstance(seeds, int) or not 1 <= seeds <= 1000:
             raise BadInput(f"seeds = {seeds!r} is not allowed: expected an integer from 1 to 1000")
         resized(executor or OneByOne(), workers, None)   # refuses an invalid number, and any for a cluster
-        axes, experiment = {path: by_name(path, values, experiment) for path, values in axes.items()}, cut(experiment)
+        axes = {path: by_name(path, values, experiment, out=out) for path, values in axes.items()}
+        experiment = cut(experiment)
         many = seeds * math.prod(map(len, axes.values()))
         if many > MOST:
             raise BadInput(f"axes and seeds make {many:,} runs, but the limit is {MOST:,}. Use fewer values")
@@ -621,18 +622,23 @@ def _as_stored(cell: Experiment, experiment: Experiment, changes: dict[str, Any]
     return earlier
 
 
-def by_name(path: str, values: Any, e: Experiment, argument: str = "axes") -> dict[str, Any]:
-    """The values of an axis by name."""
+def by_name(path: str, values: Any, e: Experiment, argument: str = "axes",
+            out: str | Path | None = None) -> dict[str, Any]:
+    """The values of an axis by name. Data are named by their shape, unless `out` has runs under their full text."""
     if isinstance(values, Mapping):
         found = {str(name): value for name, value in values.items()}
     elif isinstance(values, (str, Spec)) or not isinstance(values, Iterable):
         raise BadInput(f"{argument}: {path} = {values!r:.60} must be a list of values, as in "
                        f"{{{path!r}: [{values!r:.60}]}}")
     else:
-        values = list(values)
-        names = [row_name(e, value) if path == METHOD else _name_of(shown_at(e, path, value)) for value in values]
-        found = {f"{name} ({i})" if isinstance(shown_at(e, path, value), Shape) else name: value
-                 for i, (name, value) in enumerate(zip(names, values, strict=True), 1)}
+        values, found = list(values), {}
+        for i, value in enumerate(values, 1):
+            if path == METHOD:
+                name, safe = row_name(e, value, hide=False), row_name(e, value)
+            else:
+                name, safe = _name_of(value, hide=False), _name_of(shown_at(e, path, value))
+            stored = (folder.name for folder in Path(out).expanduser().glob("**")) if out else ()
+            found[name if name == safe or _slug(name) in stored else f"{safe} ({i})"] = value
         if len(found) < len(values):
             raise BadInput(f"{argument}: two values of {path} have the same name; pass names and values, as in "
                            f'{{{path!r}: {{"first": …, "second": …}}}}')
@@ -644,14 +650,15 @@ def by_name(path: str, values: Any, e: Experiment, argument: str = "axes") -> di
     return found
 
 
-def _name_of(value: Any) -> str:
+def _name_of(value: Any, hide: bool = True) -> str:
     if isinstance(value, UserObject):
         return value.title
     if isinstance(value, type) and issubclass(value, Part) or isinstance(value, Part):
         return value.name.replace("_", " ")
     if isinstance(value, partial):
-        return " ".join([_name_of(value.func), *(_name_of(shown(item)) for item in value.args),
-                         *(f"{key}={_name_of(shown(item))}" for key, item in value.keywords.items())])
+        arguments = [*(("", item) for item in value.args), *((f"{key}=", item) for key, item in value.keywords.items())]
+        return " ".join([_name_of(value.func),
+                         *(key + _name_of(shown(item) if hide else item, hide) for key, item in arguments)])
     if callable(value):
         return getattr(value, "__name__", type(value).__name__).strip("<>")
     return "none" if value is None else str(value)

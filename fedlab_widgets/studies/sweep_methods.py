@@ -106,7 +106,7 @@ def _from_experiment(e: Experiment, row: Experiment, axes: Collection[str]) -> d
                                    if slot not in (*CONDITIONS, "name", "seed") and part != getattr(setting, slot)}
 
 
-def row_name(e: Experiment, value: Any) -> str:
+def row_name(e: Experiment, value: Any, hide: bool = True) -> str:
     """The name of a row that the user did not name. It is a recipe's name only if the row runs that recipe."""
     if isinstance(value, str):
         return method_label(recipes.recipe_named(value))
@@ -121,8 +121,8 @@ def row_name(e: Experiment, value: Any) -> str:
         as_method(value)   # refuses what is no method
         return _label("", value)
     start = [row_name(e, value[METHOD])] if METHOD in value else []
-    return " + ".join([*start, *(_label(path, shown_at(e, path, each)) for path, each in value.items()
-                                 if path != METHOD)]) or "FedAvg"
+    return " + ".join([*start, *(_label(path, shown_at(e, path, each) if hide else each)
+                                 for path, each in value.items() if path != METHOD)]) or "FedAvg"
 
 
 def _label(path: str, value: Any) -> str:

@@ -102,7 +102,7 @@ class Search:
         for path in tune:
             if path in grid.axes or path == METHOD or str(path).partition(".")[0] not in TUNABLE:
                 raise BadInput(f"tune: {path} must be a setting of a method, such as local.lr, and not also an axis")
-        values = {path: by_name(path, each, grid.experiment, "tune") for path, each in tune.items()}
+        values = {path: by_name(path, each, grid.experiment, "tune", grid.path) for path, each in tune.items()}
         without = {path: lacking(grid.cells, path, grid.experiment) for path in tune}
         if (many := len(grid.cells) * math.prod(map(len, values.values()))) > MOST:
             raise BadInput(f"axes and tune make {many:,} candidates, but the limit is {MOST:,}. Use fewer values")

@@ -1,6 +1,7 @@
 """A row that departs from the setting is marked in every output, and one that would lose privacy is not silent."""
 
 import warnings
+from functools import partial
 
 import pytest
 
@@ -103,3 +104,16 @@ def test_marks_from_before_and_during_training_reach_every_output(tmp_path, orde
 def test_the_caption_states_every_value_of_the_setting_unless_an_axis_varies_it(changes, shown):
     e = BASE.changed(**changes)
     assert shown in shared_setting(e, ["method"]) and shown not in shared_setting(e, ["method", *changes])
+
+
+def shifted(model, loader, client, by=()):
+    pass
+
+
+def test_values_that_are_named_by_their_shape_stay_apart_and_a_stored_sweep_keeps_its_names(tmp_path):
+    axes = {"local": [partial(shifted, by=(0.1, 0.2, last)) for last in (0.3, 0.4)]}
+    assert Grid.of(BASE, axes, out=tmp_path).axes == {"local": ("shifted by=3 values (1)", "shifted by=3 values (2)")}
+    earlier = {"local": {f"shifted by={value.keywords['by']}": value for value in axes["local"]}}
+    stored = fl.sweep(BASE, earlier, seeds=1, out=tmp_path, progress=False, workers=1)
+    grid = Grid.of(BASE, axes, seeds=1, out=tmp_path)
+    assert grid.axes == stored.axes and all(grid.ended(*run) for run in grid.runs)

@@ -52,9 +52,9 @@ def _sizes(value: Any) -> tuple[int, ...]:
 
 
 def _resembles_data(value: Any) -> bool:
-    """Whether it is an array, a table, a long list, more than two real numbers, or a text of several words."""
+    """Whether it is an array, a table, a long list, more than two real numbers, or a text of three or more words."""
     if isinstance(value, str):
-        return len(value.split()) > 1
+        return len(value.split()) > 2
     if not _sizes(value) or hasattr(value, "ndim"):
         return bool(_sizes(value))
     items = [*(value.values() if isinstance(value, Mapping) else value)]
