@@ -80,15 +80,27 @@ def wish(words: Annotated[list[str], typer.Argument(metavar="WORDS", show_defaul
          out: SpecOut = None,
          model: Annotated[str | None, typer.Option(metavar="FOLDER or URL", show_default=False,
                                                    help="A language model for unrecognised words.")] = None,
-         timeout: Annotated[str, typer.Option(metavar="SECONDS", help="Time limit for the language model.")] = "60"):
+         timeout: Annotated[str, typer.Option(metavar="SECONDS", help="Time limit for the language model.")] = "60",
+         choice: Annotated[int, typer.Option(metavar="N", min=0, help="Confirm a choice that was offered.")] = 0):
     """Turn a natural-language request into settings and print them with the reasons. Does not train."""
+    from ..experiments.wishes.wish import Conflict
     from ..experiments.wishes.wish import wish as grant
     from ..runs.session import ready
     from .spec_file import check_free, saved
 
     check_free(out)
-    found = grant(" ".join(words), read(start, [], None), model=model, timeout=value(timeout))
+    try:
+        found = grant(" ".join(words), read(start, [], None), model=model, timeout=value(timeout))
+    except Conflict as conflict:
+        found = conflict
+    if choice > len(found.choices):
+        raise BadInput(f"--choice {choice} is not offered: the request has {len(found.choices)} choices")
+    found = found.choices[choice - 1].wish if choice else found
+    if isinstance(found, Conflict):
+        raise BadInput(f"{found} Confirm it with --choice N")
     print(found)
+    if found.choices and not found.changes:
+        raise BadInput("nothing was applied; rephrase the request, or confirm a choice with --choice N")
     ready(found.experiment, None, "cpu")   # refuses what only the data can tell
     print(saved(found.experiment, out))
 

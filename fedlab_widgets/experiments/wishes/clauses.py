@@ -62,14 +62,22 @@ def _continues(before: Clause, clause: Clause) -> bool:
 def doubtful(sentence: Sentence) -> list[Clause]:
     """The clauses that set something although a part of them, or a verb that governs them, was not understood."""
     found, left_over = clauses(sentence), sentence.left_over()
-    unsafe: list[Clause] = []
+    # A condition may govern any clause, before or after it.
+    unsafe = [*found] if any(word.tag == "IF" for word in left_over) else []
     for i, clause in enumerate(found):
-        words = [word for word in _without_backdrop(clause.words) if word in left_over and word.tag not in ("", *SOFT)]
+        words = [word for word in _without_backdrop(clause.words)   # "refuse" is no misspelt "reuse"
+                 if word in left_over and (word.typed or word.tag not in ("", *SOFT))]
         if words and clause.sets_something:
             unsafe.append(clause)
             if words[0].start < next(word.start for word in clause.words if word.used):
                 unsafe += _coordinated(found[i + 1:])
     return [clause for clause in found if clause in unsafe and clause.sets_something]
+
+
+def unread(sentence: Sentence) -> list[Clause]:
+    """The clauses that speak of the experiment in known words only, and still matched no rule: "split by site"."""
+    return [clause for clause in clauses(sentence) if not clause.sets_something
+            and set() < {word.tag for word in clause.words} - {"", "WITH", "TO", "OF", "FROM"} <= {*SOFT}]
 
 
 def _without_backdrop(words: list[Word]) -> list[Word]:

@@ -25,7 +25,7 @@ ARTICLES = {"a", "an", "the", "their", "its"}
 # Without their endings these would be other words.
 WHOLE = {"disabled", "removed", "evenly", "uniformly", "equally", "equals", "centrally", "widely", "completely",
          "totally", "skewed", "scaled", "reweighing", "federation", "highly", "points", "hundreds",
-         "boosting", "masked"}
+         "boosting", "masked", "clustered"}
 
 
 @dataclass
@@ -118,8 +118,11 @@ class Lexicon:
             None if words[0] in (*ARTICLES, "me") else self.joined.get(stem("".join(words))))
 
     def spelled(self, word: str) -> str:
-        """The known word that is one slip of the fingers away, or two in a long one; else the word itself."""
-        if len(word) < 4 or not word.isalpha() or stem(word) in self.stems:
+        """The known word that is one slip of the fingers away, or two in a long one; else the word itself.
+
+        A comparative stays, since "sparser" does not ask for what "sparse" does.
+        """
+        if len(word) < 4 or not word.isalpha() or stem(word) in self.stems or word.removesuffix("er") in self.stems:
             return word
         near = process.extract(word, [*self.spellings], scorer=OSA.distance, score_cutoff=1 + (len(word) > 8), limit=20)
         # One other letter in a short word mostly makes another word: "tanks" are no banks.

@@ -10,6 +10,7 @@ from ..labels import field_label
 from ..methods.recipes import without_recipe
 from ..paths import slot_path
 from ..recipes import BOOK
+from ..supplied import is_supplied
 from .lexicon import choices_of
 from .sentence import JOINTS, SOFT, Sentence, Word
 from .settings import USUAL, Settings
@@ -37,6 +38,8 @@ def read_names(sentence: Sentence, s: Settings) -> None:
     matches = [(sentence.use([word]), word, meant) for word, meant in found]
     for match, word, meant in sorted(matches, key=lambda m: (not isinstance(m[2], str), not m[0].negated)):
         s.why = f"“{match.quote}”"
+        if isinstance(meant, str) and is_supplied(s.start.task):   # a dataset's recipe would keep the user's data
+            meant = catalogue("task").get(meant, meant)
         left = sentence.beside(word, -1).tag == "FROM" and sentence.beside(word, 1).tag == "TO"
         if match.negated or left:
             _remove(s, meant)
@@ -170,7 +173,8 @@ def read_numbers(sentence: Sentence, s: Settings, of_named: bool = False) -> Non
             if path == "local.lr" and of_server:
                 path = "server.lr"
             if path:
-                if (match := sentence.use(pair)).negated or of_server and path.startswith("local."):
+                if (match := sentence.use(pair)).negated or of_server and path.startswith("local.") or (
+                        _is_no_value(number, word, path, s)):
                     sentence.release(match)
                 else:
                     old = s.get(path)
@@ -178,6 +182,14 @@ def read_numbers(sentence: Sentence, s: Settings, of_named: bool = False) -> Non
                 if (verb := sentence.beside(pair[0], -1, BETWEEN)).tag in ("MORE", "LESS", "FEW", "SAVE"):
                     verb.used = True   # "raise it to 5"
                 break
+
+
+def _is_no_value(number: Word, word: Word, path: str, s: Settings) -> bool:
+    """Whether a number counts a field's values ("3 seeds", unlike "3 clusters"), or is the percentage of a factor."""
+    about = getattr(dict(s.places()).get(path), "description", None) or ""
+    plural = word.tag == "FIELD" and word.text.endswith("s") and number.start < word.start
+    return (plural and not path.endswith("s") and word.text.split()[-1] not in about
+            or number.text.endswith(("%", "cent")) and "factor" in about)
 
 
 def _owners(sentence: Sentence, number: Word) -> Iterator[Word]:

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import Any
 
 from ...core.errors import BadInput
+from ...core.spec.part import catalogue
+from .clauses import clauses
 from .client_ids import checked_ids, choose_clients, merge_ids
 from .comparisons import has_attack, read_baseline
 from .field_labels import merge_labels, read_labels
-from .lexicon import Meaning, choices_of
+from .lexicon import Meaning, choices_of, vocabulary
 from .names import path_of, read_choices, read_names, read_numbers, read_rest
 from .numbers import PARTS
-from .sentence import Match, Sentence, Word
+from .sentence import SOFT, Match, Sentence, Word
 from .settings import Settings
 
 Rule = Callable[[Settings, Match], None]
@@ -21,6 +24,7 @@ SOME = "# (OF N)? OF? ALL? UNKNOWN? CLIENT?"   # "two of the ten hospitals", "30
 END = "(?=STOP|AND|WITH|$)"
 DEGREE = "(VERY|SLIGHTLY|MANY)"
 SIZED = "(ROUND|EPOCH|STEP|WIDTH|CLIENT|MODEL|NETWORK|LAYER|FIELD)"
+COMPARATIVES = ("MORE", "LESS", "LONGER", "SHORTER", "WIDER", "NARROWER")
 
 
 class NotUnderstood(Exception):
@@ -34,7 +38,7 @@ def read(sentence: Sentence, s: Settings) -> None:
             for match in sentence.take(pattern):
                 s.why = f"“{match.quote}”"
                 try:
-                    rule(s, match)
+                    rule(s, affirmed(match) if match.has(*COMPARATIVES) else match)   # "no less" is not "none"
                 except NotUnderstood:
                     sentence.release(match)
 
@@ -43,6 +47,7 @@ def read(sentence: Sentence, s: Settings) -> None:
     merge_labels(sentence, s)
     merge_ids(sentence)
     _by_context(sentence)
+    _opposition(sentence)
     _ambiguous(sentence)
     apply(DEVICES)
     apply(METHODS)
@@ -62,6 +67,7 @@ def read(sentence: Sentence, s: Settings) -> None:
     read_choices(sentence, s)   # of the parts that phrases have brought
     apply(SIZES)
     read_rest(sentence, s)
+    _restrictions(sentence, s)
 
 
 def _by_context(sentence: Sentence) -> None:
@@ -76,6 +82,8 @@ def _by_context(sentence: Sentence) -> None:
             # Two digits are labels; two handwritten digits name the data as well.
             sentence.words.insert(sentence.words.index(last), Word(last.text, last.start, last.end, "LABEL"))
             last.used = last.text in ("digit", "digits")
+    for number, *_, word in sentence.find("SHARE OF? CLIENT? (HONEST|RELIABLE)"):   # the others are not
+        number.value, word.tag = round(1 - number.value, 12), "LIE" if word.tag == "HONEST" else "DROPOUT"
     for *_, word in sentence.find("EACH N"):
         word.tag = "" if word.text in ("one", "single") else word.tag
     for word, *_ in sentence.find("N CLIENT? UPDATE"):
@@ -119,6 +127,38 @@ def _gaps(sentence: Sentence) -> None:
             metric.used |= metric.text == "accuracy"
 
 
+def _opposition(sentence: Sentence) -> None:
+    """One is against an attack, drift or bias. Before anything else "avoid" is a negation, and "against" unclear."""
+    for word in (word for word in sentence.words if word.tag == "AGAINST"):
+        target = sentence.beside(word, 1, ("", *SOFT)).tag
+        opponent = word.text in ("against", "versus", "vs", "despite") and (
+            has_attack(sentence) or sentence.beside(word, -1, ("", *SOFT)).tag in ("ROBUST", "PROTECT"))
+        if word.text == "fix" and target == "FIELD":
+            word.tag = ""
+        elif not opponent and target not in ("DRIFT", "BIAS"):
+            word.tag = "NOT" if word.text.startswith(("avoid", "prevent")) else "REFUSED"
+
+
+def _restrictions(sentence: Sentence, s: Settings) -> None:
+    """Doubt a setting of the whole run where its clause says it of some clients, rounds or layers only."""
+    totals = [why for path, why in s.reasons.items() if path.endswith(".clients")]
+    of_all = [why.strip("“”") for path, why in s.reasons.items() if path.startswith(("local", "privatise", "net"))]
+    for clause in clauses(sentence):
+        of_model = any(w.tag in ("MODEL", "LAYER") or {*w.meaning.names} & {*catalogue("net")} for w in clause.words)
+        for word in clause.words:
+            before, after = sentence.beside(word, -1, ()), sentence.beside(word, 1, ())
+            counted = before.tag == "N" and f"“{sentence.text[before.start:word.end]}”" in totals
+            some = word.tag in ("LIAR", "STRAGGLER") or word.tag == "CLIENT" and before.text == "some"
+            subject = after.tag == "NOT" or after.text in vocabulary()["verbs"].split()
+            if (counted and subject   # "3 clients use Adam"
+                    or some and (subject or after.tag == "TRAIN")
+                    and any(quote in sentence.text[word.end:clause.span[1]] for quote in of_all)
+                    or some and sentence.beside(word, -1).text == "for"
+                    or word.tag in ("LIE", "LIAR") and after.text == "for" and "ROUND" in {w.tag for w in clause.words}
+                    or word.text == "dropout" and of_model and "CLIENT" not in (before.tag, after.tag)):
+                word.tag, word.used = "UNKNOWN", False
+
+
 def _ambiguous(sentence: Sentence) -> None:
     """Words that are harmless elsewhere, and here change the meaning in a way that no setting expresses."""
     for word in sentence.words:
@@ -129,8 +169,14 @@ def _ambiguous(sentence: Sentence) -> None:
         elif word.text in ("show", "compare", "check", "test") and sentence.beside(word, 1).tag in (
                 "PARITY", "OPPORTUNITY", "ODDS", "EACH"):
             word.tag = "SHOW"
-        elif (word.text in ("first", "last", "next", "after", "before", "during", "other", "up") and not word.tag
-              and sentence.beside(word, 1, ("", "WITH")).tag in ("N", "SHARE", "ROUND")   # "the last 5 rounds"
+        elif word.text in ("global", "test", "new", "other", "random") and after.tag in ("CLIENT", "FIELD", "STEP"):
+            word.tag = "UNKNOWN"   # not the clients or the batch size that there are settings for
+        elif (word.text in ("other", "up") and sentence.beside(word, 1, ("", "WITH")).tag in ("N", "SHARE", "ROUND")
+              or word.text == "slower" and before.tag == "SHARE"
+              or word.tag in ("ROUND", "EPOCH", "STEP", "LAYER") and after.tag == "N" and before.tag != "N"
+              and not word.text.endswith("s") and sentence.text[word.end:after.start].isspace()   # "round 10"
+              and sentence.beside(after, 1, ()).tag not in ("CLIENT", "OF", "EPOCH", "STEP", "WIDTH")
+              or word.text == "under" and after.tag in ("N", "SHARE") and not has_attack(sentence)
               or word.text == "samples" and before.tag == "N"   # data, not client sampling
               or word.tag == "PERROUND" and before.tag in ("N", "SHARE") and "epsilon" in sentence.beside(
                   before, -1, ("", "OF", "TO")).meaning.fields   # the budget is that of the whole run
@@ -326,6 +372,8 @@ def private(s: Settings, m: Match) -> None:
         s.reset(slot)
         return
     epsilon = _by_degree(m, 1.0, 8.0)
+    if s.get(slot) is None and m.has("LESS"):
+        raise NotUnderstood
     if s.get(slot) is None:
         s.suggest("privatise", "gaussian", epsilon=epsilon or 3.0)
     elif m.has("MORE", "LESS"):
@@ -334,6 +382,17 @@ def private(s: Settings, m: Match) -> None:
             _scale(s, path, factor)
     elif epsilon and not {f"{slot}.epsilon", f"{slot}.noise_multiplier"} & {*s.asked}:
         s.bring(f"{slot}.epsilon", epsilon)
+
+
+def sparse(s: Settings, m: Match) -> None:
+    """The top 10% are kept, but a sparsity of 10% is what is dropped. "Sparsify to 10%" may mean either."""
+    words = " ".join(word.text for word in affirmed(m).words)
+    dropped = re.search(r"sparsity|(%|cent) sparse|sparsif\w+ by", words)
+    if not dropped and "spars" in words and not re.search("top|largest|biggest|important", words):
+        raise NotUnderstood
+    if s.get("encode.fraction") is None:
+        s.suggest("encode", "top_k")
+    s.set("encode.fraction", round(1 - m.numbers[0], 12) if dropped else m.numbers[0])
 
 
 def bits(s: Settings, m: Match) -> None:
@@ -370,7 +429,7 @@ def few_bytes(s: Settings, m: Match) -> None:
             _scale(s, work, 2)
             s.notes.append("Clients meet half as often, to save downloads too. Very different clients then learn less.")
 
-    if m.negated and m.has("SAVE", "FEW", "LESS"):
+    if m.negated and m.has("SAVE", "FEW"):
         s.reset("encode")
     elif m.negated == m.has("MANY") or m.has("SAVE", "FEW", "LESS"):   # "not much traffic", but not "much bandwidth"
         s.later(write)
@@ -416,7 +475,7 @@ def resize(s: Settings, m: Match) -> None:
         factor = 1 - factor if down else 1 + factor
     elif down and factor > 1:
         factor = 1 / factor
-    if not m.negated and not (path and _scale(s, path, factor, plus)):
+    if m.negated or not (path and _scale(s, path, factor, plus)):
         raise NotUnderstood
 
 
@@ -456,7 +515,7 @@ PHRASES: list[tuple[str, Rule]] = [
     (f"AGAINST {BAD}+", nothing),
     (f"(MORE|LESS|TIMES MANY?) {BAD}", resize),
     (f"FEW? OF? CLIENT? {BAD}+ | WRONG (CLIENT|UPDATE) | NOT HONEST", liars),
-    ("HONEST", lambda s, m: s.reset("attack")),
+    ("HONEST", lambda s, m: s.reset("attack") if affirmed(m) else None),
     (f"(MORE|LESS) PRIVATE | {DEGREE}* OF? (PROTECT ~)? PRIVATE PROTECT? ({DEGREE}+ {END})? | PROTECT DATA", private),
     ("ROBUST | PROTECT ~ AGAINST | PROTECT (MODEL|SERVER|SLOT)", robust),
     ("CURIOUS LIE?", part("probe", "gradient_inversion")),
@@ -469,8 +528,7 @@ PHRASES: list[tuple[str, Rule]] = [
     ("TIMES SLOW", lambda s, m: s.set("schedule.slow_factor", affirmed(m).numbers[0])),
     (f"{SOME} (VERY|MANY)? (SLOW|STRAGGLER)+ | STRAGGLER (FIELD|OF|TO)* SHARE", share("schedule.slow")),
     ("(FEW OF?)? (STRAGGLER | SLOW CLIENT | CLIENT (VERY|MANY)? SLOW)", field("schedule.slow", 0.2)),
-    ("SPARSE+ ~ SHARE | SHARE ~ SPARSE | SEND SHARE OF EACH? (UPDATE|FIELD)",
-     lambda s, m: part("encode", "top_k", fraction=m.numbers[0])(s, m)),
+    ("SPARSE+ ~ SHARE | SHARE ~ SPARSE | SEND SHARE OF EACH? (UPDATE|FIELD)", sparse),
     ("SPARSE", part("encode", "top_k")),
     ("N BIT", bits),
     ("COMPRESS", compress),

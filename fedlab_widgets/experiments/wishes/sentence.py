@@ -7,18 +7,19 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from functools import cache
 
-from .lexicon import Meaning, lexicon
+from .lexicon import Meaning, lexicon, vocabulary
 from .numbers import DIGITS, number
 
 TOKEN = re.compile(rf"i\.i\.d\.?|[a-z_]+(?:\.(?:[a-z_]\w*|\d+))+(?=\s*[=:]|\s+(?:to )?\d)|{DIGITS}(?:k\b)?|[εαμµδλση]"
-                   r"|[^\W\d_][^\W_]*(?:['’][a-z]+)?|[%/,;.!?&+—–\n]|(?<= )-(?= )|:(?=\s*[^\d\s])", re.IGNORECASE)
+                   r"|[^\W\d_][^\W_]*(?:['’][a-z]+)?|(?:(?<!-)[<>≤≥≠]|!=)(?=[=\s]*\.?\d)|[%/,;.!?&+—–\n]"
+                   r"|(?<= )-(?= )|:(?=\s*[^\d\s])", re.IGNORECASE)
 SIGNS = {"ε": "epsilon", "α": "alpha", "μ": "mu", "µ": "mu", "δ": "delta", "λ": "lambda", "σ": "sigma", "η": "eta",
          "&": "and", "+": "and", "i.i.d": "iid", "i.i.d.": "iid", "e": "epochs"}
 LONGEST = 5   # words of a phrase
 # What wishes speak about without asking for anything: several patterns may share such a word, and none need take it.
 SOFT = ("OF", "WITH", "TO", "FROM", "EACH", "ALL", "CLIENT", "DATA", "MODEL", "SERVER", "UPDATE", "SEND", "TRAIN",
         "PERROUND", "QUITE", "GROUP", "LABEL", "SINGLE", "SLOT", "SEE")
-REMOVING = ("off", "remove", "disable", "rid of", "drop", "exclude", "without", "skip", "omit", "out")
+REMOVING = ("off", "remove", "disable", "rid of", "drop", "exclude", "without", "skip", "omit", "out", "avoid")
 JOINTS = ("STOP", "AND", "OR")
 SHORTHAND = {"~": f"({'|'.join(SOFT)}|UNKNOWN){{0,4}}?", "#": "(N|SHARE)"}
 
@@ -36,6 +37,13 @@ class Word:
     used: bool = False
     typed: str = ""   # what stood there, where its spelling was put right
     ids: tuple[int, ...] = ()   # of the clients that a word with the tag IDS names
+
+    @property
+    def negatable(self) -> bool:
+        """Whether a negation reaches across it. One that cannot is left over, and its clause is not applied."""
+        if self.tag:
+            return self.tag in ("VERY", "JOIN", *SOFT) and self.tag not in ("ALL", "EACH")
+        return self.text.replace(" ", "_") in vocabulary()["negatable"].split()
 
 
 @dataclass
@@ -77,8 +85,8 @@ class Sentence:
 
     def use(self, words: list[Word]) -> Match:
         """Mark words as understood, with the "no" before them or the "off" behind."""
-        passed = ("", "VERY", "JOIN", *SOFT)
-        before, after = self.beside(words[0], -1, passed), self.beside(words[-1], 1, passed)
+        before, after = (next((w for w in self.onward(word, step) if not w.negatable), Word("", 0, 0, "STOP"))
+                         for word, step in ((words[0], -1), (words[-1], 1)))
         no = [w for w, tags in ((before, ("NOT", "INSTEAD", "DROP", "EXCEPT")), (after, ("OFF",)))
               if w.tag in tags and not w.used]
         if after.tag == "STOP" and after.text == ":":   # "privacy: none"
@@ -156,7 +164,7 @@ def _words(text: str) -> Iterator[Word]:
         tag, value = meaning.tag or "", 0.0
         if (counted := number(words[i:])) and counted[2] >= n:
             (tag, value, n), meaning = counted, Meaning()
-        elif not words[i][0].isalnum():
+        elif not words[i][0].isalnum() and words[i] not in (*"<>≤≥≠", "!="):
             tag = "STOP"
         elif "." in words[i]:
             tag, meaning = "FIELD", Meaning(fields=[words[i]])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -11,10 +12,11 @@ from ...core.errors import BadInput
 from ...core.language import translate
 from ...core.spec.part import Part, parts_in
 from ..experiment import Experiment
-from ..labels import path_label, value_label
+from ..labels import part_label, path_label, value_label
 from ..paths import differences, value_at
 from . import language_model
-from .clauses import doubtful
+from .clauses import doubtful, unread
+from .losses import ends_privacy, losses
 from .phrases import read
 from .sentence import Sentence
 from .settings import Incompatible, Settings
@@ -47,9 +49,9 @@ class Wish:
         changes: All differences from the experiment before, each with the words that asked for it.
         unknown: The words that were not understood.
         notes: Corrected spellings, contradictions, and why something was not applied.
-        skipped: The clauses that were not applied because a part of them was not understood.
+        skipped: The clauses that were not applied, because a part of them was not understood or they need confirmation.
         device: The device that was asked for, to pass to `fl.run`, or None.
-        choices: What the skipped clauses would set if their unknown words were ignored.
+        choices: What the skipped clauses would set, as (label, wish). To confirm one, use its wish instead of this one.
         baseline: The baseline that was asked for, such as "centralised", or None. The lab sets *Compare with* to it;
             "" is the previous run.
     """
@@ -71,7 +73,8 @@ class Wish:
             lines.append(f"baseline: {self.baseline or 'previous run'} (for “Compare with” in the lab)")
         unknown = [f"Not understood: {', '.join(self.unknown)}."] if self.unknown else []
         return "\n".join([*(lines or ["Nothing changed."]), *self.notes, *unknown,
-                          *(f"Not applied: “{clause}”." for clause in self.skipped)])
+                          *(f"Not applied: “{clause}”." for clause in self.skipped),
+                          *(f"Choice {i}: {choice.label}." for i, choice in enumerate(self.choices, 1))])
 
 
 class Conflict(BadInput):
@@ -87,7 +90,9 @@ def wish(text: str, experiment: Experiment | None = None, *, model: str | Path |
          timeout: float = 60.0) -> Wish:
     """Turn a request in English into settings. Nothing is trained.
 
-    A clause is applied only if all of it was understood, so a request never sets a value on a guess.
+    A clause is applied only if all of it was understood, so a request never sets a value on a guess. A request
+    that would replace your own data or model, or weaken privacy, changes nothing and is offered in `choices`; only a
+    plain "no privacy" applies at once.
 
     Args:
         text: The request, at most 500 characters.
@@ -119,24 +124,26 @@ def wish(text: str, experiment: Experiment | None = None, *, model: str | Path |
     settings, skipped = _without_doubtful(sentence, literal)
     spelled = [f"Read “{word.typed}” as “{word.text}”." for word in sentence.words if word.typed and word.used]
     settings.notes[:0] = [*spelled, *literal.notes]
-    found = _finished(settings, sentence.unknown(), skipped)
+    ignored = (text[slice(*clause.span)] for clause in unread(sentence))
+    found = _finished(settings, sentence.unknown(), (*skipped, *ignored))
     model = os.environ.get(language_model.MODEL, "") if model is None else model
     if model and found.unknown:
-        return _with_model(found, settings, text, str(model), timeout)
-    if skipped and all(word.tag == "UNKNOWN" for word in sentence.left_over()):
-        return replace(found, choices=_literal_choice(found, literal))
-    return found
+        found = _with_model(found, settings, text, str(model), timeout)
+    elif skipped and all(word.tag == "UNKNOWN" for word in sentence.left_over()):
+        with suppress(BadInput):
+            found = replace(found, choices=_offer(found.experiment, _guarded(_finished(literal), literal)))
+    return _guarded(found, settings, privacy=not ends_privacy(sentence))
 
 
 def with_part(experiment: Experiment, cls: type[Part], **fields: Any) -> Wish:
     """Put a part into an experiment as a request that names it would. Raises as `wish` does."""
-    settings = Settings(experiment)
+    settings = Settings(experiment, part_label(cls))
     settings.why = f"“{cls.name}”"
     path = settings.choose(cls)
     if cls not in map(type, parts_in(experiment)):
         for name, value in fields.items():
             settings.bring(f"{path}.{name}", value)
-    return _finished(settings)
+    return _guarded(_finished(settings), settings)
 
 
 def _read(text: str, start: Experiment) -> tuple[Sentence, Settings]:
@@ -178,20 +185,25 @@ def _finished(settings: Settings, unknown: tuple[str, ...] = (), skipped: tuple[
     try:
         return result(settings.finish())
     except Incompatible as error:
-        choices = tuple(Choice(way.label, result(way.experiment, "the other settings need it")) for way in error.ways)
+        ways = {way.label: result(way.experiment, "the other settings need it") for way in error.ways}
+        # The label of a way says what becomes of privacy.
+        choices = tuple(Choice(label, _guarded(way, settings, privacy=False)) for label, way in ways.items())
         raise Conflict(str(error), choices) from None
 
 
-def _literal_choice(found: Wish, literal: Settings) -> tuple[Choice, ...]:
-    """The offer to apply the skipped clauses without their unknown words, if that is valid and sets something."""
-    try:
-        anyway = _finished(literal)
-    except BadInput:
-        return ()
+def _guarded(found: Wish, settings: Settings, privacy: bool = True) -> Wish:
+    """The result itself, or no change and the result as a choice if something of the user's would be lost."""
+    if not (lost := tuple(losses(settings.start, found.experiment, privacy))):
+        return found
+    return Wish(settings.start, (), found.unknown, lost, (settings.text,), choices=_offer(settings.start, found))
+
+
+def _offer(now: Experiment, anyway: Wish) -> tuple[Choice, ...]:
+    """The choice of a result, labelled with what it changes; none if it changes nothing."""
     extra = [f"{path_label(anyway.experiment, path)} {value_label(value)}"
-             for path, value in _differences(found.experiment, anyway.experiment) if path != "name"]
+             for path, value in _differences(now, anyway.experiment) if path != "name"]
     label = translate("Set anyway: {settings}", settings=", ".join(extra[:3]) + ", …" * (len(extra) > 3))
-    return (Choice(label, anyway),) if extra else ()
+    return (Choice(label, anyway),) if extra and anyway.changes else ()
 
 
 def _with_model(found: Wish, settings: Settings, text: str, model: str, timeout: float) -> Wish:

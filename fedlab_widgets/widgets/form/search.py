@@ -318,7 +318,8 @@ class Search(anywidget.AnyWidget):
         said += [f"{translate_label('Device')}: {found.device}"] if found.device else []
         if found.baseline is not None:
             said.append(f"{translate('Compare with')}: {self._baselines().get(found.baseline, found.baseline)}")
-        return " · ".join(said) or ("" if found.unknown else translate("The settings already match."))
+        said += found.notes if found.choices and not found.changes else []   # so Enter asks, and takes no search result
+        return " · ".join(said) or ("" if found.unknown or found.skipped else translate("The settings already match."))
 
 
 def _same_at(one: Experiment, other: Experiment, path: str) -> bool:

@@ -1,0 +1,139 @@
+"""A request is read correctly, offered as a choice or reported as skipped, and keeps the user's data and privacy."""
+
+from functools import cache
+from pathlib import Path
+
+import numpy as np
+import pandas as pd
+import pytest
+from torch import nn
+
+import fedlab_widgets as fl
+from fedlab_widgets.cli import _status
+from fedlab_widgets.experiments.paths import differences, value_at
+from fedlab_widgets.experiments.wishes import language_model
+from fedlab_widgets.widgets.form.form import Form
+from fedlab_widgets.widgets.form.search import Search
+
+
+def train(model, loader, client):
+    """A training function of the user's."""
+
+
+@cache
+def starts():
+    rng = np.random.default_rng(0)
+    frame = pd.DataFrame({"age": rng.normal(50, 18, 90), "site": [*"abc"] * 30, "ill": rng.choice(["yes", "no"], 90)})
+    plain, own = fl.Experiment(), fl.Experiment(task=fl.from_frame(frame, outcome="ill", client="site"))
+    bounded = fl.Mean(weights="uniform", denominator="expected")
+    return {"plain": plain, "own": own, "module": own.changed(net=nn.Linear(1, 2)),
+            "function": plain.changed(local=train), "dpsgd": plain.changed(local=fl.PrivateSGD()),
+            "private": plain.changed(privatise=fl.Gaussian(epsilon=3), aggregate=bounded),
+            "secure": plain.changed(encode="secure_sum"), "topk": plain.changed(encode="top_k"),
+            "attacked": plain.changed(attack="sign_flip")}
+
+
+def cases(file):
+    lines = (Path(__file__).parent / file).read_text(encoding="utf-8").splitlines()
+    return [tuple(cell.strip() for cell in line.split("|")) for line in lines if not line.startswith("#")]
+
+
+def outcome(start, text, means):
+    """Whether a request is "right", "asked" about, "skipped" with a message, or "misread"."""
+    before = starts()[start]
+    changes = {} if means == "?" else eval(f"dict({means})", {name: getattr(fl, name) for name in fl.__all__
+                                                              if name in means})
+    meant = before.changed(**{path.replace("__", "."): value for path, value in changes.items()})
+    try:
+        found = fl.wish(text, before, model="")
+    except fl.BadInput as error:
+        return "asked" if getattr(error, "choices", ()) else "skipped"
+    after = found.experiment.changed(name=meant.name)
+    if after == meant and (changes or means != "?" and not found.unknown):
+        return "right"
+    wrong = dict(differences(before, after, "")).items() - dict(differences(before, meant, "")).items()
+    if wrong or not (found.unknown or found.skipped or found.choices
+                     or any(not note.startswith("Read ") for note in found.notes)):
+        return "misread"
+    return "asked" if found.choices else "skipped"
+
+
+# Ambiguous, or labelled otherwise than the rules read them.
+KNOWN = {"stop the attackers", "only the server should be private", "privacy only for the server",
+         "I don't trust the privacy", "first fedavg then fedprox", "start with 5 clients and end with 20 clients",
+         "krum failed, use the median", "15 rounds with trimmed mean", "clients are available 80% of the time",
+         "2 phones train with batch size 8", "should the server use momentum when clients differ?"}
+
+
+def ask(text, start="plain"):
+    return fl.wish(text, starts()[start], model="")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("file", "right"), [("tricky_requests.txt", 62), ("later_requests.txt", 18)])
+def test_no_request_is_misread(file, right):
+    found = {case[:2]: outcome(*case) for case in cases(file)}
+    assert {text for (_, text), result in found.items() if result == "misread"} <= KNOWN
+    assert [*found.values()].count("right") >= right
+
+
+@pytest.mark.parametrize(("start", "text", "means"), [
+    ("plain", "top-k with 90% sparsity", "encode=TopK(fraction=0.1)"), ("topk", "avoid compression", "encode='update'"),
+    ("plain", "random mask with 70% sparsity", "encode=RandomMask(fraction=0.3)"),
+    ("plain", "keep the top 5%", "encode=TopK(fraction=0.05)"), ("private", "turn privacy off", "privatise=None"),
+    ("plain", "90% of the clients are reliable", "schedule__dropout=0.1"), ("own", "20 rounds", "rounds=20"),
+    ("plain", "80% of the clients are honest", "attack=SignFlip(liars=0.2)"),
+    ("private", "epsilon 1", "privatise__epsilon=1"), ("plain", "5 global epochs", "rounds=5")])
+def test_what_is_read(start, text, means):
+    assert outcome(start, text, means) == "right"
+
+
+@pytest.mark.parametrize(("start", "text", "path", "value"), [
+    ("own", "only adults", "task", fl.Adult()), ("private", "less private", "privatise.epsilon", 6),
+    ("own", "austen, 3 rounds", "task", fl.Austen()), ("module", "logistic regression", "net", fl.Logistic()),
+    ("private", "delta 0.01", "privatise.delta", 0.01), ("private", "should I turn off privacy?", "privatise", None),
+    ("dpsgd", "use adam", "local", fl.Adam()), ("dpsgd", "less noise", "local.noise_multiplier", 0.5),
+    ("secure", "top-k", "encode", fl.TopK())])
+def test_a_loss_waits_for_its_confirmation(start, text, path, value):
+    found = ask(text, start)
+    assert (found.experiment, found.changes, found.skipped) == (starts()[start], (), (text,))
+    (_, confirmed), = found.choices
+    assert value_at(confirmed.experiment, path) == value
+
+
+def test_neither_a_language_model_nor_another_choice_replaces_the_data(monkeypatch):
+    own = starts()["own"]
+    monkeypatch.setattr(language_model, "ask", lambda *_: (own.changed(task="digits"), ()))
+    found = fl.wish("zorbify", own, model="a model")
+    assert (found.experiment, found.choices[0].wish.experiment.task) == (own, fl.Digits())
+    with pytest.raises(fl.BadInput) as conflict:
+        ask("adults, iid, krum, epsilon 3", "own")
+    assert {choice.wish.experiment for choice in conflict.value.choices} == {own}
+
+
+@pytest.mark.long
+def test_the_labs_box_asks_before_it_replaces_the_data():
+    own = starts()["own"].changed(partition=fl.IID(clients=3))
+    box = Search(Form(own))
+    for text in ("predict heart disease", "only adults", "digits"):   # Enter takes a search result for some
+        box.submit(text)
+        assert box.form.experiment == own and len(box.choices) == 1
+    box.pick(0)
+    assert box.form.experiment.task == fl.Digits()
+    box.undo()
+    assert box.form.experiment == own
+
+
+@pytest.mark.long
+def test_the_command_line_confirms_a_choice(tmp_path):
+    (start := tmp_path / "start.json").write_text(starts()["private"].to_json())
+    out = tmp_path / "out.json"
+
+    def status(*words):
+        return _status(["wish", *words, "--start", str(start), "--model", "", "--out", str(out)])
+
+    assert [status("less private"), status("less private", "--choice", "2"), status("krum")] == [2, 2, 2]
+    assert not out.exists() and status("less private", "--choice", "1") == 0
+    assert fl.Experiment.from_json(out.read_text()).privatise.epsilon == 6
+    out.unlink()
+    assert status("krum", "--choice", "1") == 0 and fl.Experiment.from_json(out.read_text()).aggregate.name == "krum"
