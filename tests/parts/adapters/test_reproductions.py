@@ -13,10 +13,10 @@ pytestmark = pytest.mark.slow
 SEEDS = 0, 1, 2
 
 
-def figures(name, e, figure, rounds=None, more=lambda plan, state: {}):
+def figures(name, e, figure, rounds=None, more=lambda plan, state: {}, seeds=SEEDS):
     """A figure for each seed, and the bytes that a client sends in a round; printed with what parts read."""
     found, read = [], {"evaluate.readings": "accuracy", "evaluate.clients": 1 if figure == "loss" else 100}
-    for seed in SEEDS:
+    for seed in seeds:
         plan = toy.plan_of(e.changed(seed=seed, **read))
         state = toy.run(plan, e.rounds if rounds is None else rounds, executor=fl.Stacked(12))[0]
         tables = measure(plan, state)
@@ -90,11 +90,17 @@ def test_routing_against_one_lora():
     assert routed[0].mean() >= one[0].mean() + 0.02
 
 
-def test_scales_against_an_adapter_of_ones_own():
-    e = fl.recipe("scalearn")
-    scaled = figures("scales", e, "mean_client")[0]
-    figures("equal scales", e.changed(distribute="broadcast"), "mean_client", 0)
+def test_scales_beat_equal_ones_and_match_an_adapter_of_ones_own():
+    """Both learning rates are chosen on the validation samples of seed 100, and used on seeds that chose nothing."""
+    def tuned(name, e, rates):
+        best = max(rates, key=lambda lr: figures(f"tuning {name}, lr {lr}", e.changed(**{"local.lr": lr}),
+                                                 "mean_client", seeds=(100,))[0][0])
+        return figures(f"{name}, lr {best}", e.changed(**{"local.lr": best}), "mean_client", seeds=fresh)[0]
+
+    e, fresh = fl.recipe("scalearn"), (11, 12, 13)
+    scaled = tuned("scales", e, (0.006, 0.02, 0.06))
+    equal = figures("equal scales", e.changed(distribute="broadcast"), "mean_client", 0, seeds=fresh)[0]
     alone = e.changed(net=fl.Bottleneck(of=e.net.of.model_copy(update={"rows": e.net.public_rows}), width=16))
-    own = [figures(f"own, lr {lr}", alone.changed(**{"local.lr": lr}), "mean_client")[0].mean()
-           for lr in (0.003, 0.01, 0.03)]
-    assert scaled.mean() >= max(own) + 0.03
+    figures("no adapter", alone.changed(distribute="broadcast"), "mean_client", 0, seeds=fresh)
+    own = tuned("own adapter", alone, (0.003, 0.01, 0.03))
+    assert (scaled > equal + 0.05).all() and scaled.mean() == pytest.approx(own.mean(), abs=0.05)

@@ -166,6 +166,15 @@ def test_graph_networks_are_compared_by_their_mean_embedding_of_a_random_graph()
     torch.testing.assert_close(after(plan, 1)[0].own.gather(ids), share @ trained)
 
 
+def majority_class(e):
+    """The mean client accuracy if each client always predicts the most frequent class of its training samples."""
+    shards = world_of(e, torch.device("cpu")).shards
+    guess = torch.stack([shards.y[a:a + n].bincount().argmax()
+                         for a, n in zip(shards.offsets, shards.train, strict=True)])
+    rows, client = shards.held_out(torch.arange(len(guess)))
+    return float((client.bincount((shards.y[rows] == guess[client]).double()) / client.bincount()).nanmean())
+
+
 @pytest.mark.slow
 def test_a_real_graph():
     """The learning rate and tau were chosen for each method on the seeds 100 and 101."""
@@ -179,9 +188,13 @@ def test_a_real_graph():
         plan = toy.plan_of(fl.recipe("fed-pub-gcn").changed(task=fl.Counties(seed=seed), seed=seed, **changes))
         state = toy.run(plan, 20, executor=fl.Stacked(64))[0]
         found[way].append(fl.Accuracy().read(measure(plan, state))["mean_client"])
-    table = pd.DataFrame(found)
+    found["majority class"] = [
+        majority_class(fl.recipe("fed-pub-gcn").changed(task=fl.Counties(seed=seed), seed=seed))
+        for seed in range(11, 16)]
+    table = pd.DataFrame(found).assign(gain=lambda table: table["FED-PUB"] - table["majority class"])
     print(plan.world.clients, len(plan.world.data.y) + len(plan.world.data.test_y), table, table.agg(["mean", "std"]))
     assert table["FED-PUB"].mean() > table["FedAvg"].mean() + 0.03
+    assert table["FedAvg"].mean() < table["majority class"].mean() < table["FED-PUB"].mean()
 
 
 def on_graphs(tmp_path, seed, **changes):
@@ -217,6 +230,19 @@ def test_graphs_that_contradict_each_other(tmp_path):
 
 
 @pytest.mark.slow
+def test_graphs_against_the_simplest_baselines_on_fresh_seeds(tmp_path):
+    seeds = 11, 12, 13
+    plain = {"net": fl.MLP(hidden=(32,)), "local.correct": (), "aggregate": fl.Mean(weights="samples")}
+    ways = {"fed-pub": {}, "FedAvg": plain | {"distribute": fl.Broadcast()},
+            "alone": plain | {"distribute": fl.KeepLayers(layers=("*",))}}
+    found = pd.DataFrame({way: [on_graphs(tmp_path, seed, **c)[0] for seed in seeds] for way, c in ways.items()})
+    found["majority class"] = [majority_class(fl.recipe("fed-pub").changed(seed=seed, **{"task.seed": seed}))
+                               for seed in seeds]
+    print(found)
+    assert (found["fed-pub"] > found[["FedAvg", "majority class"]].max(axis=1) + 0.1).all()
+
+
+@pytest.mark.slow
 def test_digits_of_clients_in_pairs(tmp_path):
     """An ordinary net, and clients of which two each hold the same mix of digits, as in the recipe of FedCAC: nobody
     contradicts anybody, so that one model suits all, and to part them gains nothing over FedAvg."""
@@ -239,6 +265,7 @@ def test_digits_that_two_groups_name_differently(tmp_path):
             "alone": {"aggregate": fl.Mean(), "distribute": fl.KeepLayers(layers=("*",))}}
     found = {way: [fl.run(fl.recipe("functional-similarity").changed(seed=seed, **changes), tmp_path / f"{way} {seed}"
                           ).history.mean_client.iloc[-1] for seed in (3, 4, 5)] for way, changes in ways.items()}
+    found["majority class"] = [majority_class(fl.recipe("functional-similarity").changed(seed=s)) for s in (3, 4, 5)]
     for way, runs in found.items():
         print(f"{way:22} accuracy", *(f"{a:.3f}" for a in runs))
     assert min(found["functional-similarity"]) > max(found["FedAvg"]) + 0.10

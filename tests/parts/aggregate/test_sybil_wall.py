@@ -207,6 +207,19 @@ def test_trust_that_is_scaled_before_the_cut_costs_half_of_the_accuracy(monkeypa
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("seed", [11, 12, 13])
+def test_sybilwall_against_training_alone_which_no_attacker_reaches(seed):
+    found = {name: against(20, seed, rule) for name, rule in RULES.items()}
+    e = fl.recipe("sybilwall").changed(seed=seed, partition=fl.Dirichlet(clients=20, alpha=0.3), attack=None,
+                                       aggregate=fl.Mean(), distribute=fl.KeepLayers(layers=("*",)))
+    plan = prepare(e, world_of(e, torch.device("cpu")))
+    *_, (state, _) = each_round(plan, e.rounds)
+    alone = readings(e, measure(plan, state), e.rounds).metrics["accuracy"]
+    print(seed, found, "alone", alone)
+    assert found["SybilWall"][0] > alone and found["SybilWall"][1] < found["mean"][1]
+
+
+@pytest.mark.slow
 def test_put_back_variances_let_it_learn_from_starts_of_their_own():
     """10 rounds of three hidden layers (seeds 0 and 1): measured 0.83 and 0.84 with the correction, 0.11 without."""
     found = {}

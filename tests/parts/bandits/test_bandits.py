@@ -238,3 +238,17 @@ def test_what_it_cannot_work_with_is_said():
         p = plan()
         e = p.experiment.changed(**{"schedule.dropout": 0.5})
         prepare(e, world_of(e, torch.device("cpu")))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [11, 12, 13])
+def test_regret_against_random_arms_and_no_privacy(seed):
+    """Each seed draws its own users and rewards, so no setting was chosen on them."""
+    e, regret = fl.recipe("private-bandits").changed(seed=seed, **{"task.draw": seed}), {}
+    for privacy in ("vector sum", "silo", "none"):
+        planned = prepare(its := e.changed(**{"local.privacy": privacy}), world_of(its, torch.device("cpu")))
+        regret[privacy] = its.local.figures(planned, run(planned, e.rounds)[0])["regret"]
+    rewards = e.task.load().x.double() @ e.task.theta()
+    regret["random arms"] = float((rewards.amax(1) - rewards.mean(1)).mean())
+    print(seed, {name: round(value, 4) for name, value in regret.items()})
+    assert regret["none"] < regret["vector sum"] < regret["silo"] < regret["random arms"]

@@ -250,3 +250,14 @@ def test_half_spaces_of_10_000_rows_are_matched_better_than_they_are_measured():
     for seed in range(3):
         made, noise = found[1.0, seed]["count_error"], found[1.0, seed]["noise_error"]
         assert made <= 0.6 * noise and made <= 0.006 and made < found[0.1, seed]["count_error"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [11, 12, 13])
+def test_the_largest_error_of_a_table_that_knows_nothing(seed):
+    """The trivial baseline of the adaptive mode's scenario: the random table with which the search begins."""
+    e = fl.recipe("private-gsd-adaptive").changed(seed=seed, **{"net.together": 3})
+    plan = prepare(e, world_of(e, torch.device("cpu")))
+    error = e.server.figures(plan, begin(plan))["worst_count_error"]
+    print(f"seed {seed}: {error:.3f}")
+    assert error > 0.2

@@ -173,3 +173,15 @@ def test_hidden_groups_are_found_at_two_fifths_of_the_bytes():
         assert rows["learned"][0] >= 0.8 and rows["learned"][2] == 0.4 * rows["all"][2]
         assert rows["learned"][1] >= max(rows[name][1] for name in ("random", "random anew", "all")) + 0.1
         assert rows["learned"][1] >= rows["true groups"][1] - 0.03
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [11, 12, 13])
+def test_learned_links_against_training_alone(seed):
+    learned, random = (found(topology, seed)[1] for topology in (fl.LearnedLinks(neighbours=6), fl.Regular(degree=6)))
+    e = fl.recipe("learned-links").changed(seed=seed, aggregate=fl.Mean(), distribute=fl.KeepLayers(layers=("*",)))
+    plan = prepare(e, world_of(e, torch.device("cpu")))
+    *_, (state, _) = each_round(plan, e.rounds)
+    alone = readings(e, measure(plan, state), e.rounds).metrics["mean_client"]
+    print(f"seed {seed}: learned {learned:.3f}, random {random:.3f}, alone {alone:.3f}")
+    assert learned > alone > random
