@@ -160,6 +160,7 @@ def _world(task: Task, net: Net, partition: Partition, seed: int, precision: str
     with caused_by("net task"):
         module = build(net, few, seed, warm=warm)
     move(module, place, dtype)
+    net.adapt_to_loss(module, task, data)
     layout = Layout.of(set_training(module))
     for_weights(net, layout, dtype, place)
     if net.own_task:   # class labels remain, for its metrics

@@ -112,13 +112,14 @@ class Client:
             outputs = call(model, x)
         return plain_path.scores(self._world, outputs).to(self._world.dtype)
 
-    def loss(self, model: nn.Module, x: Any, y: Tensor) -> Tensor:
+    def loss(self, model: nn.Module, x: Any, y: Tensor, *, summed: bool = False) -> Tensor:
         """Compute the task's training loss.
 
         Args:
             model: A module that takes the task's inputs.
             x: The inputs of a batch from `loader.pairs()`.
             y: Its targets.
+            summed: Sum the samples' losses. Unlike a mean, the sum is not divided by the batch's class weights.
 
         Returns:
             The loss, a scalar.
@@ -126,6 +127,8 @@ class Client:
         Example:
             `self.sgd(model, loader, lambda x, y: client.loss(model, x, y) + penalty(model))`
         """
+        if summed:
+            return self._world.task.additive_loss(call(model, x), y, self._world.data)
         return plain_path.objective(self._world, model, x, y)[0]
 
     def send(self, /, **values: Any) -> None:

@@ -17,8 +17,9 @@ class BoostedTrees(fl.Method):
     """Grow gradient-boosted trees from summed histograms, one level per round.
 
     For each node, feature and bin, a client sends the sums of the first and second derivatives of the task's loss.
-    With all clients and no noise, the trees are those of the pooled data. A client downloads the splits and leaves
-    that are new since it was last sampled.
+    A loss on which Newton steps are unsafe, such as Huber's, gets bounded gradient steps. In the first rounds, clients
+    also send the counts that place the bins. With all clients and no noise, the trees are those of the pooled data.
+    A client downloads the bins, splits and leaves that are new since it was last sampled.
 
     Raises BadInput unless net is a `TreeEnsemble` with room for the rounds. Source: Chen & Guestrin, XGBoost, KDD 2016,
     cited from memory.
@@ -33,7 +34,7 @@ class BoostedTrees(fl.Method):
     epochs: ClassVar[int] = 1   # type: ignore[misc]  # these two are not settings here
     batch: ClassVar[None] = None   # type: ignore[misc]
 
-    lr: float = Field(0.3, gt=0, le=100, description="learning rate: the factor on each leaf's Newton step")
+    lr: float = Field(0.3, gt=0, le=100, description="learning rate: the factor on each leaf's step")
     l2: float = Field(1.0, gt=0, le=1e9, title="L2 penalty", description="L2 penalty on leaf values")
     min_hessian: float = Field(1.0, gt=0, le=1e9, title="minimum hessian",
                                description="smallest sum of second derivatives on each side of a split")
@@ -47,47 +48,73 @@ class BoostedTrees(fl.Method):
 
     def summed(self, model: Any) -> dict[str, tuple[int, ...]]:
         features, edges = model.edges.shape
-        return {"histograms": (2**(model.depth - 1), model.value.shape[1], features, edges + 1, 2)}
+        histograms = 2**(model.depth - 1), model.value.shape[1], features, edges + 1, model.leaf_steps.channels
+        if not model.passes:
+            return {"histograms": histograms}
+        return {"histograms": histograms, "counts": (model.intervals(model.passes), features)}
 
     def travels(self, world: Any, state: fl.RunState) -> fl.Coordinates:
-        """Only the histograms of this round's level are uploaded."""
-        shape = torch.Size(self.summed(world.net)["histograms"])
-        return fl.Coordinates(((0, 2**(state.round % world.net.depth) * shape[1:].numel()),), shape.numel())
+        """Only the histograms of this round's level are uploaded, and the counts of its intervals."""
+        model = world.net
+        sizes = [torch.Size(shape).numel() for shape in self.summed(model).values()]
+        ranges = [(0, sizes[0] // 2**(model.depth - 1 - state.round % model.depth))]
+        if intervals := model.intervals(state.round + 1):
+            ranges.append((sizes[0], sizes[0] + intervals * len(model.edges)))
+        return fl.Coordinates(tuple(ranges), sum(sizes))
+
+    def before(self, server: Any) -> None:
+        if server.round <= server.model.passes:
+            server.send(probes=server.model.probes(server.state))
 
     def train(self, model: Any, loader: Any, client: fl.Client) -> torch.Tensor:
+        def total(margins: torch.Tensor, y: torch.Tensor) -> torch.Tensor:
+            if model.legacy:
+                return len(y) * client.loss(model.link, margins, y)
+            return client.loss(model.link, margins, y, summed=True)
+
         tree, level = divmod(client.round - 1, model.depth)
         x, y = next(loader.pairs())
         x = x.flatten(1).to(model.edges)
-        margins = model.margins(x, slice(tree)).detach().requires_grad_()
-        loss = client.loss(model.link, margins, y)
-        [g] = torch.autograd.grad(len(y) * loss, margins, create_graph=True)
-        bins = torch.searchsorted(model.edges, x.T.contiguous())   # [features, B]
-        nodes, outputs, features, width, _ = self.summed(model)["histograms"]
-        sums = x.new_zeros(outputs, 2, features, nodes * width)
+        margins, columns = model.margins(x, slice(tree)).detach(), x.T.contiguous()
+        statistics = model.leaf_steps.statistics(total, margins, y)
+        bins = torch.searchsorted(model.edges, columns)   # [features, B]
+        nodes, outputs, features, width, channels = self.summed(model)["histograms"]
+        sums = x.new_zeros(outputs, channels, features, nodes * width)
         for k, node in enumerate(model.nodes(x, slice(tree, tree + 1), level)[0]):
-            [h] = torch.autograd.grad(g[:, k].sum(), margins, retain_graph=True)
-            pairs = torch.stack([g[:, k].detach(), h[:, k]])[:, None].expand(2, features, -1)
-            sums[k].scatter_add_(2, (node * width + bins).expand_as(pairs), pairs)
+            each = statistics[:, None, :, k].expand(-1, features, -1)
+            sums[k].scatter_add_(2, (node * width + bins).expand_as(each), each)
         client.send(histograms=sums.unflatten(3, (nodes, width)).permute(3, 0, 2, 4, 1) / UNIT)
-        return loss
+        if "probes" in client.received:
+            counts = x.new_zeros(self.summed(model)["counts"])
+            intervals = torch.searchsorted(client.received["probes"], columns).T
+            client.send(counts=counts.scatter_add_(0, intervals, torch.ones_like(x)) / UNIT)
+        return client.loss(model.link, margins, y)
 
     @torch.no_grad()
     def after(self, server: Any, replies: Any) -> None:
-        model = server.model
-        tree, level = divmod(server.round - 1, model.depth)
-        histograms = UNIT * server.sums["histograms"][:2**level].transpose(0, 1)   # [outputs, nodes, features, bins, 2]
+        self.grow(server.model, *divmod(server.round - 1, server.model.depth), UNIT * server.sums["histograms"])
+        if server.round <= server.model.passes:
+            server.model.place_bins(UNIT * server.sums["counts"].T, server.state)
+
+    def grow(self, model: Any, tree: int, level: int, histograms: torch.Tensor) -> None:
+        """Split the nodes of a level, from their summed histograms [nodes, outputs, features, bins, channels]."""
+        histograms = histograms[:2**level].transpose(0, 1)
         left = torch.nn.functional.pad(histograms.cpu().cumsum(3), (0, 0, 1, 0)).to(histograms)   # a GPU's would vary
         left, total = left[..., :-1, :], left[..., -1:, :]
-        g, h = torch.stack([left, total - left, total.expand_as(left)]).flatten(3, 4).unbind(-1)
-        step = -g / (h.clamp(min=0) + self.l2)   # noise can make a sum of hessians negative
-        score = -g * step
+        sides = torch.stack([left, total - left, total.expand_as(left)]).flatten(3, 4)
+        g, h, start = sides[..., 0], sides[..., 1], sides.new_zeros(len(left), 1, 1)
+        root = total.mean(2).sum(1, keepdim=True)
+        if tree == 0 and model.leaf_steps.rule == "quadratic":   # begin at the best constant: targets may be far from 0
+            start = model.leaf_steps.steps(root, root, self.l2)
+            g += start * h
+        score = g * (g / (h.clamp(min=0) + self.l2))
         gain = (score[0] + score[1] - score[2]).where((h[:2] >= self.min_hessian).all(0), 0)
         gain, best = gain.max(-1)
-        best, nodes = best.where(gain > 0, 0), slice(2**level - 1, 2**(level + 1) - 1)
-        model.feature[tree, :, nodes], model.split[tree, :, nodes] = best // left.shape[3], best % left.shape[3]
+        best, step = best.where(gain > 0, 0), model.leaf_steps.steps(sides, root, self.l2)
+        model.set_splits(tree, level, best // left.shape[3], best % left.shape[3])
         if level == 0:
-            model.value[tree] = self.lr * step[2].mean(-1)
-        children = self.lr * step[:2].take_along_dim(best[None, ..., None], 3).permute(1, 2, 0, 3)
+            model.value[tree] = start[:, 0] + self.lr * step[2].mean(-1)
+        children = (start + self.lr * step[:2].take_along_dim(best[None, ..., None], 3)).permute(1, 2, 0, 3)
         leaves = model.value[tree].view(*best.shape, 2, -1)   # those below each child of this level
         leaves.copy_(children.where(gain[..., None, None] > 0, leaves))
 
@@ -99,15 +126,27 @@ class BoostedTrees(fl.Method):
     def catch_up(self, cohort: fl.Cohort, ctx: Any) -> fl.Cohort:
         """Count the bytes that the sampled clients lack, dropouts included."""
         sampled, sent = cohort.ids if cohort.asked is None else cohort.asked, ctx.state["server sent"].cpu().clone()
-        now = model_bytes(ctx.world.net, ctx.round - 1)
-        ctx.transfers.record("model", int((now - sent[sampled]).sum()))
+        model = ctx.world.net
+        now, moved = (model_bytes(model, levels) for levels in (ctx.round - 1, min(ctx.round - 1, model.passes)))
+        ctx.transfers.record("model", int((now - sent[sampled] + (sent[sampled] < moved) * model.edges.nbytes).sum()))
         ctx.state["server sent"] = sent.index_fill(0, sampled, now)
         return cohort
 
     def messages(self, e: fl.Experiment) -> Iterator[fl.Message]:
-        yield fl.Message("update", "up", "histograms of gradients and hessians")
-        yield fl.Message("model", "down", "new splits and leaves", exact=False, expected=lambda run: (
-            run.plan.world.clients * model_bytes(run.plan.world.net, e.rounds - 1) / e.rounds))
+        def model_down(run: Any) -> float:
+            model = run.plan.world.net
+            edges = run.invited * min(e.rounds - 1, model.passes) * model.edges.nbytes
+            return (run.plan.world.clients * model_bytes(model, e.rounds - 1) + edges) / e.rounds
+
+        def probes_down(run: Any) -> float:
+            model = run.plan.world.net
+            probes = sum(model.intervals(r + 1) - 1 for r in range(min(e.rounds, model.passes)))
+            return run.invited * probes * model.edges[:, 0].nbytes / e.rounds
+
+        yield fl.Message("update", "up", "histograms of gradients and hessians, and any counts that place the bins")
+        yield fl.Message("model", "down", "new splits and leaves", exact=False, expected=model_down)
+        if getattr(e.net, "passes", 0):
+            yield fl.Message("server message: probes", "down", "where to count the values", expected=probes_down)
 
     def figures(self, plan: fl.Plan, state: fl.RunState) -> dict[str, float]:
         model: Any = plan.world.net
@@ -133,7 +172,7 @@ class BoostedTrees(fl.Method):
         return {"net": {"part": "tree_ensemble", "depth": 2, "bins": 4}}
 
     def phrase(self) -> str:
-        return (f"one tree level of second-order boosting (learning rate {self.lr:g}, L2 penalty {self.l2:g}, minimum "
+        return (f"one tree level of gradient boosting (learning rate {self.lr:g}, L2 penalty {self.l2:g}, minimum "
                 f"hessian {self.min_hessian:g}); an update held histograms of gradients and hessians")
 
 

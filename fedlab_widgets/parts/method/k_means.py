@@ -65,7 +65,13 @@ class KMeans(fl.Method):
         centres[~empty] += UNIT * server.sums["offsets"][~empty] / counts[~empty, None]
         if self.reseed and not empty.all():
             jitter = 0.001 * centres.abs().max() * torch.randn(centres.shape, dtype=centres.dtype).to(centres)
-            centres[empty] = (centres[counts.argmax()] + jitter)[empty]
+            seeds = centres[counts.argmax()] + jitter
+            waiting = server.state["waiting"] = (server.state.get("waiting", 0) + 1) * empty
+            if (stuck := waiting > 2).any():   # the largest is one repeated sample, or the jitter exceeds its spread
+                donors = centres[counts.where(~empty, 0).cpu().multinomial(len(counts), True).to(counts.device)]
+                factors = 1 + torch.randn(centres.shape) * 10**(-2 - 4 * torch.rand(len(counts), 1))
+                seeds[stuck] = (donors * factors.to(centres))[stuck]
+            centres[empty] = seeds[empty]
         server.log(empty_clusters=empty.sum())
 
     def messages(self, e: fl.Experiment) -> Iterator[fl.Message]:

@@ -64,6 +64,9 @@ class Net(Part):
         """Build the module for a task's data. Override it if the module depends on more than their shapes."""
         return self.build(data.x.shape[1:], data.outputs)
 
+    def adapt_to_loss(self, module: nn.Module, task: Any, data: Data) -> None:
+        """Set whatever the built module must know of the task's loss. It is on the device of the data."""
+
     @property
     def public_rows(self) -> int:
         """Return the number of training samples set aside for pretraining. They are public and belong to no client."""

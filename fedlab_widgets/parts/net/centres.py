@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Annotated, Any
 
 import torch
@@ -13,7 +14,7 @@ from ...core.errors import BadInput
 from ...core.spec.part import part
 from ...core.types import Cohort, State, View
 from ..task.clustering import Clustering
-from .fitted import FittedNet
+from .fitted import FittedNet, features_where
 
 SHOWN = 400   # test samples behind the centres
 Points = Annotated[tuple[tuple[float, ...], ...], BeforeValidator(lambda v: v.tolist() if hasattr(v, "tolist") else v)]
@@ -57,6 +58,15 @@ class Centres(FittedNet):
             raise BadInput(f"net.init has {len(self.init)} centres of {len(self.init[0])} features; give "
                            f"net.clusters = {self.clusters} centres of {inputs.numel()} features each")
         return SquaredDistances(torch.tensor(self.init, dtype=torch.float64))
+
+    def remarks(self, plan: Any) -> Iterator[str]:
+        def dominated(_: int, values: Tensor) -> bool:
+            low, high = values.unique().quantile(values.new_tensor([0.25, 0.75]), interpolation="lower")
+            return bool(values.std() > 5 * (high - low) > 0)
+
+        if plan.world.data.x.dim() == 2 and (names := features_where(plan.world.data, dominated)):
+            yield (f"extreme values of {names} dominate the distances, and the other values hardly affect the "
+                   "clusters; replace codes such as 9999 by missing values, or take logarithms of skewed columns")
 
     def headline(self) -> Headline:
         return Headline("inertia", "Inertia per sample", "Mean squared distance of the test samples to their nearest "

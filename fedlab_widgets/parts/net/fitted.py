@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any, ClassVar
 
+import torch
+from torch import Tensor
+
+from ...core.data.client_data import Data, load_batch
 from ...core.spec.problem import Problem
 from ..distribute.broadcast import Broadcast
 from ..server.apply import Apply
 from .base import Net
+
+CHECKED = 2000   # samples behind a warning about the data
 
 
 class FittedNet(Net):
@@ -34,3 +40,17 @@ class FittedNet(Net):
 
     def example(self) -> dict[str, Any]:
         return {"local": self.fitted_by}
+
+
+def some_samples(data: Data) -> tuple[Tensor, Tensor]:
+    """Features [B, features] and targets from all over the training data."""
+    x, y = load_batch(data.x, data.y, torch.arange(0, len(data.y), -(-len(data.y) // CHECKED)))
+    return x.flatten(1), y
+
+
+def features_where(data: Data, test: Callable[[int, Tensor], bool]) -> str:
+    """Name the features for which `test(position, values)` holds on some samples; "" if there are none."""
+    names = [name for column in data.columns for name in column["features"]] or data.features
+    found = [repr(names[i]) if i < len(names) else f"feature {i}"
+             for i, values in enumerate(some_samples(data)[0].cpu().T.contiguous()) if test(i, values)]
+    return ", ".join(found) if len(found) <= 5 else f"{', '.join(found[:5])} and {len(found) - 5} more"

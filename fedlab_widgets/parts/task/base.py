@@ -109,6 +109,10 @@ class Task(LegacyTask):
         """The loss of a batch summed over its samples, for evaluation."""
         return widened(self.batch_loss(outputs, y, data)) * len(y)
 
+    def additive_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
+        """The sum of the samples' losses, each times its class weight, so that batches add up to their union."""
+        return self.summed_loss(outputs, y, data)
+
     def check_outputs(self, outputs: Any, y: Tensor, data: Data) -> None:
         """Raise BadInput if the model's outputs for a batch do not fit its targets y."""
         prediction = self.prediction(outputs, data)

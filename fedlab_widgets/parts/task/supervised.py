@@ -171,6 +171,9 @@ class Supervised(Classification):
         summed = getattr(self.functions.loss, "reduction", None) == "sum"
         return widened(self.batch_loss(outputs, y, data)) * (1 if summed else len(y))
 
+    def additive_loss(self, outputs: Any, y: Tensor, data: Data) -> Tensor:
+        return self.summed_loss(outputs, y, data) if self._own_loss else self.loss(self.prediction(outputs), y).sum()
+
     def check_outputs(self, outputs: Any, y: Tensor, data: Data) -> None:
         if isinstance(outputs, AllTokens):
             return
