@@ -36,7 +36,7 @@ enter(
     "boosted-trees", "Grows gradient-boosted trees from summed histograms, as if the data were pooled.",
     "Chen & Guestrin, XGBoost: A Scalable Tree Boosting System, KDD 2016 (cited from memory)",
     label="Gradient-boosted trees",
-    differences="The bins are public instead of sketched quantiles. No subsampling, pruning or missing values.",
+    differences="The bins are quantiles of summed counts. No subsampling, pruning or direction for missing values.",
     scenario=Scenario("Summed histograms give the trees twenty times the samples of one client: compare the accuracy.",
                       "One client alone", TREES | {"partition": IID(clients=20), "rounds": 32},
                       changes={"local.lr": 1.0}, baseline={"schedule.clients": (0,), "local.lr": 0.3}, featured=False),

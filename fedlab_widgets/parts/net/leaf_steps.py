@@ -35,10 +35,13 @@ class LeafSteps:
                 return cls(flaw="is not a plain mean over samples, so the trees would depend on the partition")
             if (_log_distances(loss, margins, y, g) > 63).any():
                 return cls(flaw="falls without limit on the trees' raw outputs")
+        except Exception as error:
+            return cls(flaw=f"fails on the trees' raw outputs ({error!s:.120})")
+        try:
             tried = (-5, 0, 5) if classes else (-1e12, 0, 1e12)
             g, h = torch.stack([cls().statistics(loss, zeros + at, y) for at in tried], 1)
-        except (RuntimeError, ValueError) as error:
-            return cls(flaw=f"fails on the trees' raw outputs ({error!s:.120})")
+        except RuntimeError:   # it has no second derivative
+            return cls("gradient")
         if not (((h > 0) | (g == 0)) & h.isfinite()).all():
             return cls("gradient")
         if classes:

@@ -34,10 +34,11 @@ class Trees(nn.Module):
     threshold: Tensor
     leaf_steps, legacy = LeafSteps(), False
 
-    def __init__(self, edges: Tensor, outputs: int, trees: int, depth: int, passes: int = 0):
+    def __init__(self, edges: Tensor, outputs: int, trees: int, depth: int, passes: int = 0, classes: bool = True):
         super().__init__()
-        self.depth, self.passes, self.link = depth, passes, nn.ZeroPad1d((int(outputs == 2), 0))
-        self.value = nn.Parameter(torch.zeros(trees, 1 if outputs == 2 else outputs, 2**depth))
+        padding = int(classes and outputs == 2)
+        self.depth, self.passes, self.link = depth, passes, nn.ZeroPad1d((padding, 0))
+        self.value = nn.Parameter(torch.zeros(trees, outputs - padding, 2**depth))
         self.register_buffer("feature", torch.zeros_like(self.value[..., 1:], dtype=torch.int64))
         self.register_buffer("split", self.feature.clone())
         self.register_buffer("edges", edges)
@@ -107,8 +108,7 @@ class TreeEnsemble(FittedNet):
     move to the quantiles of counts that clients add to their updates. With `public_samples`, they are instead quantiles
     of each feature's distinct values in samples that no client holds.
 
-    Raises BadInput with another method, for exactly two targets per sample, and for a loss that trees cannot minimise.
-    Source: textbook.
+    Raises BadInput with another method, and for a loss that trees cannot minimise. Source: textbook.
     """
 
     label = "Decision trees"
@@ -134,18 +134,28 @@ class TreeEnsemble(FittedNet):
         """The number of rounds in which the bins are learnt."""
         return PASSES if self.binning == "quantiles" and not self.public_samples else 0
 
-    def build(self, inputs: torch.Size, outputs: int) -> Trees:
+    def build(self, inputs: torch.Size, outputs: int, classes: bool = True) -> Trees:
         grid = (torch.linspace(-1, 1, self.bins + 1)[1:-1] * torch.tensor(8.0).asinh()).sinh()
-        return Trees(grid.repeat(inputs.numel(), 1), outputs, self.max_trees, self.depth, self.passes)
+        return Trees(grid.repeat(inputs.numel(), 1), outputs, self.max_trees, self.depth, self.passes, classes)
+
+    def build_for(self, data: Data) -> Trees:
+        if data.outputs == 2 and data.kind != "classification":
+            return self.build(data.x.shape[1:], 2, classes=False)
+        return self.build(data.x.shape[1:], data.outputs)
 
     def adapt_to_loss(self, module: Any, task: Any, data: Data) -> None:
         order = data.y.cpu().reshape(len(data.y), -1).sum(1).argsort()   # so that the first and last class are tried
         y = load_batch(data.x, data.y, order[torch.arange(32) * (len(order) - 1) // 31])[1]
         module.legacy = self.binning == "legacy"
         total = task.summed_loss if module.legacy else task.additive_loss
-        found = LeafSteps.of(lambda margins, y: total(module.link(margins), y, data),
-                             module.value.new_zeros(len(y), module.value.shape[1]), y,
-                             data.kind in ("classification", "multilabel"))
+
+        def tried(link: nn.Module) -> LeafSteps:
+            return LeafSteps.of(lambda margins, y: total(link(margins), y, data),
+                                module.value.new_zeros(len(y), module.value.shape[1]), y,
+                                data.kind in ("classification", "multilabel"))
+
+        if (found := tried(module.link)).flaw and not (alone := tried(nn.Identity())).flaw:
+            module.link, found = nn.Identity(), alone   # the loss takes one logit for two classes
         if module.legacy:
             found = LeafSteps(flaw="is unsafe with Newton steps" if found.rule == "gradient" else found.flaw)
         module.leaf_steps = found
@@ -159,11 +169,7 @@ class TreeEnsemble(FittedNet):
             edges.copy_((values[below] + values[(below + 1).clamp(max=len(values) - 1)]) / 2)
 
     def problems_with_data(self, plan: Any) -> Iterator[str]:
-        data = plan.world.data
-        if data.outputs == 2 and data.kind != "classification":
-            yield Problem(f"net = {self.name} takes two outputs for two classes, but the task has kind = {data.kind!r}",
-                          "train one model for each target", "net task")
-        elif (flaw := plan.world.net.leaf_steps.flaw) and self.binning != "legacy":
+        if (flaw := plan.world.net.leaf_steps.flaw) and self.binning != "legacy":
             yield Problem(f"net = {self.name} cannot minimise the task's loss, which {flaw}", "use a criterion such as "
                           "nn.CrossEntropyLoss(weight=...), or a function that returns each sample's loss", "net task")
 
@@ -183,13 +189,13 @@ class TreeEnsemble(FittedNet):
             bins = torch.bucketize(distinct, edges[feature])
             inside = counts[bins == bins.bincount(counts).argmax()]
             varying, unresolved = (int(each.sum() - each.max()) for each in (counts, inside))
-            return unresolved > max(10, (0.5 + 1 / self.bins) * varying)
+            return unresolved > max(10, (0.3 + 1 / self.bins) * varying)   # a tiny range may straddle an edge
 
         if ctx.round == min(self.passes + 1, ctx.world.rounds):
             edges = ctx.world.module(ctx.run_state.model).edges.cpu()
             if names := features_where(ctx.world.data, crowded):
                 fix = f"use more than {PASSES} rounds, more clients per round or less noise"
-                ctx.warn(f"most values of {names} fall into one bin, where the trees cannot separate them; "
+                ctx.warn(f"many values of {names} fall into one bin, where the trees cannot separate them; "
                          f"{fix if self.passes else 'use the default net.binning and net.public_samples'}",
                          "has features that its bins do not resolve")
         return cohort

@@ -117,6 +117,7 @@ class Plan:
     test: Any = None   # the test set that the table itself defines: a mask of the frame's rows, or files and frames
     join: party_tables.Join | None = None
     split_by: Mapping[str, Any] = field(default_factory=dict)   # those arguments of `from_arrays`
+    by_mean: bool = False   # centre every column on its mean, as versions up to 0.6 did
 
     @cached_property
     def schema(self) -> dict:
@@ -127,7 +128,7 @@ class Plan:
             if file.get("names"):
                 file["names"] = list(map(str, file["names"]))
             files += [file] * (file not in files)
-        schema = {"columns": [learnt_of(self.rows[name], kind) for name, kind in self.kinds.items()],
+        schema = {"columns": [learnt_of(self.rows[name], kind, self.by_mean) for name, kind in self.kinds.items()],
                   "roles": {role: name if name is None else str(name) for role, name in self.roles.items()},
                   "files": files}
         return self.join.added_to(schema) if self.join else schema
@@ -295,13 +296,14 @@ def from_table(load: Callable[[], Table], earlier: Callable[[], Table] | None, c
         test = splits.TEST_SHARE if choices.get("test") is None else choices["test"]   # no column defined the split
         if read is earlier and isinstance(test, (str, os.PathLike)):
             test = earlier_tables.of_file(test, **reading or {}).frame
-        then = choices | {"test": test}
-        old, its_schema = _task(plan(read(), **_planning(then)), name, False, then)
+        then = choices if read is load else choices | {"test": test}
+        old, its_schema = _task(replace(plan(read(), **_planning(then)), by_mean=True), name, False, then)
         if schema_of(old) is None:
             put_schema(old, its_schema)
         return old.sha256
 
-    for read in filter(None, (undivided, earlier)):
+    by_median = any(column["mean"] == column["median"] for column in schema["columns"] if "mean" in column)
+    for read in filter(None, (load if by_median else None, undivided, earlier)):
         earlier_read_as(task, partial(read_as, read))
     return made_by(task, "fl.from_frame(frame, ", choices, name)
 

@@ -126,15 +126,22 @@ def regression_scale(x: np.ndarray) -> float:
     return float(0.5 ** (np.ceil(np.log2(max(np.linalg.norm(vector) / MAX_EIGENVALUE, 1))) / 2))
 
 
-def learnt_of(column: pd.Series, kind: Kind) -> LearntTexts | LearntNumbers:
-    """What is needed to make the same features of other rows, as plain values."""
+def learnt_of(column: pd.Series, kind: Kind, by_mean: bool = False) -> LearntTexts | LearntNumbers:
+    """What is needed to make the same features of other rows, as plain values.
+
+    Unless `by_mean`, a column is centred on its median where outliers move the mean so far that float32 would merge
+    the other values.
+    """
     about = {"name": str(column.name), "sort": kind.sort, "features": list(kind.features), "held": list(kind.held)}
     if kind.sort == "text":
         return about | {"values": list(kind.values)}
     values = numbers(column, kind.sort)
     gaps = np.isnan(values)
     values[gaps] = np.nanmedian(values)
-    return about | {"median": float(np.median(values[~gaps])), "mean": float(values.mean()),
+    median, mean = float(np.median(values[~gaps])), float(values.mean())
+    low, high = np.quantile(np.unique(values[::1 + len(values) // 10_000]), [0.25, 0.75], method="lower")
+    merges = abs(mean - median) > 1e5 * (high - low) > 0
+    return about | {"median": median, "mean": median if merges and not by_mean else mean,
                     "deviation": float(values.std()), "whole": bool(((values == values.round()) | gaps).all())}
 
 

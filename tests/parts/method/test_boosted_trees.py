@@ -1,5 +1,7 @@
 """Federated gradient boosting against a plain recursive implementation and scikit-learn."""
 
+from functools import partial
+
 import numpy as np
 import pytest
 import torch
@@ -15,10 +17,11 @@ from ...gpu.stand_in import Card
 RANDOM = np.random.default_rng(0)
 X = RANDOM.normal(size=(700, 5)).astype(np.float32)
 SIGNAL = X[:, 0] * X[:, 1] + np.sin(2 * X[:, 2]) + X[:, 3] + 0.5 * RANDOM.normal(size=700)
-# Balanced and centred, because scikit-learn starts from the best constant, and these trees from zero.
+# Balanced, because scikit-learn starts from the best constant, and classification trees from zero.
 TARGETS = {"binary": (np.median(SIGNAL[:600]) < SIGNAL).astype(int), "regression": SIGNAL - SIGNAL[:600].mean(),
            "three classes": np.digitize(SIGNAL, np.quantile(SIGNAL[:600], [1 / 3, 2 / 3]))}
 SHARDS = np.split(np.argsort(SIGNAL[:600]), [40, 200, 420])   # as non-IID as can be
+LEARNT = {"net.binning": "quantiles"}
 CENTRAL = fl.Mean(weights="uniform", denominator="expected")
 each_kind = pytest.mark.parametrize("kind", TARGETS)
 
@@ -27,7 +30,7 @@ def experiment(kind="binary", x=X, **changes):
     task = fl.from_arrays(x, TARGETS[kind], test=np.arange(700) >= 600, validation=0, scale_targets=False)
     return fl.recipe("boosted-trees").changed(**{
         "task": task, "partition": [shard.tolist() for shard in SHARDS], "rounds": 9, "precision": "float64",
-        "net": fl.TreeEnsemble(max_trees=4, depth=3, bins=16), "local.min_hessian": 4.1} | changes)
+        "net": fl.TreeEnsemble(max_trees=4, depth=3, bins=16, binning="grid"), "local.min_hessian": 4.1} | changes)
 
 
 @pytest.fixture
@@ -79,7 +82,9 @@ def cohorts(run):
 @each_kind
 @pytest.mark.parametrize("sampler", ["full", fl.Fixed(m=3)], ids=["full", "sampled"])
 def test_equals_a_plain_implementation(go, kind, sampler):
-    run = go(kind, rounds=8, **{"schedule.sampler": sampler})   # the third tree is incomplete
+    # The third tree is incomplete. The reference starts from zero, as a regression did in version 0.6.
+    binning = "legacy" if kind == "regression" else "grid"
+    run = go(kind, rounds=8, **{"schedule.sampler": sampler, "net.binning": binning})
     seen = [np.isin(np.arange(700), np.concatenate([SHARDS[i] for i in ids])) for ids in cohorts(run)]
     expected = np.zeros_like(margins(run))
     for first in (0, 3, 6):
@@ -116,10 +121,10 @@ def test_a_returning_client_downloads_what_it_missed(go):
 
 
 @pytest.mark.long
-@pytest.mark.filterwarnings("error:a feature")
+@pytest.mark.filterwarnings("error:.*one bin")
 def test_bins_are_fixed_or_from_declared_public_samples(go):
     scaled, public = X * [1, 0.001, 1, 20, 1], {"net.public_samples": 100, "partition": fl.IID(clients=3)}
-    with pytest.warns(UserWarning, match=r"net\.public_samples"):
+    with pytest.warns(UserWarning, match=r"feature 1 .*net\.public_samples"):
         fixed, placed = go("binary", scaled, rounds=1), go("binary", scaled, **public)
     assert torch.equal(fixed.model().edges, go(rounds=1).model().edges)
     np.testing.assert_allclose(margins(placed, scaled), margins(go(**public)), atol=1e-9)
@@ -128,7 +133,9 @@ def test_bins_are_fixed_or_from_declared_public_samples(go):
 
 @pytest.mark.long
 @pytest.mark.filterwarnings("ignore::UserWarning")
-def test_the_histograms_pass_through_the_other_slots(go):
+@pytest.mark.parametrize("binning", ["grid", "quantiles"])
+def test_the_histograms_pass_through_the_other_slots(go, binning):
+    go = partial(go, **{"net.binning": binning})
     clean = go()
     np.testing.assert_allclose(margins(go(encode=fl.SecureSum())), margins(clean), atol=0.01)
     clipped = go(privatise=fl.Gaussian(clip=10, noise_multiplier=0), aggregate=CENTRAL)
@@ -143,8 +150,8 @@ def test_the_histograms_pass_through_the_other_slots(go):
 
 @pytest.mark.long
 def test_extends_bit_for_bit_within_its_room_and_exports(go, tmp_path):
-    sampled = {"schedule.sampler": fl.Fixed(m=2)}
-    whole, half = go(**sampled), go(rounds=4, **sampled)
+    sampled = {"schedule.sampler": fl.Fixed(m=2)} | LEARNT
+    whole, half = go(**sampled), go(rounds=2, **sampled)   # while the bins still move
     extended = fl.open_run(half.path).resume(rounds=9, progress=False)
     np.testing.assert_array_equal(margins(extended), margins(whole))
     assert [*extended.history.bytes_down] == [*whole.history.bytes_down]
@@ -159,12 +166,13 @@ def test_extends_bit_for_bit_within_its_room_and_exports(go, tmp_path):
 @pytest.mark.long
 @pytest.mark.parametrize("precision", ["float32", "bf16-mixed"])
 def test_other_precisions(go, precision):
-    assert (go(precision=precision).predict(X) == go().predict(X)).mean() > 0.98
+    assert (go(precision=precision, **LEARNT).predict(X) == go(**LEARNT).predict(X)).mean() > 0.98
 
 
 @pytest.mark.long
-def test_on_a_gpu(go):
-    changes = {"net.public_samples": 50, "partition": fl.IID(clients=3), "schedule.sampler": fl.Fixed(m=2)}
+@pytest.mark.parametrize("bins", [{"net.public_samples": 50}, LEARNT], ids=["public", "learnt"])
+def test_on_a_gpu(go, bins):
+    changes = {**bins, "partition": fl.IID(clients=3), "schedule.sampler": fl.Fixed(m=2)}
     with Card():
         run = go("three classes", device="cuda", **changes)
     np.testing.assert_allclose(margins(run), margins(go("three classes", **changes)), atol=1e-9)
@@ -172,8 +180,8 @@ def test_on_a_gpu(go):
 
 @pytest.mark.parametrize("changes", [
     {"net": "mlp"}, {"net": "centres"}, {"local": "sgd"}, {"local": "k_means"}, {"server": "momentum"}, {"rounds": 13},
-    {"fairness": "reweigh"}, {"schedule": "buffer"}, {"distribute": "own_models"}, {"local.batch": 8},
-    {"task": fl.from_arrays(X, X[:, :2], test=np.arange(700) >= 600)}], ids=lambda changes: "-".join(changes))
+    {"fairness": "reweigh"}, {"schedule": "buffer"}, {"distribute": "own_models"}, {"local.batch": 8}],
+    ids=lambda changes: "-".join(changes))
 def test_what_cannot_work_is_refused_before_the_run(changes):
     [path] = changes
     assert any(path.partition(".")[0] in str(problem) for problem in experiment().problems(**changes))

@@ -3,8 +3,10 @@
 
 import inspect
 import re
+from contextlib import nullcontext
 
 import numpy as np
+import pandas as pd
 import pytest
 import torch
 from sklearn.cluster import KMeans
@@ -169,3 +171,39 @@ def test_the_methods_use_only_public_names(method):
     source = inspect.getsource(inspect.getmodule(method))
     names = re.findall(r'(?<!")\bfl\.(\w+)', source)   # in quotes it is a key of the catalogue
     assert {*names} <= {*fl.__all__} and not re.search(r"from \.|\._[a-z]", source)
+
+
+def survey(**columns):
+    """Three groups of people, with an income, a category and a column with missing values."""
+    random, group = np.random.default_rng(0), np.arange(400) % 3
+    return pd.DataFrame({"age": 20 + 20 * group + random.normal(0, 3, 400), "income": random.lognormal(group, 0.4),
+                         "region": np.array([*"abc"])[(group + (random.random(400) < 0.2)) % 3],
+                         "score": np.where(random.random(400) < 0.2, np.nan, random.normal(group)), "y": group}
+                        ).assign(**columns)
+
+
+@pytest.mark.long
+@pytest.mark.filterwarnings("error:.*dominate")
+@pytest.mark.parametrize("columns", [
+    {}, {"age": lambda frame: frame.age.where(frame.index % 100 > 0, 9999)},
+    {"age": lambda frame: frame.age.where(frame.index % 100 > 0, 1e9)}, {"age": lambda frame: np.exp(frame.income)}],
+    ids=["tidy", "9999", "1e9", "skewed"])
+def test_an_untidy_table_equals_scikit_learn_and_dominant_values_are_named(go, columns):
+    task = fl.from_frame(survey(**columns), "y", test=TEST, validation=0)
+    x = task.load().x.double().numpy()
+    with pytest.warns(UserWarning, match="of 'age' dominate") if columns else nullcontext():
+        run = go(task=task, net=fl.Centres(clusters=3, init=x[:3]), partition=fl.Dirichlet(clients=3, alpha=0.1))
+    np.testing.assert_allclose(centres(run), lloyd(x, x[:3]).cluster_centers_, atol=1e-12)
+
+
+BLOBS = make_blobs(300, centers=[[0, 0], [8, 0], [0, 8]], random_state=0)[0]
+
+
+@pytest.mark.long
+@pytest.mark.filterwarnings("ignore::UserWarning")
+@pytest.mark.parametrize("x", [
+    BLOBS + 1e5, np.r_[BLOBS + 20, np.full((9, 2), 1e9)], np.r_[BLOBS + 20, np.ones((600, 2))]],
+    ids=["far from 0", "sentinel", "repeated sample"])
+def test_no_cluster_stays_empty(go, x):
+    run = go(task=fl.from_arrays(x), net=fl.Centres(clusters=4), rounds=14, precision="float32")
+    assert run.history.empty_clusters.iloc[-1] == 0
