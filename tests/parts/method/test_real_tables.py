@@ -66,7 +66,6 @@ def test_trees_score_like_scikit_learn(name, tmp_path):
     pooled = (HistGradientBoostingRegressor if name in REGRESSIONS else HistGradientBoostingClassifier)(
         learning_rate=0.3, max_iter=10, max_depth=4, max_bins=32, min_samples_leaf=1, early_stopping=False,
         l2_regularization=0.5 if name in REGRESSIONS else 1).fit(x[~test], y[~test]).score(x[test], y[test])
-    print(f"\nFIG {name} {x.shape} {frame.shape} {ours:.3f} {pooled:.3f}")
     tolerance = 0.4 / np.sqrt(test.sum())   # about one standard error of an accuracy
     assert ours > pooled - tolerance
     assert [ours, pooled] == pytest.approx(documented(name)[:2], abs=tolerance)
@@ -81,6 +80,5 @@ def test_k_means_equals_scikit_learn(name, tmp_path):
     run = fl.run(experiment.changed(net=fl.Centres(clusters=4, init=init), rounds=5, precision="float64"),
                  out=tmp_path / "run", progress=False)
     pooled = KMeans(4, init=init, n_init=1, max_iter=5, tol=0).fit(x)
-    print(f"\nFIG {name} {run.history.inertia.iloc[-1]:.3f}")
     np.testing.assert_allclose(run.model().centres.detach(), pooled.cluster_centers_, atol=1e-9)
     assert run.history.inertia.iloc[-1] == pytest.approx(documented(name)[2], abs=0.01)
