@@ -42,7 +42,8 @@ class LeafSteps:
             g, h = torch.stack([cls().statistics(loss, zeros + at, y) for at in tried], 1)
         except RuntimeError:   # it has no second derivative
             return cls("gradient")
-        if not (((h > 0) | (g == 0)) & h.isfinite()).all():
+        faint = h[1].sum(1).mean() < 0.025   # as with weights of 1 / count: the L2 penalty would outweigh the samples
+        if faint or not (((h > 0) | (g == 0)) & h.isfinite()).all():
             return cls("gradient")
         if classes:
             return cls("newton")

@@ -154,8 +154,10 @@ class TreeEnsemble(FittedNet):
                                 module.value.new_zeros(len(y), module.value.shape[1]), y,
                                 data.kind in ("classification", "multilabel"))
 
-        if (found := tried(module.link)).flaw and not (alone := tried(nn.Identity())).flaw:
-            module.link, found = nn.Identity(), alone   # the loss takes one logit for two classes
+        found = tried(module.link)
+        for link in (nn.Identity(), nn.Flatten(0)):   # a loss may take a single logit or value, as [B, 1] or [B]
+            if found.flaw and not module.legacy and not (other := tried(link)).flaw:
+                module.link, found = link, other
         if module.legacy:
             found = LeafSteps(flaw="is unsafe with Newton steps" if found.rule == "gradient" else found.flaw)
         module.leaf_steps = found

@@ -42,7 +42,8 @@ each_table = pytest.mark.parametrize("name", [
 def federated(name, recipe):
     """The table, its test rows, and an experiment whose three clients hold a third of the sorted targets each."""
     frame = TABLES[name]()
-    frame[frame.columns[-1]] = y = frame.iloc[:, -1] if name in REGRESSIONS else frame.iloc[:, -1].factorize(sort=True)[0]
+    y = frame.iloc[:, -1]
+    frame[frame.columns[-1]] = y = y if name in REGRESSIONS else y.factorize(sort=True)[0]
     test = np.random.default_rng(0).random(len(frame)) < 0.3
     task = fl.from_frame(frame, frame.columns[-1], test=test, validation=0,
                          kind="regression" if name in REGRESSIONS else "classification")

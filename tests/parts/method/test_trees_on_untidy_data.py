@@ -63,7 +63,7 @@ def outputs(run, x=X):
 
 
 def pinball(output, y, q=0.9):
-    error = y - output.view_as(y)
+    error = y - output
     return torch.maximum(q * error, (q - 1) * error).mean()
 
 
@@ -137,6 +137,11 @@ def test_a_stored_run_finds_a_table_that_was_centred_on_its_mean(monkeypatch):
     assert task.sha256 != earlier and same_data(task, earlier)
 
 
+def focal(output, y):
+    each = F.cross_entropy(output, y, reduction="none")
+    return ((1 - (-each).exp())**2 * each).mean()
+
+
 def sample_weighted(output, y):
     return y[:, 1] * (output[:, 0] - y[:, 0])**2
 
@@ -176,28 +181,26 @@ def test_the_partition_does_not_matter(go, y, options):
     (nn.L1Loss(), 1e5 * (SIGNAL + NOISE), {"loss": "absolute_error"}),
     (nn.HuberLoss(), SIGNAL + NOISE + 200 * ((U < 0.05) & ~TEST), {"loss": "absolute_error"}),
     (pinball, 1e-4 * (SIGNAL + NOISE), {"loss": "quantile", "quantile": 0.9}),
-    (nn.PoissonNLLLoss(), RANDOM.poisson(np.exp(4 + Z))[:, None] * 1.0, {"loss": "poisson"})],
+    (nn.PoissonNLLLoss(), RANDOM.poisson(np.exp(4 + Z)) * 1.0, {"loss": "poisson"})],
     ids=["offset", "l1", "huber", "quantile", "poisson"])
 def test_a_loss_falls_as_far_as_in_scikit_learn(go, loss, y, reference):
     run = go(arrays(y=y, loss=loss, kind="regression"), Z, rounds=30)
-    y = y.ravel()
     pooled = HistGradientBoostingRegressor(learning_rate=0.3, max_iter=15, max_depth=2, max_bins=32, **reference)
     link = np.log if reference.get("loss") == "poisson" else np.asarray
     first, *_, last = map(link, pooled.fit(X[~TEST], y[~TEST]).staged_predict(X[TEST]))
     ours, first, last = (float(loss(torch.tensor(each).double().ravel(), torch.tensor(y[TEST])))
                          for each in (outputs(run, X[TEST]), first, last))
+    np.testing.assert_allclose(np.ravel(run.predict(X)), outputs(run).ravel(), rtol=1e-5)
     assert ours < last + 0.1 * (first - last)
 
 
 @pytest.mark.long
-def test_a_focal_loss_classifies(go):
-    def focal(output, y):
-        each = F.cross_entropy(output, y, reduction="none")
-        return ((1 - (-each).exp())**2 * each).mean()
-
+@pytest.mark.parametrize("loss", [focal, nn.CrossEntropyLoss(torch.tensor([1 / 600, 1 / 600]))],
+                         ids=["focal", "tiny weights"])
+def test_other_losses_classify(go, loss):
     y = (SIGNAL + NOISE > 0).astype(int)
     pooled = HistGradientBoostingClassifier(learning_rate=0.3, max_iter=6, max_depth=2).fit(X[~TEST], y[~TEST])
-    assert go(arrays(y=y, loss=focal), y, rounds=12).history.accuracy.iloc[-1] > pooled.score(X[TEST], y[TEST]) - 0.03
+    assert go(arrays(y=y, loss=loss), y, rounds=12).history.accuracy.iloc[-1] > pooled.score(X[TEST], y[TEST]) - 0.03
 
 
 @pytest.mark.cases("all")
