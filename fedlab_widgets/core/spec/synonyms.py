@@ -42,8 +42,8 @@ def keyword_hint(name: str, value: Any, own: Container[str], elsewhere: bool = T
         elsewhere: Whether to name settings that belong to another call.
 
     Example:
-        >>> keyword_hint("train_size", 0.7, ["task.test"]), keyword_hint("num_rounds", 3, [])
-        ('use test=0.3', 'set rounds, as in experiment.changed(rounds=3)')
+        >>> keyword_hint("train_size", 0.7, ["task.test"])
+        "here it is called 'test'; use test=0.3"
     """
     literal = isinstance(value, (int, float, str, list, tuple, type(None))) and len(repr(value)) <= 60
     code, paths = repr(value) if literal else "...", paths_called(name) or [name] * ("." in name)
@@ -51,7 +51,7 @@ def keyword_hint(name: str, value: Any, own: Container[str], elsewhere: bool = T
         code = _VALUES[name](value)
     for *_, slot, field in (f".{path}".split(".") for path in paths):
         if f"{slot}.{field}" in own or field in own:
-            return f"use {field}={code}"
+            return f"here it is called {field!r}; use {field}={code}"
     if not elsewhere:
         return ""
     if paths and paths[0].startswith(("task.", "run.")):
