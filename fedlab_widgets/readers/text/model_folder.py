@@ -102,7 +102,8 @@ def _downloaded(field: str, name: str, needs: Needs, cached: Path | None) -> Pat
 
     more = ["config.json", "generation_config.json", *TOKENIZER, *OPTIONAL, *(WEIGHTS if needs == "weights" else ())]
     # The Hub's * also matches subfolders, which hold other formats of the model.
-    ignored, asked = ["*.py", "*.bin", "*.pt", "*.pkl", *(each.replace("*", "*/*") for each in more if "*" in each)], []
+    ignored = ["*.py", "*.bin", "*.pt", "*.pkl", *(each.replace("*", "*/*") for each in more if "*" in each)]
+    asked: list[str] = []
     try:
         while more:   # the configuration can name an index, which names the shards
             asked += more
