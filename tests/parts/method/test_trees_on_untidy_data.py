@@ -162,7 +162,7 @@ def test_class_weights_equal_repeated_samples(go, loss):
     np.testing.assert_allclose(outputs(go(arrays(loss=loss), RARE, **grid))[:, -1], expected, atol=1e-9)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("y, options", [
     (np.digitize(SIGNAL, [-2, 4]), {"loss": nn.CrossEntropyLoss(torch.tensor([0.0, 1, 7]), label_smoothing=0.1)}),
     (np.c_[SIGNAL, U], {"loss": sample_weighted, "kind": "other"}), (SIGNAL, {"loss": nn.HuberLoss()}),
