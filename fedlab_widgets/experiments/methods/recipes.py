@@ -8,10 +8,11 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from ...core.errors import BadInput
+from ...core.spec.part import parts_in
 from ..experiment import Experiment
 from ..labels import method_label
 from ..paths import value_at
-from ..supplied import supplied_in
+from ..supplied import is_supplied
 from .algorithm import METHOD_SLOTS, Algorithm, as_method
 from .swap import METHOD, separate
 
@@ -74,14 +75,15 @@ def recipe_changes(e: Experiment, name: str, whole: bool = False) -> dict[str, A
     """The changes that put a recipe on an experiment: its name, its method and its `defining` values.
 
     With `whole`, and if it is a scenario rather than a method, a recipe brings its whole setting, unless that would
-    discard data, a model or a function that the user supplied.
+    discard data, a model or a function that the user supplied or named by its path.
 
     >>> import fedlab_widgets as fl
     >>> recipe_changes(fl.Experiment(), "fedsgd")
     {'name': 'fedsgd', 'method': FedAvg(), 'local.steps': 1, 'local.batch': None}
     """
     changes = {"name": name, METHOD: _method(name), **defining(name)}
-    if (whole or not is_method(name)) and not any(supplied_in(part) for _, part in e):
+    users_own = any(is_supplied(part) or dict(part).get("path") for part in parts_in(e))
+    if (whole or not is_method(name)) and not users_own:
         own = _method(name).parts.keys() & {*METHOD_SLOTS}
         return {slot: part for slot, part in _setting(name) if slot not in own} | changes
     if not is_method(name):

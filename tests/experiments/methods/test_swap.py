@@ -10,6 +10,7 @@ from torch.utils.data import DataLoader, TensorDataset
 
 import fedlab_widgets as fl
 from fedlab_widgets.experiments.methods.named import NAMED
+from fedlab_widgets.experiments.methods.recipes import recipe_changes
 from fedlab_widgets.experiments.methods.swap import separate
 from fedlab_widgets.experiments.recipes import BOOK
 
@@ -187,3 +188,9 @@ def test_exported_code_names_the_method(method, title):
     e, scope = SETTINGS[title].changed(method=method), {"Ours": Ours}
     exec(code := e.to_python(), scope)
     assert scope["experiment"] == e and f"{type(method).__name__}(" in code.partition("method=")[2]
+
+
+def test_a_scenario_keeps_data_and_a_model_that_are_named_by_path():
+    scenario = next(name for name, entry in BOOK.items() if entry.tag == "attacks")
+    own = BASE.model_copy(update={"task": fl.TextFiles(path="notes"), "net": fl.HuggingFace(path="model")})
+    assert "task" in recipe_changes(BASE, scenario) and not {"task", "net"} & recipe_changes(own, scenario).keys()
