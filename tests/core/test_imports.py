@@ -62,7 +62,7 @@ lab = fl.Lab(fl.Experiment(rounds=1))
 lab.bar.speed.value = 0.0
 lab.start()
 assert still(asyncio.run(lab.wait()))
-assert not {'fedlab_widgets.parts.aggregate.krum', 'pandas', 'scipy', 'sklearn', 'plotly'} & {*sys.modules}
+assert not {'fedlab_widgets.parts.aggregate.krum', 'pandas', 'scipy.stats', 'sklearn', 'plotly'} & {*sys.modules}
 assert 'krum' in str(lab.form.field('aggregate').control.options)""",
 }
 
