@@ -124,7 +124,7 @@ def test_a_returning_client_downloads_what_it_missed(go):
 @pytest.mark.filterwarnings("error:.*one bin")
 def test_bins_are_fixed_or_from_declared_public_samples(go):
     scaled, public = X * [1, 0.001, 1, 20, 1], {"net.public_samples": 100, "partition": fl.IID(clients=3)}
-    with pytest.warns(UserWarning, match=r"feature 1 .*net\.public_samples"):
+    with pytest.warns(UserWarning, match=r"feature 1, feature 3 .*net\.public_samples"):
         fixed, placed = go("binary", scaled, rounds=1), go("binary", scaled, **public)
     assert torch.equal(fixed.model().edges, go(rounds=1).model().edges)
     np.testing.assert_allclose(margins(placed, scaled), margins(go(**public)), atol=1e-9)
