@@ -48,7 +48,7 @@ class _BroadcastGuard(TorchFunctionMode):
     def __torch_function__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
         name = getattr(func, "__name__", "").strip("_")
         pair = [value for value in args[:2] if isinstance(value, Tensor)]
-        if len(pair) == 2 and (name in ("sub", "rsub", "mul") or name.endswith(("mse_loss", "l1_loss", "huber_loss"))):
+        if len(pair) == 2 and (name in ("sub", "rsub", "mul", "kl_div") or name.endswith("_loss")):
             a, b = pair
             # Ranking and survival losses broadcast on purpose, but never predictions against targets.
             if (a.requires_grad != b.requires_grad and a.dim() != b.dim() and a.numel() > 1 and len(a) > 1

@@ -191,6 +191,7 @@ def test_large_vocabulary_needs_no_confusion_matrix(train):
 @pytest.mark.parametrize("y, model, options, message", [
     (X[:, 0], ONE, {"loss": lambda out, y: ((out - y) ** 2).mean()}, "broadcasts"),
     (X[:, 0], ONE, {"loss": lambda out, y: F.mse_loss(out, y)}, "broadcasts"),
+    (X[:, 0], ONE, {"loss": nn.PoissonNLLLoss()}, "broadcasts"),
     (X[:, 0], THREE, {}, "one output per target"),
     (CLASS, ONE, {}, "3 classes"),
     (BIT, ONE, {"loss": CE}, "single logit"),
