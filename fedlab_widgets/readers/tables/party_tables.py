@@ -116,7 +116,7 @@ def read(sources: Any, schema: table_schema.Schema, keep_all: bool = True) -> pd
     """
     import pandas as pd
 
-    join, frames, ids = schema["join"], {}, {}
+    join, frames, ids = schema["join"], dict[str, dict[str, Any]](), {}
     for party, source in _by_party(sources, list(join["ids"])).items():
         names = join["columns"][party]
         needed = {own: c | {"name": own} for c in schema["columns"] for own in names if names[own] == c["name"]}
