@@ -6,6 +6,7 @@ nor "warm up for 5 rounds" for five rounds. So a clause is applied only if all o
 
 from __future__ import annotations
 
+import re
 from typing import NamedTuple
 
 from .sentence import JOINTS, SOFT, Sentence, Word
@@ -59,11 +60,14 @@ def _continues(before: Clause, clause: Clause) -> bool:
         tags <= {"", "OR", *NUMBERS} and not tags.isdisjoint(NUMBERS))
 
 
-def doubtful(sentence: Sentence) -> list[Clause]:
-    """The clauses that set something although a part of them, or a verb that governs them, was not understood."""
+def doubtful(sentence: Sentence, contested: list[str]) -> list[Clause]:
+    """The clauses that set something although a part of them, or a verb that governs them, was not understood.
+
+    If there are none, those with `contested` words. They come second, as "Krum failed, use the median" is no contest.
+    """
     found, left_over = clauses(sentence), sentence.left_over()
-    # A condition may govern any clause, before or after it.
-    unsafe = [*found] if any(word.tag == "IF" for word in left_over) else []
+    # A condition or a sequence may govern any clause, before or after it.
+    unsafe = [*found] if any(word.tag in ("IF", "LATER") for word in left_over) else []
     for i, clause in enumerate(found):
         words = [word for word in _without_backdrop(clause.words)   # "refuse" is no misspelt "reuse"
                  if word in left_over and (word.typed or word.tag not in ("", *SOFT))]
@@ -71,6 +75,8 @@ def doubtful(sentence: Sentence) -> list[Clause]:
             unsafe.append(clause)
             if words[0].start < next(word.start for word in clause.words if word.used):
                 unsafe += _coordinated(found[i + 1:])
+    rivals = [match.span() for quote in contested for match in re.finditer(re.escape(quote), sentence.text)]
+    unsafe = unsafe or [c for c in found if any(start < c.span[1] and c.span[0] < end for start, end in rivals)]
     return [clause for clause in found if clause in unsafe and clause.sets_something]
 
 

@@ -255,7 +255,8 @@ def read_rest(sentence: Sentence, s: Settings) -> None:
         before, after = sentence.beside(word, -1, ("", *SOFT)), sentence.beside(word, 1)
         if before.tag in ("NOT", "DROP", "OR") and (before.tag == "OR" or not before.used) or after.tag == "OFF":
             match = sentence.use([word])
-            s.why, word.used = f"“{match.quote}”", match.negated
+            # A field that is not there may be a verb: "don't trust the server".
+            s.why, word.used = f"“{match.quote}”", match.negated and bool(path or after.tag in (*JOINTS, "OFF", "WITH"))
             if path and match.negated and not any(w in match.quote for w in ("change", "touch")):
                 if s.get("server.part") == word.text and not s.get(path):   # the only momentum there is
                     path = "server"

@@ -49,6 +49,7 @@ def read(sentence: Sentence, s: Settings) -> None:
     _by_context(sentence)
     _opposition(sentence)
     _ambiguous(sentence)
+    _times(sentence)
     apply(DEVICES)
     apply(METHODS)
     read_names(sentence, s)
@@ -151,7 +152,7 @@ def _restrictions(sentence: Sentence, s: Settings) -> None:
             some = word.tag in ("LIAR", "STRAGGLER") or word.tag == "CLIENT" and before.text == "some"
             subject = after.tag == "NOT" or after.text in vocabulary()["verbs"].split()
             if (counted and subject   # "3 clients use Adam"
-                    or some and (subject or after.tag == "TRAIN")
+                    or (some or counted) and (subject or after.tag == "TRAIN")
                     and any(quote in sentence.text[word.end:clause.span[1]] for quote in of_all)
                     or some and sentence.beside(word, -1).text == "for"
                     or word.tag in ("LIE", "LIAR") and after.text == "for" and "ROUND" in {w.tag for w in clause.words}
@@ -181,10 +182,28 @@ def _ambiguous(sentence: Sentence) -> None:
               or word.tag == "PERROUND" and before.tag in ("N", "SHARE") and "epsilon" in sentence.beside(
                   before, -1, ("", "OF", "TO")).meaning.fields   # the budget is that of the whole run
               or word.text == "by" and before.tag == "FIELD" and after.tag == "SHARE" and after.text[-1].isdigit()
+              or word.text in ("stop", "ban", "ignore") and sentence.beside(word, 1).tag == "LIAR"   # or defend?
+              or word.text in ("only", "just") and "SERVER" in (before.tag, sentence.beside(word, 1, ("", "WITH")).tag)
               or word.tag == "SPARSE" and counted   # "the top 3 clients"
               or word.text == "mu" and "UNKNOWN" in (tags := {w.tag for w in sentence.words}) and "NAME" not in tags
               or word.text == "compare" and sum(w.tag == "NAME" for w in sentence.words) > 1   # that takes two runs
               or word.text in ("or", "vs", "versus") and _alternatives(sentence, word)):
+            word.tag = "REFUSED"
+
+
+def _times(sentence: Sentence) -> None:
+    """Words that place a setting in a stage of the run, in a share of it, or in an earlier run."""
+    names = [w for w in sentence.words if w.tag == "NAME" and not {*w.meaning.names} & {*catalogue("aggregate")}]
+    for word in sentence.words:
+        before, left = sentence.beside(word, -1, ("", "OF")), sentence.onward(word, -1)
+        if word.text == "then" and (len(names) > 1 or any(   # but "bucketing, then Krum" is one aggregator
+                w.tag in ("ROUND", "NOT") or w.text.startswith(("first", "start", "begin", "initial")) for w in left)):
+            word.tag = "LATER"
+        elif (word.text in vocabulary()["past"].split() and not sentence.is_a("proposal")
+              and sentence.beside(word, -1, ()).text not in ("be", "is", "are")
+              or word.text in ("fails", "crashes") and before.tag == "NAME"
+              or before.tag == "SHARE" and sentence.beside(before, -1).tag != "DROPOUT" and (
+                  word.text == "time" or word.tag == "ROUND" and sentence.beside(before, -1, ()).text == "in")):
             word.tag = "REFUSED"
 
 

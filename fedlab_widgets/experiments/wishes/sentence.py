@@ -72,6 +72,10 @@ class Sentence:
     def __init__(self, text: str):
         self.text, self.words = text, [*_words(text)]
 
+    def is_a(self, kind: str) -> bool:
+        """Whether it is worded as a "question" or as a "proposal"."""
+        return bool(re.search(vocabulary()[kind], self.text, re.IGNORECASE | re.VERBOSE))
+
     def find(self, pattern: str) -> Iterator[list[Word]]:
         """Where a regular expression over tags holds: `~` is a few soft words, `#` any number, USED what was taken."""
         seen = [word for word in self.words if word.tag]

@@ -44,6 +44,7 @@ class Settings:
         self.named: list[tuple[int, str]] = []   # where in the wish a part is named, and its path
         self.chosen: list[type[Part]] = []
         self.notes: list[str] = []
+        self.contested: list[str] = []           # the words that give one setting different values
         self.device: str | None = None
         self.baseline: str | None = None
         self.waiting: list[tuple[str, Callable[[], None]]] = []
@@ -58,7 +59,8 @@ class Settings:
 
     def set(self, path: str, value: Any) -> None:
         if self.asked.get(path, value) != value and not isinstance(value, list) and self.reasons[path] != self.why:
-            self.notes.append(f"{self.reasons[path]} and {self.why} both set {path}; {self.why} is used.")
+            self.notes.append(f"{self.reasons[path]} and {self.why} both set {path}.")
+            self.contested += [self.reasons[path].strip("“”"), self.why.strip("“”")]
         self.asked[path] = deepcopy(value)
         self.bring(path, value)
 

@@ -90,9 +90,9 @@ def wish(text: str, experiment: Experiment | None = None, *, model: str | Path |
          timeout: float = 60.0) -> Wish:
     """Turn a request in English into settings. Nothing is trained.
 
-    A clause is applied only if all of it was understood, so a request never sets a value on a guess. A request
-    that would replace your own data or model, or weaken privacy, changes nothing and is offered in `choices`; only a
-    plain "no privacy" applies at once.
+    A clause is applied only if all of it was understood, so a request never sets a value on a guess. A question, or
+    a request that would replace your own data or model or weaken privacy, changes nothing and is offered in `choices`;
+    only a plain "no privacy" applies at once.
 
     Args:
         text: The request, at most 500 characters.
@@ -132,7 +132,8 @@ def wish(text: str, experiment: Experiment | None = None, *, model: str | Path |
     elif skipped and all(word.tag == "UNKNOWN" for word in sentence.left_over()):
         with suppress(BadInput):
             found = replace(found, choices=_offer(found.experiment, _guarded(_finished(literal), literal)))
-    return _guarded(found, settings, privacy=not ends_privacy(sentence))
+    question = sentence.is_a("question") and not sentence.is_a("proposal")
+    return _guarded(found, settings, privacy=not ends_privacy(sentence), question=question)
 
 
 def with_part(experiment: Experiment, cls: type[Part], **fields: Any) -> Wish:
@@ -159,7 +160,7 @@ def _without_doubtful(sentence: Sentence, literal: Settings) -> tuple[Settings, 
     So the rest is read again, until it sets nothing that the whole request did not set.
     """
     whole, settings, skipped = sentence.text, literal, {}
-    spans = [clause.span for clause in doubtful(sentence)]
+    spans = [clause.span for clause in doubtful(sentence, settings.contested)]
     while spans:
         text = sentence.text
         for start, end in spans:
@@ -168,7 +169,7 @@ def _without_doubtful(sentence: Sentence, literal: Settings) -> tuple[Settings, 
         sentence, settings = _read(text, literal.start)
         redirected = {settings.reasons[path].strip("“”") for path in settings.asked
                       if settings.reasons.get(path) and literal.reasons.get(path) is None}
-        spans = [clause.span for clause in doubtful(sentence)]
+        spans = [clause.span for clause in doubtful(sentence, settings.contested)]
         spans += [(at, at + len(quote)) for quote in redirected if quote and (at := text.find(quote)) >= 0]
     return settings, tuple(skipped[start] for start in sorted(skipped))
 
@@ -191,11 +192,12 @@ def _finished(settings: Settings, unknown: tuple[str, ...] = (), skipped: tuple[
         raise Conflict(str(error), choices) from None
 
 
-def _guarded(found: Wish, settings: Settings, privacy: bool = True) -> Wish:
-    """The result itself, or no change and the result as a choice if something of the user's would be lost."""
-    if not (lost := tuple(losses(settings.start, found.experiment, privacy))):
+def _guarded(found: Wish, settings: Settings, privacy: bool = True, question: bool = False) -> Wish:
+    """The result itself; or, for a question or a loss to the user, no change and the result as a choice."""
+    notes = ("This reads as a question, so nothing is set.",) if question else ()
+    if not (notes := (*notes, *losses(settings.start, found.experiment, privacy))):
         return found
-    return Wish(settings.start, (), found.unknown, lost, (settings.text,), choices=_offer(settings.start, found))
+    return Wish(settings.start, (), found.unknown, notes, (settings.text,), choices=_offer(settings.start, found))
 
 
 def _offer(now: Experiment, anyway: Wish) -> tuple[Choice, ...]:

@@ -58,13 +58,6 @@ def outcome(start, text, means):
     return "asked" if found.choices else "skipped"
 
 
-# Ambiguous, or labelled otherwise than the rules read them.
-KNOWN = {"stop the attackers", "only the server should be private", "privacy only for the server",
-         "I don't trust the privacy", "first fedavg then fedprox", "start with 5 clients and end with 20 clients",
-         "krum failed, use the median", "15 rounds with trimmed mean", "clients are available 80% of the time",
-         "2 phones train with batch size 8", "should the server use momentum when clients differ?"}
-
-
 def ask(text, start="plain"):
     return fl.wish(text, starts()[start], model="")
 
@@ -73,7 +66,7 @@ def ask(text, start="plain"):
 @pytest.mark.parametrize(("file", "right"), [("tricky_requests.txt", 62), ("later_requests.txt", 18)])
 def test_no_request_is_misread(file, right):
     found = {case[:2]: outcome(*case) for case in cases(file)}
-    assert {text for (_, text), result in found.items() if result == "misread"} <= KNOWN
+    assert {text for (_, text), result in found.items() if result == "misread"} == set()
     assert [*found.values()].count("right") >= right
 
 

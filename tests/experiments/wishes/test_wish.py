@@ -82,9 +82,10 @@ def test_each_change_has_the_words_that_asked_for_it():
     assert (found.unknown, found.notes) == (("Tuesday",), ("Read “Fourty” as “forty”.",))
 
 
-def test_of_two_wishes_for_one_setting_it_says_which_counts():
-    found = fl.wish("krum, median")
-    assert found.experiment.aggregate == fl.Median() and "“median” is used" in found.notes[0]
+def test_of_two_values_for_one_setting_neither_is_set():
+    found = fl.wish("krum, 7 rounds, median")
+    assert (found.experiment, found.skipped) == (fl.Experiment(rounds=7), ("krum", "median"))
+    assert found.choices[0].wish.experiment.aggregate == fl.Median()
 
 
 @pytest.mark.parametrize(("words", "value"), [
