@@ -61,10 +61,7 @@ def _continues(before: Clause, clause: Clause) -> bool:
 
 
 def doubtful(sentence: Sentence, contested: list[str]) -> list[Clause]:
-    """The clauses that set something although a part of them, or a verb that governs them, was not understood.
-
-    If there are none, those with `contested` words. They come second, as "Krum failed, use the median" is no contest.
-    """
+    """The clauses that set something although a part of them, or a verb that governs them, was not understood."""
     found, left_over = clauses(sentence), sentence.left_over()
     # A condition or a sequence may govern any clause, before or after it.
     unsafe = [*found] if any(word.tag in ("IF", "LATER") for word in left_over) else []
@@ -75,6 +72,7 @@ def doubtful(sentence: Sentence, contested: list[str]) -> list[Clause]:
             unsafe.append(clause)
             if words[0].start < next(word.start for word in clause.words if word.used):
                 unsafe += _coordinated(found[i + 1:])
+    # Two values for one setting count only once the rest is clear: "Krum failed, use the median" has one.
     rivals = [match.span() for quote in contested for match in re.finditer(re.escape(quote), sentence.text)]
     unsafe = unsafe or [c for c in found if any(start < c.span[1] and c.span[0] < end for start, end in rivals)]
     return [clause for clause in found if clause in unsafe and clause.sets_something]

@@ -49,7 +49,6 @@ def read(sentence: Sentence, s: Settings) -> None:
     _by_context(sentence)
     _opposition(sentence)
     _ambiguous(sentence)
-    _times(sentence)
     apply(DEVICES)
     apply(METHODS)
     read_names(sentence, s)
@@ -148,13 +147,15 @@ def _restrictions(sentence: Sentence, s: Settings) -> None:
         of_model = any(w.tag in ("MODEL", "LAYER") or {*w.meaning.names} & {*catalogue("net")} for w in clause.words)
         for word in clause.words:
             before, after = sentence.beside(word, -1, ()), sentence.beside(word, 1, ())
-            counted = before.tag == "N" and f"“{sentence.text[before.start:word.end]}”" in totals
-            some = word.tag in ("LIAR", "STRAGGLER") or word.tag == "CLIENT" and before.text == "some"
+            counted = before.tag in ("N", "FEW") and f"“{sentence.text[before.start:word.end]}”" in totals
+            some = word.tag in ("LIAR", "STRAGGLER") or word.tag == "CLIENT" and before.text in ("some", "slow")
             subject = after.tag == "NOT" or after.text in vocabulary()["verbs"].split()
             if (counted and subject   # "3 clients use Adam"
                     or (some or counted) and (subject or after.tag == "TRAIN")
                     and any(quote in sentence.text[word.end:clause.span[1]] for quote in of_all)
                     or some and sentence.beside(word, -1).text == "for"
+                    or counted and sentence.beside(before, -1).text == "for"   # "privacy for 2 clients", of 10
+                    and before.value < (s.start.stated_clients or 0) and any(q in sentence.text for q in of_all)
                     or word.tag in ("LIE", "LIAR") and after.text == "for" and "ROUND" in {w.tag for w in clause.words}
                     or word.text == "dropout" and of_model and "CLIENT" not in (before.tag, after.tag)):
                 word.tag, word.used = "UNKNOWN", False
@@ -162,11 +163,17 @@ def _restrictions(sentence: Sentence, s: Settings) -> None:
 
 def _ambiguous(sentence: Sentence) -> None:
     """Words that are harmless elsewhere, and here change the meaning in a way that no setting expresses."""
+    for tag, pattern in vocabulary()["contexts"].items():
+        for found in re.finditer(pattern, sentence.text, re.IGNORECASE | re.VERBOSE):
+            next(word for word in reversed(sentence.words) if word.start < found.end()).tag = tag
+    names = [w for w in sentence.words if w.tag == "NAME" and not {*w.meaning.names} & {*catalogue("aggregate")}]
     for word in sentence.words:
         before, after = sentence.beside(word, -1, ()), sentence.beside(word, 1, ())
         counted = after.tag == "N" and sentence.beside(after, 1, ()).tag in ("ROUND", "EPOCH", "STEP", "CLIENT")
         if counted and word.text in ("add", "another"):
             word.tag = "ADD"
+        elif word.text == "then" and len(names) > 1:   # but "bucketing, then Krum" is one aggregator
+            word.tag = "LATER"
         elif word.text in ("show", "compare", "check", "test") and sentence.beside(word, 1).tag in (
                 "PARITY", "OPPORTUNITY", "ODDS", "EACH"):
             word.tag = "SHOW"
@@ -183,27 +190,15 @@ def _ambiguous(sentence: Sentence) -> None:
                   before, -1, ("", "OF", "TO")).meaning.fields   # the budget is that of the whole run
               or word.text == "by" and before.tag == "FIELD" and after.tag == "SHARE" and after.text[-1].isdigit()
               or word.text in ("stop", "ban", "ignore") and sentence.beside(word, 1).tag == "LIAR"   # or defend?
-              or word.text in ("only", "just") and "SERVER" in (before.tag, sentence.beside(word, 1, ("", "WITH")).tag)
+              or word.text in vocabulary()["past"].split() and before.text not in ("be", "is", "are")
+              and not sentence.is_a("proposal")
+              or word.text in ("fails", "crashes") and before.tag == "NAME"   # no dropout of clients
+              or word.text == "time" and (part := sentence.beside(word, -1, ("", "OF"))).tag == "SHARE"
+              and sentence.beside(part, -1).tag != "DROPOUT"
               or word.tag == "SPARSE" and counted   # "the top 3 clients"
               or word.text == "mu" and "UNKNOWN" in (tags := {w.tag for w in sentence.words}) and "NAME" not in tags
               or word.text == "compare" and sum(w.tag == "NAME" for w in sentence.words) > 1   # that takes two runs
               or word.text in ("or", "vs", "versus") and _alternatives(sentence, word)):
-            word.tag = "REFUSED"
-
-
-def _times(sentence: Sentence) -> None:
-    """Words that place a setting in a stage of the run, in a share of it, or in an earlier run."""
-    names = [w for w in sentence.words if w.tag == "NAME" and not {*w.meaning.names} & {*catalogue("aggregate")}]
-    for word in sentence.words:
-        before, left = sentence.beside(word, -1, ("", "OF")), sentence.onward(word, -1)
-        if word.text == "then" and (len(names) > 1 or any(   # but "bucketing, then Krum" is one aggregator
-                w.tag in ("ROUND", "NOT") or w.text.startswith(("first", "start", "begin", "initial")) for w in left)):
-            word.tag = "LATER"
-        elif (word.text in vocabulary()["past"].split() and not sentence.is_a("proposal")
-              and sentence.beside(word, -1, ()).text not in ("be", "is", "are")
-              or word.text in ("fails", "crashes") and before.tag == "NAME"
-              or before.tag == "SHARE" and sentence.beside(before, -1).tag != "DROPOUT" and (
-                  word.text == "time" or word.tag == "ROUND" and sentence.beside(before, -1, ()).text == "in")):
             word.tag = "REFUSED"
 
 
@@ -381,6 +376,8 @@ def different(s: Settings, m: Match) -> None:
         s.suggest("partition", "iid")
     elif m.negated and "nothing" in m.quote:
         s.suggest("partition", "dirichlet", alpha=0.1)
+    elif "partition" in s.asked and s.get("partition.part") == "iid":   # two values for one setting
+        s.choose(catalogue("partition")["dirichlet"])
     elif (alpha := _by_degree(m, 0.1, 1.0)) or "partition" not in s.asked:
         s.suggest("partition", "dirichlet", alpha=alpha or 0.5)
 
@@ -494,7 +491,7 @@ def resize(s: Settings, m: Match) -> None:
         factor = 1 - factor if down else 1 + factor
     elif down and factor > 1:
         factor = 1 / factor
-    if m.negated or not (path and _scale(s, path, factor, plus)):
+    if m.negated or "every" in m.quote.lower() or not (path and _scale(s, path, factor, plus)):
         raise NotUnderstood
 
 
