@@ -92,7 +92,8 @@ class BoostedTrees(fl.Method):
 
     @torch.no_grad()
     def after(self, server: Any, replies: Any) -> None:
-        self.grow(server.model, *divmod(server.round - 1, server.model.depth), UNIT * server.sums["histograms"])
+        tree, level = divmod(server.round - 1, server.model.depth)
+        self.grow(server.model, tree, level, UNIT * server.sums["histograms"])
         if server.round <= server.model.passes:
             server.model.place_bins(UNIT * server.sums["counts"].T, server.state)
 
