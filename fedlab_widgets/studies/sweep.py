@@ -53,7 +53,7 @@ from .compare import Comparison
 from .sweep_chart import heat_map, lines
 from .sweep_marks import marks_of, shared_setting, unused_parts
 from .sweep_methods import CONDITIONS, METHOD, changed, has_named_method, lacking, row_name, varied_parts
-from .sweep_stored import earlier_row
+from .sweep_stored import earlier_row, with_earlier_defaults
 from .sweep_table import MARK, Cell, Names, SweepTable, as_frame, as_latex, cells
 from .sweep_tuning import FOLDER, Choices, Search, tuned_paths
 
@@ -610,15 +610,18 @@ def _as_stored(cell: Experiment, experiment: Experiment, changes: dict[str, Any]
                tuned: Collection[str]) -> Experiment:
     """A combination as an earlier version began it, if `out` has such runs."""
     cell, folder = with_stored_split(cell, out), Path(*map(_slug, names))
-    if METHOD not in changes or (earlier := earlier_row(cell, (out / folder, out / FOLDER / folder), tuned)) is None:
-        return cell
+    folders = out / folder, out / FOLDER / folder
+    earlier = with_earlier_defaults(cell, folders)
+    row = earlier_row(earlier, folders, tuned) if METHOD in changes else earlier
     # Any other difference in a row of the user's own is an edit, which is trained in a new folder.
-    if not isinstance(changes[METHOD], str) and not same_settings(
-            earlier, with_stored_split(cut(changed(experiment, changes, hold=False)), out)):
+    if row != earlier and (isinstance(changes[METHOD], str) or same_settings(row, with_earlier_defaults(
+            with_stored_split(cut(changed(experiment, changes, hold=False)), out), folders))):
+        earlier = row
+    if earlier == cell:
         return cell
     slots = ", ".join(slot for slot, value in cell if value != getattr(earlier, slot))
     warnings.warn(f"{' with '.join(names)} continues as an earlier version stored it, which differs from today's "
-                  f"method in {slots}; choose a new folder for out to train that", stacklevel=4)
+                  f"in {slots}; choose a new folder for out to train that", stacklevel=4)
     return earlier
 
 

@@ -1,8 +1,8 @@
-"""Rows of a method axis that a version before 0.7 began. It built rows by other rules, so their stored specs decide."""
+"""Sweeps that a version before 0.7 began. It had other defaults and rules for methods, so the stored specs decide."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
@@ -13,7 +13,7 @@ from ..experiments.experiment import Experiment
 from ..experiments.methods.algorithm import METHOD_SLOTS, SHARED_SLOTS
 from ..experiments.methods.recipes import defining, is_method
 from ..experiments.methods.swap import separate
-from ..experiments.paths import has_path, value_at
+from ..experiments.paths import has_path, paths_of, value_at
 from ..runs.run import Run
 from ..runs.store.run_folder import SPEC
 
@@ -21,19 +21,33 @@ EARLIER = ("0.1.", "0.2.", "0.3.", "0.4.", "0.5.", "0.6.")
 SLOTS = (*SHARED_SLOTS, *METHOD_SLOTS, "privatise", "name")   # what those rules decided
 
 
-def earlier_row(cell: Experiment, folders: Iterable[Path], tuned: Collection[str]) -> Experiment | None:
-    """A combination as an earlier version stored it in one of these folders, if that differs from today's."""
+def earlier_row(cell: Experiment, folders: Iterable[Path], tuned: Collection[str]) -> Experiment:
+    """A row of a method axis as an earlier version stored it in one of these folders, or else as it is."""
+    for stored in _earlier_specs(folders):
+        with suppress(BadInput):
+            untuned = {path: value_at(cell, path) for path in tuned if has_path(cell, path) and has_path(stored, path)}
+            row = cell.changed(**{slot: getattr(stored, slot) for slot in SLOTS}, **untuned)
+            return cell if _edited(row, cell) else row
+    return cell
+
+
+def with_earlier_defaults(cell: Experiment, folders: Iterable[Path]) -> Experiment:
+    """A combination with the defaults that its stored runs had, where these have changed since."""
+    earlier = {f"{path}.{name}": value for path, part in paths_of(cell) for name, value in part.earlier_defaults.items()
+               if getattr(part, name) == type(part).model_fields[name].default}
+    for stored in _earlier_specs(folders if earlier else ()):
+        return cell.changed(**{path: value for path, value in earlier.items()
+                               if has_path(stored, path) and value_at(stored, path) == value})
+    return cell
+
+
+def _earlier_specs(folders: Iterable[Path]) -> Iterator[Experiment]:
     for spec in (spec for folder in folders for spec in sorted(folder.glob(f"**/seed-*/{SPEC}"))):
         with suppress(BadInput):   # damage is reported when the run is opened
             run = Run(spec.parent)
             started = next((event.settings for event in run.events if isinstance(event, Started)), {})
             if started.get("fedlab_widgets", "").startswith(EARLIER):
-                stored = run.experiment
-                untuned = {path: value_at(cell, path) for path in tuned
-                           if has_path(cell, path) and has_path(stored, path)}
-                row = cell.changed(**{slot: getattr(stored, slot) for slot in SLOTS}, **untuned)
-                return None if row == cell or _edited(row, cell) else row
-    return None
+                yield run.experiment
 
 
 def _edited(row: Experiment, cell: Experiment) -> bool:

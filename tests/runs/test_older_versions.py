@@ -336,3 +336,17 @@ def test_the_recorded_settings_give_the_executor_that_wrote_them():
         described = session.as_described(settings).describe()
         assert described == {name: settings[name] for name in described}
     assert session.as_described(found[0], here=True) == fl.Stacked(4, "fused")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("axis", ["local.lr", "method"])
+def test_a_stored_sweep_keeps_the_defaults_of_its_version(axis, tmp_path, monkeypatch):
+    trees = fl.recipe("boosted-trees").changed(task=fl.Digits(), partition=fl.IID(clients=2), rounds=1)
+    axes = {axis: ["boosted-trees" if axis == "method" else 0.5]}
+    with monkeypatch.context() as earlier:
+        earlier.setattr(session, "__version__", "0.6.0")
+        stored = sweep(trees.changed(**{"net.binning": "legacy"}), axes, seeds=1, out=tmp_path, workers=1)
+    with pytest.warns(UserWarning, match="earlier version"):
+        again = sweep(trees, axes, seeds=1, out=tmp_path, workers=1)
+    assert again.data.equals(stored.data) and len([*tmp_path.glob("**/spec.json")]) == 1
+    assert Run(tmp_path / again.data.folder[0]).experiment.net.binning == "legacy"
