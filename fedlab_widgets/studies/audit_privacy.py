@@ -18,6 +18,7 @@ from ..engine.plan import Plan, begin
 from ..engine.server_side import combine
 from ..experiments.experiment import Experiment
 from ..parts.privatise.accountant import Everyone, InTurnSampling, suggested_delta
+from ..runs.privacy.privacy_guarantees import privacy_guarantees
 from ..runs.quick_try import cut
 from ..runs.session import ready
 
@@ -32,6 +33,7 @@ class PrivacyAudit:
 
     `epsilon_lower` is a lower bound with 95% confidence and `epsilon` the accountant's value (inf without noise), both
     at `delta`. The attacker made `guesses` guesses about `canaries` clients, of which `correct` were correct.
+    `qualification` names the caveats of `epsilon`, which the audit does not test.
     """
 
     epsilon_lower: float
@@ -40,12 +42,13 @@ class PrivacyAudit:
     canaries: int
     guesses: int
     correct: int
+    qualification: str = ""
 
     def __str__(self) -> str:
         reported = f"{self.epsilon:.3g}" if math.isfinite(self.epsilon) else "infinite, because no noise is added"
         return (f"An attacker who saw every model correctly inferred participation for {self.correct:,} of "
                 f"{self.guesses:,} clients; random guessing gets {self.guesses // 2:,}. So epsilon is at least "
-                f"{math.floor(10 * self.epsilon_lower) / 10:g} (reported: {reported}).")
+                f"{math.floor(10 * self.epsilon_lower) / 10:g} (reported: {reported}{self.qualification}).")
 
     def _repr_html_(self) -> str:
         return f"<p>{self}</p>"
@@ -94,7 +97,8 @@ def audit_privacy(experiment: Experiment) -> PrivacyAudit:
     ledger = plan.ledger
     delta = suggested_delta(m) if ledger is None else ledger.delta
     return PrivacyAudit(epsilon_lower_bound(m, 2 * side, correct, delta),
-                        math.inf if ledger is None else ledger.epsilon(experiment.rounds), delta, m, 2 * side, correct)
+                        math.inf if ledger is None else ledger.epsilon(experiment.rounds), delta, m, 2 * side, correct,
+                        next((each.qualification for each in privacy_guarantees(experiment)), ""))
 
 
 def epsilon_lower_bound(canaries: int, guesses: int, correct: int, delta: float) -> float:

@@ -4,6 +4,8 @@ import json
 import math
 from pathlib import Path
 
+import numpy as np
+import pandas as pd
 import pytest
 
 import fedlab_widgets as fl
@@ -82,3 +84,11 @@ def test_no_private_recipe_tells_more_than_it_reports(name):
         print(f"\n{name}, seed {seed}: reported {kept.epsilon:.2f}, at least {kept.epsilon_lower:.2f}; "
               f"without noise at least {off.epsilon_lower:.2f}", end="")
         assert kept.epsilon_lower <= kept.epsilon and off.epsilon_lower > 1
+
+
+@pytest.mark.long
+def test_the_reported_epsilon_comes_with_its_caveats(private):
+    frame = pd.DataFrame(np.random.default_rng(0).normal(size=(1000, 3))).assign(y=np.arange(1000) % 2)
+    own = private.changed(task=fl.from_frame(frame, "y"), net=fl.MLP(), **{"partition.clients": 200})
+    (guarantee,), found = fl.privacy_guarantees(own), fl.audit_privacy(own)
+    assert guarantee.caveats and guarantee.qualification in str(found)
