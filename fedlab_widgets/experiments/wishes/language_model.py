@@ -14,6 +14,7 @@ from ...core.errors import BadInput
 from ...core.machine import memory
 from ...core.spec.part import catalogue
 from ...core.text import size
+from ...readers.text.model_folder import folder_of
 from ..experiment import Experiment
 from ..paths import slot_path, without_data
 from .endpoint import MODEL, Messages, complete
@@ -90,6 +91,7 @@ def _on_disk(name: str, messages: Messages, timeout: float) -> str:
         from transformers import AutoModelForCausalLM, AutoTokenizer
     except ImportError:
         raise BadInput("A model on disk needs transformers: pip install '.[llm]' in a checkout.") from None
+    folder_of("model", name, "weights")   # refuses an index that names pickled weights
     try:
         tokenizer: Any = AutoTokenizer.from_pretrained(folder, local_files_only=True, trust_remote_code=False)
         net: Any = AutoModelForCausalLM.from_pretrained(folder, local_files_only=True, trust_remote_code=False,
