@@ -110,8 +110,10 @@ def clients(run, _):
     fig = _blank("", _some(MOST_ROWS, len(told.clients)))
     fig.add_vline(x=0, line={"color": SOFT, "width": 1.5})
     rows = list(range(len(shown)))
-    fig.add_bar(x=table.high_unadjusted - table.low_unadjusted, base=table.low_unadjusted, y=rows, orientation="h",
-                width=0.4, marker_color=SOFT, opacity=0.35, name="unadjusted 95% CI", hoverinfo="skip")
+    for row in (row for row in rows if unadjusted[row]):
+        fig.add_scatter(x=[unadjusted[row].low, unadjusted[row].high], y=[row, row], mode="lines", opacity=0.35,
+                        line={"color": SOFT, "width": 9}, name="unadjusted 95% CI", legendgroup="unadjusted",
+                        showlegend=row == 0, hoverinfo="skip")
     for clear, label in ((True, "adjusted CI excludes 0"), (False, "adjusted CI includes 0")):
         at = [i for i in rows if gaps[i] and gaps[i].clear == clear]
         some = table.iloc[at]
