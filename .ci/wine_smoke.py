@@ -100,7 +100,8 @@ def worker_processes() -> None:
 
     one, two = (fl.run(SMALL.changed(local=train), FOLDER / f"workers-{count}", progress=False, workers=count)
                 for count in (1, 2))
-    assert one.history.train_in_worker.max() == 0 and two.history.train_in_worker.iloc[-1] == 1, two.history
+    shares = [run.history.train_in_worker.iloc[-1] for run in (one, two)]
+    assert shares == [0, 3 / 4], shares   # this process trains the first of the four clients, to compare
     assert same_model(one, two) and one.history.loss.equals(two.history.loss)
 
 
