@@ -37,7 +37,8 @@ def split_keys(by_time: Any, by_id: Any, x: np.ndarray) -> dict[str, np.ndarray]
     frame = pd.DataFrame(values)
     for text in (v for _, c in frame.select_dtypes(["object", "string"]).items() if name == "time" for v in c.unique()):
         if isinstance(text, str) and not re.match(r"\d{4}(Q\d|[-/]?[WM]?\d\d)([-/]\d\d|\d\d|$)", text):
-            raise BadInput(f"split_by_time contains the text {text!r:.40}; convert it with pandas.to_datetime")
+            raise BadInput(f"split_by_time contains the text {text!r:.40}; choose a column of dates or numbers, or "
+                           "convert it with pandas.to_datetime")
     return {f"{name}s": frame.groupby(list(frame), observed=True).ngroup().to_numpy(np.int64, copy=True)}
 
 

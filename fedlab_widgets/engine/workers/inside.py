@@ -83,7 +83,7 @@ def start() -> None:
         _save(value, f, *args, **kwargs)
 
     def hash(value: Any, _hash: Any = builtins.hash) -> int:
-        caller = sys._getframe(1)
+        caller = sys._getframe(1)   # comparing results would miss a call that only some clients make
         if (caller.f_code.co_name != "__hash__" and not isinstance(value, (int, float))
                 and is_user_code(caller.f_globals.get("__name__")) and HERE.settings["hash"] != _hash(PACKAGE)):
             HERE.effect = "your code calls hash(), whose values differ between processes"
