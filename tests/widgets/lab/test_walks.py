@@ -56,4 +56,10 @@ def test_a_walk_ends_in_a_run(screen, seed):
     if s.lab.experiment.rounds > 3:   # a method may bring hundreds
         s.set(rounds=1)
         resolve(s, draw, walked)
-    assert s.start().status == "finished", walked
+    try:
+        run = s.start()
+    except RuntimeError as error:   # only training shows that valid settings diverge; the error's fix must then work
+        assert "diverged" in str(error), walked
+        s.lab.form.show(s.lab.experiment.changed(**{"local.clip": 1.0}))
+        run = s.start()
+    assert run.status == "finished", walked
