@@ -288,6 +288,8 @@ def liars(attack: Attack | None, clients: int, seed: int, eligible: Sequence[int
         known = able if isinstance(able, range) else set(able)
         return torch.tensor(sorted(i for i in set(attack.liars) if i in known), dtype=torch.int64)
     drawn = seeds.subset(seeds.keys(seed, "liars", 0, 0), len(able), round(attack.liars * len(able)))
+    if able == range(clients):
+        return drawn
     return torch.tensor([able[i] for i in drawn.tolist()], dtype=torch.int64)
 
 

@@ -9,7 +9,8 @@ import difflib
 import inspect
 import re
 import warnings
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import replace
 from functools import lru_cache
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar, TypeVar, dataclass_transform
 from weakref import WeakSet
@@ -27,6 +28,7 @@ from pydantic import (
 from pydantic_core import InitErrorDetails, PydanticCustomError
 
 from ..errors import BadInput
+from ..federation import Federation
 from ..imports import PARTS, import_parts
 from .data_fields import shown
 from .field_errors import field_at, sentence
@@ -240,6 +242,17 @@ class Part(Spec):
         guarantee are refused.
         """
         return "" if type(self).guarantees is Part.guarantees else "sample"
+
+    @property
+    def noise_added_by(self) -> str:
+        """Who adds the noise of the part's privacy guarantee: "clients", "server", or "" if it does not say."""
+        return ""
+
+    def describe_federation(self, federation: Federation, e, eligible: Sequence[int]) -> Federation:
+        """Add the part's links or noise to what the lab draws. `eligible` are the clients that may take part."""
+        if self.noise_added_by and self.protected_unit and dict(self).get("noise_multiplier") != 0:
+            return replace(federation, noise=federation.noise | {self.noise_added_by})
+        return federation
 
     def disclosures(self, sent: Collection[str]) -> Iterable[tuple[str, ...]]:
         """Yield a name and a description for each use of clients' data outside the declared messages.

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, ClassVar, Literal
@@ -10,8 +10,10 @@ from pydantic import Field
 from torch import Tensor
 
 from ...core.data.headline import PEERS_ON_TEST_SET, Headline
+from ...core.federation import MAX_CLIENTS, MAX_EDGES, Federation, described
 from ...core.float64 import double
 from ...core.messages import Message
+from ...core.random import seeds
 from ...core.spec.part import part, slot
 from ...core.spec.problem import Problem
 from ...core.stages import Point, Stage
@@ -118,6 +120,15 @@ class Gossip(Aggregate):
     def messages(self, e: Experiment) -> Iterator[Message]:
         return traffic.messages(self, peer=True)
 
+    def describe_federation(self, federation: Federation, e: Experiment, eligible: Sequence[int]) -> Federation:
+        known = 1 < len(eligible) <= federation.count <= MAX_CLIENTS and not self.topology.learns
+        if not known or any(self.topology.unfit(len(eligible))):
+            return replace(federation, form="peers")
+        edges = self._between(eligible, e.seed, 1)
+        pairs = zip(*edges[:, ::described(edges.shape[1], MAX_EDGES).step].tolist(), strict=True)
+        ids = set(federation.ids)
+        return replace(federation, form="peers", edges=[*filter(ids.issuperset, pairs)])
+
     def links(self, world, round, ids):
         return torch.bincount(self._edges(world, round)[0], minlength=world.clients)[ids]
 
@@ -125,9 +136,12 @@ class Gossip(Aggregate):
         return 0   # what a client receives is counted where it is sent
 
     def _edges(self, world: World, round: int) -> Tensor:
+        return self._between(world.eligible, world.seed, round)
+
+    def _between(self, eligible: Sequence[int], seed: int, round: int) -> Tensor:
         """Links [2, E] between the clients that may take part: to link others would cut these off from each other."""
-        edges = self.topology.edges(len(world.eligible), round, world.keys("topology", 0, 0))
-        return edges if isinstance(world.eligible, range) else torch.tensor(world.eligible)[edges]
+        edges = self.topology.edges(len(eligible), round, seeds.keys(seed, "topology", 0, 0))
+        return edges if isinstance(eligible, range) else torch.tensor(eligible)[edges]
 
     def misfits(self, e):
         if not e.distribute.takes_rows:

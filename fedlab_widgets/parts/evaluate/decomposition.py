@@ -54,6 +54,10 @@ class Decomposition(Evaluate):
     def protected_unit(self) -> str:
         return "" if self.epsilon is None else "sample"
 
+    @property
+    def noise_added_by(self) -> str:
+        return "clients"
+
     def guarantees(self, record: Any) -> Iterator[Guarantee]:
         if self.epsilon is None:
             return

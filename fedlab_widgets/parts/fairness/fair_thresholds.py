@@ -83,6 +83,10 @@ class FairThresholds(Fairness):
     def protected_unit(self) -> str:
         return "" if self.epsilon is None or self.stays else "sample"
 
+    @property
+    def noise_added_by(self) -> str:
+        return "clients"
+
     def guarantees(self, record: Any) -> Iterator[Guarantee]:
         if not self.stays and (once := self.epsilon) is not None:
             yield Guarantee("private thresholds", "sample", self.slot, "add or remove one sample, with the model fixed",

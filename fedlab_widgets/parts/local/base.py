@@ -83,6 +83,10 @@ class Local(LegacyLocal):
         """Name the model's tensors that are neither transmitted nor kept by clients: only the server changes them."""
         return ()
 
+    @property
+    def noise_added_by(self) -> str:
+        return "clients"
+
     def guarantees(self, record: Any) -> Iterator[Guarantee]:
         if self.own_account:   # a promise in words only
             yield Guarantee(self.name, "sample", covers=self.own_account)

@@ -231,6 +231,10 @@ class Method(Local):
         return self.optimiser_in_force.protected_unit or super().protected_unit
 
     @property
+    def noise_added_by(self) -> str:
+        return "" if self._private else "clients"   # a private optimiser states its own
+
+    @property
     def corrections(self) -> tuple[Correct, ...]:
         return self.optimiser_in_force.corrections or super().corrections
 

@@ -4,14 +4,18 @@ from __future__ import annotations
 
 import math
 from abc import abstractmethod
-from collections.abc import Iterator
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, ClassVar
 
 import torch
 from torch import Tensor
 
+from ...core.federation import Federation, hierarchy
 from ...core.spec.problem import Problem
 from ...core.types import Cohort, Memory, State, View
+from ...core.user_code.user_objects import runs_user_code
 from ..legacy import LegacyNetwork
 
 if TYPE_CHECKING:
@@ -67,6 +71,24 @@ class Network(LegacyNetwork):
     def leaves(self, clients: int) -> Tensor | None:
         """Return the index [C] of the aggregator that sums each client's update, or None if there is only one."""
         return None
+
+    def aggregators_of(self, clients: int, places: Tensor) -> list[list[int]]:
+        """For each level below the server, the aggregators of those at `places` among a round's `clients`."""
+        leaves = self.leaves(clients) if self.timed and clients else None
+        if leaves is None:
+            return []
+        nodes = self.shares(clients)
+        between = 1 < len(nodes.unique()) < len(leaves.unique())   # otherwise a node is the server, or a leaf
+        return [level[places].tolist() for level in ((leaves, nodes) if between else (leaves,))]
+
+    def describe_federation(self, federation: Federation, e: Experiment, eligible: Sequence[int]) -> Federation:
+        if not self.timed or federation.form != "star" or not eligible:
+            return federation
+        ids = [i for i in federation.ids if i not in federation.excluded]
+        sampled = len(eligible) if runs_user_code(e.schedule) else math.ceil(e.participation(federation.count).sampled)
+        places = torch.tensor([bisect_left(eligible, i) * sampled // len(eligible) for i in ids], dtype=torch.int64)
+        levels = self.aggregators_of(sampled, places)
+        return replace(federation, form="tree", tree=hierarchy(ids, levels)) if levels else federation
 
     def init(self) -> Memory:
         """Create the initial state. It stays on the server, so its names must begin with "server"."""

@@ -37,6 +37,10 @@ class Privatise(LegacyPrivatise):
     def protected_unit(self) -> str:
         return "client"
 
+    @property
+    def noise_added_by(self) -> str:
+        return "server" if self.central else "clients"
+
     def guarantees(self, record: Any) -> Iterator[Guarantee]:
         """The guarantee that `ledger` accounts for. To reword it, replace fields of the one from `super()`."""
         start, ledger = record.start, record.ledger

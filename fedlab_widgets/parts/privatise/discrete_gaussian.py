@@ -85,6 +85,10 @@ class DiscreteGaussian(Privatise):
         except ValueError as error:
             raise BadInput(f"privatise = discrete_gaussian: {error}") from None
 
+    @property
+    def noise_added_by(self) -> str:
+        return "clients"
+
     def guarantees(self, record: Any) -> Iterator[Guarantee]:
         for guarantee in super().guarantees(record):
             yield replace(guarantee, mechanism="distributed DP", covers="the aggregated updates and the global models",

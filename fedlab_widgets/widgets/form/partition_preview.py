@@ -10,9 +10,11 @@ from textwrap import shorten
 import torch
 from torch import Tensor
 
+from ...core.federation import Federation, described
 from ...core.random import seeds
 from ...core.threads import one_thread
 from ...engine.build_world import counted, rows_of, set_aside
+from ...engine.federation_record import with_data, with_settings
 from ...experiments.experiment import Experiment
 from ...parts.partition.by_group import ByGroup
 from ...parts.partition.natural import client_names
@@ -37,11 +39,21 @@ class Preview:
     note: str = ""   # what the partition cannot do with these data
     comparable: bool = True   # whether there are classes, groups or scalar targets to measure heterogeneity by
     by_columns: bool = False   # whether all clients hold the same samples; `client_names` then list their columns
+    columns: tuple[tuple[int | str, ...], ...] = ()
 
     @classmethod
     def of(cls, e: Experiment) -> Preview:
         """Deals out the rows as the run will. Raises BadInput as the run would."""
         return _dealt(e.task, e.partition, e.seed, e.net.public_rows, e.local.common_rows)
+
+    @classmethod
+    def federation(cls, e: Experiment) -> Federation:
+        """The federation that a run of `e` will record. Client IDs out of range are ignored."""
+        p = cls.of(e)
+        step = described(len(p.sizes)).step
+        with one_thread():
+            return with_settings(with_data(len(p.sizes), p.labels[::step], p.groups[::step], p.label_names,
+                                           p.group_names, p.client_names, p.columns), e)
 
     def words(self) -> str:
         """Who holds what, in two sentences, and what the partition cannot do."""
@@ -77,7 +89,7 @@ def _dealt(task, partition, seed: int, public_rows: int, common_rows: int) -> Pr
         return found
     names = (f"({shorten(', '.join(map(str, some)), 120)})" for some in partition.column_names(data))
     return replace(found, labels=found.labels[:, :0], label_names=(), comparable=False, by_columns=True,
-                   client_names=tuple(names))
+                   client_names=tuple(names), columns=partition.column_names(data))
 
 
 def _target_bins(y: Tensor, kind: str) -> tuple[Tensor, int]:
