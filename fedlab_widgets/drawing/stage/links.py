@@ -1,0 +1,185 @@
+"""The links of one round, for each form of federation."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from statistics import fmean
+
+from ...core.federation import Exchange, Federation, described
+from ...core.language import numerals, translate
+from ...core.text import size
+from .layout import CROWD_WIDTH, FEW, INNER, ROOMY, SERVER, Layout
+from .shapes import REDUCED, REJECTED, SHIELD, Entry, arrow, between, box, link, path, placed, text, xy
+from .style import MARGIN
+
+MOST_EDGES = 1000   # more would be a solid area
+
+
+def colour(federation: Federation, client: int) -> str:
+    return "attacker" if client in federation.malicious else "honest"
+
+
+def verdict(exchange: Exchange, client: int) -> str:
+    if client in (exchange.rejected or ()):
+        return "rejected"
+    return "reduced" if client in exchange.reduced else ""
+
+
+def amount(counts: Collection[int], exact: bool = True) -> str:
+    """Bytes, as a range if they differ.
+
+    >>> amount([4500, 4500]), amount([4500, 23600]), amount([4500], exact=False)
+    ('4.5 kB', '4.5–23.6 kB', 'mean 4.5 kB')
+    """
+    low, high = size(min(counts)), size(max(counts))
+    said = numerals(high if low == high else f"{low.removesuffix(' ' + high.split()[-1])}–{high}")
+    return said if exact else translate("mean {size}", size=said)
+
+
+class Links:
+    """The links as `fragments`, and their `key`. Widths are proportional to bytes, on one scale within the round."""
+
+    def __init__(self, federation: Federation, layout: Layout, exchange: Exchange, active: frozenset[int]):
+        self._federation, self._layout, self._exchange, self._active = federation, layout, exchange, active
+        self._most = max(1, exchange.forwarded, *exchange.up.values(), *exchange.down.values())
+        self._widest = 6.0 if len(federation.ids) <= ROOMY else 3.0
+        self._noisy = "clients" in federation.noise
+        self.key: list[Entry] = []
+        if federation.form == "peers":
+            self.fragments = [self._peers()]
+            return
+        if federation.form == "tree":
+            self._widest = min(self._widest, 4)
+            self.fragments = [self._tree()]
+        elif layout.crowded:
+            self._widest = 10
+            self.fragments = [self._merged()]
+        else:
+            clear = SERVER + (4 if len(federation.ids) <= ROOMY else 10)
+            self.fragments = [self._spoke(client, layout.server, clear) for client in federation.ids]
+        if down := set(exchange.down.values()) - {0}:
+            self.key.insert(0, (arrow(8, -8, min(self._width(max(down)), 6), "honest pale"),
+                                translate("{size} down", size=amount(down, exchange.exact))))
+        if up := set(exchange.up.values()) - {0}:
+            self.key.insert(0, (arrow(-8, 8, min(self._width(max(up)), 6), "honest"),
+                                translate("{size} up", size=amount(up, exchange.exact))))
+
+    def _width(self, count: float) -> float:
+        return round(max(self._widest * count / self._most, 0.9), 1) if count else 0
+
+    def _idle(self, start: complex, end: complex, noisy: bool = False) -> str:
+        """A connection whose traffic is not known, as before training."""
+        shield = placed(start + 14 * (end - start) / abs(end - start), SHIELD) if noisy else ""
+        return path(f"M{xy(start, end)}", "faint line") + shield
+
+    def _spoke(self, client: int, hub: complex, clear: float) -> str:
+        f, e, layout = self._federation, self._exchange, self._layout
+        ends = between(layout.at[client], layout.radius[client] * (1.2 if client in f.malicious else 1) + 3, hub, clear)
+        up, down = self._width(e.up.get(client, 0)), self._width(e.down.get(client, 0))
+        if up or down:
+            return link(*ends, up, down, colour(f, client), verdict(e, client), self._noisy)
+        if client in self._active:
+            return self._idle(*ends, self._noisy) if e.cohort is None else ""
+        return "" if client in f.excluded else path(f"M{xy(*ends)}", "faint line dotted")
+
+    def _bundle(self, clients: Collection[int], start: complex, end: complex, look: str) -> str:
+        """One link for several clients, as wide as their mean."""
+        e = self._exchange
+        if not clients or (e.cohort is None and not e.up):
+            return self._idle(start, end, self._noisy)
+        up, down = (self._width(fmean([sent.get(i, 0) for i in clients])) for sent in (e.up, e.down))
+        verdicts = {verdict(e, i) for i in clients}
+        return link(start, end, up, down, look, min(verdicts), self._noisy)   # the mildest sorts first
+
+    def _merged(self) -> str:
+        f, e, server = self._federation, self._exchange, self._layout.server
+        attackers = self._active & f.malicious
+        honest = self._active - attackers
+        roles = [(honest, "honest", -1, translate("{n:,} honest", n=len(honest))),
+                 (attackers, "attacker", 1, translate("{n:,} malicious", n=len(attackers)))]
+        if not attackers or len(f.ids) < f.count:   # the roles of the clients that are not described are unknown
+            count = e.participants if e.round else f.count - len(f.excluded)
+            said = translate("{n:,} client", n=1) if count == 1 else translate("{n:,} clients", n=count)
+            roles = [(self._active, "honest", 0, said)] if count else []
+        drawn = ""
+        for clients, look, side, words in roles:
+            if side and not clients:
+                continue
+            start, away = complex(MARGIN + CROWD_WIDTH + 10, server.imag + 56 * side), 1j * (side or -1)
+            drawn += self._bundle(clients, *between(start, 0, server, SERVER + 4), look)
+            at = start + away * (26 if len(f.ids) == f.count else 46)
+            drawn += text(at, words, f"{look} bold start")
+            for symbol, judged in ((REJECTED, clients & (e.rejected or set())), (REDUCED, clients & e.reduced)):
+                if judged and len(f.ids) == f.count:
+                    at += 20 * away
+                    drawn += placed(at + 8, symbol) + text(at + 21, numerals(f"{len(judged):,}"), "ink start")
+        return drawn
+
+    def _peers(self) -> str:
+        f, e, layout = self._federation, self._exchange, self._layout
+        sent = {pair: count for pair, count in e.edges.items() if count} if e.round else dict.fromkeys(f.edges, 0)
+        pairs = [(a, b) for a, b in sent if a < b or (b, a) not in sent]
+        self._most, self._widest = max([1, *sent.values()]), min(4, 16 / max(len(pairs), 1) ** 0.5)
+        if counts := set(sent.values()) - {0}:
+            self.key.append((path("M-7 0H7", "honest line", self._width(self._most)),
+                             translate("{size} per link", size=amount(counts, e.exact))))
+        elif up := set(e.up.values()) - {0}:
+            self.key.append(("", translate("{size} up", size=amount(up, e.exact))))
+        if len(pairs) > MOST_EDGES:
+            pairs = [pairs[i] for i in described(len(pairs), MOST_EDGES)]
+            self.key.append(("", translate("{n:,} links shown", n=len(pairs))))
+        drawn, lines = "", defaultdict(list)
+        for a, b in pairs:
+            both = (b, a) in sent
+            look = colour(f, b if both and b in f.malicious else a) if e.round else "faint"
+            width = self._width(max(sent[a, b], sent.get((b, a), 0))) or 1.2
+            p, q = layout.at[a], layout.at[b]
+            if layout.crowded:   # bent inwards, or the links of neighbours would be hidden
+                bend = 0.35 * (p + q) + 0.3 * layout.server
+                lines[f"{look} pale" if len(pairs) > 150 else look, min(width, 1.2)].append(
+                    f"M{p.real:.0f} {p.imag:.0f}Q{bend.real:.0f} {bend.imag:.0f} {q.real:.0f} {q.imag:.0f}")
+            elif both:
+                lines[look, width].append(f"M{xy(p, q)}")
+            else:
+                drawn += arrow(*between(p, 0, q, layout.radius[b] + 2), width, look)
+        return drawn + "".join(path("".join(each), f"{look} line", width) for (look, width), each in lines.items())
+
+    def _tree(self) -> str:
+        e, layout = self._exchange, self._layout
+        levels = e.tree or (self._federation.tree if e.cohort is None else ())
+        floor = min(at.imag - layout.radius[i] for i, at in layout.at.items()) - 3
+        rise = (floor - layout.server.imag - 22) / max(len(levels), 1)
+        below, drawn, nodes = layout.at, "", ""
+        for depth, level in enumerate(levels, 1):
+            order = sorted((fmean([below[i].real for i in each]), j) for j, each in enumerate(level) if each)
+            step, last = INNER / max(len(order), 1), depth == len(levels)
+            half = min(12, 0.4 * step, rise / 5)
+            here = {j: layout.server if last else complex(MARGIN + step * (place + 0.5), floor - depth * rise)
+                    for place, (_, j) in enumerate(order)}
+            for j, at in here.items():
+                clear = SERVER + 4 if last else 1.4 * half + 3
+                if depth == 1:
+                    drawn += self._gathered(level[j], at, clear, floor, len(level) > FEW)
+                elif e.forwarded and len(below) <= FEW:
+                    drawn += "".join(arrow(*between(below[i], 0, at, clear), self._width(e.forwarded), "honest")
+                                     for i in level[j])
+                else:
+                    drawn += path("".join(f"M{xy(below[i], at)}" for i in level[j]),
+                                  "honest line thin" if e.forwarded else "faint line")
+                if not last:
+                    nodes += box(at - half * (1 + 1j), 2 * half, 2 * half)
+            below = here
+        if nodes:
+            self.key.append((path(box(-5 - 5j, 10, 10), "ink hollow"), translate(
+                "aggregator, {size} up", size=amount([e.forwarded])) if e.forwarded else translate("aggregator")))
+        return drawn + path(nodes, "ink hollow")
+
+    def _gathered(self, clients: Sequence[int], hub: complex, clear: float, floor: float, dense: bool) -> str:
+        """The links from clients to their aggregator. Those of a crowd start at its upper edge, `floor`."""
+        if not self._layout.crowded:
+            return "".join(self._spoke(client, hub, clear) for client in clients)
+        start = complex(fmean([self._layout.at[i].real for i in clients]), floor)
+        if dense:
+            return path(f"M{xy(start, hub)}", "honest line thin" if self._exchange.round else "faint line thin")
+        return self._bundle(clients, *between(start, 0, hub, clear), "honest")
