@@ -19,6 +19,9 @@ from ..paths import value_at
 from ..supplied import is_supplied
 
 PACKAGE = __name__.partition(".")[0]
+# The names under which runs of the lab's examples are stored. Their method is FedAvg.
+EXAMPLES = ("watch-it-learn", "who-is-treated-differently", "clients-that-disagree", "a-liar-among-us", "privacy-costs",
+            "what-the-server-sees")
 
 
 @cache

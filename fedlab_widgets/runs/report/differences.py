@@ -83,7 +83,7 @@ def differing(runs: Sequence[Settings]) -> list[str]:
     values: dict[str, set] = defaultdict(set)
     for run in runs:
         for path, value in run.items():
-            values[path].add(_key(value))
+            values[path].add(hashable(value))
     for path in [path for path in values if path.endswith(".version")]:   # only needed where names are equal
         owner = path.removesuffix("version")
         for setting in (setting for setting in values if setting.startswith(owner)):   # absent if left at its default
@@ -95,7 +95,7 @@ def differing(runs: Sequence[Settings]) -> list[str]:
                   key=lambda path: order.get(path.split(".")[0], 99))
 
 
-def _key(value: Any) -> Any:
+def hashable(value: Any) -> Any:
     return value if isinstance(value, (str, int, float, type(None))) else json.dumps(value)   # lists within lists
 
 
@@ -117,7 +117,7 @@ def names(runs: Sequence[Settings], apart: Iterable[str] = (), labels: bool = Tr
     elif labels and "privatise" in paths and "privatise.epsilon" not in paths:
         paths.append("privatise.epsilon")
     paths.sort(key=_rank)
-    rows = [tuple(_key(run.get(path, "")) for path in paths) for run in runs]
+    rows = [tuple(hashable(run.get(path, "")) for path in paths) for run in runs]
     twins: list[set[str]] = [set() for _ in runs]
     for i, path in enumerate(paths):
         inside = path.split(".")[0] if path in (*FIRST, *Experiment.model_fields) else path   # a part with its fields
@@ -132,10 +132,10 @@ def names(runs: Sequence[Settings], apart: Iterable[str] = (), labels: bool = Tr
     said = {path: worded(path, [run[path] for run in runs if path in run], labels) for path in paths}
     found = []
     for run, twin in zip(runs, twins, strict=True):
-        usual = _usual(str(run.get("name")))
-        told = [said[path][_key(run[path])] for path in paths
-                if path in run and (path in twin or _key(run[path]) != usual.get(path, ""))
-                and not _other_is_given(run, path)]
+        usual = recipe_settings(str(run.get("name")))
+        told = [said[path][hashable(run[path])] for path in paths
+                if path in run and (path in twin or hashable(run[path]) != usual.get(path, ""))
+                and not other_is_given(run, path)]
         name = str(run.get("name", "run"))
         found.append(", ".join(told) or (method_label(name) if labels else name))
     return found
@@ -158,7 +158,7 @@ def _chosen(run: Settings) -> Settings:
     return {path: value for path, value in run.items() if (path, value) not in FORCED}
 
 
-def _other_is_given(run: Settings, path: str) -> bool:
+def other_is_given(run: Settings, path: str) -> bool:
     """Whether a field is empty for its alternative: "no noise" would be untrue of a run with an epsilon.
 
     >>> names([{"privatise": "gaussian", "privatise.epsilon": epsilon, "privatise.noise_multiplier": noise}
@@ -195,12 +195,12 @@ def _is_recipe(name: Any) -> bool:
 
 
 @lru_cache(maxsize=128)
-def _usual(name: str) -> dict[str, Any]:
+def recipe_settings(name: str) -> dict[str, Any]:
     """The settings of the recipe of a name, or of the default experiment."""
     from ...experiments.recipes import BOOK
 
     experiment = BOOK[name].experiment if name in BOOK else Experiment()
-    usual = {path: _key(value) for path, value in settings(json.loads(experiment.to_json())).items()}
+    usual = {path: hashable(value) for path, value in settings(json.loads(experiment.to_json())).items()}
     return usual | {"name": "fedavg"}
 
 
@@ -220,7 +220,7 @@ def worded(path: str, values: Iterable[Any], labels: bool = False) -> dict[Any, 
     >>> worded("attack.liars", [(0, 1), 0.2, None])
     {'[0, 1]': '2 malicious clients', 0.2: '20% malicious clients', None: 'no attack'}
     """
-    values = {_key(value): value for value in values}
+    values = {hashable(value): value for value in values}
     short = {key: labels and _label(path, value) or _short(path, value) for key, value in values.items()}
     twice = Counter(short.values())
     return {key: text if twice[text] == 1 else f"{called(path)} {plain(values[key])}" for key, text in short.items()}

@@ -9,7 +9,7 @@ from ...core.errors import BadInput
 from ...core.language import numerals, translate, translate_label
 from ...core.spec.part import Part, built_in_name, catalogue
 from ...experiments.experiment import Experiment
-from ...experiments.labels import method_group_label, method_label, part_description, part_paper
+from ...experiments.labels import EXAMPLES, method_group_label, method_label, part_description, part_paper
 from ...experiments.paths import value_at, within
 from ...experiments.remedies import remedies
 from ...parts.schedule.samplers import Fixed, Full, InTurn, Poisson
@@ -17,7 +17,6 @@ from ..kit import field_texts
 from ..kit.controls import Scale, members, scale_of
 from ..kit.explain import page
 from .form_state import USUAL, FormState
-from .quick_starts import STARTS
 from .user_code import OWN, menu_key
 
 if TYPE_CHECKING:
@@ -62,13 +61,12 @@ def controls(e: Experiment, clients: int | None) -> dict[str, Control]:
     private_at, private = privacy_part(e)
     attackers = getattr(e.attack, "liars", 0.0)
     share = attackers if isinstance(attackers, float) else len(attackers) / clients if clients else None
-    examples = {example.experiment.name for example in STARTS}
-    method = translate("FedAvg (example)") if e.name in examples else translate_label(method_label(e.name))
+    method = translate("FedAvg (example)") if e.name in EXAMPLES else translate_label(method_label(e.name))
     own = "" if built_in_name(e.local) else OWN + menu_key(e.local)
     return {
         "task": _menu("task", e.task), "clients": Control("number", clients, count),
         "participation": _participation(e, clients), "partition": _menu("partition", e.partition),
-        "parameter": _parameter(e.partition), "rounds": Control("number", e.rounds, "rounds"),
+        "parameter": parameter_control(e.partition), "rounds": Control("number", e.rounds, "rounds"),
         "method": Control("menu", own or e.name, "name", field_texts.title(e.local) if own else method),
         "aggregate": _menu("aggregate", e.aggregate),
         "fairness": Control("menu", "+".join(part.name for part in mitigations), "fairness",
@@ -141,7 +139,7 @@ def _participation(e: Experiment, clients: int | None) -> Control:
     return Control("number", _percent(share), "schedule.sampler", unit="%")
 
 
-def _parameter(partition: Part, at: str = "partition") -> Control:
+def parameter_control(partition: Part, at: str = "partition") -> Control:
     """The partition's first bounded number as a slider: the one that sets how non-IID it is."""
     cls = type(partition)
     for name, field in cls.model_fields.items():
@@ -150,7 +148,7 @@ def _parameter(partition: Part, at: str = "partition") -> Control:
             return Control("slider", value, f"{at}.{name}", stops=_stops(scale, int in members(field.annotation)),
                            label=field_texts.label(cls, name), help=page({name: field_texts.of_field(cls, name)}))
     inner = getattr(partition, "of", None)
-    return _parameter(inner, f"{at}.of") if isinstance(inner, Part) else Control("slider", None, text="–")
+    return parameter_control(inner, f"{at}.of") if isinstance(inner, Part) else Control("slider", None, text="–")
 
 
 def _stops(scale: Scale, whole: bool) -> tuple[float, ...]:

@@ -16,9 +16,9 @@ from ...core.language import translate, translate_label
 from ...core.spec.data_fields import shown
 from ...core.spec.field_errors import allowed
 from ...core.spec.part import Part, Spec, catalogue
-from ...core.text import listed
 from ...experiments import labels
 from ...experiments.experiment import Evaluation, Experiment
+from ...experiments.labels.setting_texts import malicious_text
 from ...experiments.supplied import SUPPLIED, hidden_fields
 from .glossary import ALSO, GLOSSARY, Word, headword
 
@@ -156,25 +156,21 @@ def settings(value: Spec, everything: bool = False, skip: tuple[str, ...] = ()) 
         same = not field.is_required() and held == field.get_default(call_default_factory=True)
         if held is None or held == () or name in skip or (same and (held is False or not everything)):
             continue
-        words.append(_malicious(held) if key_of(cls, name) == "attack.liars" else
+        words.append(malicious_text(held) if key_of(cls, name) == "attack.liars" else
                      _setting(SHORT.get(key_of(cls, name), _inline(cls, name)), shown(held, cls, name)))
     words += [_setting(name, shown(held)) for name, held in (value.model_extra or {}).items()]   # a function's
     return [PLAIN.get(word, word) for word in words]
+
+
+def short_label(cls: type[BaseModel], name: str) -> str:
+    """A field's label after the name of its part."""
+    return translate_label(SHORT.get(key_of(cls, name), "")) or _inline(cls, name)
 
 
 def _inline(cls: type[BaseModel], name: str) -> str:
     """A field's label within a sentence. Translations keep their case: German capitalises nouns."""
     translated = label(cls, name)
     return labels.field_label(cls, name, inline=True) if translated == labels.field_label(cls, name) else translated
-
-
-def _malicious(who: float | tuple[int, ...]) -> str:
-    """Who attacks: "malicious client 9", "malicious clients 1 and 4", "20% malicious"."""
-    if isinstance(who, float):
-        return translate("{share:g}% malicious", share=100 * who)
-    if len(who) == 1:
-        return translate("malicious client {client}", client=str(who[0]))
-    return translate("malicious clients {clients}", clients=listed(map(str, who)))
 
 
 def _setting(called: str, value) -> str:

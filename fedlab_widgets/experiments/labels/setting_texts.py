@@ -1,0 +1,76 @@
+"""A setting with its value in a few translated words, for chips and the names of runs."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ...core.language import numerals, translate
+from ...core.text import listed
+
+
+def setting_text(key: str, label: str, value: Any) -> str:
+    """A field's label with its value, or a phrase for a count. `key` is `slot.field`, or a field of the experiment.
+
+    >>> setting_text("local.lr", "Learning rate", 0.5), setting_text("sampler.m", "Clients", 7)
+    ('Learning rate 0.5', '7 clients per round')
+    """
+    match key, value:
+        case "attack", None:
+            return translate("No attack")
+        case "privatise", None:
+            return translate("No privacy")
+        case "fairness", ():
+            return translate("No mitigation")
+        case "local.batch", None:
+            return translate("Full batch")
+        case "schedule.clients", None:
+            return translate("All clients")
+        case "schedule.clients", tuple():
+            return translate("Only clients {clients}", clients=_ranges(value))
+        case "attack.liars", float() | tuple():
+            return malicious_text(value)
+        case "rounds", int():
+            return translate("1 round") if value == 1 else translate("{n:,} rounds", n=value)
+        case "partition.clients", int() if value > 1:
+            return translate("{n:,} clients", n=value)
+        case "sampler.m", int() if value > 1:
+            return translate("{n:,} clients per round", n=value)
+        case _, True:
+            return label
+        case _, False:
+            return translate("{setting}: off", setting=label)
+        case _, None | () | "":
+            return translate("{setting}: none", setting=label)
+        case _, str():
+            return f"{label}: {value}"
+    return f"{label} {_numbers(value)}"
+
+
+def malicious_text(who: float | tuple[int, ...]) -> str:
+    """Who attacks: "malicious client 9", "malicious clients 1 and 4", "20% malicious"."""
+    if isinstance(who, float):
+        return translate("{share:g}% malicious", share=100 * who)
+    if len(who) == 1:
+        return translate("malicious client {client}", client=str(who[0]))
+    return translate("malicious clients {clients}", clients=listed(map(str, who)) if len(who) < 4 else _ranges(who))
+
+
+def shortened(text: str, most: int) -> str:
+    """At most `most` characters. The middle goes, because a value or a file's name stands at the end."""
+    if len(text) <= most:
+        return text
+    tail = most // 3
+    return f"{text[:most - tail - 1]}…{text[len(text) - tail:]}"
+
+
+def _numbers(value: Any) -> str:
+    if isinstance(value, (tuple, list)):
+        return ", ".join(f"({_numbers(item)})" if isinstance(item, (tuple, list)) else _numbers(item) for item in value)
+    return numerals(f"{value:.6g}") if isinstance(value, float) else str(value)
+
+
+def _ranges(ids: tuple[int, ...]) -> str:
+    """IDs as "0–3, 5"."""
+    present = set(ids)
+    firsts, lasts = (sorted(i for i in present if i + step not in present) for step in (-1, 1))
+    return ", ".join(str(a) if a == b else f"{a}–{b}" for a, b in zip(firsts, lasts, strict=True))

@@ -1,0 +1,123 @@
+"""Short names for runs that are shown together. Each states the choice that tells its run from the others."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter, defaultdict
+from collections.abc import Collection, Sequence
+from typing import Any
+
+from ...core.language import translate_label
+from ...core.spec.part import built_in_name, catalogue
+from ...experiments import labels
+from ...experiments.experiment import Experiment
+from ...experiments.labels.setting_texts import setting_text, shortened
+from .differences import Settings, differing, hashable, other_is_given, recipe_settings, settings
+
+WIDTH = 40
+# A choice comes before those that tend to follow from it, and all parts come before their fields.
+ORDER = ("name", "task", "attack", "privatise", "fairness", "aggregate", "encode", "partition", "personalise", "server",
+         "local", "net", "schedule", "distribute", "network", "probe")
+MENUS = ("privatise", "fairness", "aggregate")   # named even if another difference would suffice
+METHOD_PARTS = ("schedule", "distribute", "fairness", "local", "local.correct", "personalise", "encode", "privatise",
+                "aggregate", "server")
+
+
+def run_names(experiments: Sequence[Experiment], most: int = WIDTH) -> list[str]:
+    """Distinct, translated names of at most `most` characters. Repeats are numbered in the order given.
+
+    >>> mean, krum = Experiment(), Experiment(aggregate="krum")
+    >>> run_names([mean]), run_names([krum, mean, mean])
+    (['FedAvg'], ['Krum', 'Mean', 'Mean (2)'])
+    """
+    if len(experiments) == 1 and built_in_name((e := experiments[0]).local) and not e.name.endswith("-baseline"):
+        names = [_text({"name": _method({"name": e.name})}, "name")]   # reading all settings imports every part
+    else:
+        names = short_names([settings(json.loads(e.to_json())) for e in experiments], most=most)
+    found: list[str] = []
+    for name in names:
+        candidates = (with_number(name, n, most) for n in range(1, len(names) + 1))
+        found.append(next(text for text in candidates if text not in found))
+    return found
+
+
+def with_number(name: str, repeat: int, most: int = WIDTH) -> str:
+    """A name with its number from the second run on, within `most` characters."""
+    suffix = f" ({repeat})" if repeat > 1 else ""
+    return shortened(name, most - len(suffix)) + suffix
+
+
+def short_names(runs: Sequence[Settings], apart: Collection[str] = (), most: int = WIDTH) -> list[str]:
+    """The names of runs by their stored settings, not yet numbered. `apart` are slots that are shown elsewhere."""
+    runs = [{"attack": None, **run, "name": _method(run)} for run in runs]
+    paths = sorted((path for path in differing(runs) if path.partition(".")[0] not in apart), key=_rank)
+    full: list[list[str]] = [[] for _ in runs]   # the paths that split the runs until each is alone
+    groups = [[*range(len(runs))]]
+    for path in paths:
+        split = defaultdict(list)
+        for number, group in enumerate(groups):
+            differs = len({hashable(runs[i].get(path)) for i in group}) > 1
+            for i in group:
+                value = hashable(runs[i].get(path))
+                split[number, value].append(i)
+                chosen = path in MENUS and value != recipe_settings(runs[i]["name"])[path]
+                if path in runs[i] and (differs or chosen):
+                    full[i].append(path)
+        groups = [*split.values()]
+    words = [[*dict.fromkeys(_text(run, path) for path in own or ["name"])] for run, own in zip(runs, full, strict=True)]
+    counts = Counter(word for group in groups for i in group[:1] for word in words[i])
+    # What most runs share goes without saying, unless two names would then be equal.
+    brief = [(*(word for word in own[:-1] if 2 * counts[word] <= len(groups)), own[-1]) for own in words]
+    taken = Counter(brief[i] for group in groups for i in group[:1])
+    return [_joined(few if taken[few] == 1 else own, most) for few, own in zip(brief, words, strict=True)]
+
+
+def _joined(words: Sequence[str], most: int) -> str:
+    while len(", ".join(words)) > most and len(words) > 1:   # the last word tells the closest runs apart
+        words = [*words[:-2], words[-1]]
+    return shortened(", ".join(words), most)
+
+
+def _rank(path: str) -> tuple[bool, int]:
+    slot = path.partition(".")[0]
+    return path not in ORDER, (*ORDER, slot).index(slot)
+
+
+def _method(run: Settings) -> str:
+    """A run's recipe, or the user's name for it. A baseline is named after its run, whose method it may lack."""
+    given, default = str(run.get("name", "run")), Experiment.model_fields["name"].default
+    name = given.removesuffix("-baseline")
+    if name in labels.EXAMPLES:
+        return default
+    if name != given and any(recipe_settings(name).get(path) not in (recipe_settings(default)[path], hashable(run.get(path)))
+                             for path in METHOD_PARTS):
+        return default
+    return name
+
+
+def _part(path: str, name: Any) -> Any:
+    """The class of the part with this name at a path; None if it is not defined."""
+    shelves = catalogue()
+    slot = next((step for step in reversed(path.split(".")) if step in shelves), "")
+    return shelves.get(slot, {}).get(name) if isinstance(name, str) else None
+
+
+def _text(run: Settings, path: str) -> str:
+    if path == "name":
+        return translate_label(labels.method_label(run[path]))
+    value, (at, _, field) = run[path], path.rpartition(".")
+    holder, _, index = at.rpartition(".")
+    cls = _part(at, run[holder][int(index)] if index.isdigit() else run.get(at))
+    if cls and other_is_given(run, path):
+        group = next(names for names in cls.alternatives if field in names)
+        field = next((name for name in group if run.get(f"{at}.{name}") is not None), field)
+        value = run[f"{at}.{field}"]
+    names = value if isinstance(value, tuple) else (value,)
+    if value and (path in ORDER or _part(path, names[0])):
+        return " + ".join(translate_label(labels.part_label(part)) if (part := _part(path, name)) else str(name)
+                          for name in names)
+    label = translate_label(labels.field_label(cls or Experiment, field))
+    if symbol := re.search(r"\b[α-ω]$", label):
+        label = symbol[0]
+    return labels.capitalised(setting_text(f"{cls.slot}.{field}" if cls else path, label, value))
