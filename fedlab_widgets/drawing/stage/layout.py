@@ -11,8 +11,8 @@ from .mixes import mix_key, shares
 from .shapes import box, fitted, path, placed, text
 from .style import HEIGHT, MARGIN, WIDTH
 
-ROOMY, FEW = 12, 30   # the most clients with a caption below or above, and with a link and bars of their own
-SERVER = 46           # its radius
+RING, ROOMY, FEW = 10, 12, 30   # the most clients in a ring, with wide links, and with a link and bars of their own
+SERVER = 46   # its radius
 CROWD_WIDTH = 350
 INNER = WIDTH - 2 * MARGIN
 
@@ -28,14 +28,16 @@ class Layout:
         self.crowded = len(f.ids) > FEW
         self._mixes = [] if f.form == "vertical" else shares(f)
         self._bars_height = sum(mix.thickness + 2 for mix in self._mixes)
-        self._largest = max(*f.sizes, 1)
+        self._largest = max([1, *f.sizes])
         key, height = mix_key(self._mixes)
         self.backdrop = placed(19j, key)
-        self._top, self._bottom = 16.0 + height, HEIGHT - 44.0
+        self._top, self._bottom = 16.0 + height, HEIGHT - 48.0
         if self.crowded:
             self._strips(CROWD_WIDTH if f.form == "star" else INNER - 120)
         self._height = self._bottom - self._top
         self.server = complex(WIDTH / 2, self._top + self._height / 2)
+        if not f.ids:
+            return
         if f.form == "tree":
             self._leaves()
         elif self.crowded and f.form == "peers":
@@ -45,7 +47,7 @@ class Layout:
             self._grid([*range(len(f.ids))], self._top, CROWD_WIDTH)
         elif f.form == "vertical":
             self._parties()
-        elif len(f.ids) > ROOMY:
+        elif len(f.ids) > RING:
             self._arcs()
         else:
             self._ring()
@@ -81,29 +83,34 @@ class Layout:
 
     def _ring(self) -> None:
         n = len(self._federation.ids)
-        largest, width = (32, 84) if n <= 6 else (24 if n <= 10 else 21, 62)
+        largest, width, room = (30, 80, 130) if n <= 4 else (24, 62, 98)
         angles = [math.tau * (i + 0.5) / n for i in range(n)] if n > 1 else [-math.pi / 2]
         reach = (self._height / 2 - largest - self._bars_height - 20) / max(0.7, *(abs(math.cos(a)) for a in angles))
         if n == 1:
-            self.server += 105
-        for i, (angle, caption) in enumerate(zip(angles, self._captions(124 if n <= 6 else 100), strict=True)):
-            at = self.server + complex((210 if n <= 6 else 228) * math.sin(angle), -reach * math.cos(angle))
-            radius, away = self._seat(i, at, largest), -1j if math.cos(angle) > 0.01 else 1j
-            self._number(i, at + math.copysign(radius + 11, math.sin(angle)))
-            edge = at + away * (max(1.1 * radius, 6) + 3)
-            self._bars(i, edge + away * self._bars_height / 2, width)
-            self.backdrop += text(edge + away * (self._bars_height + 9), caption)
+            self.server += 85
+        for i, (angle, caption, short) in enumerate(zip(angles, self._captions(room), self._captions(72), strict=True)):
+            side, away = math.copysign(1, math.sin(angle)), -1j if math.cos(angle) > 0.01 else 1j
+            at = self.server + complex(side * min(198 * abs(math.sin(angle)), 184), -reach * math.cos(angle))
+            radius = self._seat(i, at, largest)
+            if n > 4 and abs(math.sin(angle)) > 0.9:   # above and below are the neighbours
+                bars = at + side * (radius + 8 + width / 2) - 7j
+                away, caption, number = 1j, short, at - 1j * (radius + 9)
+            else:
+                bars, number = at + away * (max(1.1 * radius, 6) + 3 + self._bars_height / 2), at + side * (radius + 9)
+            self._number(i, number)
+            self._bars(i, bars, width)
+            self.backdrop += text(bars + away * (self._bars_height / 2 + 8), caption)
 
     def _arcs(self) -> None:
         """A row for each client, on either side, so that every one has room for a name."""
         f = self._federation
         rows = -(-len(f.ids) // 2)
-        step, reach = self._height / rows, 158 if f.names else 196
+        step, reach = self._height / rows, 150 if f.names else 196
         largest = min(step / 2 - 1, 17)
-        for i, name in enumerate(fitted(f.names, 64) or map(str, f.ids)):
+        for i, name in enumerate(fitted(f.names, 90 - largest) or map(str, f.ids)):
             side = 1 if i < rows else -1
             y = side * (i % rows - (rows - 1) / 2) * step
-            at = self.server + complex(side * reach * math.sqrt(1 - (1.98 * y / self._height) ** 2), y)
+            at = self.server + complex(side * reach * math.sqrt(1 - (1.9 * y / self._height) ** 2), y)
             self._seat(i, at, largest)
             self._bars(i, at + side * (largest + 23), 36)
             self.backdrop += text(at + side * (largest + (45 if self._mixes else 6)), name,
@@ -121,19 +128,21 @@ class Layout:
     def _grid(self, order: list[int], top: float, width: float) -> None:
         height = self._bottom - top
         rows = max(round(math.sqrt(len(order) * height / width)), 1)
+        rows = min(rows, rows + 1, key=lambda count: -len(order) % count)
         across, down = width / -(-len(order) // rows), height / rows
         for place, i in enumerate(order):
             self._seat(i, complex(MARGIN + across * (place // rows + 0.5), top + down * (place % rows + 0.5)),
                        0.42 * min(across, down))
 
     def _leaves(self) -> None:
-        f, below = self._federation, [0]
+        f = self._federation
+        below = [0] if f.tree and f.tree[-1] else []
         self.server = complex(WIDTH / 2, self._top + SERVER)
         for level in reversed(f.tree):
             below = [child for node in below for child in level[node]]
         # Only the clients in the tree change places, so excluding one does not move it.
         index, members = {client: i for i, client in enumerate(f.ids)}, set(below)
-        queue = iter(below)
+        queue = (client for client in below if client in index)
         order = [index[next(queue) if client in members else client] for client in f.ids]
         if self.crowded:
             self._grid(order, self._bottom - 70, INNER)

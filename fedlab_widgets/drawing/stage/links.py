@@ -43,7 +43,7 @@ class Links:
     def __init__(self, federation: Federation, layout: Layout, exchange: Exchange, active: frozenset[int]):
         self._federation, self._layout, self._exchange, self._active = federation, layout, exchange, active
         self._most = max(1, exchange.forwarded, *exchange.up.values(), *exchange.down.values())
-        self._widest = 6.0 if len(federation.ids) <= ROOMY else 3.0
+        self._widest = 7.0 if len(federation.ids) <= ROOMY else 3.0
         self._noisy = "clients" in federation.noise
         self.key: list[Entry] = []
         if federation.form == "peers":
@@ -98,7 +98,7 @@ class Links:
         honest = self._active - attackers
         roles = [(honest, "honest", -1, translate("{n:,} honest", n=len(honest))),
                  (attackers, "attacker", 1, translate("{n:,} malicious", n=len(attackers)))]
-        if not attackers or len(f.ids) < f.count:   # the roles of the clients that are not described are unknown
+        if not attackers or len(f.ids) < f.count or (e.round and e.cohort is None):   # or the roles are unknown
             count = e.participants if e.round else f.count - len(f.excluded)
             said = translate("{n:,} client", n=1) if count == 1 else translate("{n:,} clients", n=count)
             roles = [(self._active, "honest", 0, said)] if count else []
@@ -108,7 +108,7 @@ class Links:
                 continue
             start, away = complex(MARGIN + CROWD_WIDTH + 10, server.imag + 56 * side), 1j * (side or -1)
             drawn += self._bundle(clients, *between(start, 0, server, SERVER + 4), look)
-            at = start + away * (26 if len(f.ids) == f.count else 46)
+            at = start + 28 * away
             drawn += text(at, words, f"{look} bold start")
             for symbol, judged in ((REJECTED, clients & (e.rejected or set())), (REDUCED, clients & e.reduced)):
                 if judged and len(f.ids) == f.count:
@@ -140,9 +140,9 @@ class Links:
                 lines[f"{look} pale" if len(pairs) > 150 else look, min(width, 1.2)].append(
                     f"M{p.real:.0f} {p.imag:.0f}Q{bend.real:.0f} {bend.imag:.0f} {q.real:.0f} {q.imag:.0f}")
             elif both:
-                lines[look, width].append(f"M{xy(p, q)}")
+                lines[look, width].append(f"M{xy(*between(p, layout.radius[a] + 3, q, layout.radius[b] + 3))}")
             else:
-                drawn += arrow(*between(p, 0, q, layout.radius[b] + 2), width, look)
+                drawn += arrow(*between(p, layout.radius[a], q, layout.radius[b] + 2), width, look)
         return drawn + "".join(path("".join(each), f"{look} line", width) for (look, width), each in lines.items())
 
     def _tree(self) -> str:
@@ -150,7 +150,7 @@ class Links:
         levels = e.tree or (self._federation.tree if e.cohort is None else ())
         floor = min(at.imag - layout.radius[i] for i, at in layout.at.items()) - 3
         rise = (floor - layout.server.imag - 22) / max(len(levels), 1)
-        below, drawn, nodes = layout.at, "", ""
+        below, drawn, nodes, signs = layout.at, "", "", ""
         for depth, level in enumerate(levels, 1):
             order = sorted((fmean([below[i].real for i in each]), j) for j, each in enumerate(level) if each)
             step, last = INNER / max(len(order), 1), depth == len(levels)
@@ -169,11 +169,12 @@ class Links:
                                   "honest line thin" if e.forwarded else "faint line")
                 if not last:
                     nodes += box(at - half * (1 + 1j), 2 * half, 2 * half)
+                    signs += text(at, "Σ", "ink bold") if half >= 8 else ""
             below = here
         if nodes:
             self.key.append((path(box(-5 - 5j, 10, 10), "ink hollow"), translate(
                 "aggregator, {size} up", size=amount([e.forwarded])) if e.forwarded else translate("aggregator")))
-        return drawn + path(nodes, "ink hollow")
+        return drawn + path(nodes, "ink hollow") + signs
 
     def _gathered(self, clients: Sequence[int], hub: complex, clear: float, floor: float, dense: bool) -> str:
         """The links from clients to their aggregator. Those of a crowd start at its upper edge, `floor`."""

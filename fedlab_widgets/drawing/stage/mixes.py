@@ -11,7 +11,7 @@ from ...core.federation import Federation, Mix
 from ...core.language import translate
 from ..short_names import shortened
 from .shapes import ROW, box, fitted, key, path, text
-from .style import GROUPS, LABELS
+from .style import GREYS, GROUPS, LABELS
 
 
 class Shares(NamedTuple):
@@ -29,11 +29,11 @@ class Shares(NamedTuple):
                        for wide, end, colour in zip(widths, widths.cumsum(), self.colours, strict=True) if wide > 0.1)
 
     def strip(self, corner: complex, width: float, height: float) -> str:
-        """Up to 100 clients side by side, sorted by mix. They are picked, since averages would hide the skew."""
+        """Up to 50 clients side by side, sorted by mix. They are picked, since averages would hide the skew."""
         values = self.values
         main = values.argmax(1)
         order = np.lexsort((-values.max(1), main)) if len(self.names) > 2 else values[:, -1].argsort()
-        values = values[order[np.linspace(0, len(order) - 1, min(len(order), 100)).round().astype(int)]]
+        values = values[order[np.linspace(0, len(order) - 1, min(len(order), 50)).round().astype(int)]]
         tops = (100 - 100 * values[:, ::-1].cumsum(1)[:, ::-1]).round().astype(int).T
         layers = "".join(path("M0 100" + "".join(f"V{y}h1" for y in top) + "V100", colour)
                          for top, colour in zip(tops, self.colours, strict=True))
@@ -52,8 +52,7 @@ def shares(federation: Federation) -> list[Shares]:
                 kept = np.sort(np.argsort(-values.sum(0), kind="stable")[:len(colours) - 1])
                 names = [*(names[i] for i in kept), translate("other")]
                 values = np.c_[values[:, kept], np.delete(values, kept, 1).sum(1)]
-                if thickness == 8:
-                    colours = [*colours[1:], colours[0]]   # grey for the rest
+                colours.sort(key=GREYS.__contains__)   # grey for the rest
             found.append(Shares(title, names, colours[:len(names)], values, thickness))
     return found
 
@@ -61,8 +60,9 @@ def shares(federation: Federation) -> list[Shares]:
 def mix_key(mixes: Sequence[Shares]) -> tuple[str, int]:
     """The key and its height, with names shortened to fit two rows."""
     for room in (150, 100, 70, 55, 44):
-        drawn, height = key(tuple((path(box(-6 - 0.5j * mix.thickness, 12, mix.thickness), colour), name) for mix in mixes
-                                  for colour, name in zip(mix.colours, fitted(mix.names, room), strict=True)), 12)
+        drawn, height = key(tuple(
+            (path(box(-6 - 0.5j * mix.thickness, 12, mix.thickness), colour), name)
+            for mix in mixes for colour, name in zip(mix.colours, fitted(mix.names, room), strict=True)), 12)
         if height <= 2 * ROW:
             break
     return drawn, height

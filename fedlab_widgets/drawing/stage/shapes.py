@@ -53,7 +53,7 @@ def cross(at: complex, arm: float) -> str:
 
 def between(a: complex, clear_a: float, b: complex, clear_b: float) -> tuple[complex, complex]:
     """The ends of a line that keeps clear of two points."""
-    way = (b - a) / abs(b - a)
+    way = (b - a) / max(abs(b - a), clear_a + clear_b + 4)   # so that the ends never cross
     return a + clear_a * way, b - clear_b * way
 
 

@@ -20,7 +20,7 @@ _BEFORE = Exchange(0, 0, None)
 
 
 class Stage:
-    """Draws a federation for an `<svg class="fl-federation">`. An exchange of None stands for the time before training.
+    """Draws a federation for an `<svg class="fl-federation">`. Before training, the exchange is None.
 
     Example:
         >>> Stage(Federation(2, [0, 1], [10, 30])).summary(Exchange(3, 1, frozenset([0])))
@@ -41,8 +41,8 @@ class Stage:
         links = Links(f, self._layout, e, active)
         clients = self._crowd(e, active) if self._layout.crowded else [self._client(i, i in active) for i in f.ids]
         drawn, height = key((*links.key, *self._key(e, active)), 16)
-        return [*links.fragments, self._layout.backdrop, *clients,
-                self._badges(e, active) if f.form == "peers" else self._server(e), placed(1j * (HEIGHT - height), drawn)]
+        centre = self._badges(e, active) if f.form == "peers" else self._server(e)
+        return [*links.fragments, self._layout.backdrop, *clients, centre, placed(1j * (HEIGHT - height), drawn)]
 
     def targets(self, exchange: Exchange | None) -> list[list[Any]]:
         """[ID, x, y, radius, role, plain text] of each client, and of the server with ID -1. No round moves them."""
@@ -123,7 +123,7 @@ class Stage:
         f = self.federation
         excluded = path("M-4 0H4", "ink line") if self._layout.crowded else path(disc(0, 5.6), "faint line dashed")
         entries = (
-            (f.form != "vertical", path(disc(2, 5.5) + disc(-7 + 3j, 2.5), "honest"), translate("samples")),
+            (f.ids and f.form != "vertical", path(disc(2, 5.5) + disc(-7 + 3j, 2.5), "honest"), translate("samples")),
             (self._included - active, path(disc(0, 5.5), "faint hollow"), translate("absent")),
             (f.excluded - active, excluded, translate("excluded")),
             (f.malicious, path(triangle(0, 6), "attacker"), translate("malicious")),

@@ -10,6 +10,7 @@ LABELS = {"l0": ("#c9cfdc", "#566074"), "l1": ("#40309a", "#c4b8ff"), "l2": ("#e
           "l9": ("#333b49", "#e4e8ef")}
 GROUPS = {"g0": ("#0b7563", "#6fe0c6"), "g1": ("#e6cf94", "#7d6a38"), "g2": ("#a03c78", "#f3b1d8"),
           "g3": ("#a9b4c2", "#667385")}
+GREYS = ("l0", "g3")
 COLOURS = {"panel": ("#f5f7fa", "#1b1f26"), "card": ("#fff", "#11141a"), "ink": ("#1b2028", "#eef1f5"),
            "soft": ("#535d6c", "#aeb7c4"), "faint": ("#838d9c", "#788393"), "honest": (LIGHT["blue"], DARK["blue"]),
            "attacker": ("#bd4700", DARK["label"]), **LABELS, **GROUPS}
