@@ -46,6 +46,10 @@ SETTLED = """async () => {
         still = now === last && !fading() ? still + 1 : 0;
         last = now;
     } }"""
+POSITION = """(stage, id) => { const { x, y } = stage.targets.find(t => t.id === id);
+    const at = new DOMPoint(x, y).matrixTransform(stage.querySelector('svg').getScreenCTM());
+    const box = stage.getBoundingClientRect();
+    return { x: at.x - box.x, y: at.y - box.y }; }"""
 
 
 def free_port() -> int:
@@ -207,7 +211,29 @@ class Page:
     def output(self, text: str):
         return self.page.locator(".jp-OutputArea-output", has_text=text).first
 
+    def more(self) -> None:
+        """Open More, which holds the second row of settings, the search box, All settings and Show code."""
+        button = self.page.locator(".fls-more").first
+        if button.get_attribute("aria-expanded", timeout=120_000) == "false":
+            button.click()
+
+    def enlarge(self, card: str) -> None:
+        """Enlarge a plot, or shrink it again."""
+        self.page.locator(f"[data-card={card}] .flb-expand").first.click()
+
+    def client(self, client: int, role: str = "") -> None:
+        """Click a client on the stage (-1 is the server), and then the button of a role."""
+        self.page.wait_for_function("id => document.querySelector('.flb-stage')?.targets?.some(t => t.id === id)",
+                                    arg=client)
+        stage = self.page.locator(".flb-stage").first
+        stage.click(position=stage.evaluate(POSITION, client))
+        if role:
+            stage.get_by_role("button", name=role).click()
+            stage.get_by_role("button", name=role, pressed=True).wait_for()
+
     def button(self, name: str):
+        if name in ("All settings", "Show code"):
+            self.more()
         return self.page.locator(".jp-OutputArea-output").get_by_role("button", name=re.compile(f"{name}$")).first
 
     def open_page(self, title: str) -> None:
@@ -226,6 +252,8 @@ class Page:
         """Type a number or choose an entry, by its label, on the first screen; wait until the kernel has answered."""
         self.page.locator(".fls[aria-busy=false]").wait_for(timeout=120_000)
         control = self.page.locator(".fls").get_by_label(name, exact=True).and_(self.page.locator("input, select"))
+        if not control.is_visible():
+            self.more()
         if isinstance(value, str):   # an entry may carry a note on what it conflicts with
             entry = control.locator("option", has_text=re.compile(rf"^{re.escape(value)}( \((conflicts|needs) .*)?$"))
             control.select_option(entry.get_attribute("value"))

@@ -1,13 +1,14 @@
-"""The live plots of the lab: one widget, one message a flush, and the truth stays in Python.
+"""The stage and the plots: one widget, one message a flush, and the truth stays in Python.
 
-    board.begin(...)     a run starts; the one shown before turns into the grey ghost
+    board.begin(...)     a run starts; the one shown before stays in the plots
     board.add(row)       one row a round, or more readings of a round that is already there
     board.say(...)       state, sentence, progress
     board.flush()        all of it to every page that shows the board, as one message
 
 Wire: "full" (everything; on a start, a reset, and to a page that asks {"op": "sync"}) and "rows" (what is new), both
 numbered, rows as one float32 buffer of COLUMNS and then one column a client. A page that misses a number asks again.
-"rounds" follows them once the slider or the round picture is used: see `RoundDetails`.
+Both carry the latest scene of the stage; "scenes" brings the earlier ones when the run rests or is rewound.
+"rounds" follows once the slider or the round picture is used: see `RoundDetails`.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import anywidget
@@ -28,11 +30,13 @@ import traitlets
 from ...core.data.headline import Headline
 from ...core.events import Event, RoundEnded
 from ...core.language import for_the_page, language, speaking, translate
+from ...drawing.stage.stage import STYLE
 from ...drawing.theme import ATOMS, LINES
 from ...runs.report.primary_metric import PrimaryMetric
 from ..kit import field_texts
 from ..kit.explain import files, page
 from .round_details import CSS, RoundDetails
+from .scenes import Scene, Scenes, difference, within
 
 BITS = (*ATOMS, "global_disparity", "local_disparity")
 # "accuracy" and "client_accuracy" carry the primary metric, whichever it is: saved notebooks use these keys.
@@ -44,7 +48,9 @@ JUDGED = dict.fromkeys([name for name in FIELDS if name.startswith(("apart", *BI
 COLUMNS = (*FIELDS, "worst_at")          # the place of the worst client in the list, for runs without client lines
 PER_ROUND = [COLUMNS.index(name) for name in ("bytes_up", "bytes_down", "seconds")]   # the page adds these up
 NAMED = 1000              # clients whose name, size and groups the page is told
-GHOST_ROWS = 300
+MAX_RUNS = 6              # in the plots, each with a line style of its own; a further one displaces the oldest
+OTHER_ROWS = 2000         # of each run but the selected one
+SAVED_ROWS = 200          # of all those together, in a snapshot
 SNAPSHOT = 95_000         # bytes; saved notebooks stay small
 DRAWING = 0.03            # seconds that one flush may spend on round pictures
 REFRESH = 5.0             # seconds between snapshots
@@ -87,13 +93,21 @@ class _Shown:
     rows: dict[int, dict] = field(default_factory=dict)
     packed: dict[int, np.ndarray] = field(default_factory=dict)
     cause: str = ""
-    events: list[Event] = field(default_factory=list)   # its start and evaluations, for the other criteria
+    events: list[Event] = field(default_factory=list)   # its start, branch points and evaluations
     criterion: str = "parity"
     criteria: list[tuple[str, str, str]] = field(default_factory=list)
     judged: dict[str, dict[int, dict]] = field(default_factory=dict)   # by criterion and round; replaces `rows`
     advice: dict[str, Advice] = field(default_factory=dict)
     marks: dict[int, str] = field(default_factory=dict)   # what changed after a round
     details: RoundDetails = field(default_factory=RoundDetails)
+    scenes: Scenes | None = None
+    path: Path | None = None   # its folder
+    place: int = 0             # orders and identifies its chip; unlike `number`, it stays when the run is reopened
+    style: int = 0             # of its line while another run is selected
+    name: str = ""
+    label: str = ""            # what it is called as a baseline
+    hidden: bool = False
+    against: int = 0           # the place of the run that `says`, `baseline` and `cause` refer to
 
     @property
     def lines(self) -> int:
@@ -114,7 +128,8 @@ class _Shown:
         majority = self.majority if math.isfinite(self.majority) else None
         return {"number": self.number, "title": self.title, "rounds": self.rounds, "majority": majority,
                 "groups": self.groups, "about": self.about, "decomposes": self.decomposes,
-                "predicts": self.lead.predicts, "view": self.lead.view,
+                "name": self.name or self.title, "place": self.place, "style": self.style, "hidden": self.hidden,
+                "against": self.against, "predicts": self.lead.predicts, "view": self.lead.view,
                 "criterion": self.criterion, "criteria": self.criteria, "marks": sorted(self.marks.items()),
                 "curves": [{"field": name, "label": translate(each.label), "percent": each.scale == "percent"}
                            for name, each in self.curves().items()],
@@ -148,24 +163,30 @@ class _Shown:
 
 
 class Board(anywidget.AnyWidget):
-    """All live plots of one lab. Any thread may call it; without a page it only keeps the rows."""
+    """The stage and plots of one lab. Any thread may call it; without a page it only keeps the rows."""
 
     _esm = files("language.js", "words.js", "board/uplot/uPlot.iife.min.js", "store.js", "board/canvas.js",
-                 "board/plots.js", "board/rewind.js", "board/card.js", "board/board.js")
-    _css = CSS + files("board/uplot/uPlot.min.css", "board/board.css", "words.css")
+                 "board/plots.js", "board/rewind.js", "board/card.js", "board/stage.js", "board/controls.js",
+                 "board/board.js")
+    _css = CSS + STYLE + files("board/uplot/uPlot.min.css", "board/board.css", "words.css")
     snapshot = traitlets.Bytes(b"").tag(sync=True)     # what a saved notebook shows without a kernel
     told = traitlets.Dict().tag(sync=True)             # what the title of each plot opens
     views = traitlets.List().tag(sync=True)            # the method's own views: key, title, about, html
     sentences = traitlets.Dict().tag(sync=True)        # what the page says, in another language than English
     inside = traitlets.Bool(False).tag(sync=True)      # whether the round picture is shown
     round = traitlets.Int(None, allow_none=True).tag(sync=True)   # of the slider; None follows the latest round
+    preview: traitlets.List = traitlets.List().tag(sync=True)    # the scene of the settings, before any training
+    edited = traitlets.Bool(False).tag(sync=True)      # whether the stage shows that scene, and not the run's
+    controls: traitlets.Dict = traitlets.Dict().tag(sync=True)   # see `board_controls.offered`
     criterion = traitlets.Unicode("parity")            # the fairness criterion that the user has chosen
 
     def __init__(self, **traits: Any) -> None:
         super().__init__(**traits)
         self._lock = threading.RLock()
         self._seq = 0
-        self._run, self._ghost = _Shown(), None
+        self._run = _Shown()
+        self._others: list[_Shown] = []                # the most recently shown first
+        self._scene: Scene = []                        # as of the last flush
         self._fresh: set[int] = set()                  # rounds that changed since the last flush
         self._anew = False                             # the next flush says everything
         self._status: dict = {"state": "idle", "text": "", "done": 0.0, "left": None, "headlines": [], "privacy": "",
@@ -188,8 +209,9 @@ class Board(anywidget.AnyWidget):
 
     def begin(self, title: str, clients: list[dict], rounds: int, majority: float, groups: list[str], *,
               about: str = "", says: str | None = "", baseline: str = "", decomposes: bool = True, made: Any = None,
-              metric: PrimaryMetric = PrimaryMetric(), headline: Headline | None = None, cause: str = "") -> None:
-        """Start showing a new run. The one shown before, if it had rows, stays as the grey ghost.
+              metric: PrimaryMetric = PrimaryMetric(), headline: Headline | None = None, cause: str = "",
+              path: Path | None = None, scenes: Scenes | None = None) -> None:
+        """Start showing a new run. The one shown before, if it had rows, stays in the plots.
 
         Args:
             title: The name of the run.
@@ -197,23 +219,43 @@ class Board(anywidget.AnyWidget):
             rounds: The planned number of rounds.
             majority: The value of `metric` for a constant prediction.
             groups: The names of the groups.
-            about: The data, as text. A ghost of other data is not drawn.
-            says: How the run differs from the ghost; None if too much differs to compare them.
-            baseline: The ghost's label if it was trained as this run's baseline.
+            about: The data, as text. A run on other data is not drawn.
+            says: How the run differs from the previous one; None if too much differs to list.
+            baseline: The previous run's label if it was trained as this run's baseline.
             decomposes: Whether the run evaluates the disparity decomposition.
             made: The experiment, for `before` and `shown`.
             metric: The task's primary metric.
             headline: The metric of the convergence plot; by default the primary metric.
-            cause: A sentence on what the difference from the ghost is due to, where that could be mistaken.
+            cause: A sentence on what the difference is due to, where that could be mistaken.
+            path: The run's folder. A run that is shown again keeps its chip.
+            scenes: What draws its stage.
         """
         with self._lock:
-            if self._run.rows:
-                self._ghost = self._run
-            self._run = _Shown(self._run.number + 1, str(title), [dict(c) for c in clients], int(rounds),
-                               _number(majority), list(map(str, groups)), str(about), says, baseline, decomposes, made,
-                               metric, headline, cause=cause)
+            number, known = self._run.number + 1, [run for run in self.runs() if run.rows]
+            run = _Shown(number, str(title), [dict(c) for c in clients], int(rounds), _number(majority),
+                         list(map(str, groups)), str(about), says, baseline, decomposes, made, metric, headline,
+                         cause=cause, scenes=scenes, path=path, place=number, against=known[0].place if known else 0)
+            same = next((other for other in known if path and other.path == path), None)
+            self._run, self._others = run, [other for other in known if other is not same][:MAX_RUNS - 1]
+            run.style = min({*range(MAX_RUNS)} - {other.style for other in self._others})
+            if same:
+                run.place, run.style, run.label = same.place, same.style, same.label
             self._fresh.clear()
             self._anew, self.round = True, None
+
+    def change(self, run: _Shown, **fields: Any) -> None:
+        """Change the name, label or visibility of one of `runs`."""
+        with self._lock:
+            self._anew |= any(getattr(run, name) != value for name, value in fields.items())
+            vars(run).update(fields)
+
+    def remove(self, run: _Shown) -> None:
+        """Take one of `runs` off the board."""
+        with self._lock:
+            self._others, self._anew = [other for other in self._others if other is not run], True
+            if run is self._run:
+                self._run, self.round = _Shown(run.number + 1), None
+                self._fresh.clear()
 
     def mark(self, round: int, label: str) -> None:
         """Mark on every plot that the settings changed after a round."""
@@ -244,10 +286,8 @@ class Board(anywidget.AnyWidget):
         return self._run.curves()
 
     def before(self) -> Any:
-        """What the run was made from that will be the ghost of the next one; None without one."""
-        with self._lock:
-            shown = self._run if self._run.rows else self._ghost
-            return shown and shown.made
+        """The experiment of the run that the next one is compared with; None without one."""
+        return next((run.made for run in self.runs() if run.rows), None)
 
     @property
     def groups(self) -> list[str]:
@@ -272,21 +312,29 @@ class Board(anywidget.AnyWidget):
             self._fresh.add(number)
 
     def keep(self, event: Event) -> None:
-        """Keep the start or an evaluation with the run that is shown."""
+        """Keep the start, a branch point or an evaluation with the run that is shown."""
         self._run.events.append(event)
 
-    def hear_round(self, event: RoundEnded) -> None:
-        """Keep what the slider and the round picture show of a round."""
+    def hear(self, event: Event) -> None:
+        """Keep what the stage, the slider and the round picture show of an event."""
         with self._lock:
-            self._run.details.hear(event)
+            if self._run.scenes:
+                self._run.scenes.hear(event)
+            if isinstance(event, RoundEnded):
+                self._run.details.hear(event)
 
     def runs(self) -> list[_Shown]:
-        """The run that is shown, and its ghost if it has one."""
+        """The selected run, and then all others that have a chip."""
         with self._lock:
-            return [self._run, *filter(None, [self._ghost])]
+            return [self._run, *self._others]
+
+    def compared(self) -> list[_Shown]:
+        """The other runs that the plots draw: those on the same data that are not hidden."""
+        with self._lock:
+            return [run for run in self._others if not run.hidden and run.about == self._run.about]
 
     def judge_by(self, criterion: str, offered: list[tuple[str, str, str]]) -> None:
-        """Show the disparity of both runs under a criterion. offered: each one's key, name and gap's name."""
+        """Show the disparity of all runs under a criterion. offered: each one's key, name and gap's name."""
         with self._lock:
             if offered != self._run.criteria:
                 self._run.criteria, self._anew = offered, True
@@ -339,30 +387,47 @@ class Board(anywidget.AnyWidget):
             ended = not self._said and self._status["state"] not in LIVE
             if news:
                 self._seq += 1
-                (self._send_full if self._anew else self._send_rows)()
+                before = self._scene
+                if self._anew or self._fresh:
+                    self._scene = self._latest_scene()
+                self._post(*(self._full(self._scene) if self._anew else self._rows(before)))
                 self._fresh.clear()
                 self._anew, self._said, self._stale = False, True, True
             if self._stale and (ended or time.monotonic() - self._saved_at >= REFRESH):
                 self._save()
+            rests = self._status["state"] not in LIVE
+            messages = self._scenes(DRAWING) if rests and self.answered.is_set() or self.round is not None else []
             if self.inside or self.round is not None:
-                for message in self._details(DRAWING, self._status["state"] not in LIVE):
-                    self._post(*message)
+                messages += self._details(DRAWING, rests)
+            for message in messages:
+                self._post(*message)
             return news
 
     def reset(self) -> None:
-        """Nothing shown, no ghost."""
+        """Take all runs off the board."""
         with self._lock:
-            self._run, self._ghost = _Shown(self._run.number + 1), None
-            self._fresh.clear()
-            self._anew, self.round = True, None
+            for run in self.runs():
+                self.remove(run)
 
     def recording(self) -> list[tuple[dict, list[bytes]]]:
         """The messages, each with its buffers, from which a page without a kernel can show all that this board does."""
         with self._lock:
-            self._run.details.repeat()
-            messages = [self._full(), *self._details(math.inf, final=True)]
-            self._run.details.repeat()
+            self._repeat()
+            messages = [self._full(self._latest_scene()), *self._details(math.inf, final=True), *self._scenes(math.inf)]
+            self._repeat()
             return messages
+
+    def _repeat(self) -> None:
+        self._run.details.repeat()
+        if self._run.scenes:
+            self._run.scenes.repeat()
+
+    def _latest_scene(self) -> Scene:
+        return self._run.scenes.latest() if self._run.scenes else []
+
+    def _scenes(self, seconds: float) -> list[tuple[dict, list[bytes]]]:
+        news = self._run.scenes and self._run.scenes.news(seconds)
+        return [({"op": "scenes", "run": self._run.number} | news, [])] if news else []
 
     def _details(self, seconds: float, final: bool) -> list[tuple[dict, list[bytes]]]:
         news = self._run.details.news(self._run.made, self._run.events, seconds, final)
@@ -382,8 +447,8 @@ class Board(anywidget.AnyWidget):
         op = content.get("op") if isinstance(content, dict) else None
         if op == "sync":
             with self._lock, speaking(self._language):
-                self._send_full()
-                self._run.details.repeat()
+                self._post(*self._full(self._scene))
+                self._repeat()
         elif op == "criterion" and content.get("value") in [key for key, *_ in self._run.criteria]:
             self.criterion = content["value"]
         elif op == "advice" and not self._status["old"]:   # else the advice is for other settings
@@ -391,43 +456,37 @@ class Board(anywidget.AnyWidget):
             if changes and self.on_advice:
                 self.on_advice(changes)
 
-    def _send_rows(self) -> None:
+    def _rows(self, before: Scene) -> tuple[dict, list[bytes]]:
         rows = self._run.pack(sorted(self._fresh), self._run.lines)
         message = {"op": "rows", "seq": self._seq, "n": len(rows)}
         if not self._said:
             message["say"] = self._status
-        self._post(message, [rows.tobytes()])
+        if before != self._scene:
+            message["scene"] = difference(before, self._scene)
+        return message, [rows.tobytes()]
 
-    def _send_full(self) -> None:
-        self._post(*self._full())
-
-    def _full(self) -> tuple[dict, list[bytes]]:
+    def _full(self, scene: Scene, named: int = NAMED, most: int = OTHER_ROWS) -> tuple[dict, list[bytes]]:
+        """Everything. The second buffer holds the rows of the other runs in turn, `ghosts` in all."""
         rows = self._run.pack(sorted(self._run.rows), self._run.lines)
-        ghost = self._packed_ghost()
-        return self._everything(rows, ghost, NAMED), [rows.tobytes(), ghost.tobytes()]
-
-    def _everything(self, rows: np.ndarray, ghost: np.ndarray, named: int) -> dict:
-        return {"op": "full", "seq": self._seq, "columns": COLUMNS, "run": self._run.meta(named=named),
-                "n": len(rows), "ghost": self._ghost and self._ghost.meta(lines=0, named=0), "ghosts": len(ghost),
-                "say": self._status}
-
-    def _packed_ghost(self) -> np.ndarray:
-        if self._ghost is None:
-            return np.zeros((0, len(COLUMNS)), np.float32)
-        return _thinned(self._ghost.pack(sorted(self._ghost.rows), 0), GHOST_ROWS)
+        packed = [_thinned(run.pack(sorted(run.rows), 0), most) for run in self._others]
+        others = [run.meta(lines=0, named=0) | {"n": len(own)} for run, own in zip(self._others, packed, strict=True)]
+        message = {"op": "full", "seq": self._seq, "columns": COLUMNS, "run": self._run.meta(named=named),
+                   "n": len(rows), "others": others, "ghosts": sum(map(len, packed)), "say": self._status,
+                   "scene": scene}
+        return message, [rows.tobytes(), b"".join(each.tobytes() for each in packed)]
 
     def _save(self) -> None:
         """Renew the snapshot: everything, thinned until it fits."""
-        ghost = self._packed_ghost()
-        rows = self._run.pack(sorted(self._run.rows), self._run.lines)
-        named = min(NAMED, 200)
-        spare = SNAPSHOT - len(json.dumps(self._everything(rows, ghost, named)).encode()) - ghost.nbytes - 16
+        message, (own, others) = self._full(within(self._scene, SNAPSHOT * 2 // 5), named=200,
+                                            most=SAVED_ROWS // max(len(self._others), 1))
+        rows = np.frombuffer(own, np.float32).reshape(-1, len(COLUMNS) + self._run.lines)
+        spare = SNAPSHOT - len(json.dumps(message).encode()) - len(others) - 16
         rows = _thinned(rows, max(spare // (4 * rows.shape[1]), 2))
-        head = json.dumps(self._everything(rows, ghost, named)).encode()
+        head = json.dumps(message | {"n": len(rows)}).encode()
         head += b" " * (-len(head) % 4)                # floats behind it stay aligned
         self._saved_at, self._stale = time.monotonic(), False
         try:
-            self.snapshot = struct.pack("<I", len(head)) + head + rows.tobytes() + ghost.tobytes()
+            self.snapshot = struct.pack("<I", len(head)) + head + rows.tobytes() + others
         except Exception as error:                     # a closed comm must not end a run
             self.trouble = error
 

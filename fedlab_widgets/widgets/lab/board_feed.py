@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
 import numpy as np
@@ -26,16 +27,18 @@ from ...runs.store.lineage import marker
 from ..kit import field_texts
 from ..runs.runner import AT_WORK, Phase
 from .board import Board
+from .scenes import Scenes
 
 RECENT = 10   # rounds whose mean length says how long one takes
 NAMED = 3     # settings that may differ from the run before: with more nobody can say which one made the difference
 CURVE = 30    # points of the privacy curve that one flush computes: an accountant takes milliseconds for each
 
 
-def show(board: Board, event: Event, e: Experiment, baseline: str = "", start: Started | None = None) -> None:
+def show(board: Board, event: Event, e: Experiment, baseline: str = "", start: Started | None = None,
+         path: Path | None = None) -> None:
     """Put one event on the board; kinds that have no place there are passed over.
 
-    baseline: the label of the run before, if it is this run's baseline. start: the run's first event.
+    baseline: the label of the run before, if it is this run's baseline. start: the run's first event. path: its folder.
     """
     if isinstance(event, Started):
         metric, says = PrimaryMetric.of([event]), "" if baseline else compared(board.before(), e)
@@ -44,16 +47,16 @@ def show(board: Board, event: Event, e: Experiment, baseline: str = "", start: S
         board.begin(e.name, event.clients, max(event.rounds, e.rounds),   # the run may have been extended since
                     metric.baseline, event.groups, about=data(e), says=says,
                     baseline=baseline, cause=_cause(board.before(), e), made=e, metric=metric,
-                    headline=headline_of(e, [event]),
+                    headline=headline_of(e, [event]), path=path, scenes=Scenes(e),
                     decomposes=any(isinstance(part, Decomposition) for part in e.evaluate.readings))
         board.keep(event)
     elif isinstance(event, Branched):
         board.mark(event.round, marker(event, e))
+        board.keep(event)
     elif isinstance(event, RoundEnded):
         board.add({"round": event.round, "bytes_up": event.bytes_up, "bytes_down": event.bytes_down,
                    "seconds": event.seconds if event.simulated is None else event.simulated,
                    "train_loss": event.train_loss, "epsilon": event.epsilon, "time": event.time})
-        board.hear_round(event)
     elif isinstance(event, Evaluated):
         if start is not None and board.metric.name in event.metrics:
             board.lead_with(headline_of(e, [start, event]))
@@ -71,10 +74,11 @@ def show(board: Board, event: Event, e: Experiment, baseline: str = "", start: S
                             max(groups.values()) - min(groups.values()))
         board.add(row)
         board.keep(event)
+    board.hear(event)
 
 
 def after_branch(board: Board) -> bool:
-    """Whether the ghost of the next run is a branch, which `board.before()` describes only in part."""
+    """Whether the run before the next one is a branch, which `board.before()` describes only in part."""
     return bool(next((run.marks for run in board.runs() if run.rows), None))
 
 
@@ -113,7 +117,7 @@ def show_privacy(board: Board, e: Experiment, events: Sequence[Event], rounds: S
 
 
 def blank(board: Board, e: Experiment) -> None:
-    """Clear the board for a run that failed before it had begun; the run before is its ghost."""
+    """Clear the board for a run that failed before it had begun; the earlier runs stay."""
     board.begin(e.name, [], e.rounds, float("nan"), [], about=data(e), metric=board.metric)
 
 

@@ -9,7 +9,7 @@ from ...core.language import translate
 from ...engine.carry_over import CannotContinue, check_settings
 from ...experiments.experiment import Experiment
 from ...runs.quick_try import cut
-from ...runs.store.lineage import changes_between, experiment_in
+from ...runs.store.lineage import branchings, changes_between, experiment_in
 from ..runs.runner import Phase
 
 if TYPE_CHECKING:
@@ -53,6 +53,19 @@ class Branching:
     def shows_run(self) -> bool:
         """Whether the plots belong to the settings in the form, as their past or as the start of their branch."""
         return self.round is not None and not self._lab.setup.cannot_branch
+
+    def code(self) -> str:
+        """The Python for what the screen shows: the branch on offer, the run with its branches, or the settings."""
+        from ...experiments.python_code import as_python
+
+        e, latest, points = self._lab.experiment, self._runner.experiment, branchings(self._runner.events)
+        is_run = not self._differs(latest if self.round is None else self._base)
+        if latest is None or not (self.offered or points and is_run):
+            return as_python(e)
+        branches = [(point.round, experiment_in(point.round + 1, latest, points)) for point in points]
+        if self.offered:
+            branches = [*(branch for branch in branches if branch[0] < self.offered), (self.offered, e)]
+        return as_python(experiment_in(1, latest, points), branches)
 
     def _differs(self, e: Experiment | None) -> bool:
         return e is not None and bool(changes_between(e, cut(self._lab.experiment)))

@@ -16,6 +16,7 @@ from ...parts.attack.base import Attack
 from ...parts.attack.sign_flip import SignFlip
 from ..kit import field_texts
 
+ROLES = ("included", "excluded", "malicious")
 MAX_IDS = 10_000   # client IDs that a click may write into an experiment; a million take seconds to validate
 DEFAULT_ATTACK = SignFlip(**field_texts.FROM_A_MENU["attack", "sign_flip"])
 
@@ -79,6 +80,18 @@ def corrupt(e: Experiment, clients: int, client: int, wanted: bool, attack: Atta
         raise BadInput(translate("At most {n:,} malicious clients can be selected one by one. Set their share instead, "
                                  "or use fl.SignFlip(liars=(0, 1, 2)).", n=MAX_IDS))
     return {"attack": (e.attack or attack).model_copy(update={"liars": ids(selected)})}
+
+
+def with_role(e: Experiment, clients: int, client: int, role: str, attack: Attack) -> dict[str, Any]:
+    """The changes that give a client one of `ROLES`, and leave all others theirs. Raises BadInput as `include` does."""
+    changes: dict[str, Any] = {}
+    if bool(included(e, clients)[client]) == (role == "excluded"):
+        changes = include(e, clients, client, role != "excluded")
+    attackers = malicious(e, clients)
+    # A share of malicious clients is drawn among the included ones: pin them, or they would move.
+    if bool(attackers[client]) != (role == "malicious") or changes and attackers.any():
+        changes |= corrupt(e, clients, client, role == "malicious", attack)
+    return changes
 
 
 def departed(e: Experiment, clients: int) -> tuple[dict[str, Any], str]:

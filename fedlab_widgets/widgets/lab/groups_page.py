@@ -13,7 +13,7 @@ from ...core.errors import BadInput
 from ...core.threads import aside
 from ...disparity.reading import withheld
 from ...parts.task.base import Task
-from ...runs.report.differences import run_name
+from ...runs.report.run_names import run_names
 from ...runs.report.headline import by_group
 from ...runs.run import Run
 from ...runs.sample_errors import slices_in_steps
@@ -52,7 +52,7 @@ class GroupsPage(w.VBox):
                              self.slices]
             return
         revealed = w.HTML()
-        about = f"Run “{run_name(run.experiment)}” on {brief(run.experiment.task)}."
+        about = f"Run “{run_names([run.experiment])[0]}” on {brief(run.experiment.task)}."
         self._panel = panel
         self._follow()
         panel.criterion.observe(lambda change: self.set_trait("criterion", change.new), "value")

@@ -1,4 +1,4 @@
-"""The lab: the main settings, Start and three live plots on one screen. Everything else opens from it."""
+"""The lab: the main settings, the stage and three live plots on one screen. Everything else opens from it."""
 
 from __future__ import annotations
 
@@ -22,10 +22,12 @@ from ...core.machine import give_back
 from ...core.spec.part import parts_in
 from ...core.threads import aside, ending
 from ...core.user_code.user_objects import edited_parts, runs_user_code
+from ...drawing.stage.stage import Stage
 from ...engine.build_world import pack_rows, rows_of
 from ...experiments.experiment import Experiment
 from ...experiments.supplied import is_supplied
 from ...runs.privacy.standing_notes import standing_notes
+from ...runs.quick_try import cut
 from ...runs.report.headline_metric import headline_of
 from ...runs.report.primary_metric import PrimaryMetric
 from ...runs.run import Run
@@ -40,7 +42,7 @@ from ..kit.ipywidgets_7 import show
 from ..kit.style import Names
 from ..runs.baselines import BaselineFirst
 from ..runs.runner import AT_WORK, Phase, Runner
-from . import board_feed, front_end, open_labs
+from . import board_controls, board_feed, front_end, open_labs
 from .board import Board
 from .branching import Branching
 from .examples_menu import ExamplesMenu
@@ -48,7 +50,9 @@ from .forecast_line import SETTLE, SETTLED
 from .live_feed import LiveFeed
 from .panels import Panels
 from .run_bar import RunBar
+from .run_chips import visible_runs
 from .run_views import RunViews
+from .scenes import scene_of
 from .setup_panel import SetupPanel
 
 HERTZ = 10             # flushes a second, at most
@@ -84,7 +88,7 @@ class Lab(Panels):
         fixed: Settings that cannot be changed, such as `{"rounds": 20}`.
         question: A line of text above the lab.
         projector: Enlarge everything, and hide the search box, *All settings* and the pages.
-        round_picture: Open with the picture of the clients' updates in place of the disparity and communication plots.
+        round_picture: Open with the picture of the clients' updates beside the stage.
 
     Raises:
         BadInput: If the experiment, a setting or the device is invalid.
@@ -123,17 +127,16 @@ class Lab(Panels):
         self.more.on_click(lambda _: self.settings(not self.opened))
         self._problem, self._warned, self._point = w.HTML(), w.HTML(), w.HTML().add_class("fedlab-point")
         self.screen = w.Box(layout=w.Layout(width="100%")).add_class("fedlab-screen")
+        self._tools, self._plain = w.HBox().add_class("fedlab-tools"), self.lesson or projector
         self._views = RunViews(self, self.screen, self._arrange)
         self._branching = Branching(self)
         self._feed = LiveFeed(self.board, self._training, self._hear, self._flush_panels, self._turned)
         self._arrange()
 
-        tools = [] if self.lesson else [self.examples] if projector else [self.examples, self.wish_line, self.more]
-        with_setup = not self.lesson or not projector and any(path.startswith("partition") for path in show or ())
+        head = w.HBox([self.setup] if self.lesson else [self.setup, self.examples]).add_class("fedlab-head")
         super().__init__([*([w.HTML(f"<p class=fedlab-question>{escape(question)}</p>")] if question else []),
-                          *([w.HBox(tools).add_class("fedlab-tools")] if tools else []),
-                          *([self.setup] if with_setup else []), self._problem, self.screen, self._warned,
-                          *([] if self.lesson or projector else [self.pages]), self.names])
+                          head, self._tools, self._problem, self.screen, self._warned,
+                          *([] if self._plain else [self.pages]), self.names])
         self.add_class("fedlab-lab")
         if projector:
             self.add_class("fedlab-projector")
@@ -142,6 +145,9 @@ class Lab(Panels):
         self.form.observe(self._edited, "experiment")
         self.form.observe(lambda _: self._say_forms_problem(), "problem")
         self.setup.observe(lambda _: self._changed(), "loaded")
+        self.setup.observe(lambda _: self._arrange(), "expanded")
+        self.board.on_msg(lambda _widget, message, _buffers: self._clicked(message))
+        self.bar.compare.observe(lambda _: self._offer_controls(), ["value", "options"])
         if show:
             self.settings(True)
         self._buttons_follow()
@@ -219,8 +225,10 @@ class Lab(Panels):
             self._open_at(path)
 
     def _arrange(self) -> None:
-        self.screen.children = (self.bar, *([self.drawer] if self.opened else []), self.board, self._point,
-                                *self._views.made())
+        self.screen.children = (*([self.drawer] if self.opened else []), self.board, self._point, *self._views.made())
+        wanted = (self.setup.expanded or self.opened) and not self._plain
+        with speaking(self.language):
+            self._tools.children = (self.wish_line, self.more, self.code) if wanted else ()
 
     def retire(self) -> None:
         """Close this view, because a newer view of the same lab has replaced it."""
@@ -246,11 +254,11 @@ class Lab(Panels):
 
     @functools.cached_property
     def drawer(self) -> w.VBox:
-        """The *All settings* panel, with the forecast and the equivalent code."""
+        """The *All settings* panel, with the forecast."""
         if self.lesson:
             return w.VBox([self.form, self.undo]).add_class("fedlab-drawer")
-        return w.VBox([self.form, self.undo, explained(self._forecast, "forecast"), self.bar.pace,
-                       self.code]).add_class("fedlab-drawer")
+        return w.VBox([self.form, self.undo, explained(self._forecast, "forecast"),
+                       self.bar.pace]).add_class("fedlab-drawer")
 
     @functools.cached_property
     def undo(self) -> w.Button:
@@ -300,6 +308,11 @@ class Lab(Panels):
                 self.settings(True)
 
     @said
+    def _clicked(self, message: object) -> None:
+        if isinstance(message, dict):
+            board_controls.handle(self, message)
+
+    @said
     def _pressed(self, name: str) -> None:
         with speaking(self.language):
             self._branching.follow()
@@ -346,6 +359,7 @@ class Lab(Panels):
             self.inside.clear()
         self._warned.value = ""
         self._changed()
+        self._runs_changed()
 
     def _folder(self, e: Experiment | None = None) -> Path | None:
         if self.out is None:
@@ -370,7 +384,7 @@ class Lab(Panels):
         self._changed()
 
     def _changed(self, settle: float = SETTLE) -> None:
-        """Partition the data for whoever shows it: the client strip, the table of clients and the forecast."""
+        """Partition the data for whoever shows it: the stage, the table of clients and the forecast."""
         e, wanted, preview, problem = self.experiment, self._needs_preview, None, ""
         if wanted:
             try:
@@ -402,7 +416,19 @@ class Lab(Panels):
                 known = self._read.clients.get(metric.name)   # NaN for those that were not evaluated
                 values = None if known is None else known.reindex(range(len(preview.sizes))).tolist()
             self.table.show(e, preview, values, locked=self._locked, metric=metric)
+        with speaking(self.language), self.board.hold_sync():
+            self.board.preview = scene_of(Stage(Preview.federation(e))) if preview else []
+            self._choose_scene()
         self.setup.show(preview)
+
+    def _choose_scene(self) -> None:
+        """The stage shows the run while the settings are its own, and else what Start or Branch would train."""
+        if self._branching.round is not None:
+            self.board.edited = self._branching.edited
+        elif self.busy:
+            self.board.edited = not self.runner.events
+        else:
+            self.board.edited = bool(board_feed.outdated(self.board.shown(), cut(self.experiment)))
 
     def _label_empty_board(self, e: Experiment, preview: Preview | None) -> None:
         """Shipped data are not loaded for this: until a page shows the lab, their metric is taken to be accuracy."""
@@ -425,7 +451,14 @@ class Lab(Panels):
         self.form.lock(self._locked)
         if "table" in vars(self) and was_locked != self._locked:
             self._changed()
+        if "code" in vars(self):
+            self.code.follow()
         self.setup.draw()
+        self._offer_controls()
+
+    def _offer_controls(self) -> None:
+        with self.form.host.mutex:
+            self.board.controls = board_controls.offered(self)
 
     # Following the run.
 
@@ -439,6 +472,8 @@ class Lab(Panels):
         settings = self._branching.shows_run and self.runner.experiment or self.experiment
         self._feed.flush(settings, lambda: self.say_problem(""))
         self._branching.follow()
+        with self.form.host.mutex:
+            self._choose_scene()
 
     def _hear(self, event: Event) -> None:
         if "inside" in vars(self):
@@ -482,14 +517,17 @@ class Lab(Panels):
             self.groups.show(run)
         if "remedy_view" in vars(self):
             self.remedy_view.show(run)
-        if self._still is not None:
-            from IPython.display import HTML
-
-            from .saved_picture import still
-
-            self._still.update(HTML(still(run) or front_end.placeholder()))
+        self._runs_changed()
         pack_rows()
         give_back()
+
+    def _runs_changed(self) -> None:
+        """Renew the picture that a saved notebook keeps."""
+        if self._still is not None and not self.busy:
+            from .saved_picture import still
+
+            runs = visible_runs(self.board)
+            self._still.update(runs and still(runs) or {"text/html": front_end.placeholder()}, raw=True)
 
     @said
     def _try(self, changes: dict[str, Any]) -> None:

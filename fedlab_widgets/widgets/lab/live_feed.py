@@ -5,18 +5,19 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Sequence
 
-from ...core.events import Evaluated, Event, RoundEnded, Started
+from ...core.events import Branched, Evaluated, Event, RoundEnded, Started
 from ...core.language import translate
 from ...experiments.experiment import Experiment
 from ...runs.quick_try import cut
 from ...runs.report.summaries import Summary, convergence_summary, disparity_summary
 from ...runs.report.upload_share import against_full_tuning
-from ..runs.baselines import BaselineFirst
+from ..runs.baselines import BaselineFirst, Reference
 from ..runs.runner import AT_WORK, Phase
 from . import board_feed
 from .board import Board
 from .fairness_feed import FairnessFeed
 from .method_views import MethodViews
+from .run_chips import name_runs
 
 
 class LiveFeed:
@@ -87,20 +88,31 @@ class LiveFeed:
             self.seen, self._shown = count, (number, phase)   # a failure is reported once, not ten times a second
 
     def _draw(self, fresh: Sequence[Event], made: Experiment) -> None:
-        reference = self.training.reference
+        reference = None
         for event in fresh:
             if isinstance(event, Started):
                 self._start, self._bytes = event, Counter()
-                if reference is not None and (self.board.before() != reference.experiment or self.training.runner.parent
-                                              or board_feed.after_branch(self.board)):
-                    for earlier in reference.events:
-                        board_feed.show(self.board, earlier, reference.experiment)
+                if reference := self.training.reference:
+                    self._draw_reference(reference)
             elif isinstance(event, RoundEnded):
                 for direction, kinds in (event.bytes_by_kind or {}).items():
                     self._bytes.update({(direction, kind): size for kind, size in kinds.items()})
-            board_feed.show(self.board, event, made, translate(reference.label) if reference else "", self._start)
+            board_feed.show(self.board, event, made, translate(reference.label) if reference else "", self._start,
+                            self.training.runner.path)
             self.views.hear(event)
             self._hear(event)
+        if any(isinstance(event, (Started, Branched)) for event in fresh):
+            name_runs(self.board)
+
+    def _draw_reference(self, reference: Reference) -> None:
+        """Make a run's baseline or parent the run before it. A parent may have ended since it was last drawn."""
+        runs, is_parent = self.board.runs(), bool(self.training.runner.parent)
+        if is_parent or runs[0].path != reference.path:
+            made = next((run.made for run in runs if run.path == reference.path), reference.experiment)
+            for event in reference.events:
+                board_feed.show(self.board, event, made, path=reference.path)
+        if not is_parent:
+            self.board.change(self.board.runs()[0], label=translate(reference.label))
 
     def _summarise(self, events: Sequence[Event], fresh: Sequence[Event], made: Experiment, changed: bool) -> None:
         if changed or any(isinstance(event, (Started, Evaluated)) for event in fresh):

@@ -12,6 +12,7 @@ import ipywidgets as w
 from ..kit.explain import explained
 from ..kit.pages import Pages
 from .forecast_line import ForecastLine
+from .run_chips import name_runs, visible_runs
 
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
@@ -21,7 +22,9 @@ if TYPE_CHECKING:
     from ..runs.runner import Runner
     from ..runs.runs_table import RunsTable
     from ..runs.take_home import Keep, ShowCode
+    from .board import Board
     from .boundary import Boundary
+    from .branching import Branching
     from .client_table import ClientTable
     from .contributions_panel import ContributionsPanel
     from .groups_page import GroupsPage
@@ -44,9 +47,11 @@ class Panels(w.VBox):
     out: str | Path | None
     form: Form
     bar: RunBar
+    board: Board
     runner: Runner
     open_run: Callable[[Run], None]
     _feed: LiveFeed
+    _branching: Branching
     _folder: Callable[[Experiment], Path | None]
     _try: Callable[[dict[str, Any]], None]
     _changed: Callable[[], None]
@@ -71,7 +76,7 @@ class Panels(w.VBox):
     def code(self) -> ShowCode:
         from ..runs.take_home import ShowCode
 
-        return ShowCode(lambda: self.experiment)
+        return ShowCode(self._branching.code)
 
     @cached_property
     def _forecast(self) -> ForecastLine:
@@ -146,14 +151,16 @@ class Panels(w.VBox):
         """All runs of the folder, to compare, name, delete and open."""
         from ..runs.runs_table import RunsTable
 
-        return RunsTable(self.out or "runs", self.open_run)
+        table = RunsTable(self.out or "runs", self.open_run)
+        table.observe(lambda _: name_runs(self.board), "table")   # a run may have been renamed there
+        return table
 
     @cached_property
     def keep(self) -> Keep:
         """The text and the figures of the last run."""
         from ..runs.take_home import Keep
 
-        page = Keep()
+        page = Keep(lambda: visible_runs(self.board))
         if self.run is not None and not self.busy:
             page.show(self.run)
         return page

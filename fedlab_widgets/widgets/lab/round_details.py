@@ -69,11 +69,10 @@ class RoundDetails:
 
     def _round(self, index: int) -> dict[str, Any]:
         event = self._events[index]
-        details: dict[str, Any] = {"round": event.round, "cohort": event.cohort, "kinds": self._kinds[index]}
+        details: dict[str, Any] = {"round": event.round, "kinds": self._kinds[index]}
         self._pictures.add(event)
         if event.geometry is not None:
             details |= _drawn(self._pictures.chart(event.round), translate("The updates of one round"))
-            details["reduced"] = event.geometry["reduced"]
         return details
 
     def _draw_path(self) -> dict[str, str]:

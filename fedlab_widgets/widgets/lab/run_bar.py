@@ -1,4 +1,4 @@
-"""The buttons that steer a run, and beside them what is seldom changed: how fast, and where."""
+"""The state of the buttons that the board draws, and what is seldom changed: how fast, and where."""
 
 from __future__ import annotations
 
@@ -26,16 +26,13 @@ BUTTONS = {"branch": ("Branch", "code-fork", "Continue from this round with the 
            "stop": ("Stop", "stop", "Stop the run; recorded rounds are kept"),
            "step": ("Step", "step-forward", "Train one more round"),
            "reset": ("Clear the plots", "undo", "Clear the plots; settings and saved runs are kept")}
-ALWAYS = ("branch", "start", "step", "pause", "stop")   # these are in sight; the others are in `Pace`
+ALWAYS = ("branch", "start", "pause", "step", "stop")   # these are in sight; the others are in `Pace`
 WORKERS = Word("Workers are threads that train clients in parallel. Their number does not affect the results.",
                "A run that was stopped with 4 workers can resume with 1 and gives the same model.",
                "Stop a run, change the number of workers, and press Resume.")
 CHUNK = Word("The chunk size is the number of clients that a worker trains at once. Smaller chunks need less memory.",
              "With 20 clients and chunks of 4 there is work for 5 workers.",
              "If you run out of memory, choose a smaller chunk size and press Resume.")
-COMPARE = Word("The grey line in each plot is the previous run, or a baseline that Start trains first.",
-               "“No privacy” trains the same experiment without its privacy mechanism.",
-               "Add an attack, compare with “No attack”, and press Start.")
 
 
 class RunBar(w.HBox):
@@ -48,16 +45,13 @@ class RunBar(w.HBox):
     def __init__(self, pressed: Callable[[str], None], device: str | None = None):
         wide, look, short = w.Layout(width="auto"), w.ButtonStyle(), {"description_width": "auto"}
         self.devices = DevicePicker(device, memory=False, style=short)
-        self.compare = explained(w.Dropdown(description=translate("Compare with"), layout=wide, style=short), COMPARE)
+        self.compare = w.Dropdown(layout=wide, style=short)
         self.buttons = {name: w.Button(description=translate(text), icon=icon, tooltip=translate(tip), layout=wide,
                                        style=look)
                         for name, (text, icon, tip) in BUTTONS.items()}
-        self.buttons["branch"].button_style = self.buttons["start"].button_style = "primary"
-        self.buttons["branch"].add_class("fedlab-branch")
         for name, button in self.buttons.items():
             button.on_click(lambda _, name=name: pressed(name))
         super().__init__([self.buttons[name] for name in ALWAYS] + [self.compare])
-        self.add_class("fedlab-run-bar")
 
     @cached_property
     def pace(self) -> Pace:
@@ -118,7 +112,6 @@ class RunBar(w.HBox):
             button.disabled = not (branch if name == "branch" else runner.may(name) or also.get(name))
         if branch:
             self.buttons["branch"].description = translate("Branch from round {round}", round=branch)
-        self.buttons["start"].button_style = "" if branch else "primary"
         paused = runner.phase is Phase.PAUSED or runner.unfinished
         self.buttons["pause"].description = translate("Resume") if paused else translate("Pause")
         self.buttons["pause"].icon = "play" if paused else "pause"

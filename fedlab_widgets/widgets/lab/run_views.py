@@ -21,7 +21,7 @@ REPLAYED = ("server_view", "made")   # they follow the slider by hearing the run
 class RunViews:
     """Creates these panels when a run first needs them, and passes its events on.
 
-    Without groups to compare, the first one takes the place of the middle plot. The others stand beneath the plots.
+    The first one stands beside the stage. The others stand beneath the plots.
 
     Args:
         lab: Has the panels as cached properties.
@@ -54,7 +54,7 @@ class RunViews:
             needed = (any(probe.curious for probe in e.probe), made_by(e, event),
                       any("points" in client for client in event.clients), remedies(e))
             panels = [getattr(self._lab, name) for name, wanted in zip(NAMES, needed, strict=True) if wanted]
-            self._stage(panels[0] if any(needed[:3]) and len(event.groups) < 2 else None)
+            self._put_beside(panels[0] if any(needed[:3]) else None)
             self._showing, self._events, self._until = True, [], None
             self._arrange()
         self._events.append(event)
@@ -87,13 +87,13 @@ class RunViews:
 
     def clear(self) -> None:
         self._showing, self._events = False, []
-        self._stage(None)
+        self._put_beside(None)
         for panel in self.made():
             panel.clear()
 
-    def _stage(self, middle: w.Box | None) -> None:
-        (self._screen.remove_class if middle is None else self._screen.add_class)("fl-staged")
+    def _put_beside(self, first: w.Box | None) -> None:
+        (self._screen.remove_class if first is None else self._screen.add_class)("fl-has-side")
         for panel in self.made():
-            panel.remove_class("fl-stage")
-        if middle is not None:
-            middle.add_class("fl-stage")
+            panel.remove_class("fl-side")
+        if first is not None:
+            first.add_class("fl-side")

@@ -1,7 +1,8 @@
-"""The settings of the first screen, with the client strip beneath them. A view of the form, which holds the truth.
+"""The settings of the first screen, and a chip for each other one. A view of the form, which holds the truth.
 
-The page sends {"op": "load" | "set" | "role" | "act" | "visit", "id": ...}. `state` carries everything that it draws,
-and the ID of the last message handled. Each "visit" marks a few more entries of a menu, so that no choice has to wait.
+The page sends {"op": "load" | "set" | "role" | "edit" | "reset" | "act" | "visit", "id": ...}. `state` carries
+everything that it draws, and the ID of the last message handled. Each "visit" marks a few more entries of a menu, so
+that no choice has to wait.
 """
 
 from __future__ import annotations
@@ -26,14 +27,14 @@ from ..form.quick_starts import QuickStart, demonstration
 from ..kit import field_texts
 from ..kit.explain import files, page
 from . import client_roles
-from .client_strip import next_role, strip
 from .devices import DevicePicker, short_options
 
 if TYPE_CHECKING:
     from ..form.main_choices import MainChoices
 
-CELLS = (("task",), ("clients", "participation"), ("partition",), ("parameter",), ("rounds", "epochs"), ("device",),
-         ("method",), ("aggregate",), ("fairness",), ("privatise", "epsilon"), ("attack", "malicious"), ("encode",))
+# The controls of the first screen, and those that More reveals.
+ROWS = (("task", "clients", "partition", "parameter", "method", "aggregate", "fairness", "privatise", "epsilon"),
+        ("participation", "rounds", "epochs", "attack", "malicious", "encode", "device"))
 MARKS_PER_VISIT = 10
 Action = tuple[str, Callable[[], object]]
 
@@ -45,12 +46,12 @@ class SetupPanel(anywidget.AnyWidget):
         form: The form that holds the experiment.
         devices: The lab's device menu.
         reveal: Opens All settings at a path, for a choice that needs more input, such as a file.
-        editable: False to show only the client strip.
+        editable: False to show only the summary of the partition.
         demonstrate: Trains a scenario beside its baseline.
         start: Starts a new run. It is offered while `cannot_branch` says why the current one cannot continue.
     """
 
-    _esm = files("language.js", "words.js", "store.js", "strip.js", "setup.js")
+    _esm = files("language.js", "words.js", "store.js", "setup.js")
     _css = files("words.css", "setup.css")
     cells: traitlets.List = traitlets.List().tag(sync=True)
     state: traitlets.Dict = traitlets.Dict().tag(sync=True)
@@ -60,6 +61,7 @@ class SetupPanel(anywidget.AnyWidget):
     notes: traitlets.Dict = traitlets.Dict().tag(sync=True)   # key -> value -> what that entry conflicts with
     help: traitlets.Dict = traitlets.Dict().tag(sync=True)
     sentences: traitlets.Dict = traitlets.Dict().tag(sync=True)
+    expanded = traitlets.Bool(False).tag(sync=True)   # whether More is open
     loaded = traitlets.Bool(False)
 
     def __init__(self, form: Form, devices: DevicePicker, reveal: Callable[[str], None], editable: bool = True,
@@ -74,9 +76,8 @@ class SetupPanel(anywidget.AnyWidget):
         self._answered, self._handling, self._noted = "", False, form.experiment
         self._demonstrate, self._start, self.cannot_branch = demonstrate, start, ""
         words = {key: page({term: field_texts.explain(term)}) for key, (_, term) in CONTROLS.items()}
-        words["strip"] = page({term: field_texts.explain(term) for term in ("partition picture", "heterogeneity")})
-        super().__init__(cells=[*CELLS] if editable else [], help=words, sentences=for_the_page())
-        self.on_msg(self._asked)
+        super().__init__(cells=[*ROWS] if editable else [], help=words, sentences=for_the_page())
+        self.on_msg(lambda _widget, message, _buffers: self.handle(message))
         devices.observe(lambda _: self.draw(), "value")
         self.draw()
 
@@ -113,6 +114,7 @@ class SetupPanel(anywidget.AnyWidget):
         key = next((key for key, control in self.state["controls"].items() if path in (key, control["path"])), None)
         if key is None or not self.cells:
             return False
+        self.expanded |= key in ROWS[1] or key == "epsilon"
         self.send({"focus": key})
         return True
 
@@ -141,8 +143,20 @@ class SetupPanel(anywidget.AnyWidget):
                 self._noted, self.notes, self.unmarked = e, {}, {}
                 self.refresh()
             self.state = {"controls": self._controls(e), "notice": self._notice(e), "locked": self.form.host.locked,
-                          "strip": {} if preview is None else strip(e, preview), "loaded": self.loaded,
-                          "answered": self._answered}
+                          "chips": self._chips(e), "summary": _summary(preview) if preview else "",
+                          "loaded": self.loaded, "answered": self._answered}
+
+    def _chips(self, e: Experiment) -> list[tuple[str, str, bool]]:
+        """The path and text of each value that the first screen has no control for, and whether it can be reset."""
+        if not (self.loaded and self.cells):
+            return []
+        from ..form.setting_chips import chips
+
+        found = [(chip.path, chip.text, not self._is_fixed(chip.path)) for chip in chips(e)]
+        places, device = {value: text for text, value in short_options()}, self.devices.value
+        if device != "auto" or "cuda:0" in places:
+            found.append(("device", places.get(device, device), device != "auto"))
+        return found
 
     def _controls(self, e: Experiment) -> dict[str, dict[str, Any]]:
         clients, device = self._preview and len(self._preview.sizes), self.devices.value
@@ -212,7 +226,13 @@ class SetupPanel(anywidget.AnyWidget):
     def _replace(self, load: Callable[[Any], None], new: Experiment | QuickStart) -> None:
         before = self.form.experiment
         load(new)
-        self._tell("note", translate("All settings were replaced."), self._undo(before))
+        self.replaced(before)
+
+    def replaced(self, before: Experiment) -> None:
+        """Offer to restore the settings that have just been replaced."""
+        if self.cells:
+            self._tell("note", translate("All settings were replaced."), self._undo(before))
+            self.draw()
 
     def _undo(self, before: Experiment) -> Action:
         return translate("Undo"), partial(self.choices.take, before)
@@ -220,7 +240,8 @@ class SetupPanel(anywidget.AnyWidget):
     def _tell(self, kind: str, text: str, *actions: Action) -> None:
         self._message = self.form.experiment, kind if text else "", text, [*actions] if text else []
 
-    def _asked(self, _widget: object, message: object, _buffers: object) -> None:
+    def handle(self, message: object) -> None:
+        """Carry out a message of the page, and report the result there."""
         if not isinstance(message, dict):
             return
         with self.form.host.mutex, speaking(self._language):
@@ -245,19 +266,38 @@ class SetupPanel(anywidget.AnyWidget):
             self._mark(key)
         elif op == "set" and key in CONTROLS and self.state["controls"][key]["path"]:
             self._set(key, message.get("value"))
-        elif op == "role" and self._preview and message.get("client") in range(len(self._preview.sizes)):
-            self._tell("", "")
-            changes = next_role(self.form.experiment, len(self._preview.sizes), message["client"], self._attack)
-            if problem := self.form.submit(changes):
-                raise BadInput(problem)
-            self.choices.follow("malicious" if "attack" in changes else "participation")
-            self._report("", self.form.experiment, None)
+        elif op == "role" and message.get("role") in client_roles.ROLES:
+            self._set_role(message.get("client"), message["role"])
+        elif op == "edit" and isinstance(key, str) and not self.focus(key):
+            self._reveal(key)
+        elif op == "reset" and any(path == key and removable for path, _, removable in self.state["chips"]):
+            self._reset(str(key))
         elif op == "act":
             for label, action in filter(None, (*self._actions, self._offer)):
                 if label == message.get("label"):   # a click on a button that has since gone does nothing
                     self._tell("", "")
                     action()
                     break
+
+    def _set_role(self, client: Any, role: str) -> None:
+        if self._preview is None or client not in range(clients := len(self._preview.sizes)):
+            return
+        self._tell("", "")
+        changes = client_roles.with_role(self.form.experiment, clients, client, role, self._attack)
+        if problem := self.form.submit(changes):
+            raise BadInput(problem)
+        self.choices.follow("malicious" if "attack" in changes else "participation")
+        self._report("", self.form.experiment, None)
+
+    def _reset(self, path: str) -> None:
+        from ..form.setting_chips import without
+
+        if path == "device":
+            self.devices.value = "auto"
+            return
+        before, text = self.form.experiment, next(text for at, text, _ in self.state["chips"] if at == path)
+        self.form.show(without(before, path).changed(**self.form.host.fixed))
+        self._tell("note", translate("Removed: {setting}.", setting=text), self._undo(before))
 
     def _set(self, key: str, value: Any) -> None:
         before = self.form.experiment
@@ -308,3 +348,14 @@ class SetupPanel(anywidget.AnyWidget):
         with self.hold_sync():
             self.notes = self.notes | {key: self.notes.get(key, {}) | notes}
             self.unmarked = self.unmarked | {key: left[MARKS_PER_VISIT:]}
+
+
+def _summary(preview: Preview) -> str:
+    least, most = int(preview.sizes.min()), int(preview.sizes.max())
+    if preview.by_columns:
+        return translate("different columns of the same {n:,} samples · labels at the server", n=most)
+    parts = [translate("{least:,} to {most:,} samples per client", least=least, most=most) if least < most else
+             translate("{n:,} samples per client", n=most)]
+    if preview.comparable and len(preview.sizes) > 1:
+        parts.append(translate("heterogeneity {value:.2f}", value=preview.different))
+    return " · ".join(filter(None, (*parts, preview.note)))

@@ -1,8 +1,9 @@
-"""Baselines that the lab trains before a run, so that the grey line in its plots is a fair comparison."""
+"""Baselines that the lab trains before a run, so that its plots show a fair comparison."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any, NamedTuple
 
 from ...core.errors import BadInput
@@ -14,12 +15,13 @@ from ...experiments.remedies import remedies, taken_out
 from ...parts.distribute.keep_layers import KeepLayers
 from ...parts.partition.iid import IID
 from ...runs.quick_try import cut
+from ...runs.store.lineage import branchings, experiment_in
 from ..form.form_state import TRAINING, USUAL
 from .runner import AT_WORK, Phase, Runner
 
 
 class Baseline(NamedTuple):
-    """An entry of the *Compare with* menu, and the changes that turn an experiment into that baseline."""
+    """An entry of the *Baseline* menu, and the changes that turn an experiment into that baseline."""
 
     label: str
     changes: Callable[[Experiment], dict[str, Any]]
@@ -75,6 +77,7 @@ class Reference(NamedTuple):
     label: str
     experiment: Experiment
     events: list[Event]
+    path: Path | None
 
 
 class BaselineFirst:
@@ -95,8 +98,10 @@ class BaselineFirst:
     @property
     def reference(self) -> Reference | None:
         """The baseline of the current run, if it has one. A branch is compared with its parent."""
-        if self.runner.parent and (e := self.runner.experiment):
-            return Reference("Parent run", e, self.runner.parent)
+        runner = self.runner
+        if runner.parent and runner.experiment and runner.path and (points := branchings(runner.events)):
+            return Reference("Parent run", experiment_in(points[-1].round, runner.experiment, points), runner.parent,
+                             runner.path.parent / Path(points[-1].parent).name)
         return self._reference if self._compared == self.runner.runs else None
 
     def start(self, e: Experiment, key: str, launch: Callable[[Experiment, bool], object],
@@ -113,14 +118,14 @@ class BaselineFirst:
             return
         baseline = cut(baseline)
 
-        def compare(events: list[Event]) -> None:
-            self._reference, self._compared = Reference(label, baseline, events), self.runner.runs + 1
+        def compare(events: list[Event], path: Path | None) -> None:
+            self._reference, self._compared = Reference(label, baseline, events, path), self.runner.runs + 1
             launch(e, True)
 
         if self._reference is not None and self._reference.experiment == baseline:
-            compare(self._reference.events)
+            compare(self._reference.events, self._reference.path)
         else:
-            self._follows, self._queued = self.runner.runs + 1, lambda: compare(self.runner.events)
+            self._follows, self._queued = self.runner.runs + 1, lambda: compare(self.runner.events, self.runner.path)
             try:
                 launch(baseline, False)
             except BaseException:

@@ -76,6 +76,7 @@ class Runner:
         self.events: list[Event] = []
         self.run: Run | None = None
         self.experiment: Experiment | None = None   # of the run at work, or of the last one
+        self.path: Path | None = None   # its folder, once it has one
         self.parent: list[Event] = []   # if that is a branch, the events of its parent
         self.refused: tuple[Experiment, str] | None = None   # settings with which it could not be branched, and why
         self.error: BaseException | None = None
@@ -128,6 +129,7 @@ class Runner:
             current = refreshed(experiment)
             plan, settled = ready(current, executor, device, **sizes)
             folder = RunFolder.create(folder_for(current, out), current, numbered=numbered or out is None)
+            self.path = folder.path.resolve()
             return folder, plan, begin(plan), settled
         return self._launch(experiment, opened, None, paused)
 
@@ -174,6 +176,7 @@ class Runner:
     def _take(self, run: Run, experiment: Experiment, phase: Phase) -> None:
         """Make a recorded run the current one. The number changes last, because the lab reads it first."""
         events, self.parent = [*once(run.events)], [*once(parent_events(run._folder, run.events))]
+        self.path = run.path.resolve()
         self.events, self.run, self.experiment, self.refused, self.phase = events, run, experiment, None, phase
         self.runs += 1
 
@@ -220,12 +223,12 @@ class Runner:
         if self.may("reset"):
             self.events, self.run, self.error, self.problem, self.phase = [], None, None, "", Phase.IDLE
 
-    def show(self, run: Run) -> bool:
+    def show(self, run: Run, experiment: Experiment | None = None) -> bool:
         """Put a recorded run in the place of the last one; False while another is at work."""
         with self._lock:
             if not self.may("start"):
                 return False
-            experiment, events = run.experiment, run.events   # first: they may be damaged
+            experiment, events = experiment or run.experiment, run.events   # first: they may be damaged
             self.user_frames = next((e.traceback or "" for e in reversed(events) if isinstance(e, Failed)), "")
             self.problem, self.error, self.details = run.reason or "", None, ""
             self._take(run, experiment, {"finished": Phase.DONE, "failed": Phase.FAILED}.get(run.status, Phase.STOPPED))

@@ -11,8 +11,6 @@ from typing import TYPE_CHECKING
 import ipywidgets as w
 
 from ...core.errors import BadInput
-from ...experiments.experiment import Experiment
-from ...experiments.python_code import as_python
 from ...runs.run import Run
 from ..data.file_chooser import Status
 from ..kit.explain import explained
@@ -39,14 +37,15 @@ SAVE = Word("Saves every figure of the run, with its data as CSV, in the run's f
 
 
 class ShowCode(w.VBox):
-    """A button that shows and hides the experiment as Python; `source()` gives the experiment, `follow()` reads it."""
+    """A button that shows and hides the experiment as Python; `source()` gives the code, `follow()` reads it."""
 
-    def __init__(self, source: Callable[[], Experiment]):
+    def __init__(self, source: Callable[[], str]):
         self.source, self.text, self.shown = source, w.HTML(), False
         self.button = w.Button(description="Show code", icon="code", tooltip="The same experiment in Python",
                                layout=w.Layout(width="auto"))
         self.button.on_click(self._press)
         super().__init__([explained(self.button, CODE, name="Show code"), self.text])
+        self.add_class("fedlab-code")
 
     def _press(self, _: w.Button) -> None:
         self.shown = not self.shown
@@ -55,7 +54,7 @@ class ShowCode(w.VBox):
 
     def follow(self) -> None:
         """Show the experiment as it is now, if it is to be shown."""
-        code = as_python(self.source()) if self.shown else ""
+        code = self.source() if self.shown else ""
         self.text.value = f'<pre class=fl-code tabindex="0">{escape(code)}</pre>{COPY}' if code else ""
 
 
@@ -95,7 +94,8 @@ def paragraphs(text: str) -> str:
 class Keep(w.VBox):
     """The methods text of a run, and buttons that save its figures and its page; `show(run)` follows the lab."""
 
-    def __init__(self) -> None:
+    def __init__(self, visible: Callable[[], list[tuple[str, Run]]] = list) -> None:
+        self._visible = visible   # the named runs in the lab's plots
         self.run: Run | None = None
         self._drawing = False
         self.text, self.status = w.HTML("<p>After a run, its methods text for a paper appears here.</p>"), Status()
@@ -128,10 +128,13 @@ class Keep(w.VBox):
         self.status.say(f"Saved in {folder}: {written}, and a CSV file beside each.")
 
     def save_page(self) -> Path:
-        """Write the interactive page into the run's folder."""
+        """Write the interactive page with all visible runs into the run's folder."""
+        from ..share.page import save_runs
+
         if self.run is None:
             raise BadInput("there is no run yet; press Start first")
-        return self.run.save_page(figures_folder(self.run.path) / "run.html")
+        names, runs = zip(*self._visible() or [("", self.run)], strict=True)
+        return save_runs(figures_folder(runs[0].path) / "run.html", runs, names, runs[0].about.title, selected=0)
 
     def _work(self) -> None:
         self._drawing = self.button.disabled = True

@@ -11,7 +11,8 @@ from ...core.events import Branched
 from ...core.language import translate, translate_label
 from ...experiments.experiment import Experiment
 from ...experiments.labels import method_label, path_label, slot_label
-from ...runs.report.differences import differing, names, plain, settings, worded
+from ...runs.report.differences import differing, plain, settings
+from ...runs.report.run_names import choice_text, short_names
 from ...runs.run import Run
 from ..kit.field_texts import brief
 
@@ -75,7 +76,9 @@ def setting_menus(runs: Sequence[Run], titles: Sequence[str]) -> list[Menu]:
     branches = [plain([event.round for event in run.events if isinstance(event, Branched)]) for run in runs]
     menus.append(Menu.of("branch", translate("Branched after round"), branches))
     if any(titles) or _distinct(*(menu.chosen for menu in menus)) < len(runs):
-        called = [title or without_folders(name) for title, name in zip(titles, names(specs, ("seed",)), strict=True)]
+        public = [{at: without_folders(v) if isinstance(v, str) else v for at, v in spec.items()} for spec in specs]
+        called = [title or without_folders(name)
+                  for title, name in zip(titles, short_names(public, ("seed",)), strict=True)]
         seeds = list(zip(called, (spec["seed"] for spec in specs), strict=True))
         keys = [(name, seeds[:i].count(seeds[i])) for i, name in enumerate(called)]   # seeds share an option
         menus.insert(0, Menu.of("run", translate("Run"), keys, dict(zip(keys, called, strict=True))))
@@ -93,7 +96,7 @@ def _option(path: str, spec: Mapping[str, Any]) -> str:
     if path == "name":
         return translate_label(method_label(str(value)))
     if isinstance(value, (str, tuple)) and value and path in Experiment.model_fields and path != "task":
-        return without_folders(translate_label(*worded(path, [value], labels=True).values()))
+        return without_folders(choice_text(spec, path))
     return without_folders(plain(value)) if path in spec else "–"
 
 

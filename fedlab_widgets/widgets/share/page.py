@@ -25,8 +25,9 @@ from ...runs.store.run_folder import EVENTS
 from ...studies.sweep import Sweep
 from ..kit.explain import files
 from ..lab import board_feed
-from ..lab.board import Board
+from ..lab.board import MAX_RUNS, Board
 from ..lab.fairness_feed import FairnessFeed
+from ..lab.run_chips import chip_names
 from ..runs.runner import Phase, once
 from .menus import Menu, setting_menus, stated, without_folders
 
@@ -41,12 +42,23 @@ class _Unconnected(Board):
         """Tell no notebook about it."""
 
 
-def save_runs(path: str | Path, runs: Sequence[Run], titles: Sequence[str] = (), title: str = "") -> Path:
-    """Save runs and their replicates. `titles` are the user's names for them, and `title` is the page's heading."""
+def save_runs(path: str | Path, runs: Sequence[Run], titles: Sequence[str] = (), title: str = "",
+              selected: int | None = None) -> Path:
+    """Save runs and their replicates. `titles` are the user's names for them, and `title` is the page's heading.
+
+    A few runs are chips, as in the lab, and more are chosen in menus. The page opens with the run `selected`; by
+    default with the second, which is compared with the first.
+    """
     seeds = [(seed, name or run.about.title) for run, name in zip_longest(runs, titles)
              for seed in (run, *run.replicates)]
     each = [seed for seed, _ in seeds]
-    return _save(_checked(path, each), each, setting_menus(each, [name for _, name in seeds]), title)
+    path = _checked(path, each)
+    if len(each) > MAX_RUNS:
+        return _save(path, each, setting_menus(each, [name for _, name in seeds]), title)
+    names = chip_names([(name, run.experiment, run.events) for run, name in seeds])
+    names = [name if given else without_folders(name) for name, (_, given) in zip(names, seeds, strict=True)]
+    first = runs[min(1, len(runs) - 1) if selected is None else selected]
+    return _save(path, each, [], title, names=names, selected=each.index(first))
 
 
 def save_sweep(path: str | Path, sweep: Sweep, title: str = "") -> Path:
@@ -72,8 +84,9 @@ def _checked(path: str | Path, runs: Sequence[Run]) -> Path:
     return path
 
 
-def _save(path: Path, runs: Sequence[Run], menus: Sequence[Menu], title: str = "", notes: Sequence[str] = ()) -> Path:
-    """Write the page, with the menus that offer a choice and `notes` beneath the board."""
+def _save(path: Path, runs: Sequence[Run], menus: Sequence[Menu], title: str = "", notes: Sequence[str] = (),
+          names: Sequence[str] = (), selected: int = 0) -> Path:
+    """Write the page, with the menus that offer a choice or a chip for each of `names`, and `notes` beneath the board."""
     board = _Unconnected()
     pool: dict[str, int] = {}
     traits = {name: getattr(board, name) for name in Board.class_own_traits(sync=True)
@@ -84,7 +97,7 @@ def _save(path: Path, runs: Sequence[Run], menus: Sequence[Menu], title: str = "
                "runs": [{"data": tasks.index(task), "settings": stated(run.experiment), "rounds": len(run.rows),
                          "status": run.status, "criteria": _recordings(board, run, pool)}
                         for run, task in zip(runs, tasks, strict=True)],
-               "messages": list(pool)}
+               "messages": list(pool), "names": names, "selected": selected}
     html = _html(str(title or translate("Federated learning results")), content)
     try:
         write_whole(path, [html.encode(errors="replace")])

@@ -23,7 +23,7 @@ function fitInto(lab) {
   const MOMENT = 3000, STATUS_BAR = 28;   // after Start there is no limit: a run's pictures may come late
   let until = Date.now() + MOMENT;
   const fit = () => {
-    const wanted = [...lab.querySelectorAll(".fedlab-screen :is(.flb-grid, .flb-advice, .fl-stage, .fedlab-point)")];
+    const wanted = [...lab.querySelectorAll(".fedlab-screen :is(.flb-grid, .flb-against, .fl-side, .fedlab-point)")];
     const { top } = lab.getBoundingClientRect(), end = Math.max(...wanted.map((node) => node.getBoundingClientRect().bottom));
     if (Date.now() > until || top < 0 || top > innerHeight || !(end > innerHeight - STATUS_BAR)) return;
     until = 0;
@@ -34,7 +34,7 @@ function fitInto(lab) {
   size.observe(lab);
   for (const kind of ["wheel", "keydown", "pointerdown"]) document.addEventListener(kind, () => { until = 0; }, how);
   lab.addEventListener("click", ({ target }) => {
-    if (target.closest(".fl-examples [role=menuitem], .fl-opens, .fedlab-run-bar .mod-primary")) {
+    if (target.closest(".fl-examples [role=menuitem], .fl-opens, .flb-buttons :is([data-key=start], [data-key=branch])")) {
       until = target.closest(".fl-opens") ? Date.now() + MOMENT : Infinity;
       fit();
     }

@@ -1,4 +1,4 @@
-// A saved page: menus over recorded runs, and a stand-in for the kernel that replays their messages to the board.
+// A saved page: chips or menus for recorded runs, and a stand-in for the kernel that replays their messages to the board.
 // The board's module precedes this file.
 
 const fromBase64 = (text) => Uint8Array.from(atob(text), (c) => c.charCodeAt(0));
@@ -18,7 +18,7 @@ function standInModel(traits, answer) {
   };
 }
 
-function showSavedPage(main, { traits, menus, runs, messages, notes }) {
+function showSavedPage(main, { traits, menus, runs, messages, notes, names, selected }) {
   sentences = traits.sentences;
   traits.inside = location.hash === "#updates";
   const everyRun = runs.map((_, i) => i), option = (menu, run) => menu.options[menu.chosen[run]];
@@ -28,10 +28,11 @@ function showSavedPage(main, { traits, menus, runs, messages, notes }) {
     .reduce((best, i) => (differing(i, from).length < differing(best, from).length ? i : best));
   const nameOf = (run, some) => some.filter((menu) => some[0].key !== "run" || ["run", "seed"].includes(menu.key))
     .map((menu) => (menu.key === "run" ? option(menu, run) : `${menu.label}: ${option(menu, run)}`)).join(", ");
-  const compares = menus.length > 0 && menus[0].key !== "seed";   // else the page opens without a grey line
-  let shown = compares ? nearest(0, menus[0], 1) : 0, criterion = "parity";
+  const compares = menus.length > 0 && menus[0].key !== "seed";   // else the page opens with one run
+  let shown = compares ? nearest(0, menus[0], 1) : selected, criterion = "parity";
+  const hidden = new Set();
 
-  // The grey line follows the other menus, or is one fixed run.
+  // With menus, the second run follows the other menus, or is one fixed run.
   const rivals = [], against = tag("select", { id: "against" }, new Option(translate("Nothing"), ""));
   const offer = (label, entries) => against.append(tag("optgroup", { label },
     ...entries.map(([text, find]) => new Option(text, rivals.push(find) - 1))));
@@ -42,9 +43,9 @@ function showSavedPage(main, { traits, menus, runs, messages, notes }) {
   against.value = compares ? "0" : "";
   against.addEventListener("change", () => replay());
   const whyNot = (rival) => {
-    if (rival === shown) return translate("No grey line: this is the run to compare with.");
-    if (runs[rival].data !== runs[shown].data) return translate("No grey line: the run to compare with used other data.");
-    return runs[rival].rounds ? "" : translate("No grey line: the run to compare with did not finish a round.");
+    if (rival === shown) return translate("No comparison: this is the run to compare with.");
+    if (runs[rival].data !== runs[shown].data) return translate("No comparison: the run to compare with used other data.");
+    return runs[rival].rounds ? "" : translate("No comparison: the run to compare with did not finish a round.");
   };
 
   const selects = menus.map((menu, i) => {
@@ -59,22 +60,29 @@ function showSavedPage(main, { traits, menus, runs, messages, notes }) {
     return select;
   });
 
-  function recording(run) {
+  function recording(run, most) {
     const { criteria } = runs[run];
-    return (criteria[criterion] ?? criteria.parity).map((i) => JSON.parse(messages[i]))
+    return (criteria[criterion] ?? criteria.parity).slice(0, most).map((i) => JSON.parse(messages[i]))
       .map(([message, buffers]) => [message, buffers.map(fromBase64)]);
   }
-  // Puts another run's rows, without its columns of single clients, into a "full" message as the grey line.
-  function addGhost([full, buffers], rival) {
-    const [[other, [rows]]] = recording(rival), width = 4 * other.columns.length, step = width + 4 * other.run.lines;
-    buffers[1] = new Uint8Array(other.run.criterion === full.run.criterion ? other.n * width : 0);
-    Object.assign(full, { ghost: other.run, ghosts: buffers[1].length / width });
-    for (let i = 0; i < full.ghosts; i++) buffers[1].set(rows.subarray(i * step, i * step + width), i * width);
-    full.run.baseline = nameOf(rival, differing(rival, shown));
+  // Puts other runs' rows, without their columns of single clients, into a "full" message.
+  function addOthers([full, buffers], others) {
+    const varying = names.length || !others.length ? menus : differing(others[0], shown), width = 4 * full.columns.length;
+    const chip = (run) => ({ name: names[run] ?? (nameOf(run, varying) || full.run.name), place: run, style: names.length ? run : 0,
+      hidden: hidden.has(run), about: runs[run].data });
+    const rows = [];
+    full.others = others.map((run) => {
+      const [[other, [bytes]]] = recording(run, 1), step = width + 4 * other.run.lines, n = other.run.criterion === full.run.criterion ? other.n : 0;
+      for (let i = 0; i < n; i++) rows.push(bytes.subarray(i * step, i * step + width));
+      return { ...other.run, ...chip(run), n };
+    });
+    buffers[1] = new Uint8Array((full.ghosts = rows.length) * width);
+    rows.forEach((row, i) => buffers[1].set(row, i * width));
+    Object.assign(full.run, chip(shown));
   }
   function replay(changed = "") {
     const all = recording(shown), rival = rivals[against.value]?.(), absent = rival === undefined ? "" : whyNot(rival);
-    if (rival !== undefined && !absent) addGhost(all[0], rival);
+    addOthers(all[0], everyRun.filter((run) => (names.length ? run !== shown : run === rival && !absent)));
     if (!runs[shown].rounds) {   // else the round picture would ask for Start
       all.push([{ op: "rounds", run: all[0][0].run.number, rounds: [], missing: translate("The run ended before its first evaluation.") }]);
     }
@@ -86,9 +94,13 @@ function showSavedPage(main, { traits, menus, runs, messages, notes }) {
     put(settings, run.settings);
     main.dataset.shown = shown;
   }
-  const model = standInModel(traits, ({ op, value }) => {
+  const model = standInModel(traits, ({ op, run, value }) => {
     if (op === "criterion") criterion = value;
-    if (op === "criterion" || op === "sync") replay();
+    if (op === "select") hidden.delete(shown = run);
+    if (op === "hide") hidden[value ? "add" : "delete"](run);
+    if (hidden.has(shown)) shown = rivals[against.value]?.() ?? everyRun.find((other) => !hidden.has(other)) ?? shown;
+    hidden.delete(shown);
+    replay();
   });
 
   const labelled = (text, select) => tag("div", {}, tag("label", { for: select.id }, text), select);
@@ -97,7 +109,7 @@ function showSavedPage(main, { traits, menus, runs, messages, notes }) {
     labelled(translate("Compare with"), against));
   main.append(...(menus.length ? [controls] : []), status, el, tag("footer", {}, settings, ...notes.map((note) => tag("p", {}, note)),
     tag("p", { class: "flp-holds" }, ...translated(
-      "This file holds settings; metrics and byte counts by round; the names of clients, groups and labels; each evaluation client's metrics and sample counts by group; and norms and projections of clients' updates, where recorded.",
+      "This file holds settings; metrics and byte counts by round; the names of clients, groups, labels and parties' columns; each client's role, metrics and sample counts by label and group; and norms and projections of clients' updates, where recorded.",
       "Differential privacy does not cover these metrics, counts and projections.",
       "It holds no samples, model weights, reconstructions or generated output, and makes no network requests.",
       "Saved with FedLab Widgets.").map((sentence) => `${sentence} `))));

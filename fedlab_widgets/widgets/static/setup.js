@@ -1,4 +1,4 @@
-// The first screen's settings: native controls, the client strip, and a line for what a choice did or conflicts with.
+// The first screen's settings: native controls, a chip for each other value, and what a choice did or conflicts with.
 // The kernel owns every value. A message carries an ID, and `state.answered` is the last one that it has handled.
 
 const set = (node, name, value) => { if (node[name] !== value) node[name] = value; };
@@ -97,11 +97,14 @@ function makeField(key, kind, model, send) {
   const made = { menu: makeMenu, number: makeNumber, slider: makeSlider }[kind](key, id, model, send);
   const name = tag("span", { class: "fls-label" });
   let help = "";
-  const word = makeWord(name, () => help);
+  const word = makeWord(name, () => help), label = name.appendChild(tag("label", { for: id }));   // More shows the word
   const node = tag("div", { class: `fls-field fls-${kind}-field`, "data-key": key }, name, tag("div", {}, ...made.nodes));
   function draw(control, settled, locked) {
     help = control.help || model.get("help")[key];
     put(word, control.label);
+    put(label, control.label);
+    label.title = help.split("\n")[0];
+    node.dataset.unused = control.value === null && ["–", "∞"].includes(control.text) && key !== "clients";
     word.title = word.ariaLabel = made.inputs.at(-1).ariaLabel = control.label;
     made.draw(control, settled);
     for (const input of made.inputs) {
@@ -123,19 +126,25 @@ function render({ model, el }) {
     }
     model.send(message);
   };
-  const fields = {}, grid = tag("div", { class: "fls-fields" });
-  for (const keys of model.get("cells")) {
-    for (const key of keys) fields[key] = makeField(key, model.get("state").controls[key].kind, model, send);
-    grid.append(tag("div", { class: "fls-cell" }, ...keys.map((key) => fields[key].node)));
-  }
-  const strip = makeStrip((client) => send({ op: "role", client }), () => model.get("help").strip);
+  const fields = {}, rows = model.get("cells").map((keys) => tag("div", { class: "fls-fields" }, ...keys.map((key) => {
+    fields[key] = makeField(key, model.get("state").controls[key].kind, model, send);
+    return fields[key].node;
+  })));
+  const more = action(translate("More"), () => { model.set("expanded", !model.get("expanded")); model.save_changes(); }, { class: "fls-more" });
+  rows[0]?.append(more);
+  const chips = tag("div", { class: "fls-chips", role: "group", "aria-label": translate("Other settings") });
+  const drawChips = redrawn(chips, ([all, locked]) => all.map(([key, name, removable]) => {
+    const button = (op, content, title) => action(content, () => send({ op, key }),
+      { title, "aria-label": title, "data-key": `${op} ${key}`, disabled: locked ? "" : null });
+    return tag("span", { class: "fls-chip" }, button("edit", name, translate("Change {name}", { name })),
+      removable ? button("reset", "×", translate("Remove {name}", { name })) : "");
+  }));
   const alert = tag("div", { class: "fls-conflict", role: "alert" }), line = tag("div", { class: "fls-line" });
   const status = tag("span", { role: "status" }), summary = tag("span"), actions = tag("span");
   const offer = tag("button", { type: "button", class: "fls-action fls-offer" });
   offer.addEventListener("click", () => send({ op: "act", label: offer.textContent }));
-  line.append(offer, status, actions, summary);
-  const root = tag("section", { class: "fls", "aria-label": translate("Main settings") }, grid,
-    tag("div", { class: "fls-lower" }, tag("div", { class: "fls-clients" }, strip.node, line), alert));
+  line.append(chips, tag("p", {}, status, actions, summary), offer);
+  const root = tag("section", { class: "fls", "aria-label": translate("Main settings") }, ...rows, line, alert);
   el.append(root);
 
   function buttons(labels, after) {
@@ -145,10 +154,9 @@ function render({ model, el }) {
       return button;
     });
   }
-  function drawNotice({ notice, strip: clients }) {
-    const conflict = notice.kind === "conflict", hint = grid.children.length && clients.sizes
-      ? translate("Click a client to exclude it, and again to make it malicious.") : "";
-    put(summary, notice.text ? "" : [clients.summary, clients.note || hint].filter(Boolean).join(" · "));
+  function drawNotice({ notice, summary: partition }) {
+    const conflict = notice.kind === "conflict";
+    put(summary, notice.text ? "" : partition);
     put(offer, notice.offer || "");
     offer.hidden = !notice.offer;
     root.dataset.notice = notice.kind;
@@ -168,13 +176,14 @@ function render({ model, el }) {
     if (state.answered === awaited || toAnotherPage) awaited = "";
     heard = state.answered;
     for (const [key, field] of Object.entries(fields)) field.draw(state.controls[key], !awaited, state.locked);
-    strip.draw(state.strip, state.locked || !grid.children.length);
+    drawChips([state.chips, state.locked]);
+    root.dataset.more = more.ariaExpanded = String(model.get("expanded"));
     drawNotice(state);
     root.ariaBusy = String(Boolean(awaited) || !state.loaded);
   }
-  const focus = (message) => fields[message.focus]?.focus();
+  const focus = (message) => requestAnimationFrame(() => fields[message.focus]?.focus());   // More may have to open
   const visit = () => Object.values(fields).forEach((field) => field.visit?.());
-  const news = ["change:state", "change:menus", "change:featured", "change:notes"];
+  const news = ["change:state", "change:menus", "change:featured", "change:notes", "change:expanded"];
   model.on("change:unmarked", visit);
   news.forEach((name) => model.on(name, draw));
   model.on("msg:custom", focus);

@@ -2,8 +2,7 @@
 
 const SYNC_EVERY = 1000, SAY_EVERY = 2000, TABLE_EVERY = 1000, SILENT = 10000;
 const LIVE = ["starting", "preparing", "running", "stopping"];
-const NARROWEST = 120, TABLE_ROWS = 100, DASHES = [[], [6, 3], [2, 3]];
-const TINTS = ["sky", "green", "purple", "orange", "yellow", "blue"];
+const NARROWEST = 120, TABLE_ROWS = 100;
 const ATOMS = ["redundant", "unique", "masked"];
 let serial = 0, zoom = 1;                                         // zoom: larger words and lines on a projector
 
@@ -53,6 +52,27 @@ function put(node, text) {
   if (node.textContent !== text) node.textContent = text;
 }
 
+function action(content, click, attributes = {}) {
+  const button = tag("button", { type: "button", ...attributes }, content);
+  button.addEventListener("click", click);
+  return button;
+}
+
+// A function that fills `node` with make(state) when the state has changed. The focus stays on the control with the same
+// data-key or, if that has gone, in the node: else the next key would go to the notebook.
+function redrawn(node, make) {
+  let shown = "";
+  node.tabIndex = -1;
+  return (state) => {
+    if (shown === (shown = JSON.stringify(state))) return;
+    const focused = node.contains(document.activeElement) && document.activeElement;
+    if (focused) node.focus({ preventScroll: true });
+    node.replaceChildren(...make(state));
+    const controls = focused ? [...node.querySelectorAll("[data-key]:enabled")] : [];
+    (controls.find((control) => control.dataset.key === focused.dataset.key) ?? controls[0])?.focus({ preventScroll: true });
+  };
+}
+
 // Plain keys must not reach JupyterLab: `b` adds a cell there and `d d` deletes the lab. Shortcuts and Escape pass.
 export function guardKeys(node) {
   const stop = (e) => {
@@ -86,18 +106,11 @@ const bytesOf = (b) => (b instanceof DataView ? new Uint8Array(b.buffer, b.byteO
 // Copied, since a buffer from the wire need not start at a multiple of four.
 const floats = (b) => new Float32Array(bytesOf(b).slice().buffer);
 
-// Data as told by Python: a task as JSON, or words.
-function dataName(about) {
-  try {
-    const { part, title, ...rest } = JSON.parse(about);
-    const told = title ? [] : Object.values(rest).filter((value) => value !== null && typeof value !== "boolean");
-    return [title || part, ...told].map((value) => numeral(String(value))).join(", ");
-  } catch { return about || translate("unnamed"); }
-}
+const completed = (scene, before) => scene.map((part, i) => part ?? before[i]);
 
 function makeStore() {
-  const st = { seq: null, gaps: 0, columns: [], at: {}, run: EMPTY, ghost: null, other: "", rows: [],
-    ghostRows: [], details: { rounds: [] },
+  const st = { seq: null, gaps: 0, columns: [], at: {}, run: EMPTY, others: [], rows: [],
+    scene: [], scenes: [], details: { rounds: [] },
     say: { state: "idle", text: "", done: 0, left: null, headlines: [], privacy: "", kinds: [], old: "" }, version: 0 };
 
   function split(values, n, lines) {
@@ -113,13 +126,15 @@ function makeStore() {
     }
   }
   st.full = (m, buffers) => {
-    if (m.run.number !== st.run.number) st.details = { rounds: [] };
+    if (m.run.number !== st.run.number) Object.assign(st, { details: { rounds: [] }, scenes: [] });
     st.columns = m.columns;
     st.at = Object.fromEntries(m.columns.map((name, i) => [name, i]));
-    Object.assign(st, { run: m.run, ghost: m.ghost, seq: m.seq, say: m.say });
+    // Snapshots of earlier versions have no scene, no chips and at most one other run.
+    const withChip = (run) => ({ name: run.title, place: run.number, style: 0, ...run });
+    const others = m.others ?? (m.ghost ? [{ ...m.ghost, n: m.ghosts }] : []), rows = split(floats(buffers[1]), m.ghosts, 0);
+    Object.assign(st, { run: withChip(m.run), seq: m.seq, say: m.say, scene: m.scene ?? [] });
     st.rows = split(floats(buffers[0]), m.n, m.run.lines);
-    st.other = m.ghost && m.ghost.about !== m.run.about ? dataName(m.ghost.about) : "";
-    st.ghostRows = st.other || m.run.says === null ? [] : split(floats(buffers[1]), m.ghosts, 0);
+    st.others = others.map((run) => ({ ...withChip(run), rows: rows.splice(0, run.n), views: {} }));
     st.version++;
   };
   // True if the message was the next one; false asks for everything.
@@ -129,6 +144,7 @@ function makeStore() {
     if (m.seq !== st.seq + 1) return false;
     st.seq = m.seq;
     if (m.say) st.say = m.say;
+    if (m.scene) st.scene = completed(m.scene, st.scene);
     if (m.n) keep(split(floats(buffers[0]), m.n, st.run.lines));
     st.version++;
     return true;
@@ -137,6 +153,10 @@ function makeStore() {
     if (run !== st.run.number) return;
     const earlier = st.details.rounds.filter(({ round }) => !(round >= rounds[0]?.round));
     Object.assign(st.details, rest, { rounds: [...earlier, ...rounds] });
+  };
+  st.addScenes = ({ run, first, scenes }) => {
+    if (run !== st.run.number || first > st.scenes.length) return;
+    scenes.forEach((scene, i) => { st.scenes[first + i] = completed(scene, st.scenes[first + i - 1]); });
   };
   st.snapshot = (view) => {
     const all = bytesOf(view);
@@ -152,9 +172,9 @@ function makeStore() {
   st.hasClasses = () => (st.run.metric?.kind ?? "classification") === "classification";
   st.score = (v) => (st.inPercent() || !known(v) ? percent(v) : significant(v));
   st.metricName = () => st.run.metric?.label ?? translate("Accuracy");
-  // The headline curve, or the one beside it, that the earlier run recorded too.
-  st.sharedCurve = () => st.ghost && st.run.curves.find(({ field, label }) => ["accuracy", "mean_client"].includes(field)
-    || st.ghost.curves.some((other) => other.field === field && other.label === label));
+  // The headline curve, or the one beside it, that another run recorded too.
+  st.sharedCurve = (run) => st.run.curves.find(({ field, label }) => ["accuracy", "mean_client"].includes(field)
+    || run.curves.some((other) => other.field === field && other.label === label));
   st.clientName = (i) => (st.run.clients[i] ? st.run.clients[i][0] : translate("client {number}", { number: i }));
   st.clientWords = (i) => {
     const n = st.run.clients[i] && st.run.clients[i][1];
@@ -170,36 +190,28 @@ function columnsOf(st, rows, axis) {
   const up = sum("bytes_up").map((v) => v / 1e6), down = sum("bytes_down").map((v) => v / 1e6);
   const seconds = sum("seconds"), round = rows.map((r) => r[0]), total = up.map((v, i) => v + down[i]);
   const x = { mb: () => total, seconds: () => seconds, time: () => col("time") };
-  return { n, x: (x[axis] || (() => round))(), round, up, down, total, seconds, col };
+  const c = { n, x: (x[axis] || (() => round))(), round, up, down, total, seconds };
+  for (const name of ["accuracy", "mean_client", "worst_client", "best_client", "epsilon", "worst_at", "headline",
+    "beside", "loss", "train_loss",
+    "apart", "apart_lo", "apart_hi", ...ATOMS, ...ATOMS.flatMap((a) => [`${a}_hi`, `${a}_from`, `${a}_to`])]) c[name] = col(name);
+  c.low = c.redundant;                                             // the upper edges of the three atoms
+  c.mid = c.low.map((v, i) => (known(v) && known(c.unique[i]) ? v + c.unique[i] : null));
+  c.top = c.mid.map((v, i) => (known(v) && known(c.masked[i]) ? v + c.masked[i] : null));
+  return c;
 }
 
 // What is drawn this frame, in one place, so that plots, cards and words cannot disagree.
 function viewOf(st, axis) {
-  const now = columnsOf(st, st.rows, axis), ghost = columnsOf(st, st.ghostRows, axis);
-  for (const c of [now, ghost]) {
-    for (const name of ["accuracy", "mean_client", "worst_client", "best_client", "epsilon", "worst_at", "headline",
-      "beside", "loss", "train_loss",
-      "apart", "apart_lo", "apart_hi", ...ATOMS, ...ATOMS.flatMap((a) => [`${a}_hi`, `${a}_from`, `${a}_to`])]) {
-      c[name] = st.columns.length ? c.col(name) : [];
-    }
-    c.low = c.redundant;                                           // the upper edges of the three atoms
-    c.mid = c.low.map((v, i) => (known(v) && known(c.unique[i]) ? v + c.unique[i] : null));
-    c.top = c.mid.map((v, i) => (known(v) && known(c.masked[i]) ? v + c.masked[i] : null));
-  }
+  const now = columnsOf(st, st.rows, axis);
+  const others = st.others.filter((run) => !run.hidden && run.about === st.run.about)
+    .map((run) => (run.views[axis] ??= { run, ...columnsOf(st, run.rows, axis) }));
   now.clients = Array.from({ length: st.run.lines }, (_, i) => st.rows.map((r) => gap(r[st.columns.length + i])));
-  return { now, ghost, axis };
+  return { now, others, axis, rival: others.find(({ run }) => run.place === st.run.against) ?? others[0] };
 }
 
 function lastKnown(values, from = values.length - 1) {
   for (let i = from; i >= 0; i--) if (known(values[i])) return i;
   return -1;
-}
-
-// The earlier run at the same round, or where it ended; null without one.
-function ghostAt(v, name, round) {
-  let i = -1;
-  for (let k = 0; k < v.ghost.n && v.ghost.round[k] <= round; k++) if (known(v.ghost[name][k])) i = k;
-  return i < 0 ? null : v.ghost[name][i];
 }
 
 // ---- the stream --------------------------------------------------------------------------------------------------
@@ -229,6 +241,8 @@ function listen(model, st, changed, lost) {
       }
     } else if (message.op === "rounds") {
       st.addDetails(message);
+    } else if (message.op === "scenes") {
+      st.addScenes(message);
     } else return;
     if (gone) { gone = false; lost(false); }
     changed();

@@ -1,5 +1,5 @@
-// The board: the progress of the run, three cards, and the comparison with the earlier run. uPlot (MIT, see
-// uplot/LICENSE), store.js, canvas.js, plots.js, rewind.js and card.js precede this file in one module.
+// The board: the stage, the run chips, three plots and the round slider. uPlot (MIT, see uplot/LICENSE), store.js and
+// the other scripts of this folder precede this file in one module.
 
 const axes = () => ({
   rounds: { unit: translate("round"), entry: translate("by round") }, mb: { unit: "MB", entry: translate("by MB") },
@@ -12,13 +12,23 @@ function cards(st, env, model, criterion) {
   const waiting = () => (underWay(st) ? translate("Waiting for the first evaluation.")
     : st.run.title ? translate("The run ended before its first evaluation.") : translate("Press Start to train."));
   const headline = (i, label) => (st.say.headlines[i]?.some(Boolean) ? st.say.headlines[i] : [label, "–", waiting(), ""]);
+  const views = () => model.get("views").map((view, _, all) => ({ ...view, key: `view:${view.key}`,
+    name: all.length > 1 ? view.title : translate("Method") }));
+  const isResult = (view) => view.key === `view:${st.run.view}`;
   function middle() {
-    const views = model.get("views").map((view, _, all) => ({ ...view, key: `view:${view.key}`,
-      name: all.length > 1 ? view.title : translate("Method") }));
-    const groups = offered(parts, gap), named = views.filter((view) => view.key === `view:${st.run.view}`);
-    const first = st.run.predicts && parts.offered() ? [] : named;
-    const plots = [...first, ...groups, ...views.filter((view) => !first.includes(view)), ...offered(clients)];
-    return plots.length ? plots : [recorded(env.view.now.loss) ? { ...losses, title: losses.name } : clients];
+    const plots = [...offered(parts, gap, clients), ...views().sort((a, b) => isResult(b) - isResult(a))];
+    const unshown = plots.filter((plot) => plot.key !== beside()[0]?.key);
+    return unshown.length ? unshown : [recorded(env.view.now.loss) ? { ...losses, title: losses.name } : clients];
+  }
+  // Beside the stage: the round picture, else a panel of the lab, else the view that is the method's result.
+  function beside() {
+    if (env.inside) return [arrows, route];
+    return env.covered() || parts.offered() ? [] : views().filter(isResult);
+  }
+  function hint() {
+    if (st.run.groups.length !== 1 || !st.run.predicts) return "";
+    return st.hasClasses() ? translate("For the disparity decomposition, choose data with a sensitive attribute, such as Adult.")
+      : translate("The disparity decomposition needs classes and a sensitive attribute, as in Adult.");
   }
   function traffic() {
     const { n, up, down } = env.view.now, label = translate("Total");
@@ -29,43 +39,41 @@ function cards(st, env, model, criterion) {
   const at = (values, i) => values[lastKnown(values, i)];
   const gapAt = (i) => (recorded(env.view.now.apart) ? [headline(1, "")[0], gapText(st, at(env.view.now.apart, i))]
     : [translate("worst client"), st.score(at(env.view.now.worst_client, i))]);
-  // Where a run's own picture covers the middle card, the updates take the last one.
-  const inside = () => (env.inside ? [arrows, route] : []);
   return [
+    { key: "beside", plots: beside }, { key: "path", plots: () => (env.inside && !env.covered() ? [route] : []) },
     { key: "convergence", title: translate("Convergence"), plots: () => offered(metric, losses),
       headline: () => headline(0, st.run.curves[0].label),
       rewound: (i) => [st.run.curves[0].label, valueOf(st.run.curves[0], at(env.view.now[st.run.curves[0].field], i))] },
-    { key: "disparity", title: translate("Disparity decomposition"), plots: () => [...middle(), ...inside()], control: criterion,
-      rewound: gapAt, inside: () => (env.covered() ? "" : "updates"),
+    { key: "disparity", title: translate("Disparity decomposition"), plots: middle, control: criterion, hint, rewound: gapAt,
       headline: () => headline(1, parts.offered() ? translate("Parity gap") : st.metricName()) },
-    { key: "communication", title: translate("Communication"), plots: () => [...offered(bytes, kinds, epsilon), ...inside()],
+    { key: "communication", title: translate("Communication"), plots: () => offered(bytes, kinds, epsilon),
       headline: traffic, rewound: (i) => [translate("Total"), amount(env.view.now.total[i]),
-        known(at(env.view.now.epsilon, i)) ? `ε = ${significant(at(env.view.now.epsilon, i))}` : ""],
-      inside: () => (env.covered() ? "updates" : "path") }];
+        known(at(env.view.now.epsilon, i)) ? translate("ε = {epsilon} so far. At the end: {guarantee}",
+          { epsilon: significant(at(env.view.now.epsilon, i)), guarantee: st.say.privacy }) : st.say.privacy] }];
 }
 
-// The change against the earlier run: at the same round during training, and between the final values afterwards.
-function comparison(st, v, cut) {
-  if (st.other) return translate("Not compared with the previous run, which used other data ({data}).", { data: st.other });
-  if (st.ghost && st.run.says === null) return translate("Not compared with the previous run: too many settings differ.");
-  const change = (field) => {
-    const i = lastKnown(v.now[field], cut ?? undefined);
-    const was = i < 0 ? null : ghostAt(v, field, underWay(st) || cut !== null ? v.now.round[i] : Infinity);
-    return known(was) ? v.now[field][i] - was : null;
-  };
-  const curve = st.sharedCurve(), by = curve && change(curve.field), apart = change("apart");
-  if (!known(by)) return "";
-  // A negative gap that grows would read as an improvement, so both values are given.
-  const now = v.now.apart[lastKnown(v.now.apart, cut ?? undefined)], was = now - apart;
-  const moved = st.hasClasses() && Math.min(was, now) < 0 ? `${signed(100 * was, 1)} → ${points(now)}` : gapText(st, apart);
-  const worst = st.run.baseline && curve.percent ? change("worst_client") : null;   // what client fairness is after
-  const changes = [`${curve.label} ${curve.percent ? points(by) : (by > 0 ? "+" : "") + significant(by)}`,
-    ...(known(worst) && worst > Math.max(by, 0) + 0.05 ? [`${translate("worst client")} ${points(worst)}`] : []),
-    ...(known(apart) ? [translate("gap between groups {change}", { change: moved })] : [])].join(", ");
-  if (st.run.baseline === translate("Parent run")) return translate("{changes} against the parent run.", { changes });
-  const said = st.run.baseline ? translate("{changes} against the baseline ({baseline}).", { changes, baseline: st.run.baseline })
-    : translate("{changes} against the previous run ({says}).", { changes, says: st.run.says || translate("same settings") });
-  return st.run.cause ? `${said} ${st.run.cause}` : said;
+// The change against the baseline or previous run, in the last round up to the slider in which both were evaluated.
+function comparison(st, { now, rival: other }, cut) {
+  const curve = other && st.sharedCurve(other.run);
+  if (!curve) return "";
+  const rows = new Map(other.round.map((round, k) => [round, k])), was = (field, row) => other[field][rows.get(now.round[row])];
+  const both = (field, row) => known(now[field][row]) && known(was(field, row));
+  const i = now.round.findLastIndex((_, row) => row <= (cut ?? Infinity) && both(curve.field, row));
+  if (i < 0) return "";
+  const change = (field) => (both(field, i) ? now[field][i] - was(field, i) : null), by = change(curve.field);
+  const changes = [`${curve.label} ${curve.percent ? points(by) : (by > 0 ? "+" : "") + significant(by)}`];
+  if (curve.percent && change("worst_client") > Math.max(by, 0) + 0.05) {   // what client fairness is after
+    changes.push(`${translate("worst client")} ${points(change("worst_client"))}`);
+  }
+  if (both("apart", i)) {   // a negative gap that grows would read as an improvement, so both values are given
+    const negative = st.hasClasses() && Math.min(was("apart", i), now.apart[i]) < 0;
+    changes.push(translate("gap between groups {change}",
+      { change: negative ? `${signed(100 * was("apart", i), 1)} → ${points(now.apart[i])}` : gapText(st, change("apart")) }));
+  }
+  const said = translate("{changes} against “{name}” in round {round}.", { changes: changes.join(", "), name: other.run.name, round: now.round[i] });
+  if (other.run.place !== st.run.against) return said;
+  const differs = st.run.says === null ? translate("More than three settings differ.") : st.run.says && `${st.run.says}.`;
+  return [said, differs, st.run.cause].filter(Boolean).join(" ");
 }
 
 // The switch between fairness criteria, and the sentence on what the decomposition means with its button.
@@ -90,16 +98,16 @@ function makeFairness(model) {
   return { criterion, node, draw };
 }
 
-function makeHead(model, env) {
+function makeFoot(model, env) {
   const round = tag("span", { class: "flb-round" }), text = tag("span", { class: "flb-text" });
   const bar = tag("progress", { max: "1", value: "0", "aria-label": translate("Progress of the run") });
   const status = tag("p", { class: "flb-sr", role: "status" });
   const axis = tag("select", { "aria-label": translate("Horizontal axis"), title: translate("Horizontal axis") },
     ...Object.entries(axes()).map(([value, { entry }]) => tag("option", { value }, entry)));
   axis.addEventListener("change", () => { env.axis = axis.value; env.at = null; env.redraw(); });
-  const slider = makeSlider(model, env), look = tag("button", { type: "button", class: "flb-look",
-    title: translate("Show the clients' updates and the path of the model") }, translate("Updates"));
-  look.addEventListener("click", () => { model.set("inside", !env.inside); model.save_changes(); env.redraw(); });
+  const slider = makeSlider(model, env), buttons = makeButtons(model, env);
+  const look = action(translate("Updates"), env.toggleInside,
+    { class: "flb-look", title: translate("Show the clients' updates and the path of the model") });
   let said = 0, timer = 0;
   // Screen readers get a summary now and then, not ten a second.
   function announce(summary) {
@@ -112,10 +120,12 @@ function makeHead(model, env) {
     const last = v.now.n ? v.now.round[v.now.n - 1] : 0, rounds = run.rounds || say.rounds;
     const at = env.cut === null ? last : env.round;
     slider.draw(at, last, rounds);
+    buttons.draw();
+    axis.hidden = !env.expanded && env.axis === "rounds";
     look.ariaPressed = String(env.inside);
     const left = known(say.left) && LIVE.includes(say.state) ? translate("about {time} left", { time: span(say.left) }) : "";
     put(round, rounds ? translate("Round {at} of {rounds}", { at, rounds }) : "");
-    put(text, say.old || say.text || left);
+    put(text, run.title || say.text ? say.old || say.text || left : translate("Click a client to inspect it."));
     text.title = text.textContent;
     bar.value = say.done;
     bar.setAttribute("aria-valuetext", round.textContent);
@@ -123,7 +133,7 @@ function makeHead(model, env) {
     announce([`${translate(say.state)}.`, run.title && `${round.textContent}.`, ...headlines, say.privacy].filter(Boolean).join(" "));
   }
   const track = tag("span", { class: "flb-track" }, bar, slider.input);
-  return { node: tag("div", { class: "flb-head" }, round, track, text, look, axis, status), draw,
+  return { node: tag("div", { class: "flb-foot" }, tag("div", {}, buttons.node, text, look, axis), tag("div", {}, track, round), status), draw,
     destroy: () => { clearTimeout(timer); slider.destroy(); } };
 }
 
@@ -131,10 +141,13 @@ function render({ model, el }) {
   sentences = model.get("sentences") || {};
   const st = makeStore(), root = tag("section", { class: "flb", "aria-label": translate("Live results") });
   const env = { axis: "rounds", expanded: "", view: viewOf(st, "rounds"), colours: null, at: null, who: -1,
-    round: null, cut: null, inside: false, covered: () => Boolean(root.closest(".fl-staged")),   // cut: the row of the slider's round
+    round: null, cut: null, inside: false, covered: () => Boolean(root.closest(".fl-has-side")),   // cut: the row of the slider's round
+    controls: () => model.get("controls") ?? {},
+    toggleInside: () => { model.set("inside", !env.inside); model.save_changes(); schedule(); },
     group: `flb-sync-${++serial}`, redraw: schedule, help: (plot) => model.get("told")[plot.key] || plot.about };
-  const head = makeHead(model, env), fairness = makeFairness(model);
-  const all = cards(st, env, model, fairness.criterion).map((card) => makeCard(card, st, env));
+  const foot = makeFoot(model, env), fairness = makeFairness(model), stage = makeStage(model, st, env), chips = makeChips(model, st, env);
+  const kinds = cards(st, env, model, fairness.criterion), all = kinds.map((card) => makeCard(card, st, env));
+  const [beside, route, ...plots] = all.map((card) => card.node);
   const lost = tag("p", { class: "flb-lost", role: "alert", hidden: "" }), against = tag("p", { class: "flb-against" });
   let frame = 0, draws = 0, pointing = 0;
 
@@ -153,14 +166,18 @@ function render({ model, el }) {
     env.view = viewOf(st, env.axis);
     const cut = env.round === null ? -1 : env.view.now.round.findLastIndex((round) => round <= env.round);
     Object.assign(env, { cut: cut < 0 || cut === env.view.now.n - 1 ? null : cut, inside: Boolean(model.get("inside")) });
-    head.draw(st, env.view);
+    env.side = env.covered() || kinds[0].plots().length > 0;
+    Object.assign(root.dataset, { side: env.side, expanded: env.expanded });
+    foot.draw(st, env.view);
+    chips.draw();
+    stage.draw();
     root.classList.toggle("flb-old", Boolean(st.say.old));
     fairness.draw(st, env.cut !== null);
     all.forEach((card) => card.draw());
     put(against, comparison(st, env.view, env.cut));
-    tellOthers(root, st, env);
+    tellOthers(root, env);
     Object.assign(root.dataset, { state: st.say.state, gaps: st.gaps, seq: st.seq ?? -1, run: st.run.number,
-      n: env.view.now.n, ghost: env.view.ghost.n, draws: ++draws, round: env.round ?? "" });
+      n: env.view.now.n, others: env.view.others.map(({ n }) => n), draws: ++draws, round: env.round ?? "" });
   }
   function recolour() {
     root.dataset.theme = isDark() ? "dark" : "light";
@@ -170,7 +187,8 @@ function render({ model, el }) {
     schedule();
   }
 
-  root.append(head.node, tag("div", { class: "flb-grid" }, ...all.map((card) => card.node)), lost, against, fairness.node);
+  root.append(tag("div", { class: "flb-grid" }, stage.node, tag("div", { class: "flb-side" }, beside, route), chips.node,
+    tag("div", { class: "flb-plots" }, ...plots), foot.node), lost, against, fairness.node);
   el.append(root);
   try { st.snapshot(model.get("snapshot")); } catch { /* an old or cut snapshot: wait for the kernel */ }
   recolour();
@@ -182,7 +200,7 @@ function render({ model, el }) {
   const found = ({ op, card }) => {   // by the search
     if (op === "focus") root.querySelector(`[data-card="${card}"] :is(.flb-canvas, .flb-own):not([hidden])`)?.focus();
   };
-  const traits = ["change:views", "change:inside"];
+  const traits = ["change:views", "change:inside", "change:preview", "change:edited", "change:controls"];
   traits.forEach((name) => model.on(name, schedule));
   model.on("msg:custom", found);
   // JupyterLab renders the output of an off-screen cell outside the page, where the style sheet gives no colours.
@@ -208,7 +226,7 @@ function render({ model, el }) {
   return () => {
     [frame, late, pointing].forEach(cancelAnimationFrame);
     undo.forEach((f) => f());
-    head.destroy();
+    foot.destroy();
     all.forEach((card) => card.destroy());
     root.remove();
   };

@@ -6,7 +6,7 @@ function palette(root) {
     "yellow", "label"];
   const p = Object.fromEntries(names.map((name) => [name, of(name)]));
   p.hatch = { redundant: hatch(p.orange, "rise"), unique: hatch(p.blue, "full"), masked: hatch(p.purple, "dots"),
-    upload: hatch(p.green, "rise"), download: hatch(p.sky, "full") };
+    upload: hatch(p.blue, "full"), download: hatch(p.sky, "pale") };
   return p;
 }
 
@@ -14,7 +14,7 @@ function palette(root) {
 function hatch(colour, kind) {
   const size = 8, c = tag("canvas", { width: size, height: size }), g = c.getContext("2d");
   g.fillStyle = g.strokeStyle = colour;
-  g.globalAlpha = kind === "full" ? 0.75 : 0.35;
+  g.globalAlpha = kind === "full" ? 0.6 : 0.35;
   g.fillRect(0, 0, size, size);
   g.globalAlpha = 1;
   g.lineWidth = 1.6;
@@ -86,14 +86,19 @@ function area(u, g, xs, low, high, colour, alpha = 0.22) {
 const level = (u, g, y, colour) => line(u, g, [u.scales.x.min, u.scales.x.max], [y, y], colour, 1, [7, 4]);
 const fontOf = (r) => `500 ${11 * zoom * r}px system-ui, sans-serif`;
 
-function swatch(colour, width, dash, pattern = "") {
+// The selected run is solid, and every other has a dash pattern as well as a colour of its own.
+const LEAD = { colour: "blue", width: 2.5 };
+const RUN_LINES = [["ghost", 4, 3], ["green", 9, 3], ["orange", 1.5, 2.5], ["purple", 8, 2, 2, 2], ["fg", 3, 6], ["sky", 2, 2, 2, 6]];
+const lineOf = ({ style }) => ({ colour: RUN_LINES[style][0], width: 1.8, dash: RUN_LINES[style].slice(1) });
+
+function swatch({ colour, width, dash = [], pattern = "" }) {
   const paint = `var(--flb-${colour})`;
   const mark = pattern
-    ? `<rect x="1" y="1" width="14" height="9" fill="${paint}" fill-opacity="${{ full: 0.8, faded: 0.12 }[pattern] ?? 0.3}"
+    ? `<rect x="1" y="1" width="18" height="9" fill="${paint}" fill-opacity="${{ full: 0.6, faded: 0.12 }[pattern] ?? 0.3}"
         stroke="${pattern === "faded" ? "none" : paint}" ${pattern === "dots" ? 'stroke-dasharray="2 2"' : ""}/>`
       + (pattern === "rise" ? `<path d="M1 10l8-9M7 10l8-9" stroke="${paint}"/>` : "")
-    : `<path d="M0 5.5H16" stroke="${paint}" stroke-width="${width}" stroke-dasharray="${dash}"/>`;
+    : `<path d="M0 5.5H20" stroke="${paint}" stroke-width="${width}" stroke-dasharray="${dash}"/>`;
   const box = document.createElement("span");
-  box.innerHTML = `<svg width="16" height="11" aria-hidden="true">${mark}</svg>`;   // constants only, no user text
+  box.innerHTML = `<svg width="20" height="11" aria-hidden="true">${mark}</svg>`;   // constants only, no user text
   return box.firstChild;
 }

@@ -1,25 +1,26 @@
 // One card of the board: a title, a headline, and one of its plots with a legend and, when expanded, a table.
-//   card.control, if any, stands beside the headline
+//   card.control, if any, is offered when it is expanded; card.hint() is a sentence that is always shown
 //   card.key, card.title, card.headline() -> [label, value, note, text], card.plots() -> those offered, the default first
 // A plot with `html` needs no canvas; one with `about` is a method's own view, and replaces the headline.
-//   card.rewound(i) -> [label, value, text] at the slider's row; card.inside() -> the key of the plot that the round picture opens
+//   card.rewound(i) -> [label, value, text] at the slider's row; a card without plots is hidden
 
 function makeCard(card, st, env) {
   const id = `flb-${++serial}`, expanded = () => env.expanded === card.key;
-  const title = tag("h4", {}, card.title), word = makeWord(title, () => env.help(plot));
+  const title = tag("h4", {}, card.title), word = makeWord(title, () => env.help(plot)), plainTitle = tag("span");
+  title.append(plainTitle);
   const pick = tag("select", { class: "flb-pick" });
   const expand = tag("button", { type: "button", class: "flb-expand", "aria-controls": `${id}-t` });
   const label = tag("span"), value = tag("strong"), note = tag("p", { class: "flb-note" }), text = tag("p", { class: "flb-about" });
   const read = tag("p", { class: "flb-read", id: `${id}-r` });
-  const summary = tag("div", { class: "flb-summary" }, ...(card.control ? [card.control] : []),
-    tag("p", { class: "flb-value" }, label, " ", value), note, text, read);
+  const hint = tag("p", { class: "flb-hint" }), headline = tag("p", { class: "flb-value" }, label, " ", value);
+  const summary = tag("div", { class: "flb-summary" }, hint, note, text, read);
   const box = tag("div", { class: "flb-canvas", tabindex: "0", role: "group", "aria-roledescription": translate("plot"),
     "aria-describedby": `${id}-r` });
   const own = tag("div", { class: "flb-own", tabindex: "0", role: "group" }), legend = tag("ul", { class: "flb-legend" });
   const rows = tag("div", { class: "flb-rows", id: `${id}-t`, tabindex: "0", role: "region" });
   const node = tag("section", { class: "flb-plot", "data-card": card.key },
-    tag("header", {}, title, pick, expand), summary, box, own, legend, rows);
-  let plot = null, picked = "", u = null, listed = 0, insidePicked = false;
+    tag("header", {}, title, pick, card.control ?? "", headline, expand), summary, box, own, legend, rows);
+  let plot = null, picked = "", u = null, listed = 0;
   const last = {};   // what each part showed last, so that it is rebuilt only when that changes
   const changed = (part, now) => last[part] !== now && (last[part] = now, true);
 
@@ -27,7 +28,7 @@ function makeCard(card, st, env) {
     const name = plot.title || card.title, values = { title: name };
     if (changed("title", name)) {
       Object.assign(word, { textContent: name, ariaLabel: name });
-      node.ariaLabel = own.ariaLabel = title.title = name;
+      plainTitle.textContent = node.ariaLabel = own.ariaLabel = title.title = name;
       pick.ariaLabel = translate("{title}: choose the plot", values);
       expand.ariaLabel = expand.title = translate("{title}: enlarge and show as a table", values);
       legend.ariaLabel = translate("Legend of {title}", values);
@@ -55,6 +56,7 @@ function makeCard(card, st, env) {
   function drawSummary() {
     const said = summaryNow();
     [label, value, note, text].forEach((part, i) => put(part, said[i] || ""));
+    put(hint, card.hint?.() ?? "");
     summary.title = said.slice(2).filter(Boolean).join("\n");
     summary.classList.toggle("flb-brief", plot.about !== undefined);
     node.classList.toggle("flb-inside", Boolean(plot.inside));
@@ -65,16 +67,16 @@ function makeCard(card, st, env) {
     const axis = { stroke: () => env.colours.soft, grid: { stroke: () => env.colours.grid, width: 1 }, gap: 2,
       ticks: { show: false }, font: `${11 * zoom}px system-ui, sans-serif` };
     return {
-      ...size(), legend: { show: false }, padding: [7 * zoom, (plot.gutter || 14) * zoom, 0, 0],
+      ...size(), legend: { show: false }, padding: [7 * zoom, (expanded() && plot.gutter || 10) * zoom, 0, 0],
       cursor: { drag: { x: false, y: false }, sync: { key: env.group }, points: { size: 6 } },
-      scales: { x: { time: false, range: () => axisRange(st, env.view) }, y: { range: () => steady(plot.range()) } },
-      axes: [{ ...axis, size: 17 * zoom, space: 36 * zoom, gap: 4,
-        values: (_, ticks) => ticks.map((t) => (env.axis === "rounds" && (t % 1 || t < 2) ? "" : axisMb(t))) },
+      scales: { x: { time: false, range: () => axisRange(st, env.view) }, y: { range: () => steady(plot.range(others().map(({ ys }) => ys))) } },
+      axes: [{ ...axis, size: (withTicks() ? 17 : 6) * zoom, space: 36 * zoom, gap: 4,
+        values: (_, ticks) => ticks.map((t) => (!withTicks() || env.axis === "rounds" && (t % 1 || t < 2) ? "" : axisMb(t))) },
       { ...axis, size: 44 * zoom, gap: 4, space: 24 * zoom, values: (_, ticks) => ticks.map(plot.ticks ?? compact) }],
       series: [{}, ...plot.series().map((s) => ({ spanGaps: true, points: { show: sparse() && s.width > 0 }, ...s,
         width: zoom * s.width }))],
       bands: plot.bands?.(),
-      hooks: { drawAxes: [units, (at) => plot.under?.(at)], draw: [(at) => plot.over?.(at), (at) => overTime(at, st, env), unit],
+      hooks: { drawAxes: [units, (at) => plot.under?.(at)], draw: [(at) => plot.over?.(at), drawOthers, (at) => overTime(at, st, env), unit],
         setCursor: [(at) => {
           const who = plot.pointed?.(at) ?? env.who;
           if (who !== env.who) { env.who = who; at.redraw(false, false); }
@@ -82,10 +84,29 @@ function makeCard(card, st, env) {
         }] },
     };
   }
+  // Stacked plots share the last one's axis.
+  const withTicks = () => Boolean(env.expanded || env.side) || card.key === "communication";
+  const others = () => env.view.others.map((of) => ({ of, ys: plot.other(of) ?? [], name: plot.otherName?.(of.run) ?? of.run.name,
+    ...lineOf(of.run) })).filter(({ ys }) => recorded(ys));
+  const drawOthers = (at) => inside(at, (g) => others().forEach(({ of, ys, colour, width, dash }) => {
+    if (plot.bands) line(at, g, of.x, ys, env.colours.card, width + 1, dash);   // keeps it clear of the areas
+    line(at, g, of.x, ys, env.colours[colour], width, dash);
+  }));
+  // Each entry has its value in the round that is shown. Another run's value from another round names that round.
+  function drawLegend(round) {
+    const { now } = env.view, entries = plot.legend(env.view).filter(Boolean);
+    const items = [...entries, ...others()].map(({ of = now, ys = [], format = plot.format, name, ...look }) => {
+      const i = lastKnown(ys, of.round.findLastIndex((each) => each <= round));
+      const when = i >= 0 && of !== now && of.round[i] !== round ? `(${translate("round")} ${of.round[i]}) ` : "";
+      return [look, i < 0 ? "" : format(ys[i]), when + name];
+    });
+    if (!changed("legend", JSON.stringify(items))) return;
+    legend.replaceChildren(...items.map(([look, figure, name]) => tag("li", { title: name }, swatch(look), tag("b", {}, figure), tag("span", {}, name))));
+  }
   // A line needs two values; a single one is drawn as a point.
   const sparse = () => plot.data(env.view).at(-1).filter(known).length === 1;
   // Units stand in the corners, where they take no height.
-  const units = ({ ctx, bbox }) => words(ctx, axes()[env.axis].unit, 0, bbox.top + bbox.height + 9 * zoom * dpr(),
+  const units = ({ ctx, bbox }) => withTicks() && words(ctx, axes()[env.axis].unit, 0, bbox.top + bbox.height + 9 * zoom * dpr(),
     env.colours.soft, env.colours.card);
   const unit = ({ ctx, bbox }) => plot.unit && words(ctx, plot.unit, bbox.left + 3 * dpr(), bbox.top, env.colours.soft, env.colours.card);
   // During a run the scale only grows: a constant value must not seem to move.
@@ -97,7 +118,7 @@ function makeCard(card, st, env) {
   }
   function drawPlot() {
     const data = [env.view.now.x, ...plot.data(env.view)], at = env.at;
-    if (!changed("plot", [plot.key, st.run.number, st.run.lines, env.axis, sparse(), zoom].join())) return u.setData(data);
+    if (!changed("plot", [plot.key, st.run.number, st.run.lines, env.axis, sparse(), zoom, withTicks(), expanded()].join())) return u.setData(data);
     u?.destroy();
     u = new uPlot(options(), data, box);
     if (at !== null && at < env.view.now.n) queueMicrotask(() => point(at));   // a new plot forgets its cursor
@@ -113,7 +134,8 @@ function makeCard(card, st, env) {
     const i = pointing ? env.at : lastKnown(plot.data(v).at(-1), env.cut ?? undefined);
     put(read, i < 0 ? "" : `${translate("Round {round}", { round: v.now.round[i] })}: ${plot.read(v, i)}`);
     summary.classList.toggle("flb-reading", pointing);
-    if (plot.gutter && u) u.redraw(false, false);
+    drawLegend(v.now.round[i] ?? 0);
+    if (plot.gutter && expanded() && u) u.redraw(false, false);
   }
   function readOut(text) {
     put(read, text);
@@ -131,9 +153,11 @@ function makeCard(card, st, env) {
   }
 
   function draw() {
-    const offered = card.plots(), wanted = env.inside && !insidePicked ? card.inside?.() : "";
-    if (!env.inside) insidePicked = false;
-    plot = offered.find((p) => p.key === (wanted || picked)) || offered[0];
+    const offered = card.plots();
+    plot = offered.find((p) => p.key === picked) || offered[0];
+    node.hidden = !plot;
+    if (!plot && expanded()) { env.expanded = ""; node.classList.remove("flb-large"); env.redraw(); }
+    if (!plot) return;
     const isHtml = plot.html !== undefined;
     drawHeader(offered);
     drawSummary();
@@ -147,16 +171,12 @@ function makeCard(card, st, env) {
       if (!own.querySelector(".flb-pointed")) readOut("");
       return;
     }
-    const items = plot.legend();
-    if (changed("legend", JSON.stringify(items))) {
-      legend.replaceChildren(...items.map(([name, ...look]) => tag("li", {}, swatch(...look), name)));
-    }
     drawPlot();
     say();
     if (!rows.hidden && (changed("table", plot.key) || !underWay(st) || Date.now() - listed > TABLE_EVERY)) list();
   }
 
-  pick.addEventListener("change", () => { picked = pick.value; insidePicked = env.inside; env.redraw(); });
+  pick.addEventListener("change", () => { picked = pick.value; env.redraw(); });
   readArrows(own, readOut);
   expand.addEventListener("click", () => { env.expanded = expanded() ? "" : card.key; last.table = ""; env.redraw(); });
   box.addEventListener("keydown", (event) => {

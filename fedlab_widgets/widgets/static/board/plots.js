@@ -1,8 +1,9 @@
 // The plots of the board. Each says what it draws, its legend, its reading of one round, and its table.
 //   key, name     its identifier, and its entry in the card's menu
 //   offered()     whether the run has anything for it
-//   series(), data(view), range(), ticks(value), bands(), under(u), over(u)     what uPlot draws
+//   series(), data(view), range(the other runs' lines), ticks(value), bands(), under(u), over(u)     what uPlot draws
 //   legend(), read(view, i), head(), cells(view, i)                            the same in words
+//   other(view of a run), format(value)     the line of each other run; the values in the legend, whose entries have `ys`
 
 const underWay = (st) => LIVE.includes(st.say.state) || st.say.state === "paused";
 const recorded = (values) => lastKnown(values) >= 0;
@@ -14,7 +15,7 @@ const valueOf = (curve, v) => (curve.percent || !known(v) ? percent(v) : signifi
 const notEvaluated = () => translate("not evaluated.");
 
 function axisRange(st, v) {
-  const ends = [v.now, v.ghost].map((c) => (c.n ? c.x[c.n - 1] : 0));
+  const ends = [v.now, ...v.others].map((c) => (c.n ? c.x[c.n - 1] : 0));
   let first = 0, last = Math.max(...ends);
   if (v.axis === "rounds") {
     first = st.rows.length ? Math.min(st.rows[0][0], 1) : 0;
@@ -42,38 +43,41 @@ function fromZero(lists, empty) {
   return [0, high > 0 ? 1.1 * high : empty];
 }
 
-// The grey line of the earlier run: a baseline that was trained for this run, or the previous run.
-const ghostLine = (u, g, env, ys) => line(u, g, env.view.ghost.x, ys, env.colours.ghost, 1.8, [3, 3]);
-const ghostKey = (st, ys) => (recorded(ys) ? [[st.run.baseline || translate("previous run"), "ghost", 2, "3 2"]] : []);
-
 function convergence(st, env) {
   const p = () => env.colours, curves = () => st.run.curves, lead = () => curves()[0];
   const onPrimary = () => ["accuracy", "mean_client"].includes(lead().field);
   const constant = () => (lead().field === "accuracy" ? st.run.majority : null);
-  // Without groups, the middle card already shows the clients.
-  const withWorst = () => onPrimary() && st.run.groups.length > 1 && (!evaluated(env) || recorded(env.view.now.worst_client));
-  const ghost = () => (st.sharedCurve() ? env.view.ghost[st.sharedCurve().field] : []);
+  // Without groups, the middle card already shows the clients. In a small plot, other runs take precedence.
+  const withWorst = () => onPrimary() && st.run.groups.length > 1 && (env.expanded || !env.view.others.length)
+    && (!evaluated(env) || recorded(env.view.now.worst_client));
   const marked = () => env.view.now.clients[(st.run.ids || []).indexOf(env.marked)];
   const data = (v) => [withWorst() ? v.now.worst_client : null, curves()[1] && v.now[curves()[1].field], v.now[lead().field]]
     .map((ys) => ys || v.now.x.map(() => null));
+  function leadName(others) {
+    if (others.length && !curves()[1]) return st.run.name;
+    return lead().field === "accuracy" && !curves()[1] ? translate("test set") : lead().label;
+  }
+  function constantName() {
+    if (!st.run.metric) return translate("majority class");
+    return st.run.metric.kind === "language" ? translate("before training") : translate("constant prediction");
+  }
   return {
     key: "convergence", name: translate("Metric"), offered: () => true, data,
     series: () => [{ stroke: () => p().vermillion, width: 1.3 }, { stroke: () => p().green, width: 1.8, dash: [6, 3] },
       { stroke: () => p().blue, width: 2.5 }],
-    range: () => padded([...data(env.view), ghost(), [constant()], onPrimary() && marked() || []], lead().percent),
+    other: (c) => c[st.sharedCurve(c.run)?.field], format: (v) => valueOf(lead(), v),
+    range: (others) => padded([...data(env.view), ...others, [constant()], onPrimary() && marked() || []], lead().percent),
     ticks: (v) => (lead().percent ? percentTick(v) : compact(v)),
     under: (u) => inside(u, (g) => {
-      ghostLine(u, g, env, ghost());
       if (known(constant())) level(u, g, constant(), p().soft);
       if (onPrimary() && marked()) line(u, g, env.view.now.x, marked(), p().purple, 3, []);
     }),
-    legend: () => [[lead().field === "accuracy" && !curves()[1] ? translate("test set") : lead().label, "blue", 2.5, ""],
-      ...(curves()[1] ? [[curves()[1].label, "green", 2, "5 2"]] : []),
-      ...(withWorst() ? [[translate("worst client"), "vermillion", 1.5, ""]] : []),
-      ...(onPrimary() && marked() ? [[st.clientWords(st.run.ids.indexOf(env.marked)), "purple", 3, ""]] : []),
-      ...(known(constant()) ? [[!st.run.metric ? translate("majority class")
-        : st.run.metric.kind === "language" ? translate("before training") : translate("constant prediction"), "soft", 1, "6 3"]] : []),
-      ...ghostKey(st, ghost())],
+    legend: ({ now, others }) => [{ name: leadName(others), ...LEAD, ys: now[lead().field] },
+      curves()[1] && { name: curves()[1].label, colour: "green", width: 2, dash: [6, 3], ys: now[curves()[1].field],
+        format: (v) => valueOf(curves()[1], v) },
+      withWorst() && { name: translate("worst client"), colour: "vermillion", width: 1.5, ys: now.worst_client },
+      onPrimary() && marked() && { name: st.clientName(st.run.ids.indexOf(env.marked)), colour: "purple", width: 3, ys: marked() },
+      known(constant()) && { name: constantName(), colour: "soft", width: 1, dash: [7, 4], ys: now.x.map(constant) }],
     read: (v, i) => (!known(v.now[lead().field][i]) ? notEvaluated()
       : [...curves().map((c) => `${c.label} ${valueOf(c, v.now[c.field][i])}`),
         ...(withWorst() ? [`${translate("worst client")} ${st.score(v.now.worst_client[i])}`] : [])].join("; ") + "."),
@@ -90,9 +94,9 @@ function loss(st, env) {
     key: "loss", name: translate("Loss"), data, head, ticks: compact,
     offered: () => st.run.predicts && (!evaluated(env) || data(env.view).some(recorded)),
     series: () => [{ stroke: () => p().green, width: 1.8, dash: [6, 3] }, { stroke: () => p().blue, width: 2.5 }],
-    range: () => padded([...data(env.view), env.view.ghost.loss], false),
-    under: (u) => inside(u, (g) => ghostLine(u, g, env, env.view.ghost.loss)),
-    legend: () => [[head()[1], "blue", 2.5, ""], [head()[0], "green", 2, "5 2"], ...ghostKey(st, env.view.ghost.loss)],
+    other: (c) => c.loss, format: shown, range: (others) => padded([...data(env.view), ...others], false),
+    legend: ({ now }) => [{ name: head()[1], ...LEAD, ys: now.loss },
+      { name: head()[0], colour: "green", width: 2, dash: [6, 3], ys: now.train_loss }],
     read: (v, i) => `${data(v).map((ys, k) => `${head()[k]} ${shown(ys[i])}`).join("; ")}.`,
     cells: (v, i) => data(v).map((ys) => shown(ys[i])),
   };
@@ -130,13 +134,9 @@ function decomposition(st, env) {
       line(u, g, v.now.x, tops[a], p().card, 2, [2, 2]);
       g.restore();
     }
-    inside(u, () => {
-      line(u, g, v.ghost.x, v.ghost.top, p().card, 3, []);   // a light path keeps the grey line clear of patterns
-      ghostLine(u, g, env, v.ghost.top);
-    });
     u.root.dataset.faded = faded(v).join(" ");
     const i = env.at !== null && known(v.now.top[env.at]) ? env.at : lastKnown(v.now.top, env.cut ?? undefined);
-    if (i >= 0) brackets(u, g, r * zoom, v, i);
+    if (i >= 0 && env.expanded) brackets(u, g, r * zoom, v, i);
   }
   // Global disparity is redundant + unique; local disparity is unique + masked.
   function brackets(u, g, r, v, i) {
@@ -172,12 +172,12 @@ function decomposition(st, env) {
     series: () => [...ATOMS].reverse().map((a, i) => ({ stroke: () => p()[TINT[a]], width: 1.3,
       fill: i === 2 ? () => p().hatch.redundant : undefined })),
     bands: () => [{ series: [1, 2], fill: () => p().hatch.masked }, { series: [2, 3], fill: () => p().hatch.unique }],
-    range: () => fromZero([env.view.now.top, env.view.ghost.top], 0.04),
+    other: (c) => (env.expanded || c === env.view.rival ? c.top : []),   // several lines would hide the parts
+    format: (v) => plain(v, 3), range: (others) => fromZero([env.view.now.top, ...others], 0.04),
     ticks: compact, unit: translate("bits"),
-    legend: () => [[translate("unique"), "blue", 0, "", "full"], [translate("redundant"), "orange", 0, "", "rise"],
-      [translate("masked"), "purple", 0, "", "dots"],
-      ...(faded(env.view).length ? [[translate("faded: could be chance"), "soft", 0, "", "faded"]] : []),
-      ...ghostKey(st, env.view.ghost.top)],
+    legend: (v) => [...[["masked", "dots"], ["unique", "full"], ["redundant", "rise"]].map(([a, pattern]) => (
+      { name: translate(a), colour: TINT[a], pattern, ys: v.now[a] })),
+    faded(v).length && { name: translate("faded: could be chance"), colour: "soft", pattern: "faded" }],
     read: (v, i) => (!known(v.now.top[i]) ? notEvaluated()
       : `${ATOMS.map((a) => `${translate(a)} ${withInterval(v, a, i)}`).join(", ")} ${translate("bits")}.${withinChance(v, i)}`),
     head: () => translated(...ATOMS, "global", "local", "null range"),
@@ -201,15 +201,15 @@ function groupGap(st, env) {
     series: () => [{ stroke: () => p().blue, width: 2.5 }, { width: 0 }, { width: 0 }],
     bands: () => [{ series: [2, 3], fill: () => `${p().sky}55` }],
     data: (v) => [v.now.apart, v.now.apart_hi, v.now.apart_lo],
-    range: () => {
-      const { now, ghost } = env.view;
-      const [low, high] = extent([now.apart, now.apart_lo, now.apart_hi, ghost.apart, inPoints() ? [-0.02, 0.02] : [0]]);
+    other: (c) => c.apart, format: (v) => (inPoints() ? signed(100 * v, 1) : significant(v)),
+    range: (others) => {
+      const { now } = env.view;
+      const [low, high] = extent([now.apart, now.apart_lo, now.apart_hi, ...others, inPoints() ? [-0.02, 0.02] : [0]]);
       return low === high ? [-1, 1] : [1.08 * low, 1.08 * high];
     },
-    under: (u) => inside(u, (g) => { ghostLine(u, g, env, env.view.ghost.apart); level(u, g, 0, p().soft); }),
+    under: (u) => inside(u, (g) => level(u, g, 0, p().soft)),
     ticks: (v) => (inPoints() ? signed(100 * v, 0) : compact(v)),
-    legend: () => [[name(), "blue", 2.5, ""], ...interval([translate("95% CI"), "sky", 8, ""]),
-      ...ghostKey(st, env.view.ghost.apart)],
+    legend: ({ now }) => [{ name: name(), ...LEAD, ys: now.apart }, ...interval({ name: translate("95% CI"), colour: "sky", width: 8 })],
     read: (v, i) => (!known(v.now.apart[i]) ? notEvaluated() : `${name()}: ${gapText(st, v.now.apart[i])}`
       + (known(v.now.apart_lo[i]) ? ` (${between(v.now.apart_lo[i], v.now.apart_hi[i])}).` : ".")),
     head: () => [name(), ...interval(translate("95% CI"))],
@@ -218,29 +218,24 @@ function groupGap(st, env) {
   };
 }
 
-// One line per client; with many clients, a band from the worst to the best.
+// A band from each round's worst client to its best and, unless there are many, one line per client.
 function clientSpread(st, env) {
-  const p = () => env.colours, banded = () => st.run.lines === 0;
+  const p = () => env.colours;
   const whose = () => (env.who >= 0 ? env.who : (st.run.ids || []).indexOf(env.marked));
-  const worstAt = () => env.view.now.worst_at[lastKnown(env.view.now.worst_at)];
   const summary = (v) => [v.now.worst_client, v.now.mean_client, v.now.best_client];
   return {
     key: "clients", name: translate("Clients"), title: translate("Spread across clients"),
     offered: () => st.run.predicts && (!evaluated(env) || recorded(env.view.now.mean_client)),
-    series: () => [...Array.from({ length: st.run.lines }, (_, i) => ({ stroke: () => p()[TINTS[i % TINTS.length]], width: 1,
-      alpha: 0.6, dash: DASHES[Math.floor(i / TINTS.length) % 3] })), { stroke: () => p().fg, width: 2 }],
+    series: () => [...Array.from({ length: st.run.lines }, () => ({ stroke: () => p().sky, width: 1, alpha: 0.7 })),
+      { stroke: () => p().blue, width: 2.5 }],
     data: (v) => [...v.now.clients, v.now.mean_client],
-    range: () => padded([...summary(env.view), env.view.ghost.worst_client, env.view.ghost.mean_client], st.inPercent()),
+    other: (c) => c.worst_client, otherName: (run) => translate("worst: {name}", run), format: st.score,
+    range: (others) => padded([...summary(env.view), ...others], st.inPercent()),
     ticks: (v) => (st.inPercent() ? percentTick(v) : compact(v)),
-    under: (u) => inside(u, (g) => {
-      const { now, ghost } = env.view;
-      if (banded()) area(u, g, now.x, now.worst_client, now.best_client, p().sky);
-      ghostLine(u, g, env, ghost.mean_client);
-      line(u, g, ghost.x, ghost.worst_client, p().vermillion, 1.3, [3, 3]);
-    }),
+    under: (u) => inside(u, (g) => area(u, g, env.view.now.x, env.view.now.worst_client, env.view.now.best_client, p().sky)),
     over: (u) => inside(u, (g) => {
       const { now } = env.view;
-      line(u, g, now.x, now.clients[worstAt()] || now.worst_client, p().vermillion, 2, []);
+      line(u, g, now.x, now.worst_client, p().vermillion, 1.5, []);
       if (now.clients[whose()]) line(u, g, now.x, now.clients[whose()], p().purple, 3.5, []);
     }),
     // The client whose line is nearest to the pointer, within a few pixels.
@@ -251,9 +246,10 @@ function clientSpread(st, env) {
       const nearest = Math.min(...far, Infinity);
       return nearest < 8 ? far.indexOf(nearest) : -1;
     },
-    legend: () => [[translate("mean"), "fg", 2, ""], [translate("clients"), "sky", banded() ? 8 : 1, ""],
-      [translate("worst client"), "vermillion", 2, ""], ...ghostKey(st, env.view.ghost.mean_client).flatMap(([name, ...look]) => [
-        [`${name}: ${translate("mean")}`, ...look], [translate("its worst client"), "vermillion", 1.5, "3 2"]])],
+    legend: ({ now }) => [{ name: translate("best client"), colour: "sky", width: 1, ys: now.best_client },
+      { name: translate("mean"), ...LEAD, ys: now.mean_client },
+      { name: translate("worst client"), colour: "vermillion", width: 1.5, ys: now.worst_client },
+      now.clients[whose()] && { name: st.clientName(whose()), colour: "purple", width: 3.5, ys: now.clients[whose()] }],
     read: (v, i) => (!known(v.now.mean_client[i]) ? notEvaluated() : [
       `${translate("mean")} ${st.score(v.now.mean_client[i])}`,
       `${translate("worst client")} ${st.score(v.now.worst_client[i])}${known(v.now.worst_at[i]) ? ` (${st.clientWords(v.now.worst_at[i])})` : ""}`,
@@ -265,19 +261,19 @@ function clientSpread(st, env) {
 
 // Upload is stacked on download: equal amounts stay apart, and the upper edge is the total.
 function communication(st, env) {
-  const p = () => env.colours, range = () => fromZero([env.view.now.total, env.view.ghost.total], 1);
+  const p = () => env.colours, range = () => fromZero([env.view.now.total, ...env.view.others.map((c) => c.total)], 1);
   const unit = () => (range()[1] < 1 ? ["kB", 1e3] : range()[1] < 2000 ? ["MB", 1] : ["GB", 1e-3]);
   return {
     key: "communication", name: translate("Bytes"), offered: () => true, range,
-    series: () => [{ stroke: () => p().green, width: 1.5 },
-      { stroke: () => p().blue, width: 1.5, fill: () => p().hatch.download }],
+    series: () => [{ stroke: () => p().blue, width: 1.5 },
+      { stroke: () => p().sky, width: 1, fill: () => p().hatch.download }],
     bands: () => [{ series: [1, 2], fill: () => p().hatch.upload }],
     data: (v) => [v.now.total, v.now.down],
-    over: (u) => inside(u, (g) => ghostLine(u, g, env, env.view.ghost.total)),
+    other: (c) => c.total, format: amount,
     ticks: (v) => axisMb(v * unit()[1]),
     get unit() { return unit()[0]; },
-    legend: () => [[translate("upload"), "green", 0, "", "rise"], [translate("download"), "sky", 0, "", "full"],
-      ...ghostKey(st, env.view.ghost.total)],
+    legend: ({ now }) => [{ name: translate("upload"), colour: "blue", pattern: "full", ys: now.up },
+      { name: translate("download"), colour: "sky", pattern: "pale", ys: now.down }],
     read: (v, i) => translate("{up} uploaded and {down} downloaded, {sum} in {seconds} s.",
       { ...sent(v.now.up[i], v.now.down[i]), seconds: plain(v.now.seconds[i], 1) }),
     head: () => translated("upload", "download", "seconds"),
@@ -306,9 +302,8 @@ function privacyBudget(st, env) {
     key: "epsilon", name: "ε", title: translate("Privacy budget"), head, ticks: compact, unit: "ε",
     offered: () => recorded(env.view.now.epsilon),
     series: () => [{ stroke: () => env.colours.purple, width: 2.5 }], data: (v) => [v.now.epsilon],
-    range: () => fromZero([env.view.now.epsilon, env.view.ghost.epsilon], 1),
-    under: (u) => inside(u, (g) => ghostLine(u, g, env, env.view.ghost.epsilon)),
-    legend: () => [[head()[0], "purple", 2.5, ""], ...ghostKey(st, env.view.ghost.epsilon)],
+    other: (c) => c.epsilon, format: shown, range: (others) => fromZero([env.view.now.epsilon, ...others], 1),
+    legend: ({ now }) => [{ name: head()[0], colour: "purple", width: 2.5, ys: now.epsilon }],
     read: (v, i) => `ε = ${shown(v.now.epsilon[i])}.`, cells: (v, i) => [shown(v.now.epsilon[i])],
   };
 }

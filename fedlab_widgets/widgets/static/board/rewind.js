@@ -122,11 +122,7 @@ function readArrows(box, show) {
   });
 }
 
-// The client strip and the decision boundary are widgets of their own.
-function tellOthers(root, st, env) {
-  const details = (env.round !== null || env.inside) && !st.say.old ? detailsAt(st, env) : null;
-  const detail = { round: env.round, cohort: details?.cohort ?? null, reduced: details?.reduced ?? [] };
-  for (const node of root.closest(".fedlab-lab")?.querySelectorAll(".fls-strip, .flb-plane") ?? []) {
-    node.dispatchEvent(new CustomEvent("fedlab-round", { detail }));
-  }
+// The decision boundary is a widget of its own.
+function tellOthers(root, { round }) {
+  root.closest(".fedlab-lab")?.querySelector(".flb-plane")?.dispatchEvent(new CustomEvent("fedlab-round", { detail: { round } }));
 }

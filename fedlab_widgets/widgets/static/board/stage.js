@@ -1,0 +1,115 @@
+// The stage: shows the scenes that Python draws (lab/scenes.py), and lets the user select a client and set its role.
+
+const STAGE = { width: 580, height: 440 }, SERVER = -1, REACH = 16;   // REACH: how far beside a client a click counts
+const svgTag = (name) => document.createElementNS("http://www.w3.org/2000/svg", name);
+
+function makeStage(model, st, env) {
+  const ROLES = [["included", translate("Participates"), "p"], ["excluded", translate("Excluded"), "x"],
+    ["malicious", translate("Malicious"), "m"]];
+  const svg = svgTag("svg"), layers = svgTag("g"), ring = svgTag("circle");
+  svg.setAttribute("viewBox", `0 0 ${STAGE.width} ${STAGE.height}`);
+  svg.setAttribute("role", "img");
+  svg.classList.add("fl-federation");
+  ring.classList.add("flb-ring");
+  svg.append(layers, ring);
+  const view = tag("div", { class: "flb-scene", tabindex: "0", role: "group",
+    "aria-label": translate("Federation. The arrow keys select a client.") }, svg);
+  const facts = tag("p", { role: "status" }), note = tag("p", { class: "flb-scene-note" });
+  const buttons = ROLES.map(([role, label, key]) => action(label, () => setRole(role),
+    { "aria-keyshortcuts": key, title: `${label} (${key.toUpperCase()})` }));
+  const roles = tag("div", { role: "group", "aria-label": translate("Role") }, ...buttons);
+  const hint = tag("p", { class: "flb-hint" }, translate("Pause or rewind to change its role."));
+  const inspector = tag("div", { class: "flb-inspector", hidden: "" }, facts, roles, hint);
+  const node = tag("div", { class: "flb-stage" }, view, note, inspector);
+  let scene = [], targets = [], open = false;
+
+  const clients = () => targets.filter(({ id }) => id !== SERVER);
+  const selected = () => clients().find(({ id }) => id === env.marked);
+  function select(id) {
+    [env.marked, open] = [id, id !== undefined];
+    env.redraw();
+  }
+  function setRole(role) {
+    const { roles: editable, locked } = env.controls();
+    if (selected() && editable && !locked) model.send({ op: "role", client: env.marked, role });
+  }
+  function targetAt({ clientX, clientY }) {
+    const { x, y } = new DOMPoint(clientX, clientY).matrixTransform(svg.getScreenCTM().inverse());
+    const distance = (target) => Math.hypot(target.x - x, target.y - y) - target.radius;
+    return targets.filter((target) => distance(target) < REACH).sort((a, b) => distance(a) - distance(b))[0];
+  }
+  function describe({ id, text }) {
+    const [round, , , states] = scene, now = env.view.now;
+    if (id === SERVER || !+round) return text;
+    const [state] = Object.entries(JSON.parse(states)).find(([, ids]) => ids.includes(id)) ?? [];
+    const scores = now.clients[st.run.ids.indexOf(id)] ?? [], score = scores[lastKnown(scores, env.cut ?? undefined)];
+    return [text, state && `${translate("Round {round}", { round })}: ${state}`,
+      known(score) && `${st.metricName()} ${st.score(score)}`].filter(Boolean).join("\n");
+  }
+
+  function wanted() {
+    if (model.get("edited") || !st.scene.length) return model.get("preview") ?? [];
+    return (env.cut !== null && st.scenes.findLast(([round]) => +round <= env.round)) || st.scene;
+  }
+  function drawScene(next) {
+    const [round = "0", summary, listed = "[]", , ...marks] = next;
+    while (layers.children.length > marks.length) layers.lastChild.remove();
+    marks.forEach((mark, i) => {   // users' text in them is escaped
+      if (mark !== scene[4 + i]) (layers.children[i] ?? layers.appendChild(svgTag("g"))).innerHTML = mark;
+    });
+    if (listed !== scene[2]) targets = JSON.parse(listed).map(([id, x, y, radius, role, text]) => ({ id, x, y, radius, role, text }));
+    svg.ariaLabel = summary ?? translate("No clients to show");
+    node.dataset.round = round;
+    node.targets = targets;
+    scene = next;
+  }
+  function drawSelection() {
+    const client = selected(), { roles: editable, locked } = env.controls();
+    for (const [name, value] of [["cx", client?.x], ["cy", client?.y], ["r", client && client.radius + 4]]) ring.setAttribute(name, value ?? 0);
+    inspector.hidden = !(client && open);
+    if (inspector.hidden) return;
+    put(facts, describe(client));
+    roles.hidden = !editable || locked;
+    hint.hidden = !editable || !locked;
+    buttons.forEach((button, i) => { button.ariaPressed = String(ROLES[i][0] === client.role); });
+    // Towards the middle, where it covers the fewest clients.
+    const box = node.getBoundingClientRect(), at = ring.getBoundingClientRect(), own = inspector.getBoundingClientRect();
+    const left = client.x < STAGE.width / 2 ? at.right + 6 : at.left - 6 - own.width;
+    const top = client.y < STAGE.height / 2 ? at.bottom - 6 : at.top + 6 - own.height;
+    inspector.style.left = `${Math.max(Math.min(left - box.left, box.width - own.width), 0)}px`;
+    inspector.style.top = `${Math.max(Math.min(top - box.top, box.height - own.height), 0)}px`;
+  }
+  function draw() {
+    drawScene(wanted());
+    const round = +node.dataset.round;   // a long run keeps some rounds only, and a saved notebook the last
+    put(note, round && env.cut !== null && round !== env.round ? translate("Round {round}", { round }) : "");
+    drawSelection();
+  }
+
+  view.addEventListener("click", (event) => {
+    const target = targetAt(event);
+    select(target?.id === SERVER ? undefined : target?.id);
+    if (target?.id === SERVER) env.toggleInside();
+  });
+  view.addEventListener("pointermove", (event) => {
+    const target = targetAt(event);
+    view.title = target ? describe(target) : "";
+    view.style.cursor = target ? "pointer" : "";
+  });
+  inspector.addEventListener("mousedown", (event) => event.preventDefault());   // Safari does not focus a clicked button
+  node.addEventListener("focusout", ({ relatedTarget }) => { if (!node.contains(relatedTarget)) { open = false; env.redraw(); } });
+  node.addEventListener("keydown", (event) => {
+    if (event.ctrlKey || event.metaKey || event.altKey) return;
+    const all = clients(), at = all.indexOf(selected()), back = Math.max(at, 0) - 1, tenth = Math.ceil(all.length / 10);
+    const to = { ArrowRight: at + 1, ArrowDown: at + 1, ArrowLeft: back, ArrowUp: back, PageDown: at + tenth, PageUp: at - tenth,
+      Home: 0, End: -1 }[event.key];
+    const [role] = ROLES.find(([, , key]) => key === event.key.toLowerCase()) ?? [];
+    if (to !== undefined) select(all.at(to % all.length)?.id);
+    else if (role) setRole(role);
+    else if (event.key === "Escape" && selected()) { view.focus(); select(undefined); }
+    else return;
+    event.preventDefault();
+    event.stopPropagation();
+  });
+  return { node, draw };
+}
