@@ -44,7 +44,8 @@ class Started(Event):
     metric: str = "accuracy"        # the task's primary metric
     higher_is_better: bool = True
     baseline: float | None = None   # the primary metric of a constant prediction
-    measured: ClassVar = ("settings",)
+    federation: dict[str, Any] | None = field(default=None, repr=False, compare=False)   # see `federation_format`
+    measured: ClassVar = ("settings", "federation")
 
 
 @dataclass(frozen=True)
@@ -67,7 +68,8 @@ class RoundEnded(Event):
     training: dict[str, float | None] | None = None   # logged by stages, or by training functions (client means)
     bytes_by_kind: dict[str, dict[str, int]] | None = None   # {"up": {kind: bytes}, "down": ...}; None in older runs
     geometry: dict[str, Any] | None = field(default=None, repr=False, compare=False)   # see `core.geometry`
-    measured: ClassVar = ("seconds", "geometry")
+    exchange: dict[str, Any] | None = field(default=None, repr=False, compare=False)   # see `exchange_record`
+    measured: ClassVar = ("seconds", "geometry", "exchange")
 
     def fixed(self) -> dict:
         return {name: value for name, value in super().fixed().items() if (name, value) != ("bytes_by_kind", None)}
@@ -77,14 +79,14 @@ class RoundEnded(Event):
         if not metrics:
             return self
         others = {name: value for name, value in metrics.items() if name not in ("clip", "train_loss")}
-        if taken := sorted(others.keys() & vars(self).keys() - {"geometry"}):
+        if taken := sorted(others.keys() & vars(self).keys() - {"geometry", "exchange"}):
             raise BadInput(f"a stage logs {taken[0]!r}, which is a standard column of the history; choose another name")
         return replace(self, clip=metrics.get("clip"), train_loss=metrics.get("train_loss", self.train_loss),
                        training=(self.training or {}) | others or None)
 
     def columns(self) -> dict[str, Any]:
         """The round's values by their column in the history."""
-        nested = ("cohort", "training", "bytes_by_kind", "geometry")
+        nested = ("cohort", "training", "bytes_by_kind", "geometry", "exchange")
         return {name: value for name, value in vars(self).items()
                 if name not in nested and (name, value) != ("simulated", None)} | (self.training or {})
 
@@ -151,6 +153,8 @@ class Branched(Event):
     before: str               # the JSON of the experiment with which `round` was trained
     changes: dict[str, str]   # the new values as short text, by dotted path
     parent: str               # the name of the parent's folder
+    federation: dict[str, Any] | None = field(default=None, repr=False, compare=False)   # from here on
+    measured: ClassVar = ("federation",)
 
     @property
     def label(self) -> str:

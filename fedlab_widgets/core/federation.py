@@ -67,7 +67,7 @@ class Exchange:
         cohort: Their IDs; None if the run did not record them.
         up: The bytes that each client sent.
         down: The bytes that each client received.
-        exact: False if `up` and `down` are means, because the run recorded only totals.
+        exact: False if `up` and `down` include means, because the run or a part recorded only totals.
         rejected: The clients whose update had weight zero; None if that is unknown.
         reduced: The other clients with less than half of their usual weight.
         edges: Between peers, the bytes for each (sender, receiver) pair.

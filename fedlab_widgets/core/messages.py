@@ -5,11 +5,12 @@ Byte totals, forecasts, network time and the privacy report are all read from th
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING, Literal
 
+import numpy as np
 import torch
 from torch import Tensor
 
@@ -17,9 +18,10 @@ from .errors import BadInput
 
 if TYPE_CHECKING:
     from ..engine.plan import Plan
-    from .types import State
+    from .types import Cohort, State
 
 Direction = Literal["up", "down"]
+Integers = Tensor | np.ndarray | Sequence[int]
 
 # The standard messages, which the engine records unless a stage has done so.
 MODEL, SHARED_STATE, CODEC_STATE, CLIENT_MODEL = "model", "shared state", "codec state", "client model"
@@ -94,6 +96,34 @@ class Message:
         return replace(self, **given | {"protection": self.protection | other.protection, "direction": self.direction})
 
 
+class Itemised(int):
+    """A total of bytes that also says whose they are. Arithmetic on it gives a plain total."""
+
+    ids: np.ndarray
+    sizes: np.ndarray
+
+
+def itemised(ids: Integers, sizes: Integers | int) -> int:
+    """The bytes of clients `ids`, from one size for each or one for all. They need not take part in the round."""
+    who, each = (np.array(x.cpu().numpy() if isinstance(x, Tensor) else x, np.int64) for x in (ids, sizes))
+    if each.shape not in ((), who.shape):
+        raise BadInput(f"sizes has {each.size} values for {who.size} clients; give one for each, or one number")
+    each = each if each.ndim else np.full(len(who), each)
+    total = Itemised(each.sum())
+    total.ids, total.sizes = who, each
+    return total
+
+
+def for_sampled(cohort: Cohort, size: int, extra: Tensor | int = 0) -> int:
+    """`size` bytes for each sampled client, dropouts included, and `extra` [C] for each participant."""
+    if len(cohort.sampled) != cohort.invited or size % 1:   # the dropouts are unknown, or the size is a mean
+        return cohort.invited * size + itemised(cohort.ids, extra)
+    if not isinstance(extra, Tensor) and not extra:
+        return size and itemised(cohort.sampled, size)
+    more = torch.as_tensor(extra).cpu().long().expand(len(cohort))
+    return itemised(torch.cat([cohort.sampled, cohort.ids]), torch.cat([torch.full_like(cohort.sampled, size), more]))
+
+
 class TransferLog:
     """The bytes of one round by kind of message: each entry is a total, or a tensor [C] with one size per participant.
 
@@ -108,6 +138,7 @@ class TransferLog:
         self.messages = messages
         self.entries: dict[str, list[int | Tensor]] = {}
         self.copies: dict[str, Tensor] = {}   # [C], of messages that each client sends to several peers
+        self.links: list[Tensor] = []         # [3, E]: sender, receiver and bytes
 
     def declared(self, kind: str) -> Message:
         """The declaration of a kind. Raises BadInput if there is none, since no privacy check has then seen it."""
@@ -120,20 +151,28 @@ class TransferLog:
         """Add a kind that is known only once it is sent. Its sender must have checked it against the run's privacy."""
         self.messages = {**self.messages, message.kind: message}
 
-    def record(self, kind: str, size: int | Tensor) -> None:
-        """Add a transfer."""
+    def record(self, kind: str, size: int | Tensor, clients: Tensor | None = None) -> None:
+        """Add a transfer. With the IDs of its `clients`, `size` is that of each."""
         self.declared(kind)
-        self.entries.setdefault(kind, []).append(size.cpu() if isinstance(size, Tensor) else int(size))
+        if clients is not None:
+            size = itemised(clients, size)
+        elif not isinstance(size, Itemised):
+            size = size.cpu() if isinstance(size, Tensor) else int(size)
+        self.entries.setdefault(kind, []).append(size)
+
+    def link(self, senders: Tensor | int, receivers: Tensor | int, sizes: Tensor | int) -> None:
+        """Say between which peers recorded bytes went. The totals do not change."""
+        self.links.append(torch.stack(torch.broadcast_tensors(*map(torch.as_tensor, (senders, receivers, sizes)))))
 
     def record_default(self, kind: str, size: int | Tensor) -> None:
         """Add a transfer, unless this kind was recorded already."""
         if kind not in self.entries:
             self.record(kind, size)
 
-    def replace(self, kind: str, size: int | Tensor) -> None:
+    def replace(self, kind: str, size: int | Tensor, clients: Tensor | None = None) -> None:
         """Correct what was recorded of a kind."""
         self.entries.pop(kind, None)
-        self.record(kind, size)
+        self.record(kind, size, clients)
 
     def per_client(self, kind: str, clients: int) -> Tensor:
         """The size [C] of one copy of each participant's message. Totals are spread evenly."""
@@ -154,6 +193,26 @@ class TransferLog:
 
     def by_kind(self) -> dict[str, dict[str, int]]:
         return {"up": self.totals("up"), "down": self.totals("down")}
+
+    def by_client(self, direction: Direction, cohort: np.ndarray, ids: range) -> tuple[np.ndarray, bool]:
+        """The bytes of each of `ids`, and whether they are exact: a plain total is spread over the `cohort`."""
+        items, rest = [], 0
+        for kind, size in self.sizes(direction):
+            if isinstance(size, Itemised):
+                if len(wrong := size.ids[(size.ids < 0) | (size.ids >= ids.stop)]):
+                    raise BadInput(f"{kind!r} was recorded for client {wrong[0]}; use IDs from 0 to {ids.stop - 1}")
+                items.append((size.ids, size.sizes))
+            elif isinstance(size, Tensor) and size.shape == cohort.shape and not size.is_floating_point():
+                items.append((cohort, size.numpy()))
+            else:
+                rest += int(size.sum()) if isinstance(size, Tensor) else size
+        if rest and len(cohort):
+            items.append((cohort, (rest + np.arange(len(cohort))) // len(cohort)))
+        found = np.zeros(len(ids), np.int64)
+        for who, sizes in items:
+            shown = who % ids.step == 0 if ids.step > 1 else slice(None)
+            np.add.at(found, who[shown] // ids.step, sizes[shown])
+        return found, not rest
 
     def uploads(self, clients: int) -> Tensor:
         """What each participant sends [C]. Totals are spread evenly."""

@@ -281,7 +281,7 @@ class RoundContext:
             return torch.empty(0)
         answers = self._round.ask(question)
         self._check_upload(kind, answers)
-        self.transfers.record(kind, answers.numel() * answers.element_size())
+        self.transfers.record(kind, answers[0].numel() * answers.element_size(), self.cohort.ids)
         return answers
 
     def log(self, **metrics: float | Tensor) -> None:

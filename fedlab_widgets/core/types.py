@@ -119,6 +119,11 @@ class Cohort:
                        work=None if self.work is None else self.work[part],
                        inputs=self.inputs and {i: self.inputs[i] for i in self.ids[part].tolist()})
 
+    @property
+    def sampled(self) -> Tensor:
+        """The IDs of the participants and of the known dropouts."""
+        return self.ids if self.asked is None else self.asked
+
     def narrowed(self, ids: Tensor) -> Cohort:
         """The cohort if only those of its clients that are in `ids` had been sampled, besides any dropouts."""
         keep = torch.isin(self.ids, ids)
@@ -203,12 +208,14 @@ class Combined:
         rows: What is sent back to each client of the cohort, shape [C, D].
         down: The bytes that each client downloads for it, shape [C].
         links: The number of peers that each client sent to [C], if that is only decided during the round.
+        edges: The (sender, receiver) IDs [2, E] of the round, if they are not always the same.
     """
 
     value: Tensor
     rows: Tensor | None = None
     down: Tensor | None = None
     links: Tensor | None = None
+    edges: Tensor | None = None
 
 
 @dataclass(frozen=True)

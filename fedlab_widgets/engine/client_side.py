@@ -94,7 +94,7 @@ def query_fairness(round: Round) -> None:
         round.update("fairness", reply.memory.prefixed(i))
         round.scratch.setdefault(("fairness", f"{i}."), {}).update(answers=given, reply=reply)
         for kind, width in () if f.stays else zip(message_kinds(f), (f.asks(world), f.tells(world)), strict=True):
-            round.transfers.record(kind, len(cohort) * payload_bytes(width, world.dtype))
+            round.transfers.record(kind, payload_bytes(width, world.dtype), cohort.ids)
     round.cohort = replace(cohort, weights=cohort.weights * factor,
                            told=torch.cat(told, dim=1).to(world.device, world.dtype))
 

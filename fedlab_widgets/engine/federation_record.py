@@ -1,20 +1,26 @@
-"""Describes the federation of an experiment, before a run and for its record."""
+"""Describes the federation of an experiment, before a run and for its record, and the exchange of a round."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import Any, cast
 
+import numpy as np
+import torch
 from torch import Tensor
 
-from ..core.federation import Federation, Mix, described
+from ..core.federation import MAX_CLIENTS, MAX_EDGES, Federation, Mix, described
+from ..core.federation_format import pack, to_record
 from ..core.messages import UPDATE
+from ..core.round_state import Round
 from ..core.spec.part import parts_in
+from ..core.types import payload_bytes
 from ..core.user_code.user_objects import runs_user_code
 from ..experiments.experiment import Experiment
 from ..parts.contributions import declared_messages
-from .plan import liars
+from ..parts.partition.natural import client_names
+from .plan import Plan, liars
 
 
 def with_data(count: int, labels: Tensor, groups: Tensor, label_names: Sequence[str], group_names: Sequence[str],
@@ -52,3 +58,50 @@ def with_settings(federation: Federation, e: Experiment, user_code: bool = True)
         if user_code or not runs_user_code(part):
             federation = type(part).describe_federation(part, federation, e, eligible)
     return federation
+
+
+def federation_record(plan: Plan) -> dict[str, Any]:
+    """The value of `Started.federation` and `Branched.federation`."""
+    e, shards, data = plan.experiment, plan.world.shards, plan.world.data
+    step, partition = described(shards.clients).step, cast(Any, e.partition)
+    spans = [*zip(shards.offsets[::step].tolist(), shards.rows[::step].tolist(), strict=True)]
+
+    def counts(values: Tensor, kinds: int) -> Tensor:
+        array = values.cpu().long().numpy()
+        return torch.from_numpy(np.stack([np.bincount(array[a:a + n], minlength=kinds) for a, n in spans]))
+
+    classes = data.labels if data.kind == "classification" or e.net.own_task else ()
+    labels = counts(shards.y, len(classes)) if classes else torch.empty(0)
+    found = with_data(shards.clients, labels, counts(shards.group, len(data.groups)), classes, data.groups,
+                      client_names(partition, data), partition.column_names(data) if partition.splits_columns else ())
+    with plan.seeded("federation", 0, 0, *parts_in(e)):
+        return to_record(with_settings(found, e))
+
+
+def exchange_record(round: Round, verdicts: Mapping[str, np.ndarray]) -> dict[str, Any]:
+    """The value of `RoundEnded.exchange`, without what the event or the federation already says.
+
+    `verdicts` are masks [C] of the "rejected" and the "reduced" updates, as far as they are known.
+    """
+    plan, log, cohort = round.plan, round.transfers, round.cohort.ids.numpy()
+    ids = described(plan.world.clients)
+    shown = cohort % ids.step == 0
+    (up, exact_up), (down, exact_down) = log.by_client("up", cohort, ids), log.by_client("down", cohort, ids)
+    active = np.flatnonzero(up | down)
+    record: dict[str, Any] = {"up": pack(up[active]), "down": pack(down[active])}
+    record |= {name: pack(cohort[mask & shown]) for name, mask in verdicts.items()}
+    if not np.array_equal(active * ids.step, cohort[shown]):
+        record["ids"] = pack(active * ids.step)
+    if len(cohort) > MAX_CLIENTS:
+        record |= {"participants": len(cohort), "cohort": pack(cohort[shown])}
+    if not (exact_up and exact_down):
+        record["exact"] = False
+    if log.links:
+        links = torch.cat(log.links, dim=1).numpy()
+        links = links[:, (links[:2] % ids.step == 0).all(0) & (links[0] != links[1])]
+        record["links"] = [*map(pack, links[:, ::described(links.shape[1], MAX_EDGES).step])]
+    elif UPDATE in log.copies:   # over the federation's edges
+        record["per_edge"] = pack(log.per_client(UPDATE, len(cohort)).numpy()[shown])
+    if levels := plan.experiment.network.aggregators_of(len(cohort), torch.from_numpy(np.flatnonzero(shown))):
+        record |= {"levels": [*map(pack, levels)], "forwarded": payload_bytes(plan.meant.width, plan.world.dtype)}
+    return record

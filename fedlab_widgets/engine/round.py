@@ -23,6 +23,7 @@ from ..core import large_tensors
 from ..core.data.read_ahead import loader_workers
 from ..core.errors import BadInput
 from ..core.events import Event, Failed, RoundEnded, Shown, Stopped, Warned
+from ..core.federation import MAX_CLIENTS
 from ..core.machine import free
 from ..core.round_state import Round, Work
 from ..core.spec.part import parts_in
@@ -37,6 +38,7 @@ from .completed import Completed, Uploads
 from .early_stopping import Monitor
 from .evaluation import measure, readings, slow_readings, started
 from .executors import Executor, PlaceLost, TooBig, short_of_memory
+from .federation_record import exchange_record, federation_record
 from .plan import Plan
 from .privacy_record import planned_caveats
 from .server_side import Aggregated, aggregate, commit, receive, step
@@ -87,7 +89,8 @@ def run_round(plan: Plan, state: State, executor: Executor, stop: Stop,
             events = [*_warnings(round, result), *_views(plan, round.state, round.cohort),
                       *answered(plan, round.state, results)]
             ended = _summary(round, result, results, state.time, time.perf_counter() - began)
-            return round.state, [*events, replace(ended, geometry=geometry)]
+            exchange = exchange_record(round, {} if recorder is None else recorder.verdicts)
+            return round.state, [*events, replace(ended, geometry=geometry, exchange=exchange)]
 
 
 def select_clients(plan: Plan, state: State, executor: Executor, stop: Stop, most: int | None = None) -> Round:
@@ -138,7 +141,7 @@ def _summary(round: Round, result: Aggregated | None, results: list[ClientResult
         epsilon=None if plan.ledger is None else plan.ledger.so_far(cohort.round, plan.experiment.rounds),
         train_loss=float(losses.cpu().double().mean()) if len(losses) else None,
         update_norm=None if result is None else large_tensors.norm(result.blocks["update"]),
-        cohort=cohort.ids.tolist() if len(cohort) <= 1000 else None,
+        cohort=cohort.ids.tolist() if len(cohort) <= MAX_CLIENTS else None,
         simulated=None if world.traffic is None else (cohort.time - time_before) * world.traffic.unit,
         training={name: float(each[~each.isnan()].mean()) for name, each in training.items()} or None,
     ).with_metrics(round.metrics)
@@ -237,7 +240,7 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
     """
     e, driver = plan.experiment, Driver(plan, state, executor, stop)
     monitor = Monitor(e.evaluate, (event for event in known if getattr(event, "round", 0) <= state.round))
-    start = started(driver.plan, state, settings or {})
+    start = replace(started(driver.plan, state, settings or {}), federation=federation_record(driver.plan))
     monitor.observe(start)
     yield start, None
     kinds = {text: kind for kind, text in planned_caveats(e, plan.world.revision)}

@@ -12,7 +12,7 @@ from torch import Tensor
 from ..core import large_tensors
 from ..core.errors import BadInput
 from ..core.events import Warned
-from ..core.messages import BUFFERS, CLIENT_MODEL, UPDATE, nbytes
+from ..core.messages import BUFFERS, CLIENT_MODEL, UPDATE, itemised, nbytes
 from ..core.round_state import Round
 from ..core.stages import ModelState, Point, Upload
 from ..core.types import Cohort, Combined, Memory, State, payload_bytes
@@ -43,13 +43,15 @@ def receive(round: Round, arriving: Iterable[ClientResults], results: list[Clien
                      columns=e.local.travels(plan.world, round.state))
 
     def uploads() -> Iterator[Upload]:
+        count = 0
         for result in arriving:
+            count += len(result.loss)
             results.append(replace(result, payload=replace(result.payload, tensors={})))
             round.outputs += result.outputs
             round.buffers += [] if result.buffers is None else [*result.buffers]
             for kind, (values,) in result.sent.items():
                 round.sent.setdefault(kind, []).append(values)
-                log.record(kind, nbytes({kind: values}))
+                log.record(kind, nbytes({kind: values[:1]}), round.cohort.ids[count - len(values):count])
             yield Upload(result.payload, decode)
         sizes = torch.cat([torch.zeros(0, dtype=torch.int64), *(result.payload.bytes.cpu() for result in results)])
         log.record_default(UPDATE, sizes)
@@ -104,6 +106,10 @@ def aggregate(round: Round, uploads: Iterator[Upload], recorder: UpdateRecorder 
     combined = _deliverable(round, combined if isinstance(combined, Combined) else Combined(combined))
     if combined.links is not None:
         round.transfers.copies[UPDATE] = combined.links.cpu()
+    if combined.edges is not None:
+        senders, receivers = combined.edges.cpu().contiguous()
+        sizes = round.transfers.per_client(UPDATE, len(cohort))
+        round.transfers.link(senders, receivers, sizes[torch.searchsorted(cohort.ids, senders)])
     if combined.rows is not None and combined.down is not None:
         round.transfers.record(CLIENT_MODEL, combined.down)
     return Aggregated(combined, round.run(Point.AGGREGATE, _blocks(plan, combined, once, float(weights.sum()))))
@@ -204,7 +210,8 @@ def _returned_weights(round: Round, rows: Tensor | None) -> Tensor | None:
     if rows is None:
         return None
     e, world = round.plan.experiment, round.plan.world
-    round.transfers.record_default(CLIENT_MODEL, len(rows) * payload_bytes(world.sent.width, world.dtype))
+    round.transfers.record_default(CLIENT_MODEL,
+                                   itemised(round.cohort.ids, payload_bytes(world.sent.width, world.dtype)))
     start, rows = e.distribute.start(world, round.state, round.cohort.ids), rows[:, :world.sent.width]
     return world.sent.put(rows if e.aggregate.of_models else rows + world.sent.take(start), into=start)
 

@@ -26,7 +26,7 @@ def record_downloads(round: Round) -> None:
     plan, cohort, log = round.plan, round.cohort, round.transfers
     log.record_default(kinds.SELECTION, cohort.overhead)
     for kind, size in _downloads(plan, round.state).items():
-        log.record_default(kind, cohort.invited * size)
+        log.record_default(kind, kinds.for_sampled(cohort, size))
 
 
 def _downloads(plan: Plan, state: State) -> dict[str, int]:

@@ -15,10 +15,11 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from ..core.federation import MAX_CLIENTS
 from ..core.geometry import EXACT, SKETCH, Geometry, is_recorded, packed
 from ..core.round_state import Round, RoundContext
 from ..core.types import Kind
-from .effective_weights import TOLERANCE, effective_weights
+from .effective_weights import SPARE, TOLERANCE, effective_weights, middle_counts, sum_weights
 
 if TYPE_CHECKING:
     from .client_side import ClientResults
@@ -30,6 +31,7 @@ SKETCHED = 12        # of these, whose endpoints the path of the model shows
 BUCKETS = 8191       # of the sketch of a larger update; a prime, so that a column of a matrix spreads over all
 FOLDS = 64           # times as many coordinates are sketched at a time
 SAMPLED = 2048       # coordinates, about, that are also read as they are: a sketch of a median tells no weights
+KEPT = 8             # coordinates that a median must keep of the average update, to tell who has less than half
 LARGEST = 1e30       # beyond which a value counts as infinite, so that no square overflows
 
 
@@ -68,6 +70,12 @@ class UpdateRecorder:
         self._unclipped: list[Tensor] = []
         self._stepped: Tensor | None = None
         self._count = 0
+        # An aggregator that holds all updates may reject some, which takes a digest of each to tell.
+        self._digests_all = CLIENTS < len(round.cohort) <= MAX_CLIENTS and not (
+            e.aggregate.folds or e.aggregate.returns_rows)
+        self._digests: list[Tensor] = []
+        self._buckets = 5 * len(round.cohort) // 4 + 4 * SPARE | 1
+        self.verdicts: dict[str, np.ndarray] = {}   # for `exchange_record`; set by `geometry`
 
     def add(self, decoded: Tensor, contributed: Tensor) -> None:
         """Record the next updates [b, D], given before and after the stages at `Point.CONTRIBUTION`."""
@@ -87,6 +95,8 @@ class UpdateRecorder:
     def _add(self, values: Tensor, norms: Tensor) -> None:
         """Take in what was read of the next clients' updates, and the norms of the chosen among them."""
         self._samples.append(self._recorded(values).clone())   # a view would keep the whole chunk
+        if self._digests_all:
+            self._digests.append(self._digest(values))
         span = slice(self._count, self._count + len(values))
         if self._malicious[span].any():   # their NaN must not reach the honest mean
             values = values.nan_to_num(0.0, 0.0, 0.0)
@@ -94,6 +104,13 @@ class UpdateRecorder:
         self._means = part if self._means is None else self._means.add_(part)
         self._norms.append(norms)
         self._count = span.stop
+
+    def _digest(self, values: Tensor) -> Tensor:
+        """Of what was read of updates [b, R], the sums in a few more buckets than clients, then single coordinates."""
+        padded = torch.nn.functional.pad(values, (0, -values.shape[1] % self._buckets))
+        single = values[:, BUCKETS:] if self._width > EXACT else values
+        step = single.shape[1] * len(self._malicious) // (2 * CLIENTS * SAMPLED) | 1
+        return torch.cat([padded.unflatten(1, (-1, self._buckets)).sum(1), single[:, ::step]], dim=1)
 
     def _recorded(self, values: Tensor) -> Tensor:
         """Of the values of the next clients, those of the chosen ones."""
@@ -119,7 +136,9 @@ class UpdateRecorder:
             results[0] = torch.where((end != self._stepped).any(), step, results[0])
         honest, mean_of_all = self._means
         pieces = [*self._samples, honest, *results, mean_of_all, end - step, step, *self._norms, *self._unclipped]
-        flat = torch.cat([piece.detach().flatten() for piece in pieces]).cpu().double().numpy()
+        digests = [*self._digests, self._digest(results[0][None])] if self._digests else []
+        flat = torch.cat([piece.detach().flatten() for piece in (*pieces, *digests)]).cpu().double().numpy()
+        digested, flat = flat[(size := sum(map(torch.numel, pieces))):], flat[:size]
         vectors, norms, unclipped = np.split(flat, [(n + 6) * read, (n + 6) * read + n])
         vectors, finite = vectors.reshape(-1, read), norms < LARGEST
         vectors[:n][~finite], norms[~finite] = 0, math.nan
@@ -134,6 +153,14 @@ class UpdateRecorder:
             weights = effective_weights(updates, aggregate)
             if weights is None and sampled[n + 1].any():
                 weights = effective_weights(sampled[:n], sampled[n + 1])
+        if result.combined.rows is None and aggregate.any():   # otherwise no update has one weight that can be told
+            if factor is not None:
+                self._judge(self._shares, round.cohort.sizes.numpy() > 0)
+            elif weights is not None:
+                error = _norm(np.einsum("c,cd->d", weights, updates) - aggregate)
+                self._judge(weights, norms > 0, whole=error <= 10 * TOLERANCE * _norm(aggregate))
+            elif digests and np.abs(digested).max() < LARGEST:
+                self._judge_digests(digested.reshape(self._count + 1, -1))
         if noisy and factor is not None:
             noise -= factor * mean   # it was the aggregator's result
         malicious = self._malicious[self._places]
@@ -145,7 +172,7 @@ class UpdateRecorder:
         return vars(Geometry(
             participants=self._count, ids=ids.tolist(), updates=rows[:n], malicious=ids[malicious].tolist(),
             weights=None if weights is None else [_rounded(weight) or 0.0 for weight in weights.tolist()],
-            reduced=ids[self._reduced(weights)].tolist(), mean=rows[n], aggregate=rows[n + 1],
+            reduced=ids[self._reduced(weights, self._places)].tolist(), mean=rows[n], aggregate=rows[n + 1],
             variance=_rounded(variance) or 0.0, coordinates=[self._width] * 2, start=packed(sketches[0], "<f4"),
             steps=packed(sketches[1:] / unit, "<f2"), step_scale=unit, clip=self._clip(),
             unclipped=[*map(_rounded, unclipped.tolist())] if self._clips else None,
@@ -162,11 +189,31 @@ class UpdateRecorder:
         factor = float((aggregate * mean).sum() / max((mean * mean).sum(), 1e-300))
         return factor if _norm(aggregate - factor * mean) <= TOLERANCE * _norm(aggregate) else None
 
-    def _reduced(self, weights: np.ndarray | None) -> np.ndarray:
+    def _judge_digests(self, digests: np.ndarray) -> None:
+        """Set the verdicts from the digests of all updates and, last, of the aggregate."""
+        sums, single = np.hsplit(digests, [self._buckets])
+        if (counts := middle_counts(single[:-1], single[-1])) is not None:
+            if counts.mean() >= KEPT:
+                self._judge(counts, np.asarray(single[:-1].any(1)), whole=False)
+        elif (weights := sum_weights(sums[:-1], sums[-1])) is not None:
+            self._judge(weights, np.asarray(sums[:-1].any(1)))
+
+    def _judge(self, weights: np.ndarray, nonzero: np.ndarray, whole: bool = True) -> None:
+        """Set the verdicts from all weights [C]. An update of zeros has any weight, and gets none.
+
+        Unless the weights apply to `whole` updates, a zero only says that none of the sampled coordinates was kept.
+        """
+        rejected, reduced = (weights == 0) & nonzero, self._reduced(weights, slice(None)) & nonzero
+        if whole or not rejected.any():
+            self.verdicts["rejected"], reduced = rejected, reduced & ~rejected
+        if reduced.any():
+            self.verdicts["reduced"] = reduced
+
+    def _reduced(self, weights: np.ndarray | None, places: np.ndarray | slice) -> np.ndarray:
         """Which updates have less than half of their usual share. A smaller step for all reduces nobody's share."""
         if weights is None:
             return np.zeros(len(self._places), bool)
-        usual = self._round.plan.experiment.aggregate.weigh(self._round.cohort.sizes).numpy()[self._places]
+        usual = self._round.plan.experiment.aggregate.weigh(self._round.cohort.sizes).numpy()[places]
         return (weights * usual.sum() < 0.5 * usual * weights.sum()) | (weights == 0)
 
     def _clip(self) -> float | None:

@@ -91,7 +91,7 @@ class LegacyDistribute(RoundPart):
 
     def downloads(self, plan: Plan, state: State, cohort: Cohort) -> int:
         """The bytes of the models that all clients sampled for the round after `state` download."""
-        return cohort.invited * self.price(plan.world)
+        return kinds.for_sampled(cohort, self.price(plan.world))
 
     def local_memory(self, state: State, ids: Tensor, mine: Memory) -> Memory:
         """The state that local training is given."""

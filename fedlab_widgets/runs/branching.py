@@ -18,6 +18,7 @@ from ..core.user_code.user_objects import UserObject
 from ..engine.carry_over import carried, check_plans, check_settings
 from ..engine.early_stopping import Monitor
 from ..engine.executors import Executor
+from ..engine.federation_record import federation_record
 from ..engine.plan import Plan, begin
 from ..engine.privacy_record import BRANCH, PrivacyRecord
 from ..engine.round import Driver
@@ -141,7 +142,7 @@ def create(lineage: Lineage, round: int, new: Experiment, out: str | Path | None
     states = {SNAPSHOT: lineage.state(round, plan, stop)}
     if new.evaluate.keeps_best and (best := Monitor(new.evaluate, known).best_round):
         states[BEST] = states[SNAPSHOT] if best == round else lineage.state(best, plan, stop)
-    known.append(point)
+    known.append(replace(point, federation=federation_record(plan)))
     if not lineage.repeated:
         known.append(Warned(round, NOT_REPEATED))
     # A branch without changes still differs from a parent that changed its settings later.

@@ -149,10 +149,10 @@ class ExactLora(Adapter, RoundPart):
         return run.invited * total / world.rounds
 
     def _download(self, cohort: Cohort, ctx: RoundContext) -> Cohort:
-        total, asked = ctx.state["server ranks"], cohort.ids if cohort.asked is None else cohort.asked
-        missing, clients = (total - ctx.state.memory.own["ranks"].gather(asked)).unique(return_counts=True)
-        ctx.transfers.record(RESIDUAL, sum(count * self._bytes(ctx.world, ranks)
-                                           for ranks, count in zip(missing.tolist(), clients.tolist(), strict=True)))
+        total, asked = ctx.state["server ranks"], cohort.sampled
+        missing, which = (total - ctx.state.memory.own["ranks"].gather(asked)).cpu().unique(return_inverse=True)
+        sizes = torch.tensor([self._bytes(ctx.world, ranks) for ranks in missing.tolist()], dtype=torch.int64)
+        ctx.transfers.record(RESIDUAL, sizes[which.flatten()], asked)
         ctx.state["ranks"] = total.expand(len(cohort), 1)
         return cohort
 

@@ -91,7 +91,12 @@ class Gossip(Aggregate):
             edges = among(self._edges(world, cohort.round), world.clients, cohort.ids)
         combined, memory = self._mixed(world, models, mine,
                                        *(mixing(edges, len(models), k, models) for k in (self.keep, 0.0)))
-        return replace(combined, links=sent), memory | known
+        return replace(combined, links=sent, edges=self._used(world, cohort, edges)), memory | known
+
+    def _used(self, world: World, cohort: Cohort, edges: Tensor) -> Tensor | None:
+        """The round's links by ID, given by place in the cohort; None if `describe_federation` has them."""
+        fixed = not (self.topology.changes or self.topology.learns) and world.clients <= MAX_CLIENTS
+        return None if fixed else cohort.ids[edges]
 
     def _chosen(self, world: World, models: Tensor, cohort: Cohort, scores: Tensor) -> tuple[Tensor, Memory]:
         """Links [2, E] that the clients of the cohort chose by their scores [C, N], and what they remember of it."""
@@ -127,7 +132,7 @@ class Gossip(Aggregate):
         edges = self._between(eligible, e.seed, 1)
         pairs = zip(*edges[:, ::described(edges.shape[1], MAX_EDGES).step].tolist(), strict=True)
         ids = set(federation.ids)
-        return replace(federation, form="peers", edges=[*filter(ids.issuperset, pairs)])
+        return replace(federation, form="peers", edges=[*filter(ids.issuperset, pairs)] or ())
 
     def links(self, world, round, ids):
         return torch.bincount(self._edges(world, round)[0], minlength=world.clients)[ids]

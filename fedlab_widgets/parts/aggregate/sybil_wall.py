@@ -98,7 +98,8 @@ class SybilWall(Gossip):
         if self.pass_on:
             known, told = passed_on(known, edges, self.decay, cohort, world)
         own = known._asdict() | {"trust": trusted[:, :SHOWN].to(mine.own["trust"])}
-        return replace(combined, down=told * record_bytes(world)), memory | Memory(own)
+        combined = replace(combined, down=told * record_bytes(world), edges=self._used(world, cohort, edges))
+        return combined, memory | Memory(own)
 
     def messages(self, e: Experiment) -> Iterator[Message]:
         yield from super().messages(e)

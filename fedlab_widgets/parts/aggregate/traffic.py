@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import torch
 from torch import Tensor
 
-from ...core.messages import CLIENT_MODEL, UPDATE, Message, RunInfo
+from ...core.messages import CLIENT_MODEL, UPDATE, Message, RunInfo, itemised
 from ...core.types import payload_bytes
 
 if TYPE_CHECKING:
@@ -37,5 +37,5 @@ def record(rule: LegacyAggregate, blocks: dict[str, Tensor], ctx: RoundContext) 
     if UPDATE not in log.copies and (links := rule.links(ctx.world, ctx.round, ctx.cohort.ids)) is not None:
         log.copies[UPDATE] = links.cpu()
     if getattr(rule, "returns_rows", False):
-        log.record_default(CLIENT_MODEL, len(ctx.cohort) * (rule.sends_back(ctx.world) or 0))
+        log.record_default(CLIENT_MODEL, itemised(ctx.cohort.ids, rule.sends_back(ctx.world) or 0))
     return blocks

@@ -180,7 +180,7 @@ class PartialTraining(fl.Local):
 
         cohort = ctx.cohort
         ctx.transfers.replace("update", sizes(cohort.ids))
-        ctx.transfers.replace("model", int(sizes(cohort.ids if cohort.asked is None else cohort.asked).sum()))
+        ctx.transfers.replace("model", sizes(cohort.sampled), cohort.sampled)
         return total
 
     def _average_over_holders(self, blocks: dict[str, Tensor], ctx: fl.RoundContext) -> dict[str, Tensor]:

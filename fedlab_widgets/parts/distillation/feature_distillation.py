@@ -231,7 +231,7 @@ def reply_stages(local: LegacyLocal) -> Iterator[Stage]:
     """Keep the uploads, and after the server's step store its `reply` to each as that client's state "reply"."""
     def keep(uploads: Iterator[Upload], ctx: RoundContext) -> Iterator[Upload]:
         size = payload_bytes(local.replies(ctx.world), ctx.world.dtype)
-        ctx.transfers.record(REPLY, len(ctx.cohort) * size)
+        ctx.transfers.record(REPLY, size, ctx.cohort.ids)
         for upload in uploads:
             if size:
                 ctx.scratch.setdefault("uploads", []).append(upload.updates.clone())

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import torch
 
-from ...core.messages import MODEL, Message, RunInfo
+from ...core.messages import MODEL, Message, RunInfo, for_sampled
 from ...core.spec.part import part
 from ...core.types import Cohort, payload_bytes
 from .metered import Metered
@@ -49,7 +49,7 @@ class Changes(Metered):
         moved = None
         if state.round and local.in_turn:
             moved = local.travels(world, replace(state, round=state.round - 1))
-        return cohort.invited * payload_bytes((moved or world.sent).width, world.dtype)
+        return for_sampled(cohort, payload_bytes((moved or world.sent).width, world.dtype))
 
     def example(self) -> dict[str, Any]:
         return {"net": {"part": "mlp", "hidden": (6, 5)}, "distribute": "changes",

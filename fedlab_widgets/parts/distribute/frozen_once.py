@@ -1,12 +1,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import torch
 from torch import Tensor
 
-from ...core.messages import MODEL, Message
+from ...core.messages import MODEL, Message, for_sampled
 from ...core.spec.part import part
 from ...core.types import Cohort, Memory, State, Table, payload_bytes
 from ...core.world import World
@@ -58,9 +59,8 @@ class FrozenOnce(Metered):
         return self.price(world) + frozen_bytes(world) * sum(missed ** r for r in range(world.rounds)) / world.rounds
 
     def downloads(self, plan: Plan, state: State, cohort: Cohort) -> int:
-        asked = cohort.ids if cohort.asked is None else cohort.asked
-        new = int((state.memory["distribute"].own["seen"].gather(asked) == 0).sum())
-        return cohort.invited * self.price(plan.world) + new * frozen_bytes(plan.world)
+        new = (state.memory["distribute"].own["seen"].gather(cohort.sampled) == 0).flatten()
+        return for_sampled(replace(cohort, ids=cohort.sampled), self.price(plan.world), new * frozen_bytes(plan.world))
 
     def end_round(self, world: World, state: State, ids: Tensor, model: Tensor, rows: Tensor | None,
                   shared: dict[str, Tensor], sent: Tensor) -> tuple[None, Memory]:

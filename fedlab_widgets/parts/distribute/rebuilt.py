@@ -4,6 +4,7 @@ import torch
 from pydantic import Field
 
 from ...core.client_table import Table
+from ...core.messages import itemised
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import Memory, payload_bytes
@@ -44,9 +45,9 @@ class Rebuilt(Metered):
         return 0
 
     def downloads(self, plan, state, cohort):
-        new = int((state.memory["distribute"].own["seen"].gather(cohort.ids) == 0).sum())
+        new = (state.memory["distribute"].own["seen"].gather(cohort.ids) == 0).flatten()
         first = 0 if self.known else payload_bytes(plan.world.sent.width, plan.world.dtype)
-        return new * (SEED + first)
+        return itemised(cohort.ids, new * (SEED + first))
 
     def end_round(self, world, state, ids, model, rows, shared, sent):
         return None, Memory({"seen": torch.ones(len(ids), 1, dtype=torch.float64)})

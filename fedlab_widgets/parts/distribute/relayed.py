@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 import torch
 from pydantic import Field
 
-from ...core.messages import MODEL, Message
+from ...core.messages import MODEL, Message, for_sampled
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import Memory, Table, View
@@ -81,8 +81,7 @@ class Relayed(Metered):
 
     def downloads(self, plan, state, cohort):
         model = self.price(plan.world)
-        lost = cohort.invited - len(cohort)
-        return int(self.missing(state, cohort.ids).clamp(max=model).sum()) + lost * model
+        return for_sampled(cohort, model, self.missing(state, cohort.ids).clamp(max=model).flatten() - model)
 
     def end_round(self, world, state, ids, model, rows, shared, sent):
         total = state.memory["distribute"].shared["server total"]

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import torch
 from torch import Tensor
 
-from ...core.messages import Message
+from ...core.messages import Message, for_sampled
 from ...core.secret_sharing import SIZE
 from ...core.stages import Order, Point, Stage, Upload
 from ...core.types import Payload
@@ -72,8 +72,9 @@ def _mask(codec: SecureSum, payload: Payload, ctx: RoundContext) -> Payload:
 def _unmask(codec: SecureSum, uploads: Iterator[Upload], ctx: RoundContext) -> Iterator[Upload]:
     """One upload, the weighted sum of all updates; none if too few clients are left to open it."""
     cohort, mechanism, total = ctx.cohort, ctx.plan.experiment.privatise, None
-    for kind, size in zip((KEYS_UP, KEYS_DOWN), key_bytes(codec.neighbours, cohort.invited, len(cohort)), strict=True):
-        ctx.transfers.record(kind, int(size))
+    setups, with_one = (key_bytes(codec.neighbours, cohort.invited, participants) for participants in (0, 1))
+    for kind, setup, more in zip((KEYS_UP, KEYS_DOWN), setups, with_one, strict=True):
+        ctx.transfers.record(kind, for_sampled(cohort, int(setup) // max(cohort.invited, 1), int(more - setup)))
     for upload in uploads:
         numbers = upload.payload.tensors["sum"]
         some = unsigned(numbers).sum(0, dtype=f"u{numbers.element_size()}")

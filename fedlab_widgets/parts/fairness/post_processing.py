@@ -34,7 +34,7 @@ def final_stages(part: Any) -> Iterator[Stage]:
         sizes = world.shards.train[ids].double()
         ctx.state[OFFSETS] = offsets = part.reply(world, answers, sizes / sizes.sum(), Memory()).told
         for kind, values in () if part.stays else zip(message_kinds(part), (answers, offsets), strict=True):
-            ctx.transfers.record(kind, payload_bytes(values.numel(), world.dtype))
+            ctx.transfers.record(kind, payload_bytes(values[0].numel(), world.dtype), ids)
 
     def predict(_: Tensor | None, ctx: RoundContext) -> Tensor | None:
         offsets, data = ctx.state[OFFSETS], ctx.world.data

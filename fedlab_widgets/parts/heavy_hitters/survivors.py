@@ -1,5 +1,6 @@
 from typing import Any
 
+from ...core.messages import for_sampled, itemised
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ..distribute.metered import Metered
@@ -34,10 +35,10 @@ class Survivors(Metered):
     def downloads(self, plan, state, cohort):
         local, world = plan.experiment.local, plan.world
         prefix, length = listed(world, state.model[None])
-        asked = cohort.invited
-        if not local.common(state.round):
-            asked = int((state.memory["local"].own["length"].gather(cohort.ids) < length).sum())
-        return asked * int((prefix >= 0).sum()) * -(-int(length) // 8)
+        size = int((prefix >= 0).sum()) * -(-int(length) // 8)
+        if local.common(state.round):
+            return for_sampled(cohort, size)
+        return itemised(cohort.ids, size * (state.memory["local"].own["length"].gather(cohort.ids) < length).flatten())
 
     def misfits(self, e):
         if e.local.name != "prefix_extension":

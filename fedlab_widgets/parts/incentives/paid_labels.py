@@ -112,7 +112,7 @@ class PaidLabels(fl.SGD):
 
     def _hire(self, cohort: fl.Cohort, ctx: fl.RoundContext) -> fl.Cohort:
         hired = self.offers(ctx.world, cohort.ids, ctx.state["record"])[1]
-        ctx.transfers.record("offer", int(hired.sum()) * self._offer_bytes(ctx.world))
+        ctx.transfers.record("offer", self._offer_bytes(ctx.world), cohort.ids[hired])
         asked = None if cohort.asked is None else cohort.asked[~torch.isin(cohort.asked, cohort.ids[~hired])]
         return replace(cohort[hired], invited=cohort.invited - int((~hired).sum()), asked=asked)
 

@@ -10,7 +10,7 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
-from ...core.messages import SHARED_STATE, UPDATE, Message, RunInfo, nbytes
+from ...core.messages import SHARED_STATE, UPDATE, Itemised, Message, RunInfo, itemised, nbytes
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
@@ -101,8 +101,7 @@ class AnchorSampling(ServerStep):
 
     def listening(self, world: World, cohort: Cohort) -> int:
         """How many of the sampled clients are miners, who download the mean gradient."""
-        asked = cohort.ids if cohort.asked is None else cohort.asked
-        return min(int((~self.are_anchors(world, cohort.round, asked)).sum()), cohort.invited)
+        return min(itemised(cohort.sampled, ~self.are_anchors(world, cohort.round, cohort.sampled)), cohort.invited)
 
     def train(self, world: World, start: Tensor, cohort: Cohort, mine: Memory, keys: Tensor, tamper: Tamper | None,
               stop: Stop) -> Trained:
@@ -242,7 +241,9 @@ class AnchorSampling(ServerStep):
 
 def record_downloads(local: LegacyLocal, cohort: Cohort, ctx: RoundContext) -> Cohort:
     """Log the shared state for those clients only that are `listening`."""
-    ctx.transfers.record(SHARED_STATE, local.listening(ctx.world, cohort) * nbytes(ctx.state.memory.sent))
+    count, size = local.listening(ctx.world, cohort), nbytes(ctx.state.memory.sent)
+    total = itemised(count.ids, count.sizes * size) if isinstance(count, Itemised) else count * size
+    ctx.transfers.record(SHARED_STATE, total)
     return cohort
 
 

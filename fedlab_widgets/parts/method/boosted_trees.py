@@ -126,10 +126,10 @@ class BoostedTrees(fl.Method):
 
     def catch_up(self, cohort: fl.Cohort, ctx: Any) -> fl.Cohort:
         """Count the bytes that the sampled clients lack, dropouts included."""
-        sampled, sent = cohort.ids if cohort.asked is None else cohort.asked, ctx.state["server sent"].cpu().clone()
+        sampled, sent = cohort.sampled, ctx.state["server sent"].cpu().clone()
         model = ctx.world.net
         now, moved = (model_bytes(model, levels) for levels in (ctx.round - 1, min(ctx.round - 1, model.passes)))
-        ctx.transfers.record("model", int((now - sent[sampled] + (sent[sampled] < moved) * model.edges.nbytes).sum()))
+        ctx.transfers.record("model", now - sent[sampled] + (sent[sampled] < moved) * model.edges.nbytes, sampled)
         ctx.state["server sent"] = sent.index_fill(0, sampled, now)
         return cohort
 

@@ -10,7 +10,7 @@ import torch
 from torch import Tensor, nn
 
 from ...core.errors import BadInput
-from ...core.messages import Direction, Message
+from ...core.messages import Direction, Message, itemised
 from ...core.net_kinds import net_of
 from ...core.round_state import Round
 from ...core.user_code.client_state import Packet
@@ -77,13 +77,13 @@ class Connection(Iterator[ClientReply]):
                                    "client.send(name=value), and then yield nothing")
         finally:
             sent, client._sent = client._sent, {}
-            record(server._round, "up", [sent])
+            record(server._round, "up", [sent], [client.id])
         return ClientReply(server, client.id, sent)
 
     def send(self, /, **values: Any) -> None:
         """Send values that the client finds in `client.received` when it continues."""
         packets = packed(values)
-        record(self._server._round, "down", [packets])
+        record(self._server._round, "down", [packets], [self._client.id])
         self._client.received.update(Values.received(packets, self._client.device))
 
 
@@ -99,13 +99,14 @@ class HiddenReplies(Sequence[ClientReply]):
     __getitem__ = __len__
 
 
-def record(round: Round, direction: Direction, messages: Sequence[Mapping[str, Packet]]) -> None:
-    """Log the bytes of one message from, or to, each of some clients."""
+def record(round: Round, direction: Direction, messages: Sequence[Mapping[str, Packet]], ids: Sequence[int]) -> None:
+    """Log the bytes of one message from, or to, each of the clients `ids`, which may lack unknown dropouts."""
     round.answered |= direction == "up" and any(messages)
     for name in dict.fromkeys(name for packets in messages for name in packets):
         kind = f"{KINDS[direction]}: {name}"
         round.transfers.declare(Message(kind, direction))
-        round.transfers.record(kind, sum(packets[name].size for packets in messages if name in packets))
+        sizes = [packets[name].size if name in packets else 0 for packets in messages]
+        round.transfers.record(kind, itemised(ids, sizes) if len(ids) == len(sizes) else sum(sizes))
 
 
 def packed(values: Mapping[str, Any]) -> dict[str, Packet]:

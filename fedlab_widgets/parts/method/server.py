@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import operator
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import fields, replace
 from functools import cached_property
@@ -176,8 +177,8 @@ class MethodServer:
         self._states |= zip(ids, states, strict=True)
         self._asked.update(ids)
         self._call.used |= {"lr", "epochs"}   # the function may have read them, in another process
-        record(round, "down", [packets] * len(ids))
-        record(round, "up", [{name: packet} for packet in answers])
+        record(round, "down", [packets] * len(ids), ids)
+        record(round, "up", [{name: packet} for packet in answers], ids)
         opened = {i: packet.opened(self.device, copy=False) for i, packet in zip(ids, answers, strict=True)}
         return [opened.get(i) for i in wanted]
 
@@ -343,7 +344,8 @@ class MethodServer:
             inputs = {i: Inbox(self._outbox.get(None, {}) | self._outbox.get(i, {}), self._client_state(i))
                       for i in training}
             dropouts = [self._outbox.get(None, {})] * (cohort.invited - len(cohort))
-            record(round, "down", [*(inbox.packets for inbox in inputs.values()), *dropouts])
+            record(round, "down", [*(inbox.packets for inbox in inputs.values()), *dropouts],
+                   [*inputs, *(i for i in cohort.sampled.tolist() if i not in inputs)])
             cohort = replace(cohort, inputs=inputs)
         for i in sorted({*self._asked, *self._connected} - {*training}):   # the others' state passes through `train`
             state = self._client_state(i)
@@ -352,7 +354,7 @@ class MethodServer:
         weights = self._download(training) if self._downloads else self._current()
         if self._downloads:   # the engine counts the download of clients that train
             size = payload_bytes(world.sent.width + round.plan.shared_buffers.width, world.dtype)
-            copies = sum(len(ids) for _, ids in self._downloads) - len(training)
-            record(round, "down", [{"model": Packet(None, {}, size * copies)}])
+            copies = Counter(i for _, ids in self._downloads for i in ids) - Counter(training)
+            record(round, "down", [{"model": Packet(None, {}, size * n)} for n in copies.values()], [*copies])
         round.update("local", Memory(shared={SERVER_STATE: encode(self.state, "server.state")}))
         return weights, cohort

@@ -99,7 +99,7 @@ def _keep_blocks(blocks: dict[str, Tensor], ctx: RoundContext) -> dict[str, Tens
 def _count_messages(total: Any, ctx: RoundContext) -> Any:
     if "counted" not in ctx.scratch:
         ctx.scratch["counted"] = True
-        record(ctx._round, "up", [outcome.packets for outcome in ctx._round.outputs])
+        record(ctx._round, "up", [outcome.packets for outcome in ctx._round.outputs], ctx.cohort.ids.tolist())
     return total
 
 

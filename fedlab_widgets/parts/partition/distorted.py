@@ -28,6 +28,7 @@ class Distorted(OtherFeatures):
     of Feng et al., ICCV 2023.
     """
 
+    relabels = True
     label = "Mixed distortions"
 
     kinds: int = Field(3, ge=1, le=4, description="number of transformations per client, out of four")

@@ -31,6 +31,7 @@ class PermutedLabels(OtherFeatures):
     Learning, 2019 (arXiv 1910.01991, cited from memory), where the permutations are random.
     """
 
+    relabels = True
     tag = "other labels"
 
     groups: int = Field(2, ge=2, le=100,

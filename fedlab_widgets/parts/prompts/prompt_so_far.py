@@ -5,6 +5,7 @@ from typing import Any
 
 from torch import Tensor
 
+from ...core.messages import for_sampled
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import Cohort, State
@@ -41,7 +42,7 @@ class PromptSoFar(Metered):
     def downloads(self, plan: Any, state: State, cohort: Cohort) -> int:
         tokens, now = plan.world.layout.views(state.model)["tokens"], turn(plan.world, cohort.round)
         sent = tokens if now is None else tokens[now:now + 1]
-        return cohort.invited * _bytes(plan.world, int(sent.count_nonzero()) + len(sent))
+        return for_sampled(cohort, _bytes(plan.world, int(sent.count_nonzero()) + len(sent)))
 
     def misfits(self, e: Any) -> Iterator[str]:
         if not isinstance(e.net, TextPrompt):

@@ -153,8 +153,10 @@ def _pull(local: ClickLogGossip, cohort: fl.Cohort, ctx: fl.RoundContext) -> fl.
     after = before.maximum(ctx.state.memory.own["logs"].gather(source).cpu())
     after[rows, source] = min(cohort.round, local.shares())
     after[rows, cohort.ids] = 0
-    now, earlier = (sum(int(_entries(world, some.numpy(), local.shares()).sum()) for some in held.split(256))
+    now, earlier = (np.concatenate([_entries(world, some.numpy(), local.shares()).sum(1) for some in held.split(256)])
                     for held in (after, before))
-    ctx.transfers.record(LOGS, ID_BYTES * (1 + len(local.entry)) * (now - earlier))
+    sizes = torch.from_numpy(ID_BYTES * (1 + len(local.entry)) * (now - earlier))
+    ctx.transfers.record(LOGS, sizes, source)
+    ctx.transfers.link(source, cohort.ids, sizes)
     ctx.state["logs"] = after
     return replace(cohort, told=after.to(world.device))

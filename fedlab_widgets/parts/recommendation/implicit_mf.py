@@ -149,5 +149,6 @@ def _graph_bytes(world: fl.World) -> int:
 
 def _record_graph(cohort: fl.Cohort, ctx: fl.RoundContext) -> fl.Cohort:
     if ctx.round == 1:
-        ctx.transfers.record(GRAPH, _graph_bytes(ctx.world))
+        ids = _eligible(ctx.world)
+        ctx.transfers.record(GRAPH, ID_BYTES * ctx.world.shards.train[ids], ids)
     return cohort

@@ -77,7 +77,7 @@ class AdaptiveSampling(Schedule):
 
     def stages(self, e: Experiment) -> Iterator[Stage]:
         def record(cohort: Cohort, ctx: RoundContext) -> Cohort:
-            ctx.transfers.record(LOSS, len(cohort) * ANSWER)
+            ctx.transfers.record(LOSS, ANSWER, cohort.ids)
             return cohort
 
         yield Stage(Point.COHORT, record, Order.FIRST)

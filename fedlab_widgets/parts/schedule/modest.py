@@ -9,8 +9,10 @@ from pydantic import Field
 from torch import Tensor
 
 from ...core.messages import MODEL, SELECTION, UPDATE, Message
+from ...core.round_state import RoundContext
 from ...core.spec.part import part, slot
 from ...core.spec.problem import Problem
+from ...core.stages import Point, Stage
 from ...core.types import Cohort, Memory, State, View, payload_bytes
 from ...core.world import World
 from ..legacy import participation_of
@@ -87,6 +89,14 @@ class Modest(Schedule):
         yield Message(UPDATE, peer=True)
         yield Message(SELECTION, content="address books and pings", peer=True,
                       expected=lambda run: self.overhead(run.plan.world.clients))
+
+    def stages(self, e: Experiment) -> Iterator[Stage]:
+        def link(_: None, ctx: RoundContext) -> None:
+            leader = ctx.run_state.memory["schedule"].shared["server aggregator"].cpu()
+            ctx.transfers.link(ctx.cohort.ids, leader, ctx.transfers.per_client(UPDATE, len(ctx.cohort)))
+
+        yield from super().stages(e)
+        yield Stage(Point.END, link, dp_safe=True)
 
     def overhead(self, clients: int) -> float:
         return 2 * self.asked(clients) * (ENTRY * clients + 2 * PING)   # once all know all

@@ -254,8 +254,8 @@ def _other_uses(e: Experiment, sent: Counter[str] | None) -> Iterator[Disclosure
 
 def _simulation(e: Experiment, guarantees: tuple[Guarantee, ...], events: Sequence[Event]) -> Iterator[Disclosure]:
     private = next((g for g in guarantees if g.slot == "evaluate"), None)
-    yield Disclosure("simulation", "metrics", "losses, metrics by client and group, and each client's label counts",
-                     "whoever has the run folder", "no",
+    yield Disclosure("simulation", "metrics", "losses, metrics by client and group, and each client's label counts, "
+                     "group counts, participation and bytes", "whoever has the run folder", "no",
                      f"a separate ε covers {private.covers}" if private else "computed without noise")
     if any(isinstance(event, RoundEnded) and event.geometry for event in events) or (
             not events and e.evaluate.record_updates):

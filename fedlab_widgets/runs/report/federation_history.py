@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+from collections import Counter
+from contextlib import suppress
 from dataclasses import replace
+from typing import Any
 
 import torch
 
 from ...core.events import Branched, Event, RoundEnded, Shown, Started
-from ...core.federation import Exchange, Federation, Mix, described, hierarchy
+from ...core.federation import MAX_CLIENTS, Exchange, Federation, Mix, described, hierarchy
+from ...core.federation_format import DAMAGED, from_record, unpack
+from ...core.spec.part import parts_in
 from ...core.user_code.user_objects import runs_user_code
 from ...engine.federation_record import with_settings
 from ...experiments.experiment import Experiment
@@ -22,6 +27,7 @@ class FederationHistory:
         self._branches: list[Branched] = []
         self._starts: dict[int, Started] = {}   # this and the next are keyed by the number of earlier branchings
         self._federations: dict[int, Federation] = {}
+        self._distinct: list[Federation] = []
         self._ended: dict[int, RoundEnded] = {}
         self._shown: dict[int, Shown] = {}
 
@@ -35,6 +41,7 @@ class FederationHistory:
             self._branches.append(event)
         elif isinstance(event, Started):
             self._starts[len(self._branches)] = event
+            self._federations.pop(len(self._branches), None)   # a resumed old run may now describe more clients
 
     def at(self, round: int) -> tuple[Federation, Exchange | None]:
         """The federation in a round, and the exchange if that round has ended. Before `Started`, it has no clients."""
@@ -42,12 +49,24 @@ class FederationHistory:
             return Federation(0, (), ()), None
         branch = sum(point.round < round for point in self._branches)
         if branch not in self._federations:
-            new = self._federation(self._starts.get(branch), round)
-            self._federations[branch] = next((old for old in self._federations.values() if old == new), new)
+            if (new := self._federation(branch, round)) not in self._distinct:
+                self._distinct.append(new)
+            self._federations[branch] = self._distinct[self._distinct.index(new)]
         federation, ended = self._federations[branch], self._ended.get(round)
-        return federation, ended and self._from_totals(federation, ended)
+        if ended is None:
+            return federation, None
+        # Of a large old run that was resumed, other clients may be known than those of the record.
+        if ended.exchange and (federation.count <= MAX_CLIENTS or isinstance(federation.ids, range)):
+            with suppress(*DAMAGED):
+                return federation, _recorded(federation, ended, ended.exchange)
+        return federation, self._from_totals(federation, ended)
 
-    def _federation(self, start: Started | None, round: int) -> Federation:
+    def _federation(self, branch: int, round: int) -> Federation:
+        start = self._starts.get(branch)
+        for event in (start, self._branches[branch - 1] if branch else None):
+            if event and event.federation:
+                with suppress(*DAMAGED):
+                    return from_record(event.federation)
         e = experiment_in(round, self._experiment, self._branches)
         found = with_settings(_evaluation_clients([*self._starts.values()][-1], e), e, user_code=False)
         if start is None:
@@ -65,7 +84,7 @@ class FederationHistory:
         up, down = (dict.fromkeys(ids - federation.excluded if cohort is None else cohort, total // max(count, 1))
                     for total in (ended.bytes_up, ended.bytes_down))
         found = Exchange(ended.round, count, cohort, up, down, exact=False)
-        if geometry.get("weights") and len(geometry["ids"]) == count and federation.form != "peers":
+        if any(geometry.get("weights") or ()) and len(geometry["ids"]) == count and federation.form != "peers":
             rejected = ids & {i for i, weight in zip(geometry["ids"], geometry["weights"], strict=True) if not weight}
             found = replace(found, rejected=rejected, reduced=ids.intersection(geometry["reduced"]) - rejected)
         if federation.form == "peers" and ended.round in self._shown:   # a graph view does not tell the direction
@@ -82,6 +101,30 @@ class FederationHistory:
         return found
 
 
+def _recorded(federation: Federation, ended: RoundEnded, record: dict[str, Any]) -> Exchange:
+    """The inverse of `exchange_record`."""
+    ids, step = frozenset(federation.ids), described(federation.count).step
+    cohort = unpack(record["cohort"]) if ended.cohort is None else [i for i in ended.cohort if i % step == 0]
+    active = unpack(record["ids"]) if "ids" in record else cohort
+    up, down = ({i: size for i, size in zip(active, unpack(record[direction]), strict=True) if size and i in ids}
+                for direction in ("up", "down"))
+    rejected, reduced = (ids.intersection(unpack(record[name])) if name in record else None
+                         for name in ("rejected", "reduced"))
+    edges: Counter[tuple[int, int]] = Counter()
+    for sender, receiver, size in zip(*map(unpack, record.get("links", ())), strict=True):
+        if sender in ids and receiver in ids:
+            edges[sender, receiver] += size
+    if "per_edge" in record:
+        sizes = dict(zip(cohort, unpack(record["per_edge"]), strict=True))
+        edges.update({edge: sizes[edge[0]] for edge in federation.edges if edge[0] in sizes})
+    places = [place for place, i in enumerate(cohort) if i in ids]
+    levels = [[level[place] for place in places] for level in map(unpack, record.get("levels", ()))]
+    return Exchange(ended.round, int(record.get("participants", len(ended.cohort or ()))), ids.intersection(cohort),
+                    up, down, "exact" not in record, rejected, reduced or frozenset(), dict(edges),
+                    hierarchy([cohort[place] for place in places], levels) if levels else (),
+                    int(record.get("forwarded", 0)))
+
+
 def _evaluation_clients(start: Started, e: Experiment) -> Federation:
     """The clients of a run that described only those on which it evaluates."""
     if e.partition.splits_columns:   # one entry stands for all parties
@@ -91,6 +134,7 @@ def _evaluation_clients(start: Started, e: Experiment) -> Federation:
     clients = start.clients[::described(len(start.clients)).step]
     labels, groups = (Mix(names, [c[key] for c in clients]) if len(names) > 1 else None
                       for key, names in (("labels", start.labels), ("groups", start.groups)))
-    count = max([e.stated_clients or 0, *(c["client"] + 1 for c in start.clients)])
+    stated = (dict(part).get("clients") for part in (e.partition, *parts_in(e.partition)))
+    count = next(filter(None, stated), start.clients[-1]["client"] + 1)   # a lower bound, if the data decide it
     return Federation(count, [c["client"] for c in clients], [c["train"] + c["held_out"] for c in clients],
                       [c["name"] for c in clients if "name" in c], labels, groups)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from functools import lru_cache
 from textwrap import shorten
@@ -12,7 +13,11 @@ from torch import Tensor
 
 from ...core.federation import Federation, described
 from ...core.random import seeds
+from ...core.random.rng import seeded
+from ...core.spec.part import parts_in
 from ...core.threads import one_thread
+from ...core.user_code.user_objects import runs_user_code
+from ...core.world import seed_of
 from ...engine.build_world import counted, rows_of, set_aside
 from ...engine.federation_record import with_data, with_settings
 from ...experiments.experiment import Experiment
@@ -72,11 +77,14 @@ class Preview:
 @lru_cache(maxsize=8)   # a change of anything else must not deal the rows out again
 def _dealt(task, partition, seed: int, public_rows: int, common_rows: int) -> Preview:
     data = rows_of(task)
-    labels = data.labels if data.kind == "classification" else ()
-    targets, L = (data.y, len(labels)) if labels else _target_bins(data.y, data.kind)
-    (clients, K), G = counted(partition, data), len(data.groups)
+    key, custom = seeds.keys(seed, "partition", 0, 0), runs_user_code(partition)
     with one_thread():   # beside a busy browser a second thread makes it 60 to 300 ms instead of 10
-        owner = partition.assign(data, seeds.keys(seed, "partition", 0, 0))
+        with seeded(seed_of(key), shared=True) if custom else nullcontext():
+            (clients, K), owner = counted(partition, data), partition.assign(data, key)
+            if custom or any(getattr(part, "relabels", False) for part in (partition, *parts_in(partition))):
+                data = partition.seen(data, owner, key)
+        labels, G = data.labels if data.kind == "classification" else (), len(data.groups)
+        targets, L = (data.y, len(labels)) if labels else _target_bins(data.y, data.kind)
         assigned = owner >= 0
         assigned[torch.cat(set_aside(public_rows, common_rows, len(owner), seed))] = False
         held = ((owner * G + data.group) * L + targets)[assigned].bincount(minlength=K * G * L).view(K, G, L)
@@ -84,7 +92,7 @@ def _dealt(task, partition, seed: int, public_rows: int, common_rows: int) -> Pr
         copies, mix = torch.bincount(of, minlength=K)[:, None], held.flatten(1).double()
         found = Preview(held.sum((1, 2))[of], held.sum(1)[of, :len(labels)], held.sum(2)[of], labels, data.groups,
                         apart(mix, copies)[of], heterogeneity(mix, copies), int(held.sum()),
-                        client_names(partition, data), _idle(partition, data), L * G > 1)
+                        client_names(partition, data), _idle(partition, rows_of(task)), L * G > 1)
     if not partition.splits_columns:
         return found
     names = (f"({shorten(', '.join(map(str, some)), 120)})" for some in partition.column_names(data))
