@@ -73,6 +73,13 @@ def svg(chart: Chart, label: str, width: int = 600, *, scroll: bool = False, css
             "</div>")
 
 
+def drawing(chart: Chart, width: int, left: float) -> str:
+    """The axes and marks alone, for a larger SVG. The plotting area runs from `left` to `width`."""
+    frame = _Frame(chart, width)
+    frame.left, frame.wide, frame.up = left, width - left, chart.y.marks(4)
+    return frame.axes() + "".join(_mark(mark, frame) for mark in chart.marks)
+
+
 class _Frame:
     """The plotting area, inside margins that fit the labels of the axes."""
 

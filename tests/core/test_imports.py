@@ -61,7 +61,7 @@ from fedlab_widgets.widgets.lab.saved_picture import still
 lab = fl.Lab(fl.Experiment(rounds=1))
 lab.bar.speed.value = 0.0
 lab.start()
-assert still(asyncio.run(lab.wait()))
+assert still([('run', asyncio.run(lab.wait()))])
 assert not {'fedlab_widgets.parts.aggregate.krum', 'pandas', 'scipy.stats', 'sklearn', 'plotly'} & {*sys.modules}
 assert 'krum' in str(lab.form.field('aggregate').control.options)""",
 }

@@ -44,7 +44,7 @@ class Layout:
             self._necklace()
         elif self.crowded:
             self.server = complex(WIDTH - MARGIN - SERVER, self.server.imag)
-            self._grid([*range(len(f.ids))], self._top, CROWD_WIDTH)
+            self._grid([*range(len(f.ids))], self._top, CROWD_WIDTH, len(f.ids))
         elif f.form == "vertical":
             self._parties()
         elif len(f.ids) > RING:
@@ -125,14 +125,15 @@ class Layout:
             self._seat(i, self.server + complex((230 - inset) * math.sin(angle),
                                                 (inset - self._height / 2) * math.cos(angle)), largest)
 
-    def _grid(self, order: list[int], top: float, width: float) -> None:
+    def _grid(self, order: list[int], top: float, width: float, group: int) -> None:
+        """Column by column, with a height that divides `group` clients evenly if a nearly square cell allows it."""
         height = self._bottom - top
         rows = max(round(math.sqrt(len(order) * height / width)), 1)
-        rows = min(rows, rows + 1, key=lambda count: -len(order) % count)
+        rows = min(rows, rows + 1, key=lambda count: -group % count)
         across, down = width / -(-len(order) // rows), height / rows
         for place, i in enumerate(order):
             self._seat(i, complex(MARGIN + across * (place // rows + 0.5), top + down * (place % rows + 0.5)),
-                       0.42 * min(across, down))
+                       0.39 * min(across, down))
 
     def _leaves(self) -> None:
         f = self._federation
@@ -145,7 +146,7 @@ class Layout:
         queue = (client for client in below if client in index)
         order = [index[next(queue) if client in members else client] for client in f.ids]
         if self.crowded:
-            self._grid(order, self._bottom - 70, INNER)
+            self._grid(order, self._bottom - 70, INNER, len(f.tree[0][0]) if below else len(order))
             return
         step = INNER / len(order)
         largest, captions = min(0.41 * step, 22), self._captions(step - 4)

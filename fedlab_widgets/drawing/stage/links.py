@@ -46,10 +46,12 @@ class Links:
         self._widest = 7.0 if len(federation.ids) <= ROOMY else 3.0
         self._noisy = "clients" in federation.noise
         self.key: list[Entry] = []
+        if exchange.cohort and self._most == 1 and not exchange.edges:
+            self.key.append(("", translate("nothing sent")))
         if federation.form == "peers":
             self.fragments = [self._peers()]
             return
-        if federation.form == "tree":
+        if federation.form == "tree" and federation.ids:
             self._widest = min(self._widest, 4)
             self.fragments = [self._tree()]
         elif layout.crowded:
@@ -120,7 +122,7 @@ class Links:
         f, e, layout = self._federation, self._exchange, self._layout
         sent = {pair: count for pair, count in e.edges.items() if count} if e.round else dict.fromkeys(f.edges, 0)
         pairs = [(a, b) for a, b in sent if a < b or (b, a) not in sent]
-        self._most, self._widest = max([1, *sent.values()]), min(4, 16 / max(len(pairs), 1) ** 0.5)
+        self._most, self._widest = max([1, *sent.values()]), min(4, 12 / max(len(pairs), 1) ** 0.5)
         if counts := set(sent.values()) - {0}:
             self.key.append((path("M-7 0H7", "honest line", self._width(self._most)),
                              translate("{size} per link", size=amount(counts, e.exact))))
@@ -135,14 +137,18 @@ class Links:
             look = colour(f, b if both and b in f.malicious else a) if e.round else "faint"
             width = self._width(max(sent[a, b], sent.get((b, a), 0))) or 1.2
             p, q = layout.at[a], layout.at[b]
-            if layout.crowded:   # bent inwards, or the links of neighbours would be hidden
-                bend = 0.35 * (p + q) + 0.3 * layout.server
+            # Links bend inwards, or they would pass through the clients between their ends.
+            pull = 0.55 if layout.crowded or 1 < abs(a - b) < len(f.ids) - 1 else 0
+            bend = (1 - pull) * (p + q) / 2 + pull * layout.server
+            if layout.crowded:
                 lines[f"{look} pale" if len(pairs) > 150 else look, min(width, 1.2)].append(
                     f"M{p.real:.0f} {p.imag:.0f}Q{bend.real:.0f} {bend.imag:.0f} {q.real:.0f} {q.imag:.0f}")
-            elif both:
-                lines[look, width].append(f"M{xy(*between(p, layout.radius[a] + 3, q, layout.radius[b] + 3))}")
-            else:
-                drawn += arrow(*between(p, layout.radius[a], q, layout.radius[b] + 2), width, look)
+                continue
+            p, q = (between(layout.at[i], layout.radius[i] + 2, bend, 0)[0] for i in (a, b))
+            if not both:
+                tip, q = q, between(q, width + 5, bend, 0)[0]
+                drawn += arrow(q, tip, width, look)
+            lines[look, width].append(f"M{xy(p)}Q{xy(bend, q)}")
         return drawn + "".join(path("".join(each), f"{look} line", width) for (look, width), each in lines.items())
 
     def _tree(self) -> str:

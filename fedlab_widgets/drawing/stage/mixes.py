@@ -44,8 +44,8 @@ class Shares(NamedTuple):
 def shares(federation: Federation) -> list[Shares]:
     """The mixes that a federation has. Beyond the number of colours, the rarest classes merge."""
     found = []
-    for mix, title, colours, thickness in ((federation.labels, translate("labels by client"), [*LABELS], 8),
-                                           (federation.groups, translate("groups by client"), [*GROUPS], 4)):
+    for mix, title, colours, thickness in ((federation.labels, translate("label mix, sorted"), [*LABELS], 8),
+                                           (federation.groups, translate("group mix, sorted"), [*GROUPS], 4)):
         if mix:
             names, values = [*mix.names], _fractions(mix)
             if len(names) > len(colours):

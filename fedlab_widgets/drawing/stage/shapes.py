@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from functools import lru_cache
 from html import escape
@@ -33,7 +34,7 @@ def placed(at: complex, symbol: str) -> str:
 
 def disc(at: complex, radius: float) -> str:
     r = round(radius, 1)
-    return f"M{xy(at - r)}a{r:g} {r:g} 0 0 0 {2 * r:g} 0a{r:g} {r:g} 0 0 0-{2 * r:g} 0"
+    return f"M{xy(at - r)}a{r:g} {r:g} 0 1 0 0-.1z"
 
 
 def triangle(at: complex, radius: float) -> str:
@@ -82,8 +83,14 @@ def link(start: complex, end: complex, up: float, down: float, colour: str, verd
     return drawn + placed(start + min(16, abs(end - start) / 5) * way, SHIELD) if noisy and up else drawn
 
 
+def printable(words: str) -> str:
+    """Without control characters, one of which would make a whole SVG image invalid."""
+    return re.sub(r"[\x00-\x1f]", " ", words)
+
+
 def fitted(names: Sequence[str], room: float) -> list[str]:
     """The names, shortened until they are no wider than `room`."""
+    names = [printable(name) for name in names]
     for most in range(max(int(room / 6), 3), 2, -1):
         short = shortened(names, most)
         if all(text_width(name) <= room for name in short):

@@ -101,7 +101,7 @@ class Stage:
             if text_width(note) > 2 * SERVER - 10:
                 note = translate("kept {n:,}", n=kept)
         symbols = [symbol for symbol, shown in ((SHIELD, "server" in f.noise), (LOCK, f.masked)) if shown]
-        title = (8j if symbols else 0) - (9j if note else 0)
+        title = (5j if symbols else 0) - (9j if note else 0)
         return placed(self._layout.server, "".join([
             path(disc(0, SERVER), "ink hollow thick"), text(title + 1j, translate("Server"), "ink bold large"),
             text(title + 18j, note),
@@ -123,7 +123,7 @@ class Stage:
         f = self.federation
         excluded = path("M-4 0H4", "ink line") if self._layout.crowded else path(disc(0, 5.6), "faint line dashed")
         entries = (
-            (f.ids and f.form != "vertical", path(disc(2, 5.5) + disc(-7 + 3j, 2.5), "honest"), translate("samples")),
+            (f.ids and f.form != "vertical", path(disc(0, 6), "honest"), translate("area: samples")),
             (self._included - active, path(disc(0, 5.5), "faint hollow"), translate("absent")),
             (f.excluded - active, excluded, translate("excluded")),
             (f.malicious, path(triangle(0, 6), "attacker"), translate("malicious")),

@@ -11,13 +11,13 @@ LABELS = {"l0": ("#c9cfdc", "#566074"), "l1": ("#40309a", "#c4b8ff"), "l2": ("#e
 GROUPS = {"g0": ("#0b7563", "#6fe0c6"), "g1": ("#e6cf94", "#7d6a38"), "g2": ("#a03c78", "#f3b1d8"),
           "g3": ("#a9b4c2", "#667385")}
 GREYS = ("l0", "g3")
-COLOURS = {"panel": ("#f5f7fa", "#1b1f26"), "card": ("#fff", "#11141a"), "ink": ("#1b2028", "#eef1f5"),
+COLOURS = {"panel": ("#f5f7fa", "#1b1f26"), "card": ("#ffffff", "#11141a"), "ink": ("#1b2028", "#eef1f5"),
            "soft": ("#535d6c", "#aeb7c4"), "faint": ("#838d9c", "#788393"), "honest": (LIGHT["blue"], DARK["blue"]),
            "attacker": ("#bd4700", DARK["label"]), **LABELS, **GROUPS}
 # A colour's class sets `color`; these classes say how it is applied.
 _RULES = {
     "text": "text-anchor:middle", ".start": "text-anchor:start", ".end": "text-anchor:end", ".bold": "font-weight:700",
-    ".large": "font-size:17px", ".pale": "opacity:.3", ".line": "fill:none;stroke:currentColor",
+    ".large": "font-size:17px", ".pale": "opacity:.36", ".line": "fill:none;stroke:currentColor",
     ".hollow": "fill:var(--card);stroke:currentColor", ".dotted": "stroke-dasharray:.1 5",
     ".dashed": "stroke-dasharray:3 4", ".thin": "stroke-width:.8", ".thick": "stroke-width:2",
     **{f".{name}": f"color:var(--{name})" for name in COLOURS}}

@@ -1,66 +1,131 @@
-"""A finished run as the lab's three plots in inline SVG, which needs no kernel, no widget and no network."""
+"""The lab's stage and plots as an image, which needs no kernel, no widget, no network and no trust in the notebook."""
 
 from __future__ import annotations
 
+import math
+import re
+from base64 import b64encode
+from collections.abc import Sequence
+from dataclasses import replace
 from html import escape
 
+from ...core.data.headline import Headline
 from ...core.errors import BadInput
-from ...drawing.chart import Chart
-from ...drawing.svg import svg
+from ...core.language import numerals, translate, translate_label
+from ...core.text import size
+from ...drawing.chart import Axis, Band, Line, Mark, last_of, style
+from ...drawing.overview import TOTAL_WIDTH, Panel, overview
+from ...drawing.stage.stage import Stage
 from ...drawing.view_html import page
-from ...engine.forecast import size
 from ...runs.figures import over_rounds
 from ...runs.privacy.privacy_guarantees import privacy_guarantees
-from ...runs.report.summaries import Summary, convergence_summary, disparity_summary
+from ...runs.report.federation_history import FederationHistory
+from ...runs.report.headline_metric import formatted, headline_of
+from ...runs.report.primary_metric import PrimaryMetric
+from ...runs.report.summaries import convergence_summary, disparity_summary
 from ...runs.run import Run
+from ...runs.store.lineage import marker
 from ..form.form_state import TRAINING, USUAL
 from ..kit import field_texts
 
-WIDTH = 300
 # A page without the lab would otherwise begin with "model not found".
-STYLE = ("<style>.jp-OutputArea:has(.fedlab-still):not(:has(.fedlab-lab)) .jupyter-widgets{display:none}"
-         ".fedlab-still.fedlab-still{margin:8px 0;font-size:13px;line-height:1.4}"
-         ".fedlab-still>.fl-plots{display:grid;grid-template-columns:repeat(auto-fit,minmax(min(100%,260px),1fr));"
-         "gap:8px 16px;margin-top:8px}.fedlab-still.fedlab-still .fl-plots p{margin:0 0 2px;text-align:left}</style>")
+STYLE = "<style>.jp-OutputArea:has(.fedlab-still):not(:has(.fedlab-lab)) .jupyter-widgets{display:none}</style>"
+FOLDERS = re.compile(r"""(?<=[\s'"])(?:[A-Za-z]:|~)?[/\\](?=\S)[^,;]*[/\\]""")   # notebooks leave the machine
 
 
-def still(run: Run) -> str:
-    """The plots with their headlines, and the method's own views, as HTML. Empty for a run without an evaluation."""
-    if all(row.get(run.metric) is None for row in run.rows):
-        return ""
-    e, name = run.experiment, escape(run.experiment.name)
-    up, down = (size(sum(row[column] for row in run.rows)) for column in ("bytes_up", "bytes_down"))
-    sent = Summary("Communication", f"{up} upload, {down} download", "; ".join(map(str, privacy_guarantees(run))))
-    cards = [_card(convergence_summary(e, run.events), over_rounds.convergence(run).chart),
-             _card(disparity_summary(e, run.events), _decomposition(run)),
-             _card(sent, over_rounds.communication(run).chart)]
-    views = page(run.views)
-    return (f'<figure class="fedlab-still" aria-label="Saved picture of the last run, {name}">{STYLE}<figcaption><b>'
-            f"Saved picture of the last run, {name}.</b> Run the cell for the live lab.<br>{_caption(run)}</figcaption>"
-            f'<div class="fl-plots">{"".join(cards)}</div></figure>'
-            + f'<section class="fedlab-still" aria-label="Method state">{views}</section>' * bool(views))
+def still(runs: Sequence[tuple[str, Run]]) -> dict[str, str]:
+    """A MIME bundle of the first run's last round, beside the other named runs. Empty without an evaluation."""
+    if not runs or all(row.get(runs[0][1].metric) is None for row in runs[0][1].rows):
+        return {}
+    name, run = runs[0]
+    history, last = FederationHistory(run.experiment), run.rows[-1]["round"]
+    for event in run.events:
+        history.hear(event)
+    federation, exchange = history.at(last)
+    stage = Stage(federation)
+    panels = [panel for panel in (_convergence(runs), _disparity(run), _communication(run)) if panel]
+    image = overview(stage.marks(exchange), Axis.between(run.rows[0]["round"], last, translate("Round"), True), panels)
+    said = " ".join([stage.summary(exchange), *(f"{p.title}: {p.label} {p.value}." for p in panels if p.value)])
+    title = translate("Saved picture of the last run, {name}.", name=name)
+    # An untrusted notebook loses inline SVG and image/svg+xml outputs, but keeps an <img>.
+    return {"text/plain": f"{title} {said}", "text/html": (
+        f'<div class="fedlab-still tex2jax_ignore mathjax_ignore">{STYLE}<img width="{TOTAL_WIDTH}" '
+        f'style="max-width:100%" alt="{escape(said)}" '
+        f'src="data:image/svg+xml;base64,{b64encode(image.encode()).decode()}"><p><b>{escape(title)}</b> '
+        f'{"<br>".join(map(escape, _caption(run)))}</p>{page(run.views)}</div>')}
 
 
-def _decomposition(run: Run) -> Chart | None:
+def _line(run: Run, headline: Headline, name: str, until: float = math.inf) -> Line:
+    """A metric over the rounds in which it is known, named with its last value."""
+    known = {row["round"]: value for row in run.rows
+             if row["round"] <= until and math.isfinite(value := headline.value(row))}
+    last = formatted(headline, last_of([*known.values()]))
+    if known and max(known) < until < math.inf:   # or it would read as a comparison of equal rounds
+        last += f" ({translate('round')} {max(known)})"
+    return Line([*known], [*known.values()], name=f"{last} {name}")
+
+
+def _convergence(runs: Sequence[tuple[str, Run]]) -> Panel:
+    (name, run), *others = runs
+    headline, summary = headline_of(run.experiment, run.events), convergence_summary(run.experiment, run.events)
+    own = replace(_line(run, headline, name), width=3, colour="blue")
+    lines = [replace(_line(other, headline, called, max(own.x, default=0)), width=1.6, **style(1 + i % 7))
+             for i, (called, other) in enumerate(others)] + [own]
+    y = Axis.around([value for line in lines for value in line.y], percent=headline.scale == "percent")
+    branches = [Line([point.round] * 2, y.limits, 1, colour="soft") for point in run.branch_points]
+    return Panel(translate_label("Convergence"), summary.label, summary.value, summary.note, y, branches + lines)
+
+
+def _disparity(run: Run) -> Panel | None:
+    label, value, note, text = disparity_summary(run.experiment, run.events)
     try:
-        return over_rounds.disparity(run).chart
-    except BadInput:   # no groups
-        return None
+        chart, columns = over_rounds.disparity(run)
+    except BadInput:   # no groups, or no classes
+        hint = translate("For the disparity decomposition, choose a classification task with a sensitive attribute.")
+        return _spread(run, label, value, hint if label else text) if label or text else None
+    bands = []
+    for band in (mark for mark in chart.marks if isinstance(mark, Band)):
+        bits = last_of(columns[band.name])
+        name = f"{numerals(f'{bits:.3f}')} {translate(band.name)}"
+        if bits <= last_of(columns[f"chance, {band.name}"]):
+            name = translate("{name} (chance?)", name=name)
+        bands.append(replace(band, name=name))
+    y = Axis.around(bands[-1].high, zero=True)
+    return Panel(translate("Disparity decomposition (bits)"), label, value, note, y, bands)
 
 
-def _card(summary: Summary, chart: Chart | None) -> str:
-    """A plot under its headline; without a plot, the headline's sentences."""
-    if not summary.label:
-        return ""
-    body = svg(chart, f"{summary.label} {summary.value}", WIDTH) if chart else f"<p>{escape(summary.text)}</p>"
-    return (f"<div><p><b>{escape(summary.label)} {escape(summary.value)}</b><br>{escape(summary.note) or '&nbsp;'}</p>"
-            f"{body}</div>")
+def _spread(run: Run, label: str, value: str, note: str) -> Panel:
+    percent = PrimaryMetric.of(run.events).in_percent
+    worst, best = (_line(run, Headline(column, "", scale="percent" if percent else "number"), name) for column, name in
+                   (("worst_client", translate("worst client")), ("best_client", translate("best client"))))
+    marks: list[Mark] = []
+    if label and worst.x and worst.x == best.x:
+        marks = [Band(worst.x, worst.y, best.y, colour="sky", opacity=0.25), replace(best, colour="blue", width=1.2),
+                 replace(worst, colour="vermillion")]
+    y = Axis.around([*worst.y, *best.y], percent=percent)
+    return Panel(translate("Spread across clients"), label, value, note, y, marks)
 
 
-def _caption(run: Run) -> str:
+def _communication(run: Run) -> Panel:
+    rounds, total = over_rounds.positions(run, "rounds"), over_rounds.positions(run, "MB")
+    down = over_rounds.communication(run).columns["down, to the clients"]
+    sent, received = (sum(row[column] for row in run.rows) for column in ("bytes_up", "bytes_down"))
+    bands = [Band(rounds, [0] * len(rounds), down, colour="blue", opacity=0.3,
+                  name=translate("{size} down", size=numerals(size(received)))),
+             Band(rounds, down, total, colour="blue", name=translate("{size} up", size=numerals(size(sent))))]
+    return Panel(f"{translate_label('Communication')} (MB)", translate("total"), numerals(size(sent + received)), "",
+                 Axis.around(total, zero=True), bands)
+
+
+def _caption(run: Run) -> list[str]:
+    """The settings, and each privacy guarantee with its caveats, which the image has no room for."""
     e = run.experiment
     said = [field_texts.brief(e.task), field_texts.brief(e.partition, everything=True),
-            f"{len(run.rows):,} rounds", f"seed {e.seed}"]
-    said += [f"{field_texts.label(type(e), slot)} {field_texts.brief(getattr(e, slot), everything=True)}"
+            translate("{n:,} rounds", n=len(run.rows)), f"seed {e.seed}"]
+    said += [f"{field_texts.label(type(e), slot)} {field_texts.brief(getattr(e, slot))}"
              for slot in ("net", *TRAINING, "attack") if getattr(e, slot) != getattr(USUAL, slot)]
-    return escape("; ".join(said)) + f'.<br>Run folder: <code>{escape(str(run.path))}</code>'
+    said += [f"{translate('after round {round}', round=at.round)}: {marker(at, e)}" for at in run.branch_points]
+    spent = [*map(str, privacy_guarantees(run))]
+    if spent:
+        spent.append(translate("ε does not cover the sample counts and metrics in this picture."))
+    return [translate("Run the cell for the live lab."), FOLDERS.sub("", "; ".join(said)) + ".", *spent]

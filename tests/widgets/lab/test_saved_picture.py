@@ -1,6 +1,7 @@
 """The picture that a finished run leaves in the notebook, and the figures taken home."""
 
 import re
+from base64 import b64decode
 from html import escape
 from xml.etree import ElementTree
 
@@ -11,8 +12,9 @@ pytest.importorskip("anywidget", reason="the lab's widgets are not installed")
 import fedlab_widgets as fl  # noqa: E402
 from fedlab_widgets.disparity import reading  # noqa: E402
 from fedlab_widgets.drawing.theme import DARK, LIGHT  # noqa: E402
+from fedlab_widgets.runs.privacy.privacy_guarantees import privacy_guarantees  # noqa: E402
 from fedlab_widgets.widgets.kit.explain import STATIC  # noqa: E402
-from fedlab_widgets.widgets.lab.saved_picture import still  # noqa: E402
+from fedlab_widgets.widgets.lab.saved_picture import FOLDERS, still  # noqa: E402
 from fedlab_widgets.widgets.runs.take_home import Keep  # noqa: E402
 
 PANEL = """import fedlab_widgets as fl
@@ -39,20 +41,38 @@ def many(tmp_path_factory):
     return fl.run(e, out=tmp_path_factory.mktemp("many") / "run", progress=False)
 
 
-def drawn(run):
-    """The lines of the picture: name -> [y], top first, on the canvas."""
-    svg = ElementTree.fromstring(re.search("<svg .*?</svg>", still(run), re.S)[0])
-    return {line.find("title").text: [float(p.split()[1]) for p in re.split("[ML]", line.find("path").get("d"))[1:]]
-            for line in svg.iter("g")}
+def html(*runs):
+    return still([(run.experiment.name.replace("short", "<b>&"), run) for run in runs])["text/html"]
 
 
-@pytest.mark.long
-def test_the_worst_line_is_the_client_that_is_worst_at_the_end(adult):
-    worst = adult.clients.accuracy.idxmin()
-    lines = drawn(adult)
-    marked = lines[f"worst: client {worst} (n = {adult.clients.held_out[worst]:,})"]
-    assert marked == lines[f"client {worst}"] and len(marked) == 4 and "test set" in lines
-    assert marked[-1] == max(lines[f"client {i}"][-1] for i in range(4))   # lowest is largest in y
+def image(*runs):
+    return b64decode(re.search('base64,([^"]+)', html(*runs))[1]).decode()
+
+
+def texts(*runs):
+    return ["".join(text.itertext()) for text in ElementTree.fromstring(image(*runs)).iterfind(".//{*}text")]
+
+
+def drawn(*runs):
+    """The named lines of the picture: name -> [y], top first, on the canvas."""
+    return {line[0].text: [float(p.split()[1]) for p in re.split("[ML]", line[1].get("d"))[1:]]
+            for line in ElementTree.fromstring(image(*runs)).iterfind(".//{*}title/..")}
+
+
+def test_the_worst_line_is_each_rounds_worst(tmp_path):
+    run = fl.run(fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet(), rounds=6), out=tmp_path / "run",
+                 progress=False)
+    worst = [row["worst_client"] for row in run.rows]
+    assert np.corrcoef(drawn(run)[f"{worst[-1]:.1%} worst client"], worst)[0, 1] < -0.9999
+    assert any("sensitive attribute" in text for text in texts(run))
+
+
+def test_other_runs_are_read_at_the_same_round_or_name_theirs(adult, tmp_path):
+    short = fl.run(adult.experiment.changed(rounds=2, name="short"), out=tmp_path / "run", progress=False)
+    value = f"{adult.rows[1]['accuracy']:.1%}"
+    lines = drawn(short, adult)
+    assert lines[f"{value} first and last"] == lines[f"{value} <b>&"] and "<b>&" not in html(short)
+    assert len(drawn(adult, short)[f"{value} (round 2) <b>&"]) == 2
 
 
 def test_clients_are_called_as_the_data_call_them(tmp_path):
@@ -60,29 +80,29 @@ def test_clients_are_called_as_the_data_call_them(tmp_path):
     x = rng.normal(size=(200, 3)).astype("float32")
     task = fl.from_arrays(x, (x[:, 0] > 0).astype(int), client=np.repeat(["North & Co", "South"], 100))
     run = fl.run(fl.Experiment(task=task, partition=fl.Natural(), rounds=2), out=tmp_path / "run", progress=False)
-    at = run.clients.accuracy.idxmin()
-    worst = f"worst: {['North & Co', 'South'][at]} (n = {run.clients.held_out[at]})"
-    assert escape(worst) in still(run)
-    assert {"North & Co", "South", worst} < drawn(run).keys() and "client 0" not in still(run)
-
-
-def test_many_clients_are_two_edges(many):
-    assert {"worst to best client", "worst client of each round"} < drawn(many).keys()
-    assert "client 1" not in drawn(many)
+    assert {"North & Co", "South"} < {*texts(run)} and str(tmp_path.parent) not in html(run)
 
 
 def test_the_caption_says_what_was_run(adult, many):
-    text = still(adult)
+    text = html(adult)
     assert "Saved picture of the last run, first and last" in text
-    for piece in ("Adult", "By group, clients 4", "4 rounds", "seed 5", "Sign flip", str(adult.path), "Male − Female"):
+    for piece in ("Adult", "By group, clients 4", "4 rounds", "seed 5", "Sign flip"):
         assert piece in text, piece
-    assert re.search(r"Parity gap [+−]\d+\.\d points", text) and text.count('role="img"') == 3
-    assert "Aggregator" not in text and "Aggregator Mean" in still(many), "what is not as usual"
-    assert "ε = " in still(many) and "Accuracy by client" in still(many) and "Parity gap" not in still(many)
+    assert re.search(r"Parity gap [+−]\d+\.\d points", text) and "Male − Female" in image(adult)
+    assert "Aggregator" not in text and "Aggregator Mean" in html(many), "what is not as usual"
+    assert escape(str(privacy_guarantees(many)[0])) in html(many)
+    assert "Accuracy by client" in image(many) and "Parity gap" not in image(many)
+
+
+@pytest.mark.parametrize("folder", ["/home/ada/", "~/data/", "C:\\Users\\Ada L\\", "/my files/a/", "\\\\host\\share\\"])
+def test_the_caption_names_files_without_their_folders(folder):
+    assert FOLDERS.sub("", f"Text, path {folder}a.csv, model org/name") == "Text, path a.csv, model org/name"
 
 
 def test_it_stands_alone(adult):
-    assert not re.search(r"<script|<img|https?:|url\(", still(adult))
+    assert not re.search(r"<script|href|url\(", html(adult) + image(adult)) and not re.search("https?:", html(adult))
+    assert str(adult.path.parent) not in html(adult) + image(adult) and len(html(adult)) < 20_000
+    assert still([]) == {}
 
 
 def test_its_colours_are_those_of_the_board():

@@ -3,6 +3,7 @@
 import asyncio
 import io
 import re
+from base64 import b64decode
 
 import numpy as np
 import pandas as pd
@@ -73,7 +74,8 @@ def test_every_view_shows_the_primary_metric(lab, tmp_path, case):
     console = Console(file=io.StringIO(), markup=False)
     tables.table(run, console)
     tables.run_list(find(tmp_path), tmp_path, console)
-    pages = [run._repr_html_(), still(run), comparison(find(tmp_path) * 2)]
+    saved = re.sub('base64,([^"]+)', lambda image: b64decode(image[1]).decode(), still([("run", run)])["text/html"])
+    pages = [run._repr_html_(), saved, comparison(find(tmp_path) * 2)]
     texts = [*pages, run.methods_text(), console.file.getvalue(), str(lab.recorded.table),
              str([summary(run.experiment, run.events) for summary in (convergence_summary, disparity_summary)])]
     for text in texts:

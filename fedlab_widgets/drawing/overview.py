@@ -1,0 +1,80 @@
+"""The lab's view as one SVG document: the stage, and beside it plots that share a round axis."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from dataclasses import replace
+from html import escape
+from textwrap import wrap
+from typing import NamedTuple
+
+from .chart import Axis, Band, Chart, Label, Line, Mark, Segments, last_of
+from .stage.shapes import fitted, printable
+from .stage.style import HEIGHT, STYLE, WIDTH
+from .svg import drawing
+from .text_width import text_width
+from .theme import INK, SOFT
+
+PLOT, LEFT, NAMES = 380, 48, 200   # the widths of a plot, of its left margin, and of the names beside it
+TOTAL_WIDTH = WIDTH + PLOT + NAMES + 32
+ROW = 14
+
+
+class Panel(NamedTuple):
+    """A plot under its headline. Named lines and bands are labelled at their ends."""
+
+    title: str
+    label: str
+    value: str
+    note: str
+    y: Axis
+    marks: Sequence[Mark]
+
+
+def overview(stage: Sequence[str], rounds: Axis, panels: Sequence[Panel]) -> str:
+    """The document, from the stage's fragments. It is white, because an image cannot follow the page's theme."""
+    step, plots = (HEIGHT - 16) // len(panels), ""
+    for i, panel in enumerate(panels):
+        x = replace(rounds, title="", ticks=None if panel is panels[-1] else ())
+        plots += f'<g transform="translate({WIDTH + 26} {8 + i * step})">{_panel(panel, x, step)}</g>'
+    plots += f'<text x="{WIDTH + PLOT + 56}" y="{12 + step * len(panels)}" fill="{SOFT}">{escape(rounds.title)}</text>'
+    return (f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {TOTAL_WIDTH} {HEIGHT + 16}" color="{INK}" '
+            f'fill="currentColor" font-family="Helvetica,Arial,sans-serif" font-size="13"><style>{STYLE}</style>'
+            '<rect width="100%" height="100%" rx="16" fill="#fff"/><g class="fl-federation" transform="translate(8 8)">'
+            f'<rect class="panel" width="{WIDTH}" height="{HEIGHT}" rx="12"/>{"".join(stage)}</g>'
+            f"{printable(plots)}</svg>")
+
+
+def _panel(panel: Panel, x: Axis, height: int) -> str:
+    label, = fitted([panel.label], PLOT + NAMES - 24 - text_width(panel.title, 16) - text_width(panel.value, 19))
+    notes = wrap(panel.note, 92, max_lines=2, placeholder="…")
+    drawn = (f'<text y="15" font-size="15" font-weight="700">{escape(panel.title)}</text>'
+             f'<text x="{PLOT + NAMES - 8}" y="15" text-anchor="end">{escape(label)} '
+             f'<tspan font-size="18" font-weight="700">{escape(panel.value)}</tspan></text>')
+    drawn += "".join(f'<text x="{PLOT + NAMES - 8}" y="{31 + ROW * i}" text-anchor="end" fill="{SOFT}">{escape(note)}'
+                     "</text>" for i, note in enumerate(notes))
+    if not panel.marks:
+        return drawn
+    top = 18 + ROW * len(notes)
+    tall = height - top - 18
+    drawn += f'<g transform="translate(0 {top})">{drawing(Chart(x, panel.y, panel.marks, tall), PLOT, LEFT)}'
+    return f"{drawn}{drawing(_names(panel, tall), PLOT + NAMES, PLOT)}</g>"
+
+
+def _names(panel: Panel, height: int) -> Chart:
+    """A legend whose entries are as near to the ends of their marks as they can be without overlapping."""
+    low, high = panel.y.limits
+    named = [mark for mark in panel.marks if mark.name and isinstance(mark, (Line, Band))]
+    ends = [(last_of(mark.y) if isinstance(mark, Line) else (last_of(mark.low) + last_of(mark.high)) / 2, mark)
+            for mark in named[-(height // ROW + 1):]]
+    ends = sorted((end for end in ends if math.isfinite(end[0])), key=lambda end: end[0])
+    marks: list[Mark] = []
+    y = -float(ROW)
+    for i, name in enumerate(fitted([mark.name for _, mark in ends], NAMES - 32)):
+        end, mark = ends[i]
+        y = min(max((end - low) / (high - low) * height, y + ROW), height - 3 - ROW * (len(ends) - 1 - i))
+        width, dash = (mark.width, mark.dash) if isinstance(mark, Line) else (10, ())
+        marks += [Segments([((8, y), (26, y))], width, dash, colour=mark.colour, opacity=mark.opacity),
+                  Label((30, y), name, "start")]
+    return Chart(Axis((0, NAMES), ticks=()), Axis((0, height), ticks=()), marks, height)
