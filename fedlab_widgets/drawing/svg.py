@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import math
+import re
+from base64 import b64encode
 from collections.abc import Callable, Iterable, Sequence
 from html import escape
 from typing import Any
@@ -78,6 +80,22 @@ def drawing(chart: Chart, width: int, left: float) -> str:
     frame = _Frame(chart, width)
     frame.left, frame.wide, frame.up = left, width - left, chart.y.marks(4)
     return frame.axes() + "".join(_mark(mark, frame) for mark in chart.marks)
+
+
+def img(document: str, attributes: str) -> str:
+    """An SVG document as an <img>. An untrusted notebook shows that, but neither inline SVG nor an SVG output."""
+    return (f'<img {attributes} style="max-width:100%;background:#fff" '
+            f'src="data:image/svg+xml;base64,{b64encode(document.encode()).decode()}">')
+
+
+def as_images(html: str) -> str:
+    """HTML in which the charts and legend swatches that `svg` wrote are images."""
+    def converted(found: re.Match[str], attributes: str) -> str:
+        return img(f'<svg xmlns="http://www.w3.org/2000/svg" font-family="sans-serif"{found[0][4:]}', attributes)
+
+    html = re.sub(r'(?s)<svg (class="[^"]*") viewBox="0 0 (\d+)[^>]* aria-label=("[^"]*").*?</svg>(?=</div>)',
+                  lambda found: converted(found, f'{found[1]} width="{found[2]}" alt={found[3]}'), html)
+    return re.sub("<svg .*?</svg>", lambda found: converted(found, 'alt=""'), html)
 
 
 class _Frame:

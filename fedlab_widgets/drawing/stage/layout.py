@@ -106,7 +106,7 @@ class Layout:
         f = self._federation
         rows = -(-len(f.ids) // 2)
         step, reach = self._height / rows, 150 if f.names else 196
-        largest = min(step / 2 - 1, 17)
+        largest = min(step / 3 if f.form == "peers" else step / 2 - 1, 17)   # peers need room for links between them
         for i, name in enumerate(fitted(f.names, 90 - largest) or map(str, f.ids)):
             side = 1 if i < rows else -1
             y = side * (i % rows - (rows - 1) / 2) * step

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 import re
-from base64 import b64encode
 from collections.abc import Sequence
 from dataclasses import replace
 from html import escape
@@ -16,6 +15,7 @@ from ...core.text import size
 from ...drawing.chart import Axis, Band, Line, Mark, last_of, style
 from ...drawing.overview import TOTAL_WIDTH, Panel, overview
 from ...drawing.stage.stage import Stage
+from ...drawing.svg import as_images, img
 from ...drawing.view_html import page
 from ...runs.figures import over_rounds
 from ...runs.privacy.privacy_guarantees import privacy_guarantees
@@ -47,12 +47,10 @@ def still(runs: Sequence[tuple[str, Run]]) -> dict[str, str]:
     image = overview(stage.marks(exchange), Axis.between(run.rows[0]["round"], last, translate("Round"), True), panels)
     said = " ".join([stage.summary(exchange), *(f"{p.title}: {p.label} {p.value}." for p in panels if p.value)])
     title = translate("Saved picture of the last run, {name}.", name=name)
-    # An untrusted notebook loses inline SVG and image/svg+xml outputs, but keeps an <img>.
+    picture = img(image, f'width="{TOTAL_WIDTH}" alt="{escape(said)}"')
     return {"text/plain": f"{title} {said}", "text/html": (
-        f'<div class="fedlab-still tex2jax_ignore mathjax_ignore">{STYLE}<img width="{TOTAL_WIDTH}" '
-        f'style="max-width:100%" alt="{escape(said)}" '
-        f'src="data:image/svg+xml;base64,{b64encode(image.encode()).decode()}"><p><b>{escape(title)}</b> '
-        f'{"<br>".join(map(escape, _caption(run)))}</p>{page(run.views)}</div>')}
+        f'<div class="fedlab-still tex2jax_ignore mathjax_ignore">{STYLE}{picture}<p><b>{escape(title)}</b> '
+        f'{"<br>".join(map(escape, _caption(run)))}</p>{as_images(page(run.views))}</div>')}
 
 
 def _line(run: Run, headline: Headline, name: str, until: float = math.inf) -> Line:

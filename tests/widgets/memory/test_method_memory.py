@@ -248,7 +248,7 @@ def test_a_run_in_the_lab_is_shown_and_the_next_one_without_views_hides_it(tmp_p
         assert lab.inside.views.keys() == {"trust", "overlap", "topology", "tree"} == run.views.keys()
         assert [t for t, _ in lab.inside.views["trust"]] == [1, 2, 3] == [t for t, _ in run.views["trust"]]
         assert lab.inside.layout.display is None and "After round 3" in lab.inside.pictures.value
-        assert still([("run", run)])["text/html"].count("<svg class=\"fv\"") == 4
+        assert still([("run", run)])["text/html"].count("<img class=\"fv\"") == 4
         lab.form.show(e.changed(aggregate=fl.Mean()))
         lab.start()
         assert asyncio.run(lab.wait(60)).views == {}
@@ -256,7 +256,7 @@ def test_a_run_in_the_lab_is_shown_and_the_next_one_without_views_hides_it(tmp_p
         while lab.inside.layout.display != "none":   # the flusher may look a moment after the run has ended
             assert time.monotonic() < end, "the pictures of a former run stayed"
             time.sleep(0.02)
-        assert '<svg class="fv"' not in still([("run", lab.run)])["text/html"]
+        assert 'class="fv"' not in still([("run", lab.run)])["text/html"]
     finally:
         lab.runner.stop()
         lab.runner.join(20)
