@@ -20,7 +20,6 @@ from fedlab_widgets.runs.report.summaries import convergence_summary
 from fedlab_widgets.studies.sweep_methods import changed
 from fedlab_widgets.widgets.form.partition_preview import Preview
 from fedlab_widgets.widgets.kit.controls import kind_of
-from fedlab_widgets.widgets.lab.client_strip import strip
 
 from ...gpu.stand_in import Card
 
@@ -348,7 +347,8 @@ def test_columns_of_a_table_are_named_and_kept_whole(go):
         fl.ClientExplorer(e)
     preview = Preview.of(run.experiment)
     assert "town, age" in preview.client_names[0] and not preview.label_names and not preview.comparable
-    assert strip(run.experiment, preview)["mixes"] == {}
+    federation = Preview.federation(run.experiment)
+    assert (federation.labels, federation.groups, federation.columns[0]) == (None, None, ["town", "age"])
 
 
 @pytest.mark.long
