@@ -156,7 +156,7 @@ def _named(runs: Mapping[str, Run] | Iterable[Run]) -> dict[str, Run]:
         raise BadInput(f"runs = {runs!r:.60} must be a list or dictionary of runs, as fl.run and fl.open_run return")
     if isinstance(runs, Mapping):
         return {str(name): run for name, run in runs.items()}
-    by_settings = names([settings(_spec(run)) for run in given], labels=False)
+    by_settings = names([settings(_spec(run)) for run in given])
     called = [run.about.title or with_branches(name, run.events) for run, name in zip(given, by_settings, strict=True)]
     return {f"{name} ({i + 1})" if called.count(name) > 1 else name: run
             for i, (name, run) in enumerate(zip(called, given, strict=True))}

@@ -9,7 +9,11 @@ import time
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.language import speaking
+from fedlab_widgets.experiments.recipes import BOOK
+from fedlab_widgets.experiments.scenarios import experiments_of, featured
 from fedlab_widgets.runs.report.differences import differing, names, settings
+from fedlab_widgets.runs.report.run_names import run_names
 from fedlab_widgets.runs.store import run_list
 from fedlab_widgets.runs.store.about import BY, About
 from fedlab_widgets.runs.store.run_folder import RunFolder
@@ -31,10 +35,10 @@ def written(folder, name, by=None, **changes):
 
 def test_names_say_what_differs_and_nothing_else():
     liars = {"attack": fl.SignFlip(liars=(1, 7))}
-    assert names([spec(**liars), spec(**liars, aggregate=fl.Median())]) == ["Mean", "Median"]
+    assert names([spec(**liars), spec(**liars, aggregate=fl.Median())]) == ["mean", "median"]
     assert names([spec(**liars), spec(**liars, aggregate=fl.Median()), spec()]) == [
-        "Mean, 2 malicious clients", "Median, 2 malicious clients", "no attack"]
-    assert names([spec(), spec()]) == ["IID", "IID"]
+        "mean, 2 malicious clients", "median, 2 malicious clients", "no attack"]
+    assert names([spec(), spec()]) == ["fedavg", "fedavg"]
     assert names([spec(**{"local.lr": 0.5}), spec(**{"local.lr": 0.05})]) == ["learning rate 0.5", "learning rate 0.05"]
 
 
@@ -42,13 +46,33 @@ def test_a_run_is_named_by_what_was_chosen_and_not_by_what_that_forced():
     plain = fl.Experiment()
     private = plain.changed(privatise=fl.Gaussian(epsilon=3.0), **{"partition.clients": 500},
                             aggregate=fl.Mean(weights="uniform", denominator="expected"))
-    usual, dp, uniform = (settings(json.loads(e.to_json())) for e in (
-        plain, private, plain.changed(**{"aggregate.weights": "uniform"})))
-    assert names([dp]) == ["Central DP, ε 3, 500 clients"] and names([usual]) == ["FedAvg"]
-    assert names([usual, dp]) == ["FedAvg", "Central DP, ε 3, 500 clients"]
-    assert names([usual, dp, uniform])[1:] == ["Central DP, ε 3, 500 clients", "weights uniform"]
-    assert names([dp | {"name": "mine"}]) == ["mine"]
-    assert names([usual, usual | {"aggregate": "median"}], labels=False) == ["mean", "median"]   # keys of programs
+    assert run_names([plain, private]) == ["No privacy", "Central DP"]
+    assert run_names([private, private.changed(**{"privatise.epsilon": 8})]) == ["ε 3", "ε 8"]
+    assert run_names([private, private.changed(**{"privatise.noise_multiplier": 2})]) == ["ε 3", "Noise multiplier 2"]
+
+
+ATTACK = {"attack": fl.SignFlip()}
+
+
+@pytest.mark.parametrize("changes, expected", [
+    ([ATTACK], ["FedAvg"]), ([{"name": "mine"}], ["mine"]), ([{}, {}], ["FedAvg", "FedAvg (2)"]),
+    ([ATTACK | {"aggregate": "krum"}, ATTACK, {"name": "fedavg-baseline"}], ["Krum", "Mean", "No attack"]),
+    ([{"partition": fl.Dirichlet(alpha=alpha)} for alpha in (0.1, 1)], ["α 0.1", "α 1"]),
+    ([{"method": fl.FedProx(mu=mu)} for mu in (0.1, 1)], ["μ 0.1", "μ 1"]),
+    ([{"method": fl.FedProx()}, {"name": "fedprox-baseline"}], ["FedProx", "FedAvg"]),
+    ([{"name": "a-liar-among-us", "rounds": 3}, {"rounds": 4}], ["3 rounds", "4 rounds"])])
+def test_short_names_state_the_choice(changes, expected):
+    assert run_names([DIGITS.changed(**each) for each in changes]) == expected
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("language, most", [("en", 40), ("de", 20)])
+def test_short_names_are_distinct_and_fit(language, most):
+    every = [*(e for entry in featured() for e in experiments_of(entry)), *(r.experiment for r in BOOK.values())]
+    with speaking(language):
+        for runs in (every, [e.changed(name="x" * 60) for e in every]):
+            found = run_names(runs, most)
+            assert len({*found}) == len(runs) and max(map(len, found)) <= most
 
 
 def test_different_runs_have_different_names():
@@ -57,13 +81,13 @@ def test_different_runs_have_different_names():
              for attack in (None, fl.SignFlip(liars=(1,)), fl.SignFlip(liars=(2,)), fl.LabelFlip(liars=0.2))]
     found = names(every)
     assert len(set(found)) == len(every) == 48
-    assert found[0] == "Mean, no attack, 10 rounds, seed 0"
+    assert found[0] == "mean, no attack, 10 rounds, seed 0"
 
 
 def test_recipes_go_by_their_names():
     recipes = [settings(json.loads(fl.recipe(name).to_json())) for name in ("fedavg", "scaffold", "krum")]
-    assert names([*recipes, recipes[1] | {"rounds": 5}]) == ["FedAvg", "SCAFFOLD, 30 rounds", "Krum",
-                                                             "SCAFFOLD, 5 rounds"]
+    assert names([*recipes, recipes[1] | {"rounds": 5}]) == ["fedavg", "scaffold, 30 rounds", "krum",
+                                                             "scaffold, 5 rounds"]
 
 
 def test_what_differs_goes_by_the_paths_of_changed():
@@ -111,7 +135,7 @@ def test_newest_first_at_any_depth_without_links(tmp_path):
     (tmp_path / "link").symlink_to(tmp_path / "sweep")
     assert [run.path.relative_to(tmp_path).as_posix()[:10] for run in find(tmp_path)] == [
         "sweep/2025", "2024-01-01", "2023-01-01"]
-    assert titles(find(tmp_path)) == ["IID (3)", "IID (2)", "IID"]
+    assert titles(find(tmp_path)) == ["FedAvg (3)", "FedAvg (2)", "FedAvg"]
 
 
 def test_a_file_is_read_again_only_when_it_has_changed(tmp_path, monkeypatch):
@@ -156,7 +180,7 @@ def test_words_are_kept_and_checked(tmp_path, refused):
     assert run.about == About("Ada", "first try", {"Who loses?": "client 3"})
     assert titles(find(tmp_path)) == ["first try"]
     run.tell(title="")
-    assert titles(find(tmp_path)) == ["IID"]
+    assert titles(find(tmp_path)) == ["FedAvg"]
     refused(lambda: run.tell(by=3), "by = 3", "200 characters")
     refused(lambda: run.tell(answers=["client 3"]), "by question")
     (folder.path / "about.json").write_text("{", "utf-8")

@@ -25,16 +25,18 @@ def setting_text(key: str, label: str, value: Any) -> str:
             return translate("Full batch")
         case "schedule.clients", None:
             return translate("All clients")
+        case "schedule.clients", (client,):
+            return translate("Only client {client}", client=str(client))
         case "schedule.clients", tuple():
             return translate("Only clients {clients}", clients=_ranges(value))
         case "attack.liars", float() | tuple():
             return malicious_text(value)
         case "rounds", int():
             return translate("1 round") if value == 1 else translate("{n:,} rounds", n=value)
-        case "partition.clients", int() if value > 1:
-            return translate("{n:,} clients", n=value)
-        case "sampler.m", int() if value > 1:
-            return translate("{n:,} clients per round", n=value)
+        case "partition.clients", int():
+            return translate("{n:,} client", n=1) if value == 1 else translate("{n:,} clients", n=value)
+        case "sampler.m", int():
+            return translate("1 client per round") if value == 1 else translate("{n:,} clients per round", n=value)
         case _, True:
             return label
         case _, False:

@@ -17,7 +17,6 @@ from ...core.spec.part import catalogue
 from ...core.spec.saved_spec import CUSTOM_PARTS
 from ...core.user_code.user_function import UserFunction
 from ...experiments.experiment import Experiment
-from ...experiments.labels import method_label, part_label
 from ...experiments.paths import without_data
 from ...experiments.supplied import SUPPLIED
 
@@ -28,10 +27,6 @@ NO_NUMBERS = ("evaluate", "schema", CUSTOM_PARTS)   # readings change nothing th
 OWN_SETTINGS = {name: fields for (_, name), fields in SUPPLIED.items()}
 CALLED = {"lr": "learning rate", "noise_multiplier": "noise", "lam": "lambda", "privatise": "privacy",
           "encode": "codec", "net": "model", "task": "data"}
-# What the lab's first screen sets. These name a run that has no name of its own and no other run to differ from.
-CHOICES = ("name", "aggregate", "attack.liars", "attack", "privatise", "privatise.epsilon", "encode", "fairness",
-           "partition", "partition.clients", "rounds")
-FORCED = (("aggregate.weights", "uniform"), ("aggregate.denominator", "expected"))
 
 
 def settings(spec: Mapping[str, Any]) -> dict[str, Any]:
@@ -99,23 +94,18 @@ def hashable(value: Any) -> Any:
     return value if isinstance(value, (str, int, float, type(None))) else json.dumps(value)   # lists within lists
 
 
-def names(runs: Sequence[Settings], apart: Iterable[str] = (), labels: bool = True) -> list[str]:
-    """A name for each run that says what it is among the others: "Median, 5 rounds" beside "Mean, 9 rounds".
+def names(runs: Sequence[Settings], apart: Iterable[str] = ()) -> list[str]:
+    """A key for each run, which programs use: "median, 5 rounds" beside "mean, 9 rounds". See also `run_names`.
 
     Of the settings that differ a name has those that are not as usual, and those without which it would be another
     run's name: a mean is told where there is a median and all else is the same. `apart`: settings that are told
-    elsewhere. `labels`: in the words of the lab's menus; otherwise by catalogue names, which programs use as keys.
+    elsewhere.
 
     >>> one = {"name": "fedavg", "aggregate": "mean", "attack.liars": (0, 1), "attack": "sign_flip"}
     >>> names([one, one | {"aggregate": "median"}, {"name": "fedavg", "aggregate": "mean", "attack.liars": None}])
-    ['Mean, 2 malicious clients', 'Median, 2 malicious clients', 'no attack']
+    ['mean, 2 malicious clients', 'median, 2 malicious clients', 'no attack']
     """
-    runs = [_chosen(run) for run in runs] if labels else runs
     paths = [path for path in differing(runs) if path.split(".")[0] not in apart]
-    if labels and not paths:
-        paths = [path for path in CHOICES if any(path in run and _is_recipe(run.get("name")) for run in runs)]
-    elif labels and "privatise" in paths and "privatise.epsilon" not in paths:
-        paths.append("privatise.epsilon")
     paths.sort(key=_rank)
     rows = [tuple(hashable(run.get(path, "")) for path in paths) for run in runs]
     twins: list[set[str]] = [set() for _ in runs]
@@ -129,33 +119,15 @@ def names(runs: Sequence[Settings], apart: Iterable[str] = (), labels: bool = Tr
             if len({rows[number][i] for number in some}) > 1:
                 for number in some:
                     twins[number].add(path)
-    said = {path: worded(path, [run[path] for run in runs if path in run], labels) for path in paths}
+    said = {path: worded(path, [run[path] for run in runs if path in run]) for path in paths}
     found = []
     for run, twin in zip(runs, twins, strict=True):
         usual = recipe_settings(str(run.get("name")))
         told = [said[path][hashable(run[path])] for path in paths
                 if path in run and (path in twin or hashable(run[path]) != usual.get(path, ""))
                 and not other_is_given(run, path)]
-        name = str(run.get("name", "run"))
-        found.append(", ".join(told) or (method_label(name) if labels else name))
+        found.append(", ".join(told) or str(run.get("name", "run")))
     return found
-
-
-def run_name(e: Experiment) -> str:
-    """What the user chose for an experiment, as the name of its run.
-
-    >>> run_name(Experiment().changed(**{"partition.clients": 500, "aggregate": "median"}))
-    'Median, 500 clients'
-    """
-    return names([settings(json.loads(e.to_json()))])[0]
-
-
-def _chosen(run: Settings) -> Settings:
-    """The settings without those that central DP forces on the mean."""
-    mechanism = catalogue("privatise").get(str(run.get("privatise")))
-    if mechanism is None or not mechanism.central:
-        return run
-    return {path: value for path, value in run.items() if (path, value) not in FORCED}
 
 
 def other_is_given(run: Settings, path: str) -> bool:
@@ -163,7 +135,7 @@ def other_is_given(run: Settings, path: str) -> bool:
 
     >>> names([{"privatise": "gaussian", "privatise.epsilon": epsilon, "privatise.noise_multiplier": noise}
     ...        for epsilon, noise in ((3, None), (None, 2))])
-    ['ε 3', 'noise 2']
+    ['epsilon 3', 'noise 2']
     """
     owner, _, field = path.rpartition(".")
     return run[path] is None and any(field in pair for shelf in catalogue().values() if run.get(owner) in shelf
@@ -188,12 +160,6 @@ def _rank(path: str) -> int:
     return next((i for i, first in enumerate(FIRST) if path == first or path.startswith(f"{first}.")), len(FIRST))
 
 
-def _is_recipe(name: Any) -> bool:
-    from ...experiments.recipes import BOOK
-
-    return str(name) in BOOK
-
-
 @lru_cache(maxsize=128)
 def recipe_settings(name: str) -> dict[str, Any]:
     """The settings of the recipe of a name, or of the default experiment."""
@@ -214,31 +180,16 @@ def called(path: str) -> str:
     return CALLED.get(last, last.replace("_", " "))
 
 
-def worded(path: str, values: Iterable[Any], labels: bool = False) -> dict[Any, str]:
+def worded(path: str, values: Iterable[Any]) -> dict[Any, str]:
     """Each value of a setting in a few words that tell it from the others.
 
     >>> worded("attack.liars", [(0, 1), 0.2, None])
     {'[0, 1]': '2 malicious clients', 0.2: '20% malicious clients', None: 'no attack'}
     """
     values = {hashable(value): value for value in values}
-    short = {key: labels and _label(path, value) or _short(path, value) for key, value in values.items()}
+    short = {key: _short(path, value) for key, value in values.items()}
     twice = Counter(short.values())
     return {key: text if twice[text] == 1 else f"{called(path)} {plain(values[key])}" for key, text in short.items()}
-
-
-def _label(path: str, value: Any) -> str:
-    """A value as the lab's menus word it; "" where they add nothing to `_short`."""
-    field = next(step for step in reversed(path.split(".")) if not step.isdigit())
-    if path == "name":
-        return method_label(str(value))
-    if field == "epsilon" and value is not None:
-        return f"ε {plain(value)}"
-    if path in ("rounds", "partition.clients") and value == 1:
-        return f"1 {field.removesuffix('s')}"
-    parts, chosen = catalogue().get(field, {}), value if isinstance(value, tuple) else (value,)
-    if all(isinstance(name, str) and name in parts for name in chosen):
-        return " + ".join(part_label(parts[name]) for name in chosen)
-    return ""
 
 
 def _short(path: str, value: Any) -> str:

@@ -6,10 +6,11 @@ import json
 import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Sequence
+from itertools import combinations
 from typing import Any
 
 from ...core.language import translate_label
-from ...core.spec.part import built_in_name, catalogue
+from ...core.spec.part import catalogue
 from ...experiments import labels
 from ...experiments.experiment import Experiment
 from ...experiments.labels.setting_texts import setting_text, shortened
@@ -31,8 +32,8 @@ def run_names(experiments: Sequence[Experiment], most: int = WIDTH) -> list[str]
     >>> run_names([mean]), run_names([krum, mean, mean])
     (['FedAvg'], ['Krum', 'Mean', 'Mean (2)'])
     """
-    if len(experiments) == 1 and built_in_name((e := experiments[0]).local) and not e.name.endswith("-baseline"):
-        names = [_text({"name": _method({"name": e.name})}, "name")]   # reading all settings imports every part
+    if len(experiments) == 1 and not (e := experiments[0]).name.endswith("-baseline"):
+        names = [choice_text({"name": _method({"name": e.name})}, "name")]   # `settings` imports every part
     else:
         names = short_names([settings(json.loads(e.to_json())) for e in experiments], most=most)
     found: list[str] = []
@@ -65,18 +66,24 @@ def short_names(runs: Sequence[Settings], apart: Collection[str] = (), most: int
                 if path in runs[i] and (differs or chosen):
                     full[i].append(path)
         groups = [*split.values()]
-    words = [[*dict.fromkeys(_text(run, path) for path in own or ["name"])] for run, own in zip(runs, full, strict=True)]
-    counts = Counter(word for group in groups for i in group[:1] for word in words[i])
+    words = [[*dict.fromkeys(choice_text(run, at) for at in own or ["name"])]
+             for run, own in zip(runs, full, strict=True)]
+    distinct = {frozenset(own) for own in words}
+    counts = Counter(word for own in distinct for word in own)
     # What most runs share goes without saying, unless two names would then be equal.
-    brief = [(*(word for word in own[:-1] if 2 * counts[word] <= len(groups)), own[-1]) for own in words]
-    taken = Counter(brief[i] for group in groups for i in group[:1])
-    return [_joined(few if taken[few] == 1 else own, most) for few, own in zip(brief, words, strict=True)]
+    brief = {frozenset(own): (*(word for word in own[:-1] if 2 * counts[word] <= len(distinct)), own[-1])
+             for own in words}
+    taken = Counter(brief.values())
+    return [_joined(few if taken[few := brief[frozenset(own)]] == 1 else own, distinct, most) for own in words]
 
 
-def _joined(words: Sequence[str], most: int) -> str:
-    while len(", ".join(words)) > most and len(words) > 1:   # the last word tells the closest runs apart
-        words = [*words[:-2], words[-1]]
-    return shortened(", ".join(words), most)
+def _joined(words: Sequence[str], runs: Collection[frozenset[str]], most: int) -> str:
+    """All words if they fit; otherwise those that fit and apply to the fewest `runs`."""
+    if len(whole := ", ".join(words)) <= most:
+        return whole
+    fitting = [some for size in (3, 2, 1) for some in combinations(words, size)
+               if size == 1 or len(", ".join(some)) <= most]
+    return shortened(", ".join(min(fitting, key=lambda some: sum(run.issuperset(some) for run in runs))), most)
 
 
 def _rank(path: str) -> tuple[bool, int]:
@@ -90,9 +97,10 @@ def _method(run: Settings) -> str:
     name = given.removesuffix("-baseline")
     if name in labels.EXAMPLES:
         return default
-    if name != given and any(recipe_settings(name).get(path) not in (recipe_settings(default)[path], hashable(run.get(path)))
-                             for path in METHOD_PARTS):
-        return default
+    if name != given:
+        recipe, plain = recipe_settings(name), recipe_settings(default)
+        if any(recipe.get(path) not in (plain[path], hashable(run.get(path))) for path in METHOD_PARTS):
+            return default
     return name
 
 
@@ -103,7 +111,8 @@ def _part(path: str, name: Any) -> Any:
     return shelves.get(slot, {}).get(name) if isinstance(name, str) else None
 
 
-def _text(run: Settings, path: str) -> str:
+def choice_text(run: Settings, path: str) -> str:
+    """One of a run's settings in the words of the lab."""
     if path == "name":
         return translate_label(labels.method_label(run[path]))
     value, (at, _, field) = run[path], path.rpartition(".")

@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import math
 import re
+import sys
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
@@ -21,6 +22,7 @@ from ...core.errors import BadInput
 from ...core.events import Event
 from ..report.differences import differing, names, numbered, plain, settings
 from ..report.primary_metric import PrimaryMetric
+from ..report.run_names import short_names, with_number
 from .about import About
 from .event_log import complete_lines, parse
 from .folder_lock import has_writer
@@ -220,15 +222,16 @@ def titles(runs: Sequence[Listed], apart: Sequence[str] = (), people: Sequence[s
     """What each run is called, of runs from the newest on: as its person says, or by what it differs in from the
     others.
 
-    apart: settings that stand beside the name. people: whose each run is, where that does. labels: as in
-    `differences.names`.
+    apart: settings that stand beside the name. people: whose each run is, where that does. labels: short names
+    for people to read; otherwise the keys that programs use.
     """
-    by_settings = names([run.settings for run in runs], apart, labels)
+    by_settings = (short_names if labels else names)([run.settings for run in runs], apart)
     called = [run.about.title or with_branches(name, run.branch_points)
               for run, name in zip(runs, by_settings, strict=True)]
     beside = [tuple(run.settings.get(path) for path in apart) for run in runs]
     times = numbered([*zip(called, beside, people or called, strict=True)])
-    return [f"{name} ({n})" if n > 1 else name for name, n in zip(called, times, strict=True)]
+    return [with_number(name, n) if labels and name in by_settings else with_number(name, n, sys.maxsize)
+            for name, n in zip(called, times, strict=True)]
 
 
 def list_runs(folder: str | Path = "runs") -> pd.DataFrame:

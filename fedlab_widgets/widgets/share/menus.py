@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Hashable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ...core.events import Branched
 from ...core.language import translate, translate_label
+from ...core.text import without_folders
 from ...experiments.experiment import Experiment
 from ...experiments.labels import method_label, path_label, slot_label
 from ...runs.report.differences import differing, plain, settings
@@ -16,7 +16,6 @@ from ...runs.report.run_names import choice_text, short_names
 from ...runs.run import Run
 from ..kit.field_texts import brief
 
-FOLDERS = re.compile(r"""(?<![^\s=('"])(?:[A-Za-z]:|~|\.\.?)?[\\/]+(?:[^\s\\/][^\\/,;]*[\\/])+""")
 ALWAYS = ("task", "partition", "rounds", "seed")   # stated even at their defaults
 IN_FULL = ("partition", "attack", "privatise")      # stated with all their fields
 
@@ -36,15 +35,6 @@ class Menu(NamedTuple):
         options = [texts[value] if texts else without_folders(str(value)) for value in distinct]
         options = [f"{text} ({i + 1})" if options.count(text) > 1 else text for i, text in enumerate(options)]
         return cls(key, label, options, [distinct.index(value) for value in values])
-
-
-def without_folders(text: str) -> str:
-    """A text with each path reduced to its last name.
-
-    >>> without_folders("Texts, path /home/ada/my notes/a.csv, train / test")
-    'Texts, path a.csv, train / test'
-    """
-    return FOLDERS.sub("", text)
 
 
 def stated(e: Experiment) -> str:

@@ -15,7 +15,8 @@ from pydantic import Field
 import fedlab_widgets as fl
 from fedlab_widgets.experiments.wishes.language_model import _prompt
 from fedlab_widgets.runs import trackers
-from fedlab_widgets.runs.report.differences import differing, run_name, settings
+from fedlab_widgets.runs.report.differences import differing, settings
+from fedlab_widgets.runs.report.run_names import run_names
 from fedlab_widgets.widgets.lab.board_feed import compared
 from fedlab_widgets.widgets.share.menus import stated
 
@@ -50,7 +51,7 @@ def closure():
 def texts_of(e, base):
     """What is said of an experiment before it runs."""
     parts = [part.phrase() for part in (e.net, e.local, e.aggregate)]
-    return [stated(e), run_name(e), settings(json.loads(e.to_json())), compared(base, e), *parts,
+    return [stated(e), run_names([base, e], 400), settings(json.loads(e.to_json())), compared(base, e), *parts,
             trackers._settings(SimpleNamespace(experiment=e)), _prompt("faster", (), e)]
 
 

@@ -135,13 +135,13 @@ def test_pages_search_and_order(tmp_path, six_rounds):
         RunFolder.create(tmp_path / f"2024-01-{i + 1:02}T10-00-00-x", six_rounds.changed(seed=i))
     page = Page(tmp_path)
     assert len(page.column("name")) == PAGE and page.table["pages"] == 2
-    assert page.column("name")[0] == f"seed {PAGE + 2}"
+    assert page.column("name")[0] == f"Random seed {PAGE + 2}"
     page.send("page", to=7)
-    assert page.table["page"] == 1 and page.column("name") == ["seed 2", "seed 1", "seed 0"]
+    assert page.table["page"] == 1 and page.column("name") == ["Random seed 2", "Random seed 1", "Random seed 0"]
     page.send("sort", by="when", down=False)
-    assert page.table["page"] == 0 and page.column("name")[0] == "seed 0"
+    assert page.table["page"] == 0 and page.column("name")[0] == "Random seed 0"
     page.send("find", text="SEED 01-12")
-    assert page.column("name") == ["seed 11"] and page.table["found"] == 1
+    assert page.column("name") == ["Random seed 11"] and page.table["found"] == 1
     page.send("find", text="nothing")
     assert page.table["none"].startswith("No run matches")
     page.send("find", text="")
