@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 
 from ..core.errors import BadInput
@@ -42,6 +43,7 @@ def course_folder(wanted: Path | None = None) -> Path:
     missing or the copy fails.
     """
     if wanted is None and not _INSTALLED.is_dir() and (_CHECKOUT / FIRST).is_file():
+        _trust(_CHECKOUT)
         return _CHECKOUT
     source = course_source()
     target = Path(wanted or "fedlab-course")
@@ -57,7 +59,41 @@ def course_folder(wanted: Path | None = None) -> Path:
     except OSError as error:
         raise BadInput(f"{target} cannot be written ({error.strerror}); choose another folder: fedlab lab "
                        "FOLDER") from None
+    _trust(source)
     return target
+
+
+def _trust(source: Path) -> None:
+    """Sign the shipped notebooks. With one untrusted stored output, JupyterLab draws no widget after a reload.
+
+    A signature covers content, not a path, so it holds for an unchanged copy and for nothing else in the user's folder.
+    """
+    try:
+        import nbformat
+        from jupyter_core.paths import jupyter_data_dir
+        from nbformat.sign import NotebookNotary
+
+        Path(jupyter_data_dir()).mkdir(parents=True, exist_ok=True, mode=0o700)
+        notary = NotebookNotary(data_dir=jupyter_data_dir())
+        with closing(notary.store):
+            for file in _shipped(source):
+                notary.sign(nbformat.read(file, as_version=4))
+    except Exception as error:   # noqa: BLE001   the course works without signatures
+        print(f"the notebooks could not be marked as trusted ({error}); if a reload hides the lab, run its cell again",
+              file=sys.stderr)
+
+
+def _shipped(source: Path) -> list[Path]:
+    """The notebooks as released. A checkout is also a working folder, so only its committed files count."""
+    def listed(*command: str) -> set[Path]:
+        found = subprocess.run(["git", *command, "-z", "--name-only", "HEAD"], cwd=source, capture_output=True)
+        if found.returncode:
+            raise BadInput(f"{source} is neither installed nor in a Git repository")
+        return {source / os.fsdecode(name) for name in found.stdout.split(b"\0")}
+
+    if source == _INSTALLED:
+        return notebooks(source)
+    return sorted({*notebooks(source)} & listed("ls-tree", "-r") - listed("diff", "--relative"))
 
 
 def _copy(file: Path, copy: Path) -> None:

@@ -17,6 +17,51 @@ from fedlab_widgets.course.folder import FIRST, course_folder, course_source, no
 from fedlab_widgets.course.teacher import lessons, questions_of, teacher_folder
 
 
+@pytest.fixture(autouse=True)
+def signatures(tmp_path, monkeypatch):
+    monkeypatch.setenv("JUPYTER_DATA_DIR", str(tmp_path / "jupyter-data"))
+
+
+def trusted(folder):
+    """The names of the notebooks whose outputs Jupyter's server would show."""
+    from jupyter_server.services.contents.filemanager import FileContentsManager
+
+    server = FileContentsManager(root_dir=str(folder))
+    with contextlib.closing(server.notary.store):
+        return {path.name for path in notebooks(folder)
+                if all(cell.metadata.trusted for cell in server.get(str(path.relative_to(folder)))["content"].cells
+                       if cell.cell_type == "code")}
+
+
+def write_notebook(path):
+    import nbformat
+
+    nbformat.write(nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell("1")]), path)   # with a random cell ID
+
+
+@pytest.mark.long
+def test_every_shipped_notebook_is_trusted_and_no_other(tmp_path, monkeypatch):
+    monkeypatch.setattr("fedlab_widgets.course.folder._INSTALLED", source := course_source())
+    folder = course_folder(tmp_path / "mine")
+    assert (folder / FIRST).read_bytes() == (source / FIRST).read_bytes()
+    assert trusted(folder) == (shipped := {path.name for path in notebooks(source)})
+    write_notebook(folder / FIRST), write_notebook(folder / "other.ipynb")
+    assert trusted(course_folder(folder)) == shipped - {FIRST}
+
+
+@pytest.mark.long
+def test_in_a_checkout_only_committed_notebooks_are_trusted(tmp_path, monkeypatch):
+    (source := tmp_path / "notebooks").mkdir()
+    monkeypatch.setattr("fedlab_widgets.course.folder._INSTALLED", tmp_path / "absent")
+    monkeypatch.setattr("fedlab_widgets.course.folder._CHECKOUT", source)
+    write_notebook(source / FIRST), write_notebook(source / "edited.ipynb")
+    assert trusted(course_folder()) == set()
+    for command in ("init -q", "add notebooks", "-c user.name=a -c user.email=a@example.org commit -qm start"):
+        subprocess.run(["git", *command.split()], cwd=tmp_path, check=True)
+    write_notebook(source / "edited.ipynb"), write_notebook(source / "other.ipynb")
+    assert trusted(course_folder()) == {FIRST}
+
+
 def test_copies_that_jupyterlab_keeps_are_no_lessons(tmp_path):
     for name in ("one.ipynb", "seminar/two.ipynb", ".ipynb_checkpoints/one-checkpoint.ipynb"):
         (tmp_path / name).parent.mkdir(exist_ok=True)
