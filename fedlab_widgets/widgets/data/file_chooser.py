@@ -76,9 +76,13 @@ class Status(w.HTML):
     def problem(self, text: str) -> None:
         self.value = f'<div role="alert" class="fl-notice"><b>{html.escape(text)}</b></div>'
 
+    @property
+    def busy(self) -> bool:
+        return self.thread is not None and self.thread.is_alive()
+
     def work(self, job: Callable[[], None], saying: str) -> None:
         """Start the job; what it raises is said here. While one is at work another is refused in words."""
-        if self.thread is not None and self.thread.is_alive():
+        if self.busy:
             return
         self.say(saying)
         self.thread = threading.Thread(target=self.guarded, args=(job,), daemon=True)
@@ -106,6 +110,7 @@ class FileChooser(w.VBox):
         self.table: Table | None = None
         self.frame: pd.DataFrame | None = None
         self.files: Files | None = None
+        self.path_when_read = ""
         wide, plain = w.Layout(width="auto", min_width="0"), {"description_width": ""}
         # JupyterLab's server takes no message above 10 MiB, and says nothing: larger files go by their path.
         self.upload = w.FileUpload(accept=KINDS, multiple=True, description="Choose a file", layout={"width": "auto"},
@@ -153,6 +158,7 @@ class FileChooser(w.VBox):
         if not named:
             self.names.value = ""
         self.table, self.frame, self.files, self.name = table, frame, files, name
+        self.path_when_read = self.path.value
         self.headerless = not all(file.get("header", True) for file in table.files)
         self._names.layout.display = None if self.headerless or named else "none"
         self.preview.value = data_html.preview(frame, name)

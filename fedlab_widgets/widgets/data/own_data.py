@@ -6,11 +6,13 @@ import html
 import threading
 import warnings
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 
 import ipywidgets as w
 
 from ...core.errors import BadInput
+from ...core.language import translate
 from ...parts.partition.base import Partition
 from ...parts.partition.natural import Natural
 from ...parts.task import earlier_tables
@@ -25,6 +27,7 @@ from .data_html import LOOK
 from .data_texts import HERE, WORDS
 from .file_chooser import FileChooser, Status, choice, chosen, offer
 
+OnTask = Callable[[Arrays, Partition | None], None]
 KINDS = [("Classification: predict a class", "classification"), ("Regression: predict a number", "regression"),
          ("Recommendation: rank items for users", "recommendation")]
 MISSING = [("Impute: separate category or median", "category"), ("Drop the row", "drop")]
@@ -33,6 +36,7 @@ MISSING = [("Impute: separate category or median", "category"), ("Drop the row",
 class YourFile(w.VBox):
     """The panel for a file of one's own. on_task(task, partition) is called by "Use these data": `Natural()` where a
     column says who holds a row, else None. `plan` holds how the columns would be used, None while that is not possible.
+    `on_loaded` is called likewise as soon as a file is read, with the guessed columns.
 
     >>> import pandas as pd
     >>> panel = YourFile(lambda task, partition: print(task.title, task.labels, repr(partition)))
@@ -42,7 +46,8 @@ class YourFile(w.VBox):
     people.csv ('no', 'yes') Natural(column=None)
     """
 
-    def __init__(self, on_task: Callable[[Arrays, Partition | None], None]):
+    def __init__(self, on_task: OnTask, on_loaded: OnTask | None = None):
+        self._on_loaded, self.edited = on_loaded, False   # whether anything changed since the last task was made
         self.on_task, self.plan, self._quiet, self._mutex = on_task, None, False, threading.RLock()
         wide = w.Layout(width="auto", min_width="0")
         self.wide = wide
@@ -63,7 +68,7 @@ class YourFile(w.VBox):
                                tooltip="Train on this file", layout=w.Layout(width="auto", align_self="flex-start"))
         self.button.on_click(lambda _: self.status.work(self.use, "Preparing the columns …"))
         for control in (self.outcome, self.kind, self.favourable, self.sensitive, self.client, self.missing,
-                        self.split):
+                        self.split, self.keep):
             control.observe(self._chosen, "value")
         named = {"target": self.outcome, "kind of task": self.kind, "favourable label": self.favourable,
                  "sensitive attribute": self.sensitive,
@@ -82,6 +87,19 @@ class YourFile(w.VBox):
 
     def use(self) -> None:
         """What the button does. Raises BadInput where the columns cannot be used, and what on_task raises."""
+        self._hand_over(self.on_task)
+
+    def require_file(self) -> None:
+        """Raise BadInput unless the file that the user has chosen is loaded."""
+        chooser = self.chooser
+        if chooser.status.busy or self.status.busy:
+            raise BadInput(translate("Your file is still being read. Try again when it has loaded."))
+        if chooser.path.value.strip() and chooser.path.value != chooser.path_when_read:
+            raise BadInput(translate("{path} is not loaded. Press Load, or clear the path.", path=chooser.path.value))
+        if chooser.frame is None:
+            raise BadInput(translate("No file is loaded. Choose a file, or another dataset."))
+
+    def _hand_over(self, on_task: OnTask) -> None:
         with self._mutex:
             if self.chooser.frame is None:
                 raise BadInput("no file is loaded; choose one first")
@@ -96,7 +114,9 @@ class YourFile(w.VBox):
         task = ranked or from_table(lambda: table, earlier, how, name, keep, undivided=undivided)
         if files and ranked is None:
             task = made_by(task, f"fl.from_file({files.path!r}, ", how | names, name)
-        self.on_task(task, Natural() if how["client"] is not None and task.names_clients else None)
+        on_task(task, Natural() if how["client"] is not None and task.names_clients else None)
+        with self._mutex:   # the user may have gone on editing meanwhile
+            self.edited = table is not self.chooser.table or (how, keep) != (self._roles(), self.keep.value)
         self.status.say(f"In use: {name}. {task.report}")
 
     @property
@@ -155,6 +175,9 @@ class YourFile(w.VBox):
             self._follow()
             for box in old:
                 box.close()
+        if self._on_loaded and self.plan is not None:
+            with suppress(BadInput):   # these are only guesses; the button and Start say what is wrong
+                self._hand_over(self._on_loaded)
 
     def _chosen(self, change) -> None:
         with self._mutex:
@@ -186,7 +209,7 @@ class YourFile(w.VBox):
         self.choices.children = self._ranking_rows if self._ranks else self._rows
         self.outcome.description, self.client.description = (
             ("Item column", "User column") if self._ranks else ("Target", "Client column"))
-        self.plan = None
+        self.plan, self.edited = None, True
         self.status.guarded(self._plan)
         self.button.disabled = self.plan is None
         self.counts.value = self._counts() if self.plan is not None else ""

@@ -22,6 +22,7 @@ from .user_code import current_version, listed_version
 
 if TYPE_CHECKING:   # a lab opens with its form closed, and without the recipes and parts of its menus
     from .section import Section
+    from .task_field import TaskField
 
 
 class Form(w.VBox):
@@ -82,6 +83,10 @@ class Form(w.VBox):
         """Set all controls from an experiment; what was typed and refused is forgotten."""
         with self.host.mutex:
             self.host.waiting.clear()
+            if experiment.name != self.host.experiment.name:
+                self.before = {}
+            if self.task_field:
+                self.task_field.forget(experiment.task)
             self.host.experiment = experiment
             self._accepted()
 
@@ -107,8 +112,18 @@ class Form(w.VBox):
             if problem:
                 self.problem = problem
 
+    @property
+    def task_field(self) -> TaskField | None:
+        """The dataset's field, once it has been built."""
+        return next((node for node in self._built() if hasattr(node, "apply_pending")), None)
+
     def current(self) -> Experiment:
-        """The experiment to run, with the user's code as it is now. Raises BadInput if an edit cannot be applied."""
+        """The experiment to run, with the user's file and code as they are now.
+
+        Raises BadInput if an edit cannot be applied.
+        """
+        if self.task_field and not self.host.locked:
+            self.task_field.apply_pending()
         experiment = map_objects(self.host.experiment, current_version)   # unlocked: it refreshes every open form
         if experiment is not self.host.experiment:
             with self.host.mutex:

@@ -11,9 +11,10 @@ from ...core.errors import BadInput
 from ...core.language import numerals, translate
 from ...core.spec.part import Part
 from ...core.spec.problem import Problem
-from ...core.spec.sharing import in_setting
+from ...core.spec.sharing import in_setting, setting_of
 from ...experiments.conflicts import resolutions
 from ...experiments.experiment import Experiment, misfits
+from ...experiments.methods.algorithm import SHARED_SLOTS
 from ...experiments.methods.swap import METHOD, swap
 from ...experiments.paths import value_at
 from ...experiments.remedies import remedies, taken_out
@@ -55,6 +56,8 @@ class MainChoices:
         """The values that controls show while their choice waits."""
         self._waiting = {key: held for key, held in self._waiting.items() if key in self.host.waiting}
         shown: dict[str, Any] = {key: entry for key, (entry, _) in self._waiting.items()}
+        if self.form.task_field and (entry := self.form.task_field.waiting):
+            shown["task"] = entry
         return shown | ({"epsilon": self._waiting["privatise"][1]} if "privatise" in shown else {})
 
     def set(self, key: str, value: Any) -> str:
@@ -62,7 +65,6 @@ class MainChoices:
         with self.host.mutex:
             before = self.host.experiment
             if key == "method":
-                self._brought.clear()
                 self._waiting[key] = value, None
                 self.form.choose_method(value)
             elif key == "task":
@@ -75,6 +77,7 @@ class MainChoices:
                 self._number(key, _parsed(key, value))
             for other in self.waiting().keys() & {*CAN_CONFLICT} - {key}:   # this change may have resolved it
                 self._choose(other, *self._waiting[other])
+            self._release(before, key)
             chosen = self.host.experiment
             self.follow(key)
             return _also_changed(key, before, chosen, self.host.experiment)
@@ -155,8 +158,19 @@ class MainChoices:
 
     def take(self, new: Experiment) -> None:
         """Show the experiment of a way out or of Undo."""
+        before = self.host.experiment
         self.form.show(new)
+        self._release(before, "")
         self.checks.follow("")
+
+    def _release(self, before: Experiment, chosen: str) -> None:
+        """Take back what a menu's entry brought, once a method, a dataset or a way out has replaced that entry."""
+        for key in sorted(self._brought.keys() - {chosen}):
+            e = self.host.experiment
+            if controls(before, None)[key].value != controls(e, None)[key].value:
+                new = self.host.tried(changes := _taken_back(e, self._brought.pop(key)))[0]
+                if new and new != e and (chosen != METHOD or new.method == e.method):
+                    self.form.submit(changes)
 
     def _submit(self, key: str, value: Any, changes: Changes) -> None:
         """Apply changes. An invalid value raises BadInput; a valid one that conflicts with another choice waits."""
@@ -201,8 +215,9 @@ class MainChoices:
             changes = _beneath_method(e, at, getattr(USUAL, at))
         elif brought:
             changes = {key: getattr(USUAL, key)}
-        undone = self._brought.get(key, {}) if brought else {}
-        return changes | {slot: then for slot, (now, then) in undone.items() if getattr(e, slot) == now}
+        own = {path.partition(".")[0] for path in changes}   # edits to the choice itself go with it
+        return changes | _taken_back(e, {slot: pair for slot, pair in self._brought.get(key, {}).items()
+                                         if brought and (slot not in own or getattr(e, slot) == pair[0])})
 
     def _addition(self, key: str, entry: str, epsilon: float | None, e: Experiment) -> Changes:
         if not entry:
@@ -248,6 +263,22 @@ class MainChoices:
             if key == "clients" and isinstance(sampler, Fixed) and share and 1 <= value < math.inf:
                 changes["schedule.sampler"] = _sampler(e, share / 100, int(value))
             self._submit(key, value, changes)
+
+
+def _taken_back(e: Experiment, brought: dict[str, tuple[Any, Any]]) -> Changes:
+    """The slots as they were before a choice, but for the fields that have been changed since."""
+    changes: Changes = {}
+    for slot, (given, before) in brought.items():
+        now = getattr(e, slot)
+        if slot in SHARED_SLOTS and in_setting(now):   # another method has kept only the setting's share of it
+            given, before = (setting_of(part, getattr(USUAL, slot)) for part in (given, before))
+        if now == given:
+            changes[slot] = before
+        elif isinstance(now, Part) and type(now) is type(given) is type(before):
+            edited = {name for name, value in now if value != dict(given).get(name)}
+            edited = edited.union(*(names for names in now.alternatives if edited & {*names}))
+            changes[slot] = before.model_copy(update={name: dict(now)[name] for name in edited})
+    return changes
 
 
 def _beneath_method(e: Experiment, path: str, value: Any) -> Changes:

@@ -13,7 +13,7 @@ from ...core.spec.part import catalogue
 from ...experiments.experiment import Experiment, Unchecked
 from ...experiments.labels import method_description, method_group_label, method_label
 from ...experiments.methods.named import FedAvg
-from ...experiments.methods.recipes import defining, is_method, recipe_changes
+from ...experiments.methods.recipes import defining, is_method, recipe_changes, without_recipe
 from ...experiments.methods.swap import METHOD, separate
 from ...experiments.paths import differences, has_path, value_at
 from ...experiments.recipes import BOOK, GROUPS
@@ -31,13 +31,13 @@ QUICK = {quick.experiment.name: quick.title for quick in STARTS}
 Brought = dict[str, tuple[Any, Any]]   # by path: the value that a recipe set in the setting, and the one before
 
 
-def choose(host: FormState, name: str, brought: Brought) -> Brought:
+def choose(host: FormState, name: str, brought: Brought | None) -> Brought:
     """Swap the form's method, and return what its recipe has set in the setting, as DP-FedAvg sets the privacy.
 
     What the former choice `brought` is taken back, where it still stands. A method that does not fit waits in the form.
     """
-    setting = separate(host.experiment)[1]
-    back = {path: before for path, (value, before) in brought.items()
+    setting, brought = separate(host.experiment)[1], brought or {}
+    back = {path: before for path, (value, before) in (brought or _loaded(host.experiment)).items()
             if has_path(setting, path) and value_at(setting, path) == value}
     if "privatise" in brought and "privatise" not in back:   # the user has edited it, and it needs its mean
         back = {}
@@ -54,6 +54,15 @@ def choose(host: FormState, name: str, brought: Brought) -> Brought:
     now, paths = separate(host.experiment)[1], [*defining(name)] if is_method(name) else []
     paths += ["local.epochs"] if "local.steps" in paths else []
     return {path: (value_at(now, path), value_at(bare, path)) for path in paths}
+
+
+def _loaded(e: Experiment) -> Brought:
+    """What the method of a scenario or recipe has set, as FedSGD sets one step. Privacy is never dropped unasked."""
+    if not is_method(e.name) or BOOK[e.name].experiment.is_private:
+        return {}
+    recipe = separate(BOOK[e.name].experiment)[1]
+    return {path: (e.net if path == "net" and type(e.net) is type(recipe.net) else value_at(recipe, path), default)
+            for path, default in without_recipe(e).items() if path != "encode"}
 
 
 def called(e: Experiment, path: str) -> str:

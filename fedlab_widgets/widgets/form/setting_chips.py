@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import lru_cache
+from itertools import combinations
 from typing import Any, NamedTuple
 
 from ...core.errors import BadInput
@@ -14,6 +16,7 @@ from ...experiments import labels
 from ...experiments.conflicts import BOUNDED_MEAN
 from ...experiments.experiment import Experiment, Unchecked
 from ...experiments.labels.setting_texts import setting_text, shortened
+from ...experiments.paths import value_at
 from ...experiments.remedies import remedies
 from ...experiments.supplied import hidden_fields
 from ..kit import field_texts
@@ -21,7 +24,8 @@ from .form_state import USUAL
 from .main_controls import clients_path, parameter_control, privacy_part
 
 WIDTH = 48   # characters; the fields of a part that needs more get chips of their own
-ALWAYS_STATED = ("attack.liars", "sampler.m", "sampler.q")   # a part's name says too little without these
+# Fields without which a part's name says too little, and whether the name is still needed beside them.
+ALWAYS_STATED = {"attack.liars": True, "sampler.q": True, "sampler.m": False}
 
 
 class Chip(NamedTuple):
@@ -48,17 +52,34 @@ def chips(e: Experiment) -> list[Chip]:
 
 
 def without(e: Experiment, path: str) -> Experiment:
-    """The experiment with one chip's value reset. Raises BadInput if another setting requires that value."""
+    """The experiment with one chip's value reset. Parts that require each other go together.
+
+    Raises BadInput if a menu's choice, or a chip that can be removed first, requires the value.
+    """
     found = {each.path: each for each in _Comparison(e).differences}
     if path not in found:   # a second click on the same chip
         return e
     if not found[path].reset:
         raise BadInput(translate("“{setting}” has no default. Change it under All settings.", setting=found[path].text))
+    if isinstance(alone := _reset(e, found[path]), Experiment):
+        return alone
+    required = [each for at, each in found.items() if at != path and isinstance(_reset(e, each), str)]
+    for others in (some for size in (1, 2, 3) for some in combinations(required, size)):
+        if isinstance(together := _reset(e, found[path], *others), Experiment):
+            return together
+    raise BadInput(translate("“{setting}” is required: {reason}", setting=found[path].text, reason=alone))
+
+
+def _reset(e: Experiment, *differences: _Difference) -> Experiment | str:
+    """The experiment without these differences, or why there is none."""
     try:
-        return e.changed(**found[path].reset)
+        new = e.changed(**{path: value for each in differences for path, value in each.reset.items()})
     except BadInput as error:
-        raise BadInput(translate("“{setting}” is required: {reason}", setting=found[path].text,
-                                 reason=str(error))) from None
+        return str(error)
+    if (before := clients_path(e.partition)) and (after := clients_path(new.partition)):
+        with suppress(BadInput):   # an inner partition that was reset held the number of clients
+            new = new.changed(**{after: value_at(e, before)})
+    return new
 
 
 @lru_cache(maxsize=64)
@@ -120,6 +141,8 @@ class _Comparison:
 
     def _part(self, path: str, part: Any, default: Any, reset: dict[str, Any]) -> Iterator[_Difference]:
         cls = type(part)
+        if default is None and path == f"local.{self.e.local.holds_setting}":
+            default = USUAL.local   # what an `fl.Method` trains with unless it is given another optimiser
         if cls is type(default):
             yield from self._fields(f"{path}.", part, dict(default))
             return
@@ -134,6 +157,7 @@ class _Comparison:
         head = [field_texts.title(part) if isinstance(part, Part) else cls.__name__]
         for name, value in part:
             if (key := field_texts.key_of(cls, name)) in ALWAYS_STATED:
+                head = head if ALWAYS_STATED[key] else []
                 head.append(setting_text(key, field_texts.short_label(cls, name), value))
                 inner = [each for each in inner if each.path != f"{path}.{name}"]
         whole = ", ".join([*head, *(each.inline for each in inner)])
@@ -147,10 +171,14 @@ class _Comparison:
             if twin := next((each for each in left if type(each) is type(part)), None):
                 left.remove(twin)
             yield from self._part(f"{path}.{i}", part, twin, {path: (*parts[:i], *parts[i + 1:])})
-        if missing := [each for each in left if not each.fair_between]:
-            text = translate("Without {parts}", parts=", ".join(map(field_texts.title, missing)))
-            order = [*map(type, (*default, *parts))]
-            yield _Difference(path, text, text, {path: sorted((*parts, *missing), key=lambda p: order.index(type(p)))})
+        missing, order = [each for each in left if not each.fair_between], [*map(type, (*default, *parts))]
+        restored = sorted((*parts, *missing), key=lambda part: order.index(type(part)))
+        if missing:
+            text = translate("Without {parts}", parts=field_texts.spelled(missing))
+            yield _Difference(path, text, text, {path: restored})
+        elif parts != default and sorted(parts, key=repr) == sorted(default, key=repr):
+            text = translate("Order: {parts}", parts=field_texts.spelled(parts))
+            yield _Difference(path, text, text, {path: default})
 
 
 def _holds_parts(value: Any) -> bool:

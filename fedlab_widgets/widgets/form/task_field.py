@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import html
+from functools import partial
 from typing import Any
 
 from traitlets import Bunch
 
 from ...core.errors import BadInput
+from ...core.language import translate
 from ...core.spec.part import WATCHERS, catalogue
 from ...engine.build_world import rows_of
 from ...experiments.experiment import Experiment
@@ -35,20 +37,23 @@ OFFER = "Your file…"
 
 
 class TaskField(PartField):
-    """A dropdown of data sets. Until a file is used or a download is complete, the experiment keeps its data."""
+    """A dropdown of data sets. Until a file is loaded or a download is complete, the experiment keeps its data."""
 
     def __init__(self, host, path, name, word):
         self.panel, self._opened = None, False
         self.download: DownloadPanel | None = None
         self._pending: Downloadable | None = None   # chosen, but not yet downloaded
         self._shown: Task | None = None
+        self._from_file: Task | None = None
+        self._guessed: dict[str, tuple[Any, Any]] = {}   # slot -> (what a file's guessed columns set, what was there)
         self._dealt: tuple = (None, None, "")   # the data and the partition that they had to have, and why
         super().__init__(host, path, name, word, Task, empty=False, bare=True)
 
     def show(self, value):
         """Follow the experiment; while the panel is open the dropdown stays at "Your file…"."""
         if value != self._shown:   # other data were chosen elsewhere
-            self._shown, self._pending = value, None
+            self._shown = value
+            self.forget(value)
         super().show(value)
         if is_supplied(value):
             self._offer(value.name)   # other rows have another title
@@ -58,11 +63,38 @@ class TaskField(PartField):
             self.tell(f"{self.told} <span role=status>{html.escape(why)}</span>")
         if self._opened:
             self._offer(FILE)
-            self.tell("Choose a file and press Use these data. Until then, the lab keeps its current dataset.")
+            self.tell("Choose a file and check its columns. Then press Use these data, or Start.")
         if self._pending is not None:
             self._offer(self._pending.name)
             self.tell(told(type(self._pending)))
         self._arrange_panel()
+
+    @property
+    def waiting(self) -> str:
+        """The entry that is chosen but has no data yet, or ""."""
+        if self._opened and self.host.experiment.task != self._from_file:
+            return FILE
+        return self._pending.name if self._pending else ""
+
+    def forget(self, task: Task) -> None:
+        """Drop what is pending, because the experiment is given this task."""
+        self._pending = None
+        if task != self._from_file:
+            self._opened, self._from_file, self._guessed = False, None, {}
+
+    def apply_pending(self) -> None:
+        """Put the data that are chosen here into the experiment. Raises BadInput if they are not ready."""
+        if self._pending is not None:
+            if not self._pending.available:
+                raise BadInput(translate("{dataset} is not downloaded yet. Press Download, or choose another dataset.",
+                                         dataset=self._pending.title))
+            self._downloaded()
+            if self.path in self.host.waiting:
+                raise BadInput(self.host.waiting[self.path][1])
+        elif self._opened or self._from_file and self.panel.edited:
+            self.panel.require_file()
+            if self.panel.edited or self.waiting:
+                self.panel.use()
 
     def lock(self, locked):
         super().lock(locked)
@@ -89,7 +121,7 @@ class TaskField(PartField):
             self._submit(chosen)
 
     def _submit(self, chosen: str | dict | Task) -> None:
-        more = self._brought(chosen)
+        more = self._before_guess() | self._brought(chosen)
         if not more or self.host.submit_all({self.path: chosen, **more}, self.path, waits=False):
             self.host.submit(self.path, chosen)
         self._arrange_panel()
@@ -110,7 +142,7 @@ class TaskField(PartField):
         if self._opened and self.panel is None:
             from ..data.own_data import YourFile  # pandas is slow to import
 
-            self.panel = YourFile(self._use)
+            self.panel = YourFile(self._use, partial(self._use, guessed=True))
         task = None if self._opened else self._pending or self.host.experiment.task
         missing = task if isinstance(task, Downloadable) and not task.available else None
         if self.download is not None and type(self.download.task) is not type(missing):
@@ -121,28 +153,40 @@ class TaskField(PartField):
         panel = self.panel if self._opened else self.download
         self.box.children = (self.row, self.says, *(() if panel is None else (panel,)))
 
-    def _use(self, task: Arrays, partition) -> None:
+    def _use(self, task: Arrays, partition, guessed: bool = False) -> None:
         """Take the panel's task. Raises BadInput while a run goes, or where the experiment does not go with it."""
         if self.host.locked:
             raise BadInput("a run is in progress; stop it or wait for it to finish, then press Use these data again")
-        changes = {self.path: task, **({"partition": partition} if partition is not None else {})}
-        new = self.host.experiment.model_copy(update=changes)
+        if guessed and not self._opened:   # other data were chosen while the file was read
+            return
+        back = self._before_guess()
+        before = self.host.experiment.model_copy(update=back)
+        changes = back | {self.path: task, **({"partition": partition} if partition is not None else {})}
+        new = before.model_copy(update=changes)
         if partition is None:
             changes |= self._fitted(new)
         else:
             Preview.of(new)
-        self._opened = False
-        problem = self.host.submit_all(changes | renamed(new) | _method_for(new), self.path, waits=False)
-        self._opened = bool(problem)
-        self._arrange_panel()
+        with self.host.mutex:
+            former, self._from_file, self._opened = self._from_file, task, guessed
+            if problem := self.host.submit_all(changes | renamed(new) | _method_for(new), self.path, waits=False):
+                self._from_file, self._opened = former, True
+            else:
+                self._guessed = {slot: (now, getattr(before, slot)) for slot, now in self.host.experiment
+                                 if guessed and slot != self.path and now != getattr(before, slot)}
+            self._arrange_panel()
         if problem:
             raise BadInput(problem)
+
+    def _before_guess(self) -> dict[str, Any]:
+        """The changes that undo what guessed columns brought, such as a partition by the wrong column."""
+        return {slot: then for slot, (now, then) in self._guessed.items() if getattr(self.host.experiment, slot) == now}
 
     def _brought(self, chosen: str | dict | Task) -> dict:
         """What changes with a data set, by path: the partition where it cannot be had, and the experiment's name."""
         if (task := _task_of(chosen)) is None:
             return {}
-        new = self.host.experiment.model_copy(update={self.path: task})
+        new = self.host.experiment.model_copy(update=self._before_guess() | {self.path: task})
         if getattr(task, "names_clients", False):
             return {"partition": Natural()} | renamed(new) | _method_for(new)
         return self._fitted(new) | renamed(new) | _method_for(new)

@@ -225,6 +225,45 @@ def test_another_data_set_takes_a_partition_that_it_can_have(form, name, partiti
     assert said not in text(field.says).lower()
 
 
+def test_a_loaded_file_is_shown_at_once_and_start_applies_later_edits(form):
+    start, field = form.experiment, form.field("task")
+    choose(form, "Your file…")
+    sent(field.panel, "people.csv", CSV)
+    guessed = form.experiment
+    assert (guessed.task.title, guessed.partition) == ("people.csv", fl.Natural()) and form.current() is guessed
+    field.panel.client.value = NOTHING
+    assert form.current().partition == start.partition and not form.experiment.task.names_clients
+    field.panel.sensitive.value = NOTHING   # after the data were used
+    assert form.experiment.task.groups == guessed.task.groups != form.current().task.groups
+    field.panel.client.value = "hospital"
+    form.show(start)
+    assert form.current() is start
+
+
+def test_a_file_that_was_only_looked_at_leaves_nothing_behind(form):
+    start = form.experiment
+    choose(form, "Your file…")
+    sent(form.field("task").panel, "people.csv", CSV)
+    choose(form, "digits")
+    assert form.current() == start
+
+
+@pytest.mark.parametrize("pending", ["no file", "download", "path", "columns"])
+def test_start_refuses_data_that_are_not_ready(form, pending):
+    start, field = form.experiment, form.field("task")
+    choose(form, "cifar10" if pending == "download" else "Your file…")
+    if pending in ("path", "columns"):
+        sent(field.panel, "people.csv", CSV)
+    if pending == "path":
+        field.panel.chooser.path.value = "other.csv"
+    if pending == "columns":
+        field.panel.sensitive.value = field.panel.outcome.value
+    with pytest.raises(fl.BadInput):
+        form.current()
+    form.show(start)
+    assert form.current() is start and not field.waiting
+
+
 def test_a_partition_that_fits_stays_with_another_data_set(form):
     choose(form, "adult")
     assert form.experiment.partition == fl.Dirichlet(clients=4) and "split" not in text(form.field("task").says)
@@ -240,7 +279,7 @@ def test_a_quick_start_does_not_give_its_name_to_other_data(form):
         form.show(quick[name])
         choose(form, "Your file…")
         sent(form.field("task").panel, "people.csv", CSV)
-        assert form.experiment.name == name   # until the file is used
+        assert form.experiment.name == then
         form.field("task").panel.use()
         assert form.experiment.task.title == "people.csv" and form.experiment.name == then
     form.show(quick["who-is-treated-differently"])
