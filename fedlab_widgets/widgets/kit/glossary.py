@@ -73,7 +73,8 @@ GLOSSARY: dict[str, Word] = {
         "About 0.15 with women and men at different clients; 0.00 with an IID partition.",
         "Move the group skew from 0.5 to 1 and see where it grows fastest."),
     "client data": Word(
-        "This shows what each client holds before training: its number of samples and its label and group mix.",
+        "The stage shows what each client holds: the disc's area is its number of samples, the bars its label and "
+        "group mix.",
         "A client whose bar has one colour holds only one class.",
         "Move the partition's parameter and watch the bars change."),
 
@@ -99,7 +100,7 @@ GLOSSARY: dict[str, Word] = {
         "An RMSE of 7 is a typical error of about 7, in the units of the target.",
         "Compare the test set with the worst client."),
     "worst client": Word(
-        "The worst client is the one on whose validation samples the model performs worst.",
+        "The worst client is the one on whose validation samples the model performs worst in that round.",
         "With 88% mean accuracy and 69% at the worst client, the mean hides a poorly served client.",
         "Check its number of samples first: the metric of a small client is noisy."),
     "confidence interval": Word(
@@ -230,7 +231,7 @@ GLOSSARY: dict[str, Word] = {
         "A codec compresses each update before it is uploaded, by quantisation, sparsification or a low-rank "
         "approximation.",
         "Top-k with a fraction of 0.1 sends one coordinate in ten, with its index.",
-        "Plot accuracy against megabytes instead of rounds."),
+        "Enlarge the convergence plot and choose “by MB” instead of “by round”."),
 
     # Language models
     "context length": Word(
@@ -249,7 +250,8 @@ GLOSSARY: dict[str, Word] = {
 
     # The lab's controls
     "headline": Word(
-        "A plot's headline is its latest value, with the difference from the comparison run at the same round.",
+        "A plot's headline is its value at the round slider. The line below the plots compares two runs at their "
+        "last common round.",
         "+1.2 points means 1.2 more correct predictions per 100 samples.",
         "Change one setting, predict which headline will move, and run again."),
     "horizontal axis": Word(
@@ -260,10 +262,10 @@ GLOSSARY: dict[str, Word] = {
     "table view": Word(
         "The table holds the same numbers as the plot, with the latest round first.",
         "Row 12 is the evaluation after round 12.",
-        "Open it where two lines are too close to tell apart, or to copy a number."),
+        "Enlarge a plot to see its table, for lines that are too close to tell apart or to copy a number."),
     "comparison run": Word(
-        "The grey lines show the run that this one is compared with.",
-        "Where the accuracy lies above the grey line, this run is ahead.",
+        "Baselines and earlier runs are dashed lines. Each has a chip above the plots that hides or removes it.",
+        "Where the accuracy lies above another run's line, this run is ahead.",
         "Repeat a run with another seed to see how large a difference chance produces."),
     "start": Word(
         "Start trains a new model with the current settings.",

@@ -2,7 +2,8 @@
 
 FEDLAB_LESSONS=1 pytest -n 0 tests/browser/course/test_lesson_outputs.py
 
-A cell that asks a question stores its text. Any other cell stores its output only if it has the tag "stored".
+A cell that asks a question stores its text, and tests/notebooks/test_stored_labs.py stores the picture of a lab.
+Any other cell stores its output only if it has the tag "stored".
 `-k questions` refreshes the questions alone, without running anything.
 """
 
@@ -81,7 +82,7 @@ def test_save_questions(path, monkeypatch):
 @every_lesson
 def test_save_figures(path, notebook):
     note = nbformat.read(path, as_version=4)
-    page = notebook(path.stem, [""], width=1300 if path.stem.startswith("00") else 960, height=1100, run=False)
+    page = notebook(path.stem, [""], width=960, height=1100, run=False)
     page.page.evaluate("() => window.jupyterapp.shell.collapseLeft()")
     for source in note.cells:
         if source.cell_type != "code" or asked_in(source.source):
@@ -89,10 +90,10 @@ def test_save_figures(path, notebook):
         outputs = page.page.evaluate(RUN, source.source)
         cell = page.page.locator(".jp-Cell.jp-mod-active")
         assert not [one for one in outputs if one["output_type"] == "error" or one.get("name") == "stderr"]
+        if "fl.Lab(" in source.source:
+            continue
         if "stored" not in source.metadata.get("tags", ()):
             source.outputs = []
-        elif "fl.Lab(" in source.source:
-            source.outputs = tutorials["trained_lab"](page.page, cell)
         else:
             source.outputs = [kept for output in outputs for kept in static(output, page, cell)]
     assert not page.broken and not page.outside

@@ -1,5 +1,6 @@
 """A lesson in JupyterLab before and after it runs: everything shows once, and no answer or progress bar shows."""
 
+import shutil
 from pathlib import Path
 
 import nbformat
@@ -11,6 +12,19 @@ pytestmark = [pytest.mark.browser]
 LESSON = Path(__file__).parents[3] / "notebooks" / "04_clients_that_differ.ipynb"
 SWEEP = """quick = fl.Experiment(task="digits", partition=fl.IID(clients=2), rounds=1)
 len(fl.sweep(quick, {"local.epochs": [1, 2]}, seeds=1).data) * 1000"""
+
+
+def test_an_untrusted_lesson_shows_its_lab_until_the_live_one_replaces_it(notebook, server):
+    shutil.copy(LESSON.with_name("00_the_lab.ipynb"), server[1] / "stored-lab.ipynb")
+    page = notebook("stored-lab", run=False)
+    picture = page.page.locator(".fedlab-still img")
+    picture.wait_for()
+    assert not page.page.evaluate("() => window.jupyterapp.shell.currentWidget.content.model.cells.get(1).trusted")
+    assert picture.evaluate("image => image.decode().then(() => image.naturalWidth)") > 600
+    page.shot("lab-stored")
+    page.run_all()
+    page.page.locator(".flb-stage").wait_for(state="attached", timeout=120_000)
+    assert not picture.count() and not page.broken
 
 
 def test_before_and_after_running(notebook, server):

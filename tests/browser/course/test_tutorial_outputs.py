@@ -1,6 +1,8 @@
 """Run the tutorials in JupyterLab and save their outputs as text, tables and small images:
 
 FEDLAB_TUTORIALS=1 pytest -n 0 tests/browser/course/test_tutorial_outputs.py
+
+The picture of a lab is stored by tests/notebooks/test_stored_labs.py.
 """
 
 import base64
@@ -17,7 +19,6 @@ pytestmark = [pytest.mark.browser,
               pytest.mark.skipif("FEDLAB_TUTORIALS" not in os.environ, reason="FEDLAB_TUTORIALS is not set")]
 
 TUTORIALS = sorted((Path(__file__).parents[3] / "notebooks" / "tutorials").glob("*.ipynb"))
-CAPTION = "<p><b>Picture of the lab after a run.</b> Its controls do not respond: run the cell for the live lab.</p>"
 PLOTLY = "application/vnd.plotly.v1+json"
 
 
@@ -26,20 +27,6 @@ def picture(png):
     image = Image.open(io.BytesIO(png)).convert("RGB")
     image.quantize(128, Image.Quantize.FASTOCTREE).save(small, "png", optimize=True)
     return new_output("display_data", {"image/png": base64.b64encode(small.getvalue()).decode()})
-
-
-def trained_lab(page, cell):
-    """Press Start, and take a picture of the lab down to its plots. It is shown smaller than the lab, captioned."""
-    cell.locator(".fls[aria-busy=false]").wait_for(timeout=120_000)
-    cell.get_by_role("button", name="Start").first.click()
-    cell.locator("[data-n][data-state=done]").wait_for(timeout=300_000)
-    page.mouse.move(0, 0)
-    lab = cell.locator(".fedlab-lab")
-    lab.evaluate("lab => lab.scrollIntoView({block: 'center'})")
-    top, plots = lab.bounding_box(), cell.locator(".flb-grid").bounding_box()
-    shot = picture(page.screenshot(clip=top | {"height": plots["y"] + plots["height"] - top["y"] + 6}))
-    shot.metadata = {"image/png": {"width": 720}}
-    return [new_output("display_data", {"text/html": CAPTION}), shot]
 
 
 def static(output, cell):
@@ -69,8 +56,8 @@ def test_save_outputs(path, notebook):
             return cell.model.outputs.toJSON(); }""", source.source)
         cell = page.page.locator(".jp-Cell.jp-mod-active")
         source.execution_count = number
-        source.outputs = [kept for output in outputs for kept in static(output, cell)]
-        if "fl.Lab(" in source.source:
-            source.outputs = trained_lab(page.page, cell)
+        shown = [kept for output in outputs for kept in static(output, cell)]
+        if "fl.Lab(" not in source.source:
+            source.outputs = shown
     assert not page.broken and not page.outside
     nbformat.write(note, path)
