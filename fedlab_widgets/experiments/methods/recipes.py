@@ -8,7 +8,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from ...core.errors import BadInput
-from ...core.spec.part import parts_in
+from ...core.spec.part import Part, built_in_name, parts_in
 from ..experiment import Experiment
 from ..labels import method_label
 from ..paths import value_at
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from ..recipes import Recipe
 
 DEFAULT = Experiment()
+DATA_AND_MODEL = ("task", "partition", "net")
 
 
 def recipe_named(text: Any) -> str:
@@ -71,19 +72,23 @@ def defining(name: str) -> dict[str, Any]:
     return found | {path: value_at(setting, path) for path in _book()[name].defines.split()}
 
 
+def is_users_own(part: Part) -> bool:
+    """Whether the user supplied a part, named its files, or wrote its class to define data, a partition or a model."""
+    return is_supplied(part) or bool(dict(part).get("path")) or part.slot in DATA_AND_MODEL and not built_in_name(part)
+
+
 def recipe_changes(e: Experiment, name: str, whole: bool = False) -> dict[str, Any]:
     """The changes that put a recipe on an experiment: its name, its method and its `defining` values.
 
     With `whole`, and if it is a scenario rather than a method, a recipe brings its whole setting, unless that would
-    discard data, a model or a function that the user supplied or named by its path.
+    discard a part that is the user's own.
 
     >>> import fedlab_widgets as fl
     >>> recipe_changes(fl.Experiment(), "fedsgd")
     {'name': 'fedsgd', 'method': FedAvg(), 'local.steps': 1, 'local.batch': None}
     """
     changes = {"name": name, METHOD: _method(name), **defining(name)}
-    users_own = any(is_supplied(part) or dict(part).get("path") for part in parts_in(e))
-    if (whole or not is_method(name)) and not users_own:
+    if (whole or not is_method(name)) and not any(map(is_users_own, parts_in(e))):
         own = _method(name).parts.keys() & {*METHOD_SLOTS}
         return {slot: part for slot, part in _setting(name) if slot not in own} | changes
     if not is_method(name):

@@ -1,7 +1,7 @@
 """Which clauses of a request are safe to apply.
 
-A word that was not understood can reverse or redirect its neighbours: "banish 2 clients" does not ask for two clients,
-nor "warm up for 5 rounds" for five rounds. So a clause is applied only if all of it was understood.
+Any word can reverse or redirect its neighbours: "banish 2 clients" does not ask for two clients, nor "the paper uses
+Krum" for Krum. Such wordings cannot be listed, so a clause is trusted only if all of it fits `grammar.toml`.
 """
 
 from __future__ import annotations
@@ -9,9 +9,13 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-from .sentence import JOINTS, SOFT, Sentence, Word
+from .grammar import fits
+from .sentence import JOINTS, Sentence, Word
+from .settings import Settings
 
-NUMBERS = ("N", "SHARE", "TIMES")
+SEPARATORS = (*",;.!?—–-\n", "and", "but", "plus")
+SOME = ("LIE", "LIAR", "STRAGGLER", "SLOW", "HONEST", "IDS")   # words for some of the clients
+PER_CLIENT = ("local", "privatise", "net", "encode", "personalise")   # settings that all clients share
 
 
 class Clause(NamedTuple):
@@ -26,7 +30,7 @@ class Clause(NamedTuple):
 
     @property
     def sets_something(self) -> bool:
-        return any(word.used and word.tag not in JOINTS for word in self.words)
+        return any(word.used and word.tag not in JOINTS or not word.text for word in self.words)
 
 
 def clauses(sentence: Sentence) -> list[Clause]:
@@ -38,67 +42,60 @@ def clauses(sentence: Sentence) -> list[Clause]:
     """
     found = [Clause(None, [])]
     for word in sentence.words:
-        if word.tag in ("STOP", "AND") and not word.used and word.text != ":":
-            found.append(Clause(word, []))
-        else:
+        after = sentence.beside(word, 1, ("STOP", "AND"))
+        if word.text not in SEPARATORS or word.used or sentence.beside(word, -1).tag == after.tag == "GROUP":
             found[-1].words.append(word)
-    joined: list[Clause] = []
-    for clause in (clause for clause in found if clause.words):
-        if joined and _continues(joined[-1], clause):
-            joined[-1].words.extend(clause.words)
-        else:
-            joined.append(clause)
-    return joined
+        elif word.text == "?" or after.text not in ("for", "on", "with", "using"):   # these qualify what precedes them
+            found.append(Clause(word, []))
+    return [clause for clause in found if clause.words]
 
 
-def _continues(before: Clause, clause: Clause) -> bool:
-    """Whether a clause is the unread rest of a list: "epsilon 1, 3 and 8", "only clients 2, Bern and 6"."""
-    tags = {word.tag for word in clause.words}
-    if clause.sets_something or not clause.joint or clause.joint.text not in (",", "and"):
+def unclear(sentence: Sentence, s: Settings) -> list[Clause]:
+    """The clauses that are not plain requests."""
+    found, left_over = [], sentence.left_over()
+    before: list[Word] = []
+    proposed = False
+    for clause in clauses(sentence):
+        words, joint = clause.words, clause.joint.text if clause.joint else "."
+        proposed = fits("proposal", words, prefix=True) or proposed and joint not in ".;!?"
+        question = sentence.beside(words[-1], 1, ()).text == "?" and not proposed
+        unread = not clause.sets_something or any(word in left_over and word.tag != "UNKNOWN" for word in words)
+        if not fits("courtesy", words) and (
+                question or unread or not fits("plain", words) or _for_some_clients(sentence, clause, s)
+                or _governed(sentence, before, joint, words)):
+            found.append(clause)
+        before = words
+    return found
+
+
+def doubtful(sentence: Sentence, s: Settings) -> list[Clause]:
+    """The clauses to leave out: the unclear ones, or else those that give one setting two values."""
+    rivals = [match.span() for quote in s.contested for match in re.finditer(re.escape(quote), sentence.text)]
+    return unclear(sentence, s) or [clause for clause in clauses(sentence)
+                                    if any(start < clause.span[1] and clause.span[0] < end for start, end in rivals)]
+
+
+def _governed(sentence: Sentence, before: list[Word], joint: str, words: list[Word]) -> bool:
+    """Whether it may share a subject or a negation: "2 clients lie and use Adam", "don't use Krum and privacy"."""
+    if any(word.tag in SOME for word in before) and (words[0].text == "who" or words[-1].text == "each"):
+        return True
+    if joint not in ("and", ",") or fits("fresh", words, prefix=True):
         return False
-    return before.words[-1].tag == "IDS" and tags <= {"", "UNKNOWN", *NUMBERS} or (
-        tags <= {"", "OR", *NUMBERS} and not tags.isdisjoint(NUMBERS))
+    if any(word.tag == "NOT" and (joint, word.text) != (",", "no") for word in before):
+        return fits("feature", words) and not any(map(sentence.under_no, words))
+    tails = (before[i:] for i in range(len(before)))
+    return joint == "and" and any(fits("subset", tail) and not fits("thing", tail) for tail in tails)
 
 
-def doubtful(sentence: Sentence, contested: list[str]) -> list[Clause]:
-    """The clauses that set something although a part of them, or a verb that governs them, was not understood."""
-    found, left_over = clauses(sentence), sentence.left_over()
-    # A condition or a sequence may govern any clause, before or after it.
-    unsafe = [*found] if any(word.tag in ("IF", "LATER") for word in left_over) else []
-    for i, clause in enumerate(found):
-        words = [word for word in _without_backdrop(clause.words)   # "refuse" is no misspelt "reuse"
-                 if word in left_over and (word.typed or word.tag not in ("", *SOFT))]
-        if words and clause.sets_something:
-            unsafe.append(clause)
-            if words[0].start < next(word.start for word in clause.words if word.used):
-                unsafe += _coordinated(found[i + 1:])
-    # Two values for one setting count only once the rest is clear: "Krum failed, use the median" has one.
-    rivals = [match.span() for quote in contested for match in re.finditer(re.escape(quote), sentence.text)]
-    unsafe = unsafe or [c for c in found if any(start < c.span[1] and c.span[0] < end for start, end in rivals)]
-    return [clause for clause in found if clause in unsafe and clause.sets_something]
-
-
-def unread(sentence: Sentence) -> list[Clause]:
-    """The clauses that speak of the experiment in known words only, and still matched no rule: "split by site"."""
-    return [clause for clause in clauses(sentence) if not clause.sets_something
-            and set() < {word.tag for word in clause.words} - {"", "WITH", "TO", "OF", "FROM"} <= {*SOFT}]
-
-
-def _without_backdrop(words: list[Word]) -> list[Word]:
-    """Without a closing "on a blockchain": with its indefinite article it refers to no part of the experiment."""
-    for i, (first, second) in enumerate(zip(words, words[1:], strict=False)):
-        if first.text == "on" and second.text in ("a", "an") and all(word.tag == "UNKNOWN" for word in words[i + 2:]):
-            return words[:i]
-    return words
-
-
-def _coordinated(following: list[Clause]) -> list[Clause]:
-    """The clauses that share the verb of the one before them, as in "abolish Krum, privacy and compression"."""
-    listed: list[Clause] = []
-    for clause in following:
-        listed.append(clause)
-        if clause.joint and clause.joint.tag == "AND":
-            return listed
-        if not clause.joint or clause.joint.text != "," or any(word.tag in NUMBERS for word in clause.words):
-            break
-    return []
+def _for_some_clients(sentence: Sentence, clause: Clause, s: Settings) -> bool:
+    """Whether it names some of the clients and a setting that all share, as in "Adam on 3 clients" of ten."""
+    text = sentence.text[slice(*clause.span)]
+    fewer = any(word.tag in ("N", "SHARE", "FEW") and word.value < (s.start.stated_clients or 0)
+                and sentence.beside(word, 1, ("", "OF")).tag == "CLIENT" and sentence.beside(word, -1).text != "with"
+                for word in clause.words)
+    some = fewer or any(word.tag in SOME for word in clause.words)
+    if not some or fits("removal", clause.words) or fits("aim", clause.words):
+        return False
+    method = None if any(word.ids for word in clause.words) else s.reasons.get("name")   # "FedProx on 5 clients"
+    return any(path.split(".")[0] in PER_CLIENT and why != method and why.strip("“”") in text
+               for path, why in s.reasons.items())

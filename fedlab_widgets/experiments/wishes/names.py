@@ -37,7 +37,7 @@ def read_names(sentence: Sentence, s: Settings) -> None:
             found.remove(pair)
     matches = [(sentence.use([word]), word, meant) for word, meant in found]
     for match, word, meant in sorted(matches, key=lambda m: (not isinstance(m[2], str), not m[0].negated)):
-        s.why = f"“{match.quote}”"
+        s.why, word.is_name = f"“{match.quote}”", True
         if isinstance(meant, str) and is_supplied(s.start.task):   # a dataset's recipe would keep the user's data
             meant = catalogue("task").get(meant, meant)
         left = sentence.beside(word, -1).tag == "FROM" and sentence.beside(word, 1).tag == "TO"
@@ -189,7 +189,7 @@ def _is_no_value(number: Word, word: Word, path: str, s: Settings) -> bool:
     about = getattr(dict(s.places()).get(path), "description", None) or ""
     plural = word.tag == "FIELD" and word.text.endswith("s") and number.start < word.start
     return (plural and not path.endswith("s") and word.text.split()[-1] not in about
-            or number.text.endswith(("%", "cent")) and "factor" in about)
+            or number.text.endswith(("%", "cent")) and ("factor" in about or path.endswith(".lr")))
 
 
 def _owners(sentence: Sentence, number: Word) -> Iterator[Word]:

@@ -8,11 +8,10 @@ from typing import Any
 
 from ...core.errors import BadInput
 from ...core.spec.part import catalogue
-from .clauses import clauses
 from .client_ids import checked_ids, choose_clients, merge_ids
 from .comparisons import has_attack, read_baseline
 from .field_labels import merge_labels, read_labels
-from .lexicon import Meaning, choices_of, vocabulary
+from .lexicon import Meaning, choices_of
 from .names import path_of, read_choices, read_names, read_numbers, read_rest
 from .numbers import PARTS
 from .sentence import SOFT, Match, Sentence, Word
@@ -33,11 +32,17 @@ class NotUnderstood(Exception):
 
 def read(sentence: Sentence, s: Settings) -> None:
     """Write all that a sentence asks for into the settings."""
+    applied: set[Rule] = set()
+
     def apply(rules: list[tuple[str, Rule]]) -> None:
         for pattern, rule in rules:
             for match in sentence.take(pattern):
                 s.why = f"“{match.quote}”"
                 try:
+                    if rule not in (resize, choose_clients, device) and (match.numbers or match.has("IDS")):
+                        if rule in applied:   # a second group: "5 hospitals and 5 banks"
+                            raise NotUnderstood
+                        applied.add(rule)
                     rule(s, affirmed(match) if match.has(*COMPARATIVES) else match)   # "no less" is not "none"
                 except NotUnderstood:
                     sentence.release(match)
@@ -67,7 +72,6 @@ def read(sentence: Sentence, s: Settings) -> None:
     read_choices(sentence, s)   # of the parts that phrases have brought
     apply(SIZES)
     read_rest(sentence, s)
-    _restrictions(sentence, s)
 
 
 def _by_context(sentence: Sentence) -> None:
@@ -139,74 +143,24 @@ def _opposition(sentence: Sentence) -> None:
             word.tag = "NOT" if word.text.startswith(("avoid", "prevent")) else "REFUSED"
 
 
-def _restrictions(sentence: Sentence, s: Settings) -> None:
-    """Doubt a setting of the whole run where its clause says it of some clients, rounds or layers only."""
-    totals = [why for path, why in s.reasons.items() if path.endswith(".clients")]
-    of_all = [why.strip("“”") for path, why in s.reasons.items() if path.startswith(("local", "privatise", "net"))]
-    for clause in clauses(sentence):
-        of_model = any(w.tag in ("MODEL", "LAYER") or {*w.meaning.names} & {*catalogue("net")} for w in clause.words)
-        for word in clause.words:
-            before, after = sentence.beside(word, -1, ()), sentence.beside(word, 1, ())
-            counted = before.tag in ("N", "FEW") and f"“{sentence.text[before.start:word.end]}”" in totals
-            some = word.tag in ("LIAR", "STRAGGLER") or word.tag == "CLIENT" and before.text in ("some", "slow")
-            subject = after.tag == "NOT" or after.text in vocabulary()["verbs"].split()
-            if (counted and subject   # "3 clients use Adam"
-                    or (some or counted) and (subject or after.tag == "TRAIN")
-                    and any(quote in sentence.text[word.end:clause.span[1]] for quote in of_all)
-                    or some and sentence.beside(word, -1).text == "for"
-                    or counted and sentence.beside(before, -1).text == "for"   # "privacy for 2 clients", of 10
-                    and before.value < (s.start.stated_clients or 0) and any(q in sentence.text for q in of_all)
-                    or word.tag in ("LIE", "LIAR") and after.text == "for" and "ROUND" in {w.tag for w in clause.words}
-                    or word.text == "dropout" and of_model and "CLIENT" not in (before.tag, after.tag)):
-                word.tag, word.used = "UNKNOWN", False
-
-
 def _ambiguous(sentence: Sentence) -> None:
-    """Words that are harmless elsewhere, and here change the meaning in a way that no setting expresses."""
-    for tag, pattern in vocabulary()["contexts"].items():
-        for found in re.finditer(pattern, sentence.text, re.IGNORECASE | re.VERBOSE):
-            next(word for word in reversed(sentence.words) if word.start < found.end()).tag = tag
-    names = [w for w in sentence.words if w.tag == "NAME" and not {*w.meaning.names} & {*catalogue("aggregate")}]
+    """Words of a plain request whose meaning depends on the others."""
+    of_model = any(w.tag in ("MODEL", "LAYER") or {*w.meaning.names} & {*catalogue("net")} for w in sentence.words)
     for word in sentence.words:
         before, after = sentence.beside(word, -1, ()), sentence.beside(word, 1, ())
         counted = after.tag == "N" and sentence.beside(after, 1, ()).tag in ("ROUND", "EPOCH", "STEP", "CLIENT")
         if counted and word.text in ("add", "another"):
             word.tag = "ADD"
-        elif word.text == "then" and len(names) > 1:   # but "bucketing, then Krum" is one aggregator
-            word.tag = "LATER"
         elif word.text in ("show", "compare", "check", "test") and sentence.beside(word, 1).tag in (
                 "PARITY", "OPPORTUNITY", "ODDS", "EACH"):
             word.tag = "SHOW"
-        elif word.text in ("global", "test", "new", "other", "random") and after.tag in ("CLIENT", "FIELD", "STEP"):
-            word.tag = "UNKNOWN"   # not the clients or the batch size that there are settings for
-        elif (word.text in ("other", "up") and sentence.beside(word, 1, ("", "WITH")).tag in ("N", "SHARE", "ROUND")
-              or word.text == "slower" and before.tag == "SHARE"
-              or word.tag in ("ROUND", "EPOCH", "STEP", "LAYER") and after.tag == "N" and before.tag != "N"
-              and not word.text.endswith("s") and sentence.text[word.end:after.start].isspace()   # "round 10"
-              and sentence.beside(after, 1, ()).tag not in ("CLIENT", "OF", "EPOCH", "STEP", "WIDTH")
-              or word.text == "under" and after.tag in ("N", "SHARE") and not has_attack(sentence)
+        elif (word.text == "dropout" and of_model and "CLIENT" not in (before.tag, after.tag)
               or word.text == "samples" and before.tag == "N"   # data, not client sampling
-              or word.tag == "PERROUND" and before.tag in ("N", "SHARE") and "epsilon" in sentence.beside(
-                  before, -1, ("", "OF", "TO")).meaning.fields   # the budget is that of the whole run
               or word.text == "by" and before.tag == "FIELD" and after.tag == "SHARE" and after.text[-1].isdigit()
-              or word.text in ("stop", "ban", "ignore") and sentence.beside(word, 1).tag == "LIAR"   # or defend?
-              or word.text in vocabulary()["past"].split() and before.text not in ("be", "is", "are")
-              and not sentence.is_a("proposal")
-              or word.text in ("fails", "crashes") and before.tag == "NAME"   # no dropout of clients
-              or word.text == "time" and (part := sentence.beside(word, -1, ("", "OF"))).tag == "SHARE"
-              and sentence.beside(part, -1).tag != "DROPOUT"
-              or word.tag == "SPARSE" and counted   # "the top 3 clients"
-              or word.text == "mu" and "UNKNOWN" in (tags := {w.tag for w in sentence.words}) and "NAME" not in tags
-              or word.text == "compare" and sum(w.tag == "NAME" for w in sentence.words) > 1   # that takes two runs
-              or word.text in ("or", "vs", "versus") and _alternatives(sentence, word)):
+              or word.text in ("vs", "versus") and not has_attack(sentence)):
             word.tag = "REFUSED"
-
-
-def _alternatives(sentence: Sentence, word: Word) -> bool:
-    """Whether "or" or "versus" offers two settings for one run, unlike "no Krum or DP" and "ALIE versus Krum"."""
-    if word.tag == "OR":
-        return not any(w.tag in ("NOT", "DROP") for w in sentence.onward(word, -1))
-    return not has_attack(sentence)
+    for _, unit in [*sentence.find("(?<!EACH) N ROUND")][1:]:   # a second stage
+        unit.tag = "REFUSED"
 
 
 def affirmed(m: Match) -> Match:
@@ -248,6 +202,8 @@ def _by_degree(m: Match, very: float, slightly: float) -> float | None:
 
 def _of_clients(s: Settings, m: Match, write: Callable[[float], None]) -> None:
     """Hand on the share of the clients that is meant; "2 of 20" also says how many there are."""
+    if any(w.tag == "FIELD" and {"q", "fraction", "share"}.isdisjoint(w.meaning.fields) for w in m.words):
+        raise NotUnderstood   # "attacker rate 0.2" is a share, but "attacker learning rate 0.2" is not
     some, *whole = m.numbers
     if whole:
         s.set(s.inner("partition", "clients"), whole[0])
@@ -474,6 +430,9 @@ def _scale(s: Settings, path: str, factor: float, plus: float = 0) -> bool:
 
 def resize(s: Settings, m: Match) -> None:
     """"More rounds", "half the step size", "three times as many clients", "five more rounds"."""
+    if m.has("CLIENT", "LIE", "LIAR") and "number" not in m.quote and any(
+            w.tag in COMPARATIVES and w.text.endswith("er") and w.text != "fewer" for w in m.words):
+        raise NotUnderstood   # "larger clients" are not more clients
     path: str | None
     if m.has("LONGER", "SHORTER", "LONG"):
         path = "rounds"

@@ -12,7 +12,8 @@ from .numbers import DIGITS, number
 
 TOKEN = re.compile(rf"i\.i\.d\.?|[a-z_]+(?:\.(?:[a-z_]\w*|\d+))+(?=\s*[=:]|\s+(?:to )?\d)|{DIGITS}(?:k\b)?|[εαμµδλση]"
                    r"|[^\W\d_][^\W_]*(?:['’][a-z]+)?|(?:(?<!-)[<>≤≥≠]|!=)(?=[=\s]*\.?\d)|[%/,;.!?&+—–\n]"
-                   r"|(?<= )-(?= )|:(?=\s*[^\d\s])", re.IGNORECASE)
+                   r"|(?<= )-(?= )|:(?=\s*[^\d\s])|[^\w\s:=()\[\]#'’‘\"“”`<>-]|(?<=[-=])>|(?<= )[<>](?= )",
+                   re.IGNORECASE)
 SIGNS = {"ε": "epsilon", "α": "alpha", "μ": "mu", "µ": "mu", "δ": "delta", "λ": "lambda", "σ": "sigma", "η": "eta",
          "&": "and", "+": "and", "i.i.d": "iid", "i.i.d.": "iid", "e": "epochs"}
 LONGEST = 5   # words of a phrase
@@ -35,6 +36,7 @@ class Word:
     meaning: Meaning = field(default_factory=Meaning)
     value: float = 0
     used: bool = False
+    is_name: bool = False   # it was read as a recipe or part
     typed: str = ""   # what stood there, where its spelling was put right
     ids: tuple[int, ...] = ()   # of the clients that a word with the tag IDS names
 
@@ -72,10 +74,6 @@ class Sentence:
     def __init__(self, text: str):
         self.text, self.words = text, [*_words(text)]
 
-    def is_a(self, kind: str) -> bool:
-        """Whether it is worded as a "question" or as a "proposal"."""
-        return bool(re.search(vocabulary()[kind], self.text, re.IGNORECASE | re.VERBOSE))
-
     def find(self, pattern: str) -> Iterator[list[Word]]:
         """Where a regular expression over tags holds: `~` is a few soft words, `#` any number, USED what was taken."""
         seen = [word for word in self.words if word.tag]
@@ -97,12 +95,12 @@ class Sentence:
             after = self.beside(after, 1)
         if after.text in ("none", "off", "false") and self.beside(after, 1).tag in JOINTS:
             no.append(after)
-        negated = bool(no) or self._under_no(words[0])
+        negated = bool(no) or self.under_no(words[0])
         for word in (*words, *no):
             word.used = word.tag != "UNKNOWN"
         return Match(words, self.text[min(w.start for w in words + no):max(w.end for w in words + no)], negated, no)
 
-    def _under_no(self, word: Word) -> bool:
+    def under_no(self, word: Word) -> bool:
         """Whether it is the second of "no liars or privacy", or of "turn off liars and privacy"."""
         left = [w for w in self.onward(word, -1) if w.text not in ("the", "any")]
         if not left or word.tag in ("N", "SHARE", "VERY", "FEW", "MANY", "MORE"):
@@ -168,7 +166,9 @@ def _words(text: str) -> Iterator[Word]:
         tag, value = meaning.tag or "", 0.0
         if (counted := number(words[i:])) and counted[2] >= n:
             (tag, value, n), meaning = counted, Meaning()
-        elif not words[i][0].isalnum() and words[i] not in (*"<>≤≥≠", "!="):
+        elif re.match(r"\+\d|!\w", text[tokens[i].start():]):   # operators, not joints
+            tag, words[i], typed[i] = "UNKNOWN", "operator", "operator"
+        elif words[i] in "%/,;.!?—–\n-:":
             tag = "STOP"
         elif "." in words[i]:
             tag, meaning = "FIELD", Meaning(fields=[words[i]])

@@ -15,7 +15,7 @@ from ..changes import draft, put
 from ..conflicts import BOUNDED_MEAN, Resolution, resolutions
 from ..experiment import Evaluation, Experiment, Unchecked
 from ..methods.algorithm import METHOD_SLOTS, combined, named
-from ..methods.recipes import recipe_changes
+from ..methods.recipes import is_method, recipe_changes
 from ..methods.swap import METHOD, separate, swap
 from ..paths import NESTED_SLOTS, slot_path
 from ..recipes import BOOK
@@ -153,6 +153,8 @@ class Settings:
         changes = recipe_changes(now, name, whole)
         added = {slot: getattr(now, slot) for slot in METHOD_SLOTS if slot in self.asked}
         if "name" in self.asked:
+            if name != self.asked["name"] and is_method(name) and is_method(self.asked["name"]):
+                self.notes.append(f"{self.asked['name']} and {name} make one method together, not two runs.")
             changes[METHOD] = named(combined(changes[METHOD].parts, separate(now)[0])[0])
         self._swap({path: value for path, value in changes.items() if path == "name" or path not in self.asked} | added)
         self.asked["name"] = name

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import warnings
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -15,8 +16,9 @@ from ..experiment import Experiment
 from ..labels import part_label, path_label, value_label
 from ..paths import differences, value_at
 from . import language_model
-from .clauses import doubtful, unread
-from .losses import ends_privacy, losses
+from .clauses import Clause, clauses, doubtful, unclear
+from .grammar import fits
+from .losses import ends_privacy, losses, rising_epsilon
 from .phrases import read
 from .sentence import Sentence
 from .settings import Incompatible, Settings
@@ -90,9 +92,9 @@ def wish(text: str, experiment: Experiment | None = None, *, model: str | Path |
          timeout: float = 60.0) -> Wish:
     """Turn a request in English into settings. Nothing is trained.
 
-    A clause is applied only if all of it was understood, so a request never sets a value on a guess. A question, or
-    a request that would replace your own data or model or weaken privacy, changes nothing and is offered in `choices`;
-    only a plain "no privacy" applies at once.
+    Only a plainly worded request applies at once. Any other, and one that would replace your own data or model or
+    weaken privacy (except a plain "no privacy"), changes nothing and is offered in `choices`. A result with unknown
+    words, skipped clauses or notes, such as a rising ε, also issues a `UserWarning`.
 
     Args:
         text: The request, at most 500 characters.
@@ -109,12 +111,19 @@ def wish(text: str, experiment: Experiment | None = None, *, model: str | Path |
         BadInput: For an empty request, an invalid value, or a language model that fails. For settings that cannot be
             combined, the error's `choices` hold the alternatives as (label, wish).
 
-    >>> wish("twenty hospitals, two of them malicious, warm up for 5 rounds")
+    >>> wish("twenty hospitals, two of them malicious")
     partition.clients: 10 → 20, for “twenty hospitals”
     attack: none → sign_flip(liars=0.1), for “two of them malicious”
-    Not understood: warm, up.
-    Not applied: “warm up for 5 rounds”.
     """
+    found = interpret(text, experiment, model=model, timeout=timeout)
+    if found.unknown or found.skipped or found.notes:
+        warnings.warn(f"Check the result of the request “{text}”:\n{found}", stacklevel=2)
+    return found
+
+
+def interpret(text: str, experiment: Experiment | None = None, *, model: str | Path | None = None,
+              timeout: float = 60.0) -> Wish:
+    """`wish` without the warning, for callers that display the result."""
     start = Experiment() if experiment is None else experiment
     if not isinstance(start, Experiment):
         raise BadInput(f"experiment = {start!r:.60} is not an Experiment; use fl.Experiment() or fl.recipe(\"fedavg\")")
@@ -124,16 +133,24 @@ def wish(text: str, experiment: Experiment | None = None, *, model: str | Path |
     settings, skipped = _without_doubtful(sentence, literal)
     spelled = [f"Read “{word.typed}” as “{word.text}”." for word in sentence.words if word.typed and word.used]
     settings.notes[:0] = [*spelled, *literal.notes]
-    ignored = (text[slice(*clause.span)] for clause in unread(sentence))
-    found = _finished(settings, sentence.unknown(), (*skipped, *ignored))
+    doubts, left_over = unclear(sentence, literal), sentence.left_over()
+    unknown = sentence.unknown() or tuple(text[slice(*clause.span)] for clause in doubts)
+    blocking = [clause for clause in doubts if not fits("aside", clause.words)]
+    readable = skipped and all(word.tag == "UNKNOWN" for word in left_over)
     model = os.environ.get(language_model.MODEL, "") if model is None else model
-    if model and found.unknown:
-        found = _with_model(found, settings, text, str(model), timeout)
-    elif skipped and all(word.tag == "UNKNOWN" for word in sentence.left_over()):
-        with suppress(BadInput):
-            found = replace(found, choices=_offer(found.experiment, _guarded(_finished(literal), literal)))
-    question = sentence.is_a("question") and not sentence.is_a("proposal")
-    return _guarded(found, settings, privacy=not ends_privacy(sentence), question=question)
+    if model and left_over and "?" not in text and all({*left_over} & {*clause.words} for clause in blocking):
+        found = _with_model(_finished(settings, unknown, skipped), settings, text, str(model), timeout)
+    elif blocking or (blocking := _contradicted(sentence, found := _finished(settings, unknown, skipped))):
+        choices = (_offers(start, literal) if readable else ()) + _offers(start, settings, skipped)
+        note = translate("The meaning of “{clause}” is uncertain, so nothing is set.",
+                         clause=text[slice(*blocking[0].span)])
+        found = Wish(start, (), unknown, (*literal.notes, note), (text,),
+                     choices=tuple({choice.label: choice for choice in choices}.values()))
+    elif readable:
+        found = replace(found, choices=_offers(found.experiment, literal))
+    at_stake = [loss for _, other in found.choices for loss in losses(found.experiment, other.experiment, True)]
+    found = replace(found, notes=tuple(dict.fromkeys([*found.notes, *at_stake])))
+    return _guarded(found, settings, privacy=not ends_privacy(sentence))
 
 
 def with_part(experiment: Experiment, cls: type[Part], **fields: Any) -> Wish:
@@ -160,7 +177,7 @@ def _without_doubtful(sentence: Sentence, literal: Settings) -> tuple[Settings, 
     So the rest is read again, until it sets nothing that the whole request did not set.
     """
     whole, settings, skipped = sentence.text, literal, {}
-    spans = [clause.span for clause in doubtful(sentence, settings.contested)]
+    spans = [clause.span for clause in doubtful(sentence, settings)]
     while spans:
         text = sentence.text
         for start, end in spans:
@@ -169,9 +186,22 @@ def _without_doubtful(sentence: Sentence, literal: Settings) -> tuple[Settings, 
         sentence, settings = _read(text, literal.start)
         redirected = {settings.reasons[path].strip("“”") for path in settings.asked
                       if settings.reasons.get(path) and literal.reasons.get(path) is None}
-        spans = [clause.span for clause in doubtful(sentence, settings.contested)]
+        spans = [clause.span for clause in doubtful(sentence, settings)]
         spans += [(at, at + len(quote)) for quote in redirected if quote and (at := text.find(quote)) >= 0]
     return settings, tuple(skipped[start] for start in sorted(skipped))
+
+
+def _contradicted(sentence: Sentence, found: Wish) -> list[Clause]:
+    """The clauses that remove something which the result still has: "use Krum. No, not Krum"."""
+    unmet = []
+    for clause in clauses(sentence):
+        for word in (word for word in clause.words if word.tag in ("NOT", "OFF", "DROP", "HONEST")):
+            start = word.start if word.text == "without" else clause.span[0]
+            with suppress(BadInput):
+                _, again = _read(sentence.text[start:clause.span[1]], found.experiment)
+                if not again.asked and again.finish() != found.experiment:
+                    unmet.append(clause)
+    return unmet
 
 
 def _finished(settings: Settings, unknown: tuple[str, ...] = (), skipped: tuple[str, ...] = ()) -> Wish:
@@ -180,8 +210,8 @@ def _finished(settings: Settings, unknown: tuple[str, ...] = (), skipped: tuple[
         changes = tuple(Change(path, value_at(settings.start, path), value,
                                _why(path, [*settings.reasons.items()]) or otherwise)
                         for path, value in _differences(settings.start, new))
-        return Wish(new, changes, unknown, tuple(dict.fromkeys(settings.notes)), skipped, settings.device,
-                    baseline=settings.baseline)
+        notes = tuple(dict.fromkeys([*settings.notes, *rising_epsilon(settings.start, new)]))
+        return Wish(new, changes, unknown, notes, skipped, settings.device, baseline=settings.baseline)
 
     try:
         return result(settings.finish())
@@ -192,12 +222,19 @@ def _finished(settings: Settings, unknown: tuple[str, ...] = (), skipped: tuple[
         raise Conflict(str(error), choices) from None
 
 
-def _guarded(found: Wish, settings: Settings, privacy: bool = True, question: bool = False) -> Wish:
-    """The result itself; or, for a question or a loss to the user, no change and the result as a choice."""
-    notes = ("This reads as a question, so nothing is set.",) if question else ()
-    if not (notes := (*notes, *losses(settings.start, found.experiment, privacy))):
+def _guarded(found: Wish, settings: Settings, privacy: bool = True) -> Wish:
+    """The result itself; or, for a loss to the user, no change and the result as a choice."""
+    if not (notes := tuple(losses(settings.start, found.experiment, privacy))):
         return found
     return Wish(settings.start, (), found.unknown, notes, (settings.text,), choices=_offer(settings.start, found))
+
+
+def _offers(now: Experiment, reading: Settings, skipped: tuple[str, ...] = ()) -> tuple[Choice, ...]:
+    """The choice of a reading, if it is valid."""
+    try:
+        return _offer(now, _finished(reading, skipped=skipped))
+    except BadInput:
+        return ()
 
 
 def _offer(now: Experiment, anyway: Wish) -> tuple[Choice, ...]:
@@ -216,7 +253,9 @@ def _with_model(found: Wish, settings: Settings, text: str, model: str, timeout:
                     for path, value in _differences(settings.start, new))
     unknown = tuple(word for word in found.unknown if word in left)
     skipped = tuple(clause for clause in found.skipped if any(word in clause for word in unknown))
-    return replace(found, experiment=new, changes=changes, unknown=unknown, skipped=skipped)
+    notes = (*dict.fromkeys(settings.notes), translate("A language model interpreted this request. Check the changes."),
+             *rising_epsilon(settings.start, new))
+    return replace(found, experiment=new, changes=changes, unknown=unknown, notes=notes, skipped=skipped)
 
 
 def _differences(old: Experiment, new: Experiment) -> list[tuple[str, Any]]:

@@ -96,9 +96,9 @@ class Search(anywidget.AnyWidget):
 
     def ask(self, text: str) -> None:
         """Apply a natural-language request."""
-        from ...experiments.wishes.wish import wish
+        from ...experiments.wishes.wish import interpret
 
-        self._reply(lambda: self._grant(partial(wish, text)))
+        self._reply(lambda: self._grant(partial(interpret, text)))
 
     def choose(self, key: str) -> None:
         """Set the method or part with this key, or show the setting or plot."""
@@ -201,9 +201,10 @@ class Search(anywidget.AnyWidget):
         self._offer({label: partial(self._apply, wish, before, self.form.experiment) for label, wish in found.choices})
         if new.privatise != before.privatise and (advice := host.advice("privatise")):
             notes.append(f"{advice[0]}.")
-        if not (found.changes or found.device or found.notes or found.skipped or found.baseline is not None):
-            notes.append(translate("Nothing changed. Try “{example}”.", example=EXAMPLE) if found.unknown else
-                         translate("The settings already match."))
+        if found.unknown and not (found.changes or moved or found.choices):
+            notes.append(translate("Nothing changed. Try “{example}”.", example=EXAMPLE))
+        elif not (found.changes or found.device or found.notes or found.skipped or found.baseline is not None):
+            notes.append(translate("The settings already match."))
         problems = [translate("Not understood: {words}.", words=", ".join(found.unknown))] * bool(found.unknown)
         problems += [translate("Not applied: “{clause}”.", clause=clause) for clause in found.skipped]
         return "".join([_paragraph(" ".join(problems), wrong=True) if problems else "",
@@ -306,10 +307,10 @@ class Search(anywidget.AnyWidget):
 
     def _preview(self, text: str) -> str:
         """What the text would set as a request, in one line; "" if it would set nothing."""
-        from ...experiments.wishes.wish import Conflict, wish
+        from ...experiments.wishes.wish import Conflict, interpret
 
         try:
-            found = wish(text, self.form.experiment, model="")
+            found = interpret(text, self.form.experiment, model="")
         except Conflict:
             return translate("These settings conflict. Press Enter to choose what to keep.")
         except BadInput as error:

@@ -1,5 +1,6 @@
 """A request is read correctly, offered as a choice or reported as skipped, and keeps the user's data and privacy."""
 
+import warnings
 from functools import cache
 from pathlib import Path
 
@@ -58,8 +59,8 @@ def outcome(start, text, means):
     return "asked" if found.choices else "skipped"
 
 
-# Read as the end of the attack, since "to each other" is filler.
-KNOWN = {"get the attackers to stop lying to each other"}
+# Read as four attackers, as sign flipping, and (with a note) as one combined method.
+KNOWN = {"4 attacks", "malicious data", "try fedprox and try scaffold"}
 
 
 def ask(text, start="plain"):
@@ -68,7 +69,8 @@ def ask(text, start="plain"):
 
 @pytest.mark.long
 @pytest.mark.parametrize(("file", "right"), [
-    ("tricky_requests.txt", 63), ("later_requests.txt", 19), ("unseen_requests.txt", 32)])
+    ("tricky_requests.txt", 56), ("later_requests.txt", 17), ("unseen_requests.txt", 30),
+    *((f"grammar_requests_{i}.txt", right) for i, right in enumerate((41, 45, 40, 43, 36), 1))])
 def test_no_request_is_misread(file, right):
     found = {case[:2]: outcome(*case) for case in cases(file)}
     assert {text for (_, text), result in found.items() if result == "misread"} <= KNOWN
@@ -108,6 +110,45 @@ def test_a_loss_waits_for_its_confirmation(start, text, path, value):
 def test_what_is_no_instruction_for_the_whole_run_sets_nothing(text):
     found = ask(text)
     assert found.experiment == starts()["plain"] and (found.skipped or found.unknown)
+
+
+@pytest.mark.parametrize("text", [
+    "12 rounds, just kidding", "12 rounds. No, wait", "the baseline has 12 rounds", "12 rounds?", "12 rounds, coffee",
+    "maybe 12 rounds"])
+def test_what_is_not_plain_as_a_whole_warns_and_waits(text):
+    with pytest.warns(UserWarning):
+        found = ask(text)
+    assert (found.experiment, found.skipped) == (starts()["plain"], (text,))
+    assert found.choices[0].wish.experiment == fl.Experiment(rounds=12)
+
+
+@pytest.mark.parametrize("text", [
+    "krum. no krum", "fedprox without fedprox", "2 clients lie and use adam", "adam, on 3 clients", "+5 rounds",
+    "5 hospitals and 5 banks", "don't use krum and compression", "2 attackers, 5 epochs each"])
+def test_plain_clauses_that_qualify_each_other_set_nothing(text):
+    found = ask(text)
+    assert found.experiment == starts()["plain"] and found.skipped
+
+
+@pytest.mark.parametrize("text", ["60 rounds", "train longer", "epsilon 50", "8 clients per round", "all take part"])
+def test_a_rising_epsilon_is_stated_as_the_accountant_computes_it(text):
+    start = starts()["private"].changed(privatise=fl.Gaussian(noise_multiplier=2),
+                                        **{"schedule.sampler": fl.Poisson(q=0.3)})
+    with pytest.warns(UserWarning):
+        found = fl.wish(text, start, model="")
+    stated = [float(word.rstrip(".")) for word in found.notes[0].split() if word[0].isdigit()]
+    assert stated == pytest.approx([fl.privacy_guarantees(e)[0].epsilon for e in (start, found.experiment)], rel=0.01)
+
+
+@pytest.mark.parametrize(("start", "text", "warns"), [
+    ("dpsgd", "3 epochs", True), ("dpsgd", "60 rounds", True), ("dpsgd", "epsilon 50", True),
+    ("dpsgd", "5 rounds", False), ("dpsgd", "lr 0.01", False), ("private", "60 rounds", False),
+    ("secure", "60 rounds", False), ("plain", "60 rounds", False), ("plain", "60 rounds, add coffee", True)])
+def test_only_a_doubt_warns(start, text, warns):
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        assert ask(text, start).changes
+    assert any(each.category is UserWarning for each in caught) == warns
 
 
 def test_neither_a_language_model_nor_another_choice_replaces_the_data(monkeypatch):

@@ -74,12 +74,12 @@ def test_words_that_are_easily_misread(text, means):
 
 
 def test_each_change_has_the_words_that_asked_for_it():
-    found = fl.wish("Fourty hospitals, epsilon 3, 2 lie, on Tuesday")
+    found = fl.wish("Fourty hospitals, epsilon 3, 2 lie, add coffee")
     assert {c.path: c.why for c in found.changes} == {
         "partition.clients": "“Fourty hospitals”", "attack": "“2 lie”", "privatise": "“epsilon 3”",
         "aggregate.weights": "the other settings need it", "aggregate.denominator": "the other settings need it"}
     assert found.experiment.attack.liars == 2 / 40
-    assert (found.unknown, found.notes) == (("Tuesday",), ("Read “Fourty” as “forty”.",))
+    assert (found.unknown, found.notes) == (("coffee",), ("Read “Fourty” as “forty”.",))
 
 
 def test_of_two_values_for_one_setting_neither_is_set():

@@ -22,7 +22,7 @@ def lab(monkeypatch):
 
 
 def test_a_wish_is_set_told_and_undone(lab):
-    lab.wish_line.ask("four banks, coffee")
+    lab.wish_line.ask("four banks, add coffee")
     assert lab.experiment.partition.clients == 4 and lab.run is None
     assert "2 → <b>4</b>" in lab.wish_line.said and "Not understood: coffee" in lab.wish_line.said
     lab.wish_line.undo()
@@ -59,5 +59,5 @@ def test_the_request_of_the_tour_gives_the_grey_line_that_it_promises(tmp_path):
     lab.start()
     run = asyncio.run(lab.wait(120))
     assert run.experiment.is_private and run.experiment.fairness == ()
-    assert lab.board._ghost.made == run.experiment.changed(privatise=None, name="fedavg-baseline")
+    assert lab.board.runs()[1].made == run.experiment.changed(privatise=None, name="fedavg-baseline")
     lab.retire()
