@@ -157,7 +157,7 @@ def on_page_markdown(markdown: str, page: Page, **_: Any) -> str:
         return markdown
     name = page.file.src_uri
     if name == "index.md":
-        page.meta["hide"] = ["toc"]   # leaves room for three plots side by side
+        page.meta["hide"] = ["toc"]   # leaves room for the stage beside the plots
     if name in GENERATORS:
         markdown = link_public_names(page_text(name))
     return relink(markdown, DOCS / name, name).replace("<!-- interactive page -->", FRAME)

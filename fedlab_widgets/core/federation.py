@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from math import isqrt
 from typing import Literal, NamedTuple
 
 MAX_CLIENTS = 1000   # that are described one by one; of more, evenly spaced ones
@@ -90,7 +91,10 @@ class Exchange:
 
 def described(count: int, most: int = MAX_CLIENTS) -> range:
     """The IDs that are described, of `count` clients."""
-    return range(0, count, max(1, -(-count // most)))
+    step = max(1, -(-count // most))
+    while any(step % factor == 0 for factor in range(2, isqrt(step) + 1)):   # a prime, as clients' data may repeat
+        step += 1
+    return range(0, count, step)
 
 
 def hierarchy(ids: Sequence[int], levels: Sequence[Sequence[int]]) -> list[list[list[int]]]:

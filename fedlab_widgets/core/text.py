@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 
 
@@ -36,3 +37,15 @@ def span(seconds: float) -> str:
     if seconds < 90:
         return f"{seconds:.2g} s"
     return f"{seconds / 60:.0f} min" if seconds < 5400 else f"{seconds / 3600:.1f} h"
+
+
+FOLDERS = re.compile(r"""(?<![^\s=('"])(?:[A-Za-z]:|~|\.\.?)?[\\/]+(?:[^\s\\/][^\\/,;]*[\\/])+""")
+
+
+def without_folders(text: str) -> str:
+    """A text with each path reduced to its last name.
+
+    >>> without_folders("Texts, path /home/ada/my notes/a.csv, train / test")
+    'Texts, path a.csv, train / test'
+    """
+    return FOLDERS.sub("", text)

@@ -92,7 +92,7 @@ def test_budgets(notebook, server):
     lags = [page.page.evaluate("() => window.seen")[key] - at
             for key, at in json.loads(page.kernel("print(json.dumps(emitted))")).items()
             if key in page.page.evaluate("() => window.seen")]
-    page.output("Saved picture of the last run").wait_for(state="attached", timeout=60_000)
+    page.page.locator(".fedlab-still").first.wait_for(state="attached", timeout=60_000)
     page.until_in_kernel(IDLE)
     warm = []
     for run in range(2, 7):
@@ -122,7 +122,7 @@ def test_budgets(notebook, server):
     add("Stop -> shown", stopped, "ms", 300)
     add("messages while training, both ways", messages, "/s", 20)
     add("bytes while training, both ways", kilobytes, "kB/s", 50)
-    add("board JavaScript", float(page.kernel("print(len(str(lab.board._esm).encode()) / 1000)")), "kB", 120)
+    add("board JavaScript", float(page.kernel("print(len(str(lab.board._esm).encode()) / 1000)")), "kB", 135)
     add("saved notebook with results", (server[1] / "budgets.ipynb").stat().st_size / 1000, "kB", 300)
     missed = abs(seq - int(page.kernel("print(lab.board._seq)")))
     add("sequence gaps left unrepaired", missed, "", 0)
@@ -159,3 +159,54 @@ def test_dragging_the_slider(notebook, settings, picture):
     print(f"\nslider ({settings or 'default'}, picture {picture}): median {statistics.median(took):.0f} ms, "
           f"90th percentile {statistics.quantiles(took, n=10)[-1]:.0f} ms")
     assert list(shown) == rounds
+
+
+SKEW = """async stops => { const slider = document.querySelector('.fls input[type=range]'), took = [];
+    const stage = document.querySelector('.fl-federation > g');
+    for (const stop of stops) {
+        await new Promise(done => setTimeout(done, 400));
+        const began = performance.now();
+        slider.value = stop;
+        slider.dispatchEvent(new Event('input', {bubbles: true}));
+        await new Promise(done => new MutationObserver((_, self) => { self.disconnect(); setTimeout(done); })
+            .observe(stage, {childList: true, subtree: true}));   // it changes in a frame, which is painted first
+        took.push(performance.now() - began);
+    } return took; }"""
+
+
+@pytest.mark.parametrize("settings", ["", "task=fl.Digits(), partition=fl.Dirichlet()",
+                                      "partition=fl.ByGroup(clients=1000)"])
+def test_dragging_the_partition(notebook, settings):
+    page = notebook("partition", [f"import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment({settings}))\nlab"])
+    page.page.locator(".fls[aria-busy=false]").wait_for(timeout=120_000)
+    page.until_in_kernel(IDLE)
+    took = page.page.evaluate(SKEW, [*range(3, 16)] * 2)   # more values than the kernel keeps partitions
+    print(f"\npartition ({settings or 'default'}): median {statistics.median(took):.0f} ms, "
+          f"90th percentile {statistics.quantiles(took, n=10)[-1]:.0f} ms")
+    assert page.kernel(f"print(lab.experiment == fl.Experiment({settings}))").strip() == "False"
+
+
+TIMED = """import time
+from fedlab_widgets.widgets.runs.runner import Runner
+def timed(runner):
+    began = time.perf_counter()
+    runner.start(lab.experiment)
+    runner.join()
+    print(time.perf_counter() - began)"""
+
+
+def test_drawing_beside_training(notebook):
+    """The default run at full speed, alternately on the lab's runner and on one that nothing draws."""
+    page = notebook("drawing", [IMPORT, CELL])
+    page.page.locator(".fls[aria-busy=false]").wait_for(timeout=120_000)
+    page.kernel(TIMED)
+    seconds = {"Runner()": [], "lab.runner": []}
+    for runner in [*seconds] * 13:
+        page.until_in_kernel(IDLE)
+        page.kernel("lab._reset()")
+        page.page.wait_for_timeout(1000)
+        seconds[runner].append(float(page.kernel(f"timed({runner})")))
+    ratios = [drawn / plain for plain, drawn in zip(*seconds.values(), strict=True)][1:]
+    print(f"\ndrawing: quartiles {[round(each, 2) for each in statistics.quantiles(ratios)]} "
+          f"times {statistics.median(seconds['Runner()']):.2f} s")
+    page.wait_for("b.dataset.state === 'done' && b.dataset.n === '30'")

@@ -15,11 +15,13 @@ pytestmark = [pytest.mark.browser,
 
 
 def opened(notebook, name, arguments):
-    """A page with an idle lab, and the part of it from the search box to the plots."""
-    page = notebook(name, [f"import fedlab_widgets as fl\nlab = fl.Lab({arguments})\nlab"], width=1300, height=860)
+    """A page with an idle lab, and the part of it from the settings to the slider."""
+    page = notebook(name, [f"import fedlab_widgets as fl\nlab = fl.Lab({arguments})\nlab"], width=1300, height=790)
     page.page.evaluate("() => window.jupyterapp.shell.collapseLeft()")
     page.page.locator(".fls[aria-busy=false]").wait_for(timeout=120_000)
     page.wait_for("b.dataset.seq >= 0")
+    page.page.locator(".fedlab-lab").evaluate("lab => lab.scrollIntoView()")
+    page.settle()
     top, end = page.page.locator(".fedlab-lab").bounding_box(), page.page.locator(".flb-grid").bounding_box()
     return page, {"x": top["x"] - 8, "y": top["y"] - 4, "width": top["width"] + 12,
                   "height": end["y"] + end["height"] - top["y"] + 8}
@@ -36,9 +38,9 @@ def test_the_lab_after_the_default_run(notebook):
 
 
 def test_the_animation_of_a_branch(notebook):
-    """Client 3 turns malicious after round 10, and the median takes over after round 15."""
-    page, clip = opened(notebook, "branch", "fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=6), rounds=24), "
-                                            "out='runs', round_picture=True")
+    """Client 3 turns malicious after round 10, and Krum takes over after round 15."""
+    page, clip = opened(notebook, "branch", "fl.Experiment(partition=fl.Dirichlet(clients=8, alpha=100.0), rounds=24), "
+                                            "out='runs'")
     frames, times = [], []
 
     def frame(milliseconds, control=None):
@@ -70,16 +72,19 @@ def test_the_animation_of_a_branch(notebook):
             frame(130, page.page.locator(".flb-slider"))
 
     page.takes(30)
+    for alpha in (100, 20, 5, 2):
+        page.set("Dirichlet α", alpha)
+        page.settle()
+        frame(500, page.page.locator(".fls input[type=range]"))
     train(page.button("Start"), 0)
     rewind(10)
-    client = page.page.locator(".fls-bars button").nth(3)
-    for role in ("excluded", "malicious"):
-        frame(500, client)
-        client.click()
-        page.page.locator(f".fls-bars [data-role={role}]").wait_for()
+    page.client(3)
+    frame(1200, page.button("Malicious"))
+    page.button("Malicious").click()
+    page.page.keyboard.press("Escape")
     train(page.button("Branch from round 10"), 10)
     rewind(15)
-    page.set("Aggregator", "Median")
+    page.set("Aggregator", "Krum")
     frame(1000, page.page.locator(".fls").get_by_role("combobox", name="Aggregator"))
     train(page.button("Branch from round 15"), 15)
     times[-1] = 3000

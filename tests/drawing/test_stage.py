@@ -83,7 +83,7 @@ def test_only_what_is_known_is_claimed():
     assert "kept 5 of 7" in words(f, exchange(f, rejected=frozenset([1, 2])))
     assert "kept" not in str(words(f, exchange(f)) + words(million, exchange(million, rejected=frozenset())))
     assert "mean" in str(words(f, exchange(f, exact=False))) and "mean" not in str(words(f, exchange(f)))
-    assert "1,000 of 1,000,000 shown" in words(million, None)
+    assert "992 of 1,000,000 shown" in words(million, None)
 
 
 @pytest.mark.parametrize(("symbol", "settings", "outcome", "count"), [

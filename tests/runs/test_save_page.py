@@ -14,9 +14,9 @@ from torch.nn.functional import cross_entropy
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.errors import BadInput
+from fedlab_widgets.core.text import without_folders
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.widgets.share import page
-from fedlab_widgets.widgets.share.menus import without_folders
 
 QUICK = fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), partition=fl.IID(clients=4), rounds=2)
 
@@ -39,6 +39,12 @@ def full(found, run=0, criterion="parity"):
 
 def menus(path):
     return {menu["key"]: [menu["options"][i] for i in menu["chosen"]] for menu in content(path)["menus"]}
+
+
+@pytest.fixture
+def many(monkeypatch):
+    """Makes two runs too many for chips."""
+    monkeypatch.setattr("fedlab_widgets.widgets.share.page.MAX_RUNS", 1)
 
 
 @pytest.fixture
@@ -66,7 +72,15 @@ def test_a_resumed_run_has_all_its_rounds(train, tmp_path):
 
 
 @pytest.mark.long
-def test_each_setting_that_varies_has_one_menu(train, tmp_path):
+def test_a_few_runs_are_chips_with_distinct_names(train, tmp_path):
+    seeds, parent = train(seeds=2), train()
+    runs = [seeds, parent, parent.branch(round=1, aggregate="median", progress=False)]
+    found = content(fl.compare(runs).save_page(tmp_path / "a.html"))
+    assert (found["menus"], len({*found["names"]}), found["selected"]) == ([], 4, 2)
+
+
+@pytest.mark.long
+def test_each_setting_that_varies_has_one_menu(train, tmp_path, many):
     changes = [{}, {"aggregate": fl.Krum(f=0)}, {"attack": fl.SignFlip(liars=(0,)), "local.lr": 0.5}]
     runs = [train(QUICK.changed(**each)) for each in changes]
     found = menus(fl.compare(runs).save_page(tmp_path / "a.html"))
@@ -75,7 +89,7 @@ def test_each_setting_that_varies_has_one_menu(train, tmp_path):
 
 
 @pytest.mark.long
-def test_names_seeds_and_repetitions_tell_runs_apart(train, tmp_path):
+def test_names_seeds_and_repetitions_tell_runs_apart(train, tmp_path, many):
     seeds, again = train(seeds=2), train()
     assert menus(seeds.save_page(tmp_path / "a.html")) == {"seed": ["0", "1"]}
     assert menus(fl.compare({"a": seeds, "b": again}).save_page(tmp_path / "a.html")) == {
@@ -84,7 +98,7 @@ def test_names_seeds_and_repetitions_tell_runs_apart(train, tmp_path):
 
 
 @pytest.mark.long
-def test_branches_differ_by_their_round(train, tmp_path):
+def test_branches_differ_by_their_round(train, tmp_path, many):
     parent = train(QUICK.changed(rounds=3))
     runs = [parent, *(parent.branch(round=at, aggregate="median", progress=False) for at in (1, 2))]
     assert menus(fl.compare(runs).save_page(tmp_path / "a.html")) == {

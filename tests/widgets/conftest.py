@@ -28,6 +28,8 @@ def unexplained():
 
     def told(widget):
         text = getattr(widget, "tooltip", None) or getattr(widget, "description_tooltip", None) or ""
+        if hasattr(widget, "entries"):   # the Examples menu describes them
+            return any(about for _, about in widget.entries)
         return "\nTry: " in text or isinstance(widget, w.Button) and bool(text)
 
     def near(box):

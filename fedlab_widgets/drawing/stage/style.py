@@ -4,13 +4,14 @@ from ..theme import DARK, LIGHT
 
 WIDTH, HEIGHT, MARGIN = 580, 440, 14
 # Name -> (light, dark). Neighbours in a mix alternate between pale and strong, so that they differ in greyscale.
-LABELS = {"l0": ("#c9cfdc", "#566074"), "l1": ("#40309a", "#c4b8ff"), "l2": ("#e9c95c", "#94771c"),
-          "l3": ("#1b7548", "#86dfae"), "l4": ("#eda9bd", "#a84b6b"), "l5": ("#882255", "#ffc2dc"),
-          "l6": ("#86d0c4", "#25807a"), "l7": ("#74601c", "#efdc8f"), "l8": ("#b3a3ea", "#7460c4"),
-          "l9": ("#333b49", "#e4e8ef")}
-GROUPS = {"g0": ("#0b7563", "#6fe0c6"), "g1": ("#e6cf94", "#7d6a38"), "g2": ("#a03c78", "#f3b1d8"),
+# The first two labels are blue and orange, as in the decision boundary.
+LABELS = {"l0": ("#27488f", "#4470c8"), "l1": ("#f0b048", "#f7c878"), "l2": ("#1b7548", "#27804f"),
+          "l3": ("#eda9bd", "#ffc2dc"), "l4": ("#882255", "#a84b6b"), "l5": ("#86d0c4", "#9fe3d8"),
+          "l6": ("#74601c", "#8a7020"), "l7": ("#b3a3ea", "#c4b8ff"), "l8": ("#4b2a75", "#7a52b0"),
+          "l9": ("#c9cfdc", "#d5dae4")}
+GROUPS = {"g0": ("#0b7563", "#6fe0c6"), "g1": ("#d5b8e6", "#805c96"), "g2": ("#a03c78", "#f3b1d8"),
           "g3": ("#a9b4c2", "#667385")}
-GREYS = ("l0", "g3")
+GREYS = ("l9", "g3")
 COLOURS = {"panel": ("#f5f7fa", "#1b1f26"), "card": ("#ffffff", "#11141a"), "ink": ("#1b2028", "#eef1f5"),
            "soft": ("#535d6c", "#aeb7c4"), "faint": ("#838d9c", "#788393"), "honest": (LIGHT["blue"], DARK["blue"]),
            "attacker": ("#bd4700", DARK["label"]), **LABELS, **GROUPS}

@@ -40,7 +40,7 @@ class QFFL(ClientLoss):
     when = "to trade mean accuracy for more uniform accuracy across clients"
     scenario = client_fairness(
         "The mean neglects clients that hold only high earners. q-FFL raises the worst client's accuracy: choose "
-        "“Clients” in the middle plot to compare.", changes={"fairness.0.q": 5.0})
+        "“Clients” in the enlarged middle plot to compare.", changes={"fairness.0.q": 5.0})
 
     q: float = Field(1.0, ge=0, le=20,
                      description="exponent of the loss: 0 is plain averaging, and larger values give more uniform "

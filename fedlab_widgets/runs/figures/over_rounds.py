@@ -115,7 +115,7 @@ def convergence(run: Run, x: str = "rounds", clients: bool = True) -> Plot:
 
 
 def _clients(run: Run, rounds: _Rounds, metric: PrimaryMetric, columns: dict[str, list[float]]) -> list[Mark]:
-    """Each client with the worst highlighted or, of many clients, the range. Adds what it draws to `columns`."""
+    """Each round's worst value over each client or, of many clients, the range. Adds them to `columns`."""
     known, names = client_history(run.events), client_names(run)
     each = {i: [known.get(row["round"], {}).get(i, math.nan) for row in rounds.rows]
             for i in dict.fromkeys(i for values in known.values() for i in values)}
@@ -132,8 +132,8 @@ def _clients(run: Run, rounds: _Rounds, metric: PrimaryMetric, columns: dict[str
     samples = next(client["held_out"] for client in started(run).clients if client["client"] == lagging)
     return [*(Line(rounds.x, line, 1, name=names[i], colour="sky", opacity=0.7, legend=False)
               for i, line in each.items()), Line([], [], 1, name="clients", colour="sky", rank=2),
-            Line(rounds.x, each[lagging], name=f"worst: {names[lagging]} (n = {samples:,})", colour="vermillion",
-                 rank=3)]
+            Line(rounds.x, rounds["worst_client"], colour="vermillion", rank=3,
+                 name=f"worst client (last: {names[lagging]}, n = {samples:,})")]
 
 
 @_over_parent

@@ -200,7 +200,7 @@ def _results(found: Geometry, mean: dict[str, Any], aggregate: dict[str, Any]) -
 
 
 def _labels(drawn: list[dict[str, Any]], top: float) -> Iterator[Label]:
-    """IDs at the arrowheads, with "!" for attackers as in the client strip. Arrows that end together share a label."""
+    """IDs at the arrowheads, with "!" for attackers. Arrows that end together share a label."""
     places: list[tuple[Point, list[str]]] = []
     for entry in drawn:
         text = str(entry.get("client", "")) if len(drawn) - 2 <= NAMED else ""

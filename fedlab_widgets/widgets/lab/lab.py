@@ -52,7 +52,7 @@ from .panels import Panels
 from .run_bar import RunBar
 from .run_chips import visible_runs
 from .run_views import RunViews
-from .scenes import scene_of
+from .scenes import Scene, scene_of
 from .setup_panel import SetupPanel
 
 HERTZ = 10             # flushes a second, at most
@@ -386,14 +386,18 @@ class Lab(Panels):
     def _changed(self, settle: float = SETTLE) -> None:
         """Partition the data for whoever shows it: the stage, the table of clients and the forecast."""
         e, wanted, preview, problem = self.experiment, self._needs_preview, None, ""
+        scene: Scene = []
         if wanted:
             try:
-                preview = Preview.of(e)
+                with speaking(self.language):
+                    preview, scene = Preview.of(e), scene_of(Stage(Preview.federation(e)))
             except Exception as error:   # noqa: BLE001   a user's partition may raise anything
                 problem = str(error) if isinstance(error, ValueError) else f"{type(error).__name__}: {error}"
         with self.form.host.mutex:
             if (e, wanted) != (self.experiment, self._needs_preview):   # another thread has made a newer preview
                 return
+            self.board.preview = scene
+            self._choose_scene()
             self._show_preview(e, preview, problem)
         self._report_privacy()
         if self.opened and not self.lesson:
@@ -416,9 +420,6 @@ class Lab(Panels):
                 known = self._read.clients.get(metric.name)   # NaN for those that were not evaluated
                 values = None if known is None else known.reindex(range(len(preview.sizes))).tolist()
             self.table.show(e, preview, values, locked=self._locked, metric=metric)
-        with speaking(self.language), self.board.hold_sync():
-            self.board.preview = scene_of(Stage(Preview.federation(e))) if preview else []
-            self._choose_scene()
         self.setup.show(preview)
 
     def _choose_scene(self) -> None:
@@ -526,8 +527,7 @@ class Lab(Panels):
         if self._still is not None and not self.busy:
             from .saved_picture import still
 
-            runs = visible_runs(self.board)
-            self._still.update(runs and still(runs) or {"text/html": front_end.placeholder()}, raw=True)
+            self._still.update(still(visible_runs(self.board)) or {"text/html": front_end.placeholder()}, raw=True)
 
     @said
     def _try(self, changes: dict[str, Any]) -> None:

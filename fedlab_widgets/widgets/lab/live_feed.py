@@ -92,7 +92,8 @@ class LiveFeed:
         for event in fresh:
             if isinstance(event, Started):
                 self._start, self._bytes = event, Counter()
-                if reference := self.training.reference:
+                is_new = all(run.path != self.training.runner.path for run in self.board.runs())
+                if is_new and (reference := self.training.reference):   # else its chip may have been removed
                     self._draw_reference(reference)
             elif isinstance(event, RoundEnded):
                 for direction, kinds in (event.bytes_by_kind or {}).items():

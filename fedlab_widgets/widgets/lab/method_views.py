@@ -1,4 +1,4 @@
-"""The views that a method's parts publish, drawn for the middle card of the board."""
+"""The views that a method's parts publish, drawn for the board."""
 
 from __future__ import annotations
 

@@ -10,7 +10,7 @@ from ...core.errors import BadInput
 from ...core.events import Event
 from ...core.language import translate
 from ...experiments.experiment import Experiment
-from ...runs.report.run_names import run_names
+from ...runs.report.run_names import run_names, with_number
 from ...runs.run import Run
 from ...runs.store.lineage import branchings, experiment_in
 from .board import Board
@@ -28,7 +28,7 @@ def chip_names(runs: Sequence[tuple[str, Experiment, Sequence[Event]]]) -> list[
             continue
         for i, name in zip(alike, run_names([runs[i][1] for i in alike], max(38 - len(shared), 16)), strict=True):
             names[i] = f"{shared}, {name}" if shared else name
-    return [f"{name} ({names[:i + 1].count(name)})" if name in names[:i] else name for i, name in enumerate(names)]
+    return [with_number(name, names[:i].count(name) + 1) if name in names[:i] else name for i, name in enumerate(names)]
 
 
 def _branch_name(e: Experiment, events: Sequence[Event]) -> str:

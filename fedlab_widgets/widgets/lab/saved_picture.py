@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import re
 from collections.abc import Sequence
 from dataclasses import replace
 from html import escape
@@ -11,7 +10,7 @@ from html import escape
 from ...core.data.headline import Headline
 from ...core.errors import BadInput
 from ...core.language import numerals, translate, translate_label
-from ...core.text import size
+from ...core.text import size, without_folders
 from ...drawing.chart import Axis, Band, Line, Mark, last_of, style
 from ...drawing.overview import TOTAL_WIDTH, Panel, overview
 from ...drawing.stage.stage import Stage
@@ -30,7 +29,6 @@ from ..kit import field_texts
 
 # A page without the lab would otherwise begin with "model not found".
 STYLE = "<style>.jp-OutputArea:has(.fedlab-still):not(:has(.fedlab-lab)) .jupyter-widgets{display:none}</style>"
-FOLDERS = re.compile(r"""(?<=[\s'"])(?:[A-Za-z]:|~)?[/\\](?=\S)[^,;]*[/\\]""")   # notebooks leave the machine
 
 
 def still(runs: Sequence[tuple[str, Run]]) -> dict[str, str]:
@@ -126,4 +124,4 @@ def _caption(run: Run) -> list[str]:
     spent = [*map(str, privacy_guarantees(run))]
     if spent:
         spent.append(translate("ε does not cover the sample counts and metrics in this picture."))
-    return [translate("Run the cell for the live lab."), FOLDERS.sub("", "; ".join(said)) + ".", *spent]
+    return [translate("Run the cell for the live lab."), without_folders("; ".join(said)) + ".", *spent]

@@ -129,12 +129,13 @@ class Keep(w.VBox):
 
     def save_page(self) -> Path:
         """Write the interactive page with all visible runs into the run's folder."""
-        from ..share.page import save_runs
+        from ...studies.compare import save_page
 
         if self.run is None:
             raise BadInput("there is no run yet; press Start first")
-        names, runs = zip(*self._visible() or [("", self.run)], strict=True)
-        return save_runs(figures_folder(runs[0].path) / "run.html", runs, names, runs[0].about.title, selected=0)
+        (name, run), *others = self._visible() or [("", self.run)]
+        names, runs = zip(*others[:1], (name, run), *others[1:], strict=True)   # a page opens with its second run
+        return save_page(figures_folder(run.path) / "run.html", runs, names, run.about.title)
 
     def _work(self) -> None:
         self._drawing = self.button.disabled = True

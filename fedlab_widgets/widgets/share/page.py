@@ -18,6 +18,7 @@ from ...core.errors import BadInput
 from ...core.events import RoundEnded, Started
 from ...core.files import write_whole
 from ...core.language import language, translate, translate_label
+from ...core.text import without_folders
 from ...experiments.labels import slot_label
 from ...runs.report.summaries import convergence_summary, disparity_summary
 from ...runs.run import Run
@@ -29,7 +30,7 @@ from ..lab.board import MAX_RUNS, Board
 from ..lab.fairness_feed import FairnessFeed
 from ..lab.run_chips import chip_names
 from ..runs.runner import Phase, once
-from .menus import Menu, setting_menus, stated, without_folders
+from .menus import Menu, setting_menus, stated
 
 MOST_RUNS = 200
 MOST_MEGABYTES = 50   # of event logs; a browser holds several times as much, in one string
@@ -42,12 +43,11 @@ class _Unconnected(Board):
         """Tell no notebook about it."""
 
 
-def save_runs(path: str | Path, runs: Sequence[Run], titles: Sequence[str] = (), title: str = "",
-              selected: int | None = None) -> Path:
+def save_runs(path: str | Path, runs: Sequence[Run], titles: Sequence[str] = (), title: str = "") -> Path:
     """Save runs and their replicates. `titles` are the user's names for them, and `title` is the page's heading.
 
-    A few runs are chips, as in the lab, and more are chosen in menus. The page opens with the run `selected`; by
-    default with the second, which is compared with the first.
+    A few runs are chips, as in the lab, and more are chosen in menus. The page opens with the second run,
+    compared with the first.
     """
     seeds = [(seed, name or run.about.title) for run, name in zip_longest(runs, titles)
              for seed in (run, *run.replicates)]
@@ -57,8 +57,7 @@ def save_runs(path: str | Path, runs: Sequence[Run], titles: Sequence[str] = (),
         return _save(path, each, setting_menus(each, [name for _, name in seeds]), title)
     names = chip_names([(name, run.experiment, run.events) for run, name in seeds])
     names = [name if given else without_folders(name) for name, (_, given) in zip(names, seeds, strict=True)]
-    first = runs[min(1, len(runs) - 1) if selected is None else selected]
-    return _save(path, each, [], title, names=names, selected=each.index(first))
+    return _save(path, each, [], title, names=names, selected=each.index(runs[:2][-1]))
 
 
 def save_sweep(path: str | Path, sweep: Sweep, title: str = "") -> Path:
@@ -86,7 +85,7 @@ def _checked(path: str | Path, runs: Sequence[Run]) -> Path:
 
 def _save(path: Path, runs: Sequence[Run], menus: Sequence[Menu], title: str = "", notes: Sequence[str] = (),
           names: Sequence[str] = (), selected: int = 0) -> Path:
-    """Write the page, with the menus that offer a choice or a chip for each of `names`, and `notes` beneath the board."""
+    """Write the page, with menus or else a chip for each of `names`, and `notes` beneath the board."""
     board = _Unconnected()
     pool: dict[str, int] = {}
     traits = {name: getattr(board, name) for name in Board.class_own_traits(sync=True)

@@ -75,7 +75,8 @@ def test_convergence_holds_the_record(run):
 def test_the_worst_client_is_named_with_its_rows(run):
     worst = run.clients.accuracy.idxmin()
     names = traces(run.figure("convergence"))
-    line = names[f"worst: client {worst} (n = {run.clients.held_out[worst]})"]
+    line = names[f"worst client (last: client {worst}, n = {run.clients.held_out[worst]})"]
+    assert [*line.y] == run.history.worst_client.tolist()
     assert line.line.color == "#d55e00" and line.y[-1] == run.clients.accuracy.min()
     assert names[PrimaryMetric().baseline_label].y[-1] == run.majority
 
@@ -283,8 +284,8 @@ def test_clients_are_called_what_the_file_calls_them(tmp_path):
     run = fl.run(fl.Experiment(task=task, partition=fl.Natural(), rounds=2), out=tmp_path / "run", progress=False)
     drawn = run.figure("convergence")
     assert {"Bonn", "Kiel", "Ulm"} <= set(drawn.data)
-    worst = [t.name for t in drawn.figure.data if (t.name or "").startswith("worst: ")]
-    assert len(worst) == 1 and worst[0].split(": ")[1].split()[0] in ("Bonn", "Kiel", "Ulm")
+    worst = [t.name for t in drawn.figure.data if (t.name or "").startswith("worst client")]
+    assert len(worst) == 1 and worst[0].split(": ")[1].split(",")[0] in ("Bonn", "Kiel", "Ulm")
 
 
 @pytest.mark.long

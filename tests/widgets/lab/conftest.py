@@ -43,9 +43,16 @@ class Screen:
             self.send(op="set", key=key, value=str(value))
         return self.lab.experiment
 
-    def click(self, client):
-        self.send(op="role", client=client)
-        return self.strip["roles"][client]
+    def click(self, client, role):
+        """Choose a client's role on the stage, and return the role that the stage then shows."""
+        self.lab.board._handle_custom_msg({"op": "role", "client": client, "role": role}, [])
+        return self.roles[client]
+
+    @property
+    def roles(self):
+        """The role of each client on the stage, by ID."""
+        targets = json.loads(self.lab.board.preview[2]) if self.lab.board.preview else []
+        return {client: role for client, *_, role, _ in sorted(targets) if client >= 0}
 
     def press(self, label):
         assert label in self.notice["actions"]
@@ -68,7 +75,7 @@ class Screen:
         return self.lab.setup.state["controls"][key]["value"]
 
     notice = property(lambda self: self.lab.setup.state["notice"])
-    strip = property(lambda self: self.lab.setup.state["strip"])
+    chips = property(lambda self: [path for path, *_ in self.lab.setup.state["chips"]])
 
 
 @pytest.fixture

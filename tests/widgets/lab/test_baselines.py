@@ -43,8 +43,9 @@ def test_examples_are_compared_with_their_own_baseline_not_with_each_other(tmp_p
         lab.examples._handle_custom_msg({"index": index}, [])
         run = asyncio.run(lab.wait(120))
         assert run.experiment == STARTS[index].experiment.changed(rounds=2) == lab.experiment
-        assert lab.board._ghost.made == run.experiment.changed(**{slot: None}, name=f"{run.experiment.name}-baseline")
-        assert lab.board._run.baseline == label and len(lab.board._ghost.rows) == 2 and lab._point.value
+        name = f"{run.experiment.name}-baseline"
+        assert lab.board.runs()[1].made == run.experiment.changed(**{slot: None}, name=name)
+        assert lab.board._run.baseline == label and len(lab.board.runs()[1].rows) == 2 and lab._point.value
     lab.form.choose_method("fedavg")
     assert not lab._point.value
     lab.retire()
@@ -55,11 +56,11 @@ def test_a_baseline_is_trained_once_and_leaves_the_menu_with_its_setting(lab):
     assert [key for _, key in lab.bar.compare.options] == ["", "no attack", "centralised"]
     lab.bar.compare.value = "no attack"
     trained(lab)
-    baseline = [row["accuracy"] for row in lab.board._ghost.rows.values()]
+    baseline = [row["accuracy"] for row in lab.board.runs()[1].rows.values()]
     trained(lab, ATTACKED.changed(**{"attack.scale": 2}))
-    assert lab.runner.runs == 3 and [row["accuracy"] for row in lab.board._ghost.rows.values()] == baseline
+    assert lab.runner.runs == 3 and [row["accuracy"] for row in lab.board.runs()[1].rows.values()] == baseline
     trained(lab, ATTACKED.changed(attack=None))
-    assert lab.bar.compare.value == "" == lab.board._run.baseline and lab.board._ghost.made.attack.scale == 2
+    assert lab.bar.compare.value == "" == lab.board._run.baseline and lab.board.runs()[1].made.attack.scale == 2
 
 
 @pytest.mark.long
@@ -72,7 +73,7 @@ def test_a_request_sets_the_centralised_baseline_and_undo_takes_it_back(lab):
     assert lab.bar.compare.value == "" and not lab.wish_line.undoable
     lab.wish_line.ask("3 rounds, compared with pooled data")
     trained(lab)
-    pooled, rows = lab.board._ghost.made, lab.board._ghost.rows.values()
+    pooled, rows = lab.board.runs()[1].made, lab.board.runs()[1].rows.values()
     assert (pooled.partition.clients, pooled.attack, pooled.rounds, pooled.local) == (1, None, 3, ATTACKED.local)
     assert all(row["bytes_up"] == row["bytes_down"] == 0 and row["accuracy"] > 0.5 for row in rows) and len(rows) == 3
 

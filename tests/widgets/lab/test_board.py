@@ -146,7 +146,7 @@ def test_the_run_before_is_the_ghost_and_reset_forgets():
     board.flush()
     content, buffers = page.sent[-1]
     assert content["op"] == "full" and content["n"] == 0 and content["ghosts"] == 5
-    assert content["ghost"]["title"] == "a run" and content["run"]["number"] == 2
+    assert content["others"][0]["title"] == "a run" and content["run"]["number"] == 2
     ghost = np.frombuffer(buffers[1], np.float32).reshape(5, len(COLUMNS))
     assert ghost[:, 0].tolist() == [1, 2, 3, 4, 5]
     assert board.table() == []
@@ -155,7 +155,7 @@ def test_the_run_before_is_the_ghost_and_reset_forgets():
     assert page.sent[-1][0]["ghosts"] == 5
     board.reset()
     board.flush()
-    assert page.sent[-1][0]["ghost"] is None and page.sent[-1][0]["run"]["title"] == ""
+    assert page.sent[-1][0]["others"] == [] and page.sent[-1][0]["run"]["title"] == ""
 
 
 def test_a_run_says_what_data_it_is_of_and_how_it_differs():
@@ -167,7 +167,7 @@ def test_a_run_says_what_data_it_is_of_and_how_it_differs():
     assert board.before() == "first"              # a run without a row is no ghost
     board.flush()
     content = page.sent[-1][0]
-    assert content["ghost"]["about"] == "adult" and "made" not in content["run"]
+    assert content["others"][0]["about"] == "adult" and "made" not in content["run"]
     assert [content["run"][key] for key in ("about", "says")] == ["digits", "Aggregator: Mean → Median"]
     board.reset()
     assert board.before() is None
@@ -298,11 +298,11 @@ def test_a_lost_page_does_not_end_a_run():
 def test_the_page_half_is_small_alone_and_licensed():
     code, look = Board._esm, Board._css
     print(f"bytes of JavaScript {len(code.encode())}, of CSS {len(look.encode())}")
-    assert len(code.encode()) <= 125_000 and len(look.encode()) <= 18_000
+    assert len(code.encode()) <= 135_000 and len(look.encode()) <= 26_000
     loads = r"\bfetch\(|XMLHttpRequest|WebSocket|importScripts|\bimport\s*[({\"']|EventSource|sendBeacon"
     assert not re.search(loads, code)
     urls = re.findall(r"https?://[^\s\"')]+", code + look)
-    assert urls == ["https://github.com/leeoniya/uPlot"], "only uPlot's own comment may name an address"
+    assert {*urls} <= {"https://github.com/leeoniya/uPlot", "http://www.w3.org/2000/svg"}, "a comment and a namespace"
     assert "MIT License" in (STATIC / "board" / "uplot" / "LICENSE").read_text()
     assert "uPlot (v1.6.32)" in code
 

@@ -50,13 +50,12 @@ def test_a_click_on_a_client_while_paused_branches_the_run(shown):
     for round in (1, 2):
         step(lab, round)
     assert lab.bar.buttons["branch"].disabled and lab.bar.buttons["start"].disabled
-    while lab.experiment.attack is None:
-        shown.click(3)
+    shown.click(3, "malicious")
     step(lab, 3)
     lab.form.submit({"aggregate": fl.Median()})
     branch = press(lab, "branch")
     assert [(point.round, [*point.changes]) for point in branch.branch_points] == [(2, ["attack"]), (3, ["aggregate"])]
-    now, ghost = lab.board.runs()
+    now, ghost, _ = lab.board.runs()
     assert ([*now.marks], len(now.rows), len(ghost.rows)) == ([2, 3], 6, 3)
     expected = fl.run(SMALL, lab.out / "a").branch(2, out=lab.out / "b", attack=lab.experiment.attack)
     expected = expected.branch(3, out=lab.out / "c", aggregate=fl.Median())

@@ -23,8 +23,8 @@ def test_f_follows_the_attackers_both_ways(screen, aggregator):
 @pytest.mark.long
 def test_f_follows_clicks_a_recipe_and_a_defence_chosen_later(screen):
     s = screen(DIGITS.changed(aggregate="trimmed_mean"))
-    for client in (0, 0, 1, 1, 2, 2):
-        s.click(client)
+    for client in (0, 1, 2):
+        s.click(client, "malicious")
     assert s.lab.experiment.aggregate.f == 3 == s.set(aggregate="krum").aggregate.f
     assert s.set(method="trimmed-mean").aggregate.f == 3
 

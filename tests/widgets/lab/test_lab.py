@@ -187,11 +187,11 @@ def test_models_are_drawn_where_rows_are_points(lab):
     lab.start()
     asyncio.run(lab.wait(60))
     until(lambda: lab.border.plane.answers.get("round") == 2)
-    assert lab.border in lab.screen.children and "fl-stage" in lab.border._dom_classes
+    assert lab.border in lab.screen.children and "fl-side" in lab.border._dom_classes
     lab.form.show(QUICK)
     lab.start()
     asyncio.run(lab.wait(60))
-    until(lambda: "fl-staged" not in lab.screen._dom_classes and lab.border.layout.display == "none")
+    until(lambda: "fl-has-side" not in lab.screen._dom_classes and lab.border.layout.display == "none")
 
 
 def test_details_of_a_bug_are_folded_away(lab, monkeypatch):

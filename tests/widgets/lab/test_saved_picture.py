@@ -10,11 +10,12 @@ import pytest
 
 pytest.importorskip("anywidget", reason="the lab's widgets are not installed")
 import fedlab_widgets as fl  # noqa: E402
+from fedlab_widgets.core.text import without_folders
 from fedlab_widgets.disparity import reading  # noqa: E402
 from fedlab_widgets.drawing.theme import DARK, LIGHT  # noqa: E402
 from fedlab_widgets.runs.privacy.privacy_guarantees import privacy_guarantees  # noqa: E402
 from fedlab_widgets.widgets.kit.explain import STATIC  # noqa: E402
-from fedlab_widgets.widgets.lab.saved_picture import FOLDERS, still  # noqa: E402
+from fedlab_widgets.widgets.lab.saved_picture import still  # noqa: E402
 from fedlab_widgets.widgets.runs.take_home import Keep  # noqa: E402
 
 PANEL = """import fedlab_widgets as fl
@@ -96,7 +97,7 @@ def test_the_caption_says_what_was_run(adult, many):
 
 @pytest.mark.parametrize("folder", ["/home/ada/", "~/data/", "C:\\Users\\Ada L\\", "/my files/a/", "\\\\host\\share\\"])
 def test_the_caption_names_files_without_their_folders(folder):
-    assert FOLDERS.sub("", f"Text, path {folder}a.csv, model org/name") == "Text, path a.csv, model org/name"
+    assert without_folders(f"Text, path {folder}a.csv, model org/name") == "Text, path a.csv, model org/name"
 
 
 def test_it_stands_alone(adult):

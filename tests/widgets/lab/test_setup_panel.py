@@ -1,6 +1,7 @@
 """The first screen's settings, driven by the messages that the page sends."""
 
 import itertools
+import json
 import random
 from threading import get_ident
 
@@ -8,10 +9,12 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.drawing.stage.stage import Stage
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.widgets.form.main_choices import CAN_CONFLICT, MainChoices
 from fedlab_widgets.widgets.form.main_controls import controls
 from fedlab_widgets.widgets.form.partition_preview import Preview
+from fedlab_widgets.widgets.lab.scenes import scene_of
 
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(), rounds=2)
 
@@ -64,7 +67,8 @@ def test_every_method_of_the_menu_runs_or_has_a_way_out_that_does(screen):
 @pytest.mark.long
 def test_an_attack_recipe_brings_its_attack_and_a_defence_keeps_it(screen):
     s = screen()
-    assert s.set(method="backdoor").attack == fl.recipe("backdoor").attack and s.strip["roles"].count("malicious") == 2
+    assert s.set(method="backdoor").attack == fl.recipe("backdoor").attack
+    assert [*s.roles.values()].count("malicious") == 2
     assert s.set(method="krum").attack == s.set(aggregate="median").attack == fl.recipe("backdoor").attack
     s = screen(DIGITS)
     attack = s.set(attack="label_flip", malicious=30).attack
@@ -97,7 +101,7 @@ def test_the_number_of_clients_and_epsilon_survive_other_choices(screen):
     s.set(clients=16, participation=25, epsilon=2)
     for partition in ("dirichlet", "rotated", "shards"):
         s.set(partition=partition)
-        assert s.shows("clients") == len(s.strip["sizes"]) == 16
+        assert s.shows("clients") == len(s.roles) == 16
     assert s.set(privatise="local_noise").privatise.epsilon == 2
     assert s.set(privatise="private_sgd").local.epsilon == 2 and s.set(epsilon=4).local.epsilon == 4
     assert s.set(clients=40).schedule.sampler == fl.Fixed(m=10) and s.shows("participation") == 25
@@ -125,29 +129,32 @@ def test_a_preview_that_an_edit_overtakes_is_not_drawn(screen, monkeypatch):
     monkeypatch.setattr(Preview, "of", overtaken)
     s.lab._changed()   # as the lab's own thread does when a run ends
     assert s.lab.experiment.partition.alpha == 0.1
-    assert s.strip["mixes"]["labels"]["counts"] == compute(s.lab.experiment).labels.tolist()
+    assert s.lab.board.preview == scene_of(Stage(Preview.federation(s.lab.experiment)))
 
 
 @pytest.mark.long
-def test_the_strip_follows_the_slider(screen):
+def test_the_stage_follows_the_slider(screen):
     s = screen(DIGITS)
     for alpha in (100, 0.1):
         e = s.set(partition="dirichlet", parameter=alpha)
-        assert s.strip["mixes"]["labels"]["counts"] == Preview.of(e).labels.tolist() and e.partition.alpha == alpha
-    assert s.strip["mix"] == "labels" and screen().strip["mix"] == "groups"
+        texts = {client: text for client, *_, text in json.loads(s.lab.board.preview[2])}
+        assert all(f": {size} " in texts[client] for client, size in enumerate(Preview.of(e).sizes.tolist()))
     s.set(partition="iid", clients=300)
-    assert s.strip["ids"] == [*range(0, 300, 3)] and "100 of 300" in s.strip["summary"]
+    assert [*s.roles] == [*range(300)]
     s.set(clients=50_000)
-    assert s.strip == {} and s.notice["kind"] == "conflict" and "50000" in s.notice["reason"]
+    assert s.roles == {} and s.notice["kind"] == "conflict" and "50000" in s.notice["reason"]
 
 
 @pytest.mark.long
 def test_clicks_exclude_a_client_then_make_it_malicious(screen):
     s = screen(DIGITS)
-    assert s.click(3) == "excluded" and 3 not in s.lab.experiment.schedule.clients
-    assert s.click(3) == "malicious" and s.lab.experiment == DIGITS.changed(attack=fl.SignFlip(liars=(3,), scale=10))
-    assert s.click(3) == "included" and s.lab.experiment == DIGITS
-    s.click(8), s.click(9), s.click(9)
+    assert s.click(3, "excluded") == "excluded"
+    assert 3 not in s.lab.experiment.schedule.clients
+    assert s.click(3, "malicious") == "malicious"
+    assert s.lab.experiment == DIGITS.changed(attack=fl.SignFlip(liars=(3,), scale=10))
+    assert s.click(3, "included") == "included"
+    assert s.lab.experiment == DIGITS
+    s.click(8, "excluded"), s.click(9, "malicious")
     assert s.set(clients=5) == DIGITS.changed(partition=fl.IID(clients=5))
     assert "Attack → none" in s.notice["text"]
 
@@ -156,9 +163,9 @@ def test_clicks_exclude_a_client_then_make_it_malicious(screen):
 def test_a_click_changes_no_other_client(screen):
     s, draw = screen(DIGITS.changed(attack=fl.LabelFlip(liars=0.3))), random.Random(0)
     for client in draw.choices(range(10), k=40):
-        before = s.strip["roles"]
-        s.click(client)
-        assert [i for i, (a, b) in enumerate(zip(before, s.strip["roles"], strict=True)) if a != b] == [client]
+        before, role = s.roles, draw.choice(["included", "excluded", "malicious"])
+        s.click(client, role)
+        assert s.roles == before | {client: role}
 
 
 def test_what_a_choice_also_changed_can_be_undone(screen):
@@ -196,7 +203,7 @@ def test_fixed_and_locked_settings_cannot_be_changed(screen):
     assert s.set(rounds=9, clients=8, partition="dirichlet") == DIGITS.changed(rounds=3, partition=fl.IID(clients=4))
     s.lab.form.lock(True)
     assert s.set(aggregate="krum").aggregate == fl.Mean()
-    assert screen(DIGITS, show=("partition",)).click(0) == "included"
+    assert screen(DIGITS, show=("partition",)).click(0, "excluded") == "included"
 
 
 def test_a_gpu_is_the_default_and_is_not_used_before_a_run(screen, monkeypatch):

@@ -93,8 +93,8 @@ def test_the_worst_client_and_group_have_the_highest_error(lab):
     run = run_in(lab, experiment("regression"))
     worst = run.clients.rmse.idxmax()
     assert lab.board._run.pack([2], 0)[0, COLUMNS.index("worst_at")] == worst
-    assert f"worst: client {worst}" in run._repr_html_()
-    assert any(trace.name.startswith(f"worst: client {worst}") for trace in run.figure("convergence").figure.data)
+    assert f"last: client {worst}" in run._repr_html_()
+    assert any(f"last: client {worst}" in trace.name for trace in run.figure("convergence").figure.data)
     assert f"“{run.groups.rmse.idxmax()}”" in disparity_summary(run.experiment, run.events).note
     assert abs(lab.board.table()[-1]["apart"]) == pytest.approx(run.rows[-1]["group_gap"])
 

@@ -22,8 +22,8 @@ def step(s, draw):
     controls = s.lab.setup.state["controls"]
     key = draw.choice([*(key for key, control in controls.items() if control["path"] and key != "device"), "client"])
     if key == "client":
-        value = draw.choice(s.strip.get("ids") or [0])
-        s.send(op="role", client=value), s.send(op="role", client=value)
+        value = draw.choice([*s.roles] or [0])
+        s.send(op="role", client=value, role="excluded" if value % 3 == 2 else "malicious")
         return key, value
     if key == "parameter":
         value = draw.choice(controls[key]["stops"])
@@ -56,10 +56,4 @@ def test_a_walk_ends_in_a_run(screen, seed):
     if s.lab.experiment.rounds > 3:   # a method may bring hundreds
         s.set(rounds=1)
         resolve(s, draw, walked)
-    try:
-        run = s.start()
-    except RuntimeError as error:   # only training shows that valid settings diverge; the error's fix must then work
-        assert "diverged" in str(error), walked
-        s.lab.form.show(s.lab.experiment.changed(**{"local.clip": 1.0}))
-        run = s.start()
-    assert run.status == "finished", walked
+    assert s.start().status == "finished", walked
