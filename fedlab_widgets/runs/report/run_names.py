@@ -11,6 +11,7 @@ from typing import Any
 
 from ...core.language import translate_label
 from ...core.spec.part import catalogue
+from ...core.text import without_folders
 from ...experiments import labels
 from ...experiments.experiment import Experiment
 from ...experiments.labels.setting_texts import setting_text, shortened
@@ -66,7 +67,8 @@ def short_names(runs: Sequence[Settings], apart: Collection[str] = (), most: int
                 if path in runs[i] and (differs or chosen):
                     full[i].append(path)
         groups = [*split.values()]
-    words = [[*dict.fromkeys(choice_text(run, at) for at in own or ["name"])]
+    # Names are shared, and a path that has been shortened could no longer be recognised.
+    words = [[*dict.fromkeys(without_folders(choice_text(run, at)) for at in own or ["name"])]
              for run, own in zip(runs, full, strict=True)]
     distinct = {frozenset(own) for own in words}
     counts = Counter(word for own in distinct for word in own)

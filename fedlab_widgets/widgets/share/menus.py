@@ -66,9 +66,7 @@ def setting_menus(runs: Sequence[Run], titles: Sequence[str]) -> list[Menu]:
     branches = [plain([event.round for event in run.events if isinstance(event, Branched)]) for run in runs]
     menus.append(Menu.of("branch", translate("Branched after round"), branches))
     if any(titles) or _distinct(*(menu.chosen for menu in menus)) < len(runs):
-        public = [{at: without_folders(v) if isinstance(v, str) else v for at, v in spec.items()} for spec in specs]
-        called = [title or without_folders(name)
-                  for title, name in zip(titles, short_names(public, ("seed",)), strict=True)]
+        called = [title or name for title, name in zip(titles, short_names(specs, ("seed",)), strict=True)]
         seeds = list(zip(called, (spec["seed"] for spec in specs), strict=True))
         keys = [(name, seeds[:i].count(seeds[i])) for i, name in enumerate(called)]   # seeds share an option
         menus.insert(0, Menu.of("run", translate("Run"), keys, dict(zip(keys, called, strict=True))))
