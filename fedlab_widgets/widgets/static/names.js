@@ -23,7 +23,7 @@ function fitInto(lab) {
   const MOMENT = 3000, STATUS_BAR = 28;   // after Start there is no limit: a run's pictures may come late
   let until = Date.now() + MOMENT;
   const fit = () => {
-    const wanted = [...lab.querySelectorAll(".fedlab-screen :is(.flb-grid, .flb-against, .fl-side, .fedlab-point)")];
+    const wanted = [...lab.querySelectorAll(".fedlab-screen :is(.flb, .fl-side, .fedlab-point)")];
     const { top } = lab.getBoundingClientRect(), end = Math.max(...wanted.map((node) => node.getBoundingClientRect().bottom));
     if (Date.now() > until || top < 0 || top > innerHeight || !(end > innerHeight - STATUS_BAR)) return;
     until = 0;
@@ -39,6 +39,24 @@ function fitInto(lab) {
       fit();
     }
   }, how);
+  return () => { size.disconnect(); ended.abort(); };
+}
+
+// The settings and notices above the board take their height from it. While a slider beneath them is dragged they keep
+// their height, so that a notice or a chip does not move it away from the pointer.
+function shareHeight(lab) {
+  const above = () => [...lab.querySelectorAll(":scope > :has(~ .fedlab-screen)")];
+  const size = new ResizeObserver(() => requestAnimationFrame(() => {
+    lab.style.setProperty("--fl-above", `${above().reduce((sum, node) => sum + node.getBoundingClientRect().height, 0)}px`);
+  }));
+  const hold = (held) => above().forEach((node) => {
+    node.style.height = held ? `${node.offsetHeight}px` : "";
+    node.classList.toggle("fl-held", held);
+  });
+  const ended = new AbortController(), how = { capture: true, signal: ended.signal };
+  size.observe(lab);
+  lab.addEventListener("pointerdown", ({ target }) => target.closest(".fedlab-screen :is([type=range], .slider-container)") && hold(true), how);
+  for (const kind of ["pointerup", "pointercancel"]) document.addEventListener(kind, () => hold(false), how);
   return () => { size.disconnect(); ended.abort(); };
 }
 
@@ -74,7 +92,7 @@ function render({ model, el }) {
   };
   // Plain keys are the form's: the notebook would take b for a new cell and d d for deleting this one.
   const keep = (e) => { if (!e.ctrlKey && !e.metaKey && !e.altKey && !e.shiftKey) e.stopPropagation(); };
-  let seen, unfit, gone = false;
+  let seen, undo = [], gone = false;
   const wait = () => {
     const root = el.isConnected && el.parentElement.closest(".widget-box");
     if (gone) return;
@@ -89,10 +107,10 @@ function render({ model, el }) {
     root.addEventListener("keydown", keep);
     root.addEventListener("wheel", letGo, { passive: true });
     root.addEventListener("click", copy);
-    if (root.matches(".fedlab-lab")) unfit = fitInto(root);
+    if (root.matches(".fedlab-lab")) undo = [fitInto(root), shareHeight(root)];
     name(root);
   };
   wait();
-  return () => { gone = true; if (seen) seen.disconnect(); unfit?.(); };
+  return () => { gone = true; if (seen) seen.disconnect(); undo.forEach((f) => f()); };
 }
 export default { render };

@@ -1,6 +1,7 @@
 // The board: the stage, the run chips, three plots and the round slider. uPlot (MIT, see uplot/LICENSE), store.js and
 // the other scripts of this folder precede this file in one module.
 
+const WIDE = 736, ROW = 560;   // the pixels needed for anything beside the stage, and for three plots in a row
 const axes = () => ({
   rounds: { unit: translate("round"), entry: translate("by round") }, mb: { unit: "MB", entry: translate("by MB") },
   seconds: { unit: "s", entry: translate("by seconds") }, time: { unit: translate("time"), entry: translate("by virtual time") } });
@@ -26,7 +27,8 @@ function cards(st, env, model, criterion) {
     return env.covered() || parts.offered() ? [] : views().filter(isResult);
   }
   function hint() {
-    if (st.run.groups.length !== 1 || !st.run.predicts) return "";
+    if (st.run.groups.length !== 1 || !st.run.predicts || env.controls().roles === false) return "";   // a lesson's data are given
+    if (env.layout === "row") return translate("Choose Adult for the disparity decomposition.");
     return st.hasClasses() ? translate("For the disparity decomposition, choose data with a sensitive attribute, such as Adult.")
       : translate("The disparity decomposition needs classes and a sensitive attribute, as in Adult.");
   }
@@ -40,7 +42,7 @@ function cards(st, env, model, criterion) {
   const gapAt = (i) => (recorded(env.view.now.apart) ? [headline(1, "")[0], gapText(st, at(env.view.now.apart, i))]
     : [translate("worst client"), st.score(at(env.view.now.worst_client, i))]);
   return [
-    { key: "beside", plots: beside }, { key: "path", plots: () => (env.inside && !env.covered() ? [route] : []) },
+    { key: "beside", plots: beside }, { key: "path", plots: () => (env.inside && !env.covered() && !env.narrow ? [route] : []) },
     { key: "convergence", title: translate("Convergence"), plots: () => offered(metric, losses),
       headline: () => headline(0, st.run.curves[0].label),
       rewound: (i) => [st.run.curves[0].label, valueOf(st.run.curves[0], at(env.view.now[st.run.curves[0].field], i))] },
@@ -149,7 +151,7 @@ function render({ model, el }) {
   const kinds = cards(st, env, model, fairness.criterion), all = kinds.map((card) => makeCard(card, st, env));
   const [beside, route, ...plots] = all.map((card) => card.node);
   const lost = tag("p", { class: "flb-lost", role: "alert", hidden: "" }), against = tag("p", { class: "flb-against" });
-  let frame = 0, draws = 0, pointing = 0;
+  let frame = 0, draws = 0, pointing = 0, width = Infinity, labWidth = Infinity;
 
   env.pointed = (i) => {
     env.at = known(i) ? i : null;
@@ -161,13 +163,20 @@ function render({ model, el }) {
   function schedule() {
     if (!frame) frame = requestAnimationFrame(draw);
   }
+  function arrange() {
+    const side = env.covered() || kinds[0].plots().length > 0;
+    env.narrow = width <= WIDE * zoom;
+    env.layout = side || env.narrow ? "row" : "columns";
+    if (labWidth <= (side ? WIDE : ROW * zoom)) env.layout = "stack";
+    if (env.expanded) env.layout = "large";
+    Object.assign(root.dataset, { side, narrow: env.narrow, layout: env.layout, expanded: env.expanded });
+  }
   function draw() {
     frame = 0;
     env.view = viewOf(st, env.axis);
     const cut = env.round === null ? -1 : env.view.now.round.findLastIndex((round) => round <= env.round);
     Object.assign(env, { cut: cut < 0 || cut === env.view.now.n - 1 ? null : cut, inside: Boolean(model.get("inside")) });
-    env.side = env.covered() || kinds[0].plots().length > 0;
-    Object.assign(root.dataset, { side: env.side, expanded: env.expanded });
+    arrange();
     foot.draw(st, env.view);
     chips.draw();
     stage.draw();
@@ -188,7 +197,7 @@ function render({ model, el }) {
   }
 
   root.append(tag("div", { class: "flb-grid" }, stage.node, tag("div", { class: "flb-side" }, beside, route), chips.node,
-    tag("div", { class: "flb-plots" }, ...plots), foot.node), lost, against, fairness.node);
+    tag("div", { class: "flb-plots" }, ...plots)), foot.node, lost, against, fairness.node);
   el.append(root);
   try { st.snapshot(model.get("snapshot")); } catch { /* an old or cut snapshot: wait for the kernel */ }
   recolour();
@@ -204,7 +213,12 @@ function render({ model, el }) {
   traits.forEach((name) => model.on(name, schedule));
   model.on("msg:custom", found);
   // JupyterLab renders the output of an off-screen cell outside the page, where the style sheet gives no colours.
-  const attached = new ResizeObserver(() => { if (!env.colours?.fg) recolour(); });
+  const attached = new ResizeObserver(() => {
+    if (!env.colours?.fg) recolour();
+    if (!root.clientWidth || root.clientWidth === width) return;
+    [width, labWidth] = [root.clientWidth, (root.closest(".fedlab-lab") ?? root).clientWidth];
+    schedule();
+  });
   attached.observe(root);
   const undo = [
     () => attached.disconnect(),

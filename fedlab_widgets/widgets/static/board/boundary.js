@@ -1,7 +1,7 @@
 // What models answer all over the plane: the model of all large, each client's small. Comes behind store.js.
 
 const GAP = 8, NAME = 18, LEAST = 85;               // px: between pictures; a client's name; a small picture, if it can be
-const NARROW = 380;                                 // below, the small pictures stand beneath the large one
+const NARROW = 310;                                 // below, the small pictures stand beneath the large one
 const LEVELS = "abcdefghijklmnop";
 
 // ---- a picture ---------------------------------------------------------------------------------------------------
@@ -75,7 +75,7 @@ function paint(canvas, size, chance, points, colours) {
 // words, which stand at the right where there is room.
 function sizes(n, wide) {
   if (wide < NARROW) return [Math.min(wide, 290), ...fit(n, wide, 230)];
-  const large = Math.round(Math.max(Math.min(0.45 * wide, innerHeight - 580, 360), 196));
+  const large = Math.round(Math.max(Math.min(0.45 * wide, innerHeight - 580, 360), wide < 480 ? 0.45 * wide : 196));
   const words = fit(n, wide - large - 2 * GAP - 190, large)[0] >= 1.5 * LEAST ? 190 : 0;
   return [large, ...fit(n, wide - large - 2 * GAP - words, large)];
 }

@@ -2,8 +2,7 @@
 
 function palette(root) {
   const css = getComputedStyle(root), of = (name) => css.getPropertyValue(`--flb-${name}`).trim();
-  const names = ["fg", "soft", "card", "ghost", "grid", "blue", "sky", "orange", "green", "vermillion", "purple",
-    "yellow", "label"];
+  const names = ["fg", "soft", "card", "ghost", "grid", "blue", "sky", "orange", "green", "vermillion", "purple"];
   const p = Object.fromEntries(names.map((name) => [name, of(name)]));
   p.hatch = { redundant: hatch(p.orange, "rise"), unique: hatch(p.blue, "full"), masked: hatch(p.purple, "dots"),
     upload: hatch(p.blue, "full"), download: hatch(p.sky, "pale") };

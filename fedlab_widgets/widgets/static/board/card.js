@@ -57,8 +57,7 @@ function makeCard(card, st, env) {
     const said = summaryNow();
     [label, value, note, text].forEach((part, i) => put(part, said[i] || ""));
     put(hint, card.hint?.() ?? "");
-    summary.title = said.slice(2).filter(Boolean).join("\n");
-    summary.classList.toggle("flb-brief", plot.about !== undefined);
+    headline.title = summary.title = said.slice(2).filter(Boolean).join("\n");
     node.classList.toggle("flb-inside", Boolean(plot.inside));
   }
 
@@ -85,7 +84,7 @@ function makeCard(card, st, env) {
     };
   }
   // Stacked plots share the last one's axis.
-  const withTicks = () => Boolean(env.expanded || env.side) || card.key === "communication";
+  const withTicks = () => env.layout !== "columns" || card.key === "communication";
   const others = () => env.view.others.map((of) => ({ of, ys: plot.other(of) ?? [], name: plot.otherName?.(of.run) ?? of.run.name,
     ...lineOf(of.run) })).filter(({ ys }) => recorded(ys));
   const drawOthers = (at) => inside(at, (g) => others().forEach(({ of, ys, colour, width, dash }) => {
@@ -98,10 +97,11 @@ function makeCard(card, st, env) {
     const items = [...entries, ...others()].map(({ of = now, ys = [], format = plot.format, name, ...look }) => {
       const i = lastKnown(ys, of.round.findLastIndex((each) => each <= round));
       const when = i >= 0 && of !== now && of.round[i] !== round ? `(${translate("round")} ${of.round[i]}) ` : "";
-      return [look, i < 0 ? "" : format(ys[i]), when + name];
+      return [look, i < 0 ? "" : format(ys[i]), name, when, of !== now];
     });
     if (!changed("legend", JSON.stringify(items))) return;
-    legend.replaceChildren(...items.map(([look, figure, name]) => tag("li", { title: name }, swatch(look), tag("b", {}, figure), tag("span", {}, name))));
+    legend.replaceChildren(...items.map(([look, figure, name, when, other]) => tag("li",
+      { title: name, "data-run": other || null, "data-minor": look.minor ?? null }, swatch(look), tag("b", {}, figure), when, tag("span", {}, name))));
   }
   // A line needs two values; a single one is drawn as a point.
   const sparse = () => plot.data(env.view).at(-1).filter(known).length === 1;

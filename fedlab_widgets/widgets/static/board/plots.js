@@ -4,6 +4,7 @@
 //   series(), data(view), range(the other runs' lines), ticks(value), bands(), under(u), over(u)     what uPlot draws
 //   legend(), read(view, i), head(), cells(view, i)                            the same in words
 //   other(view of a run), format(value)     the line of each other run; the values in the legend, whose entries have `ys`
+// A `minor` entry of a legend is left out where the plots stand in a row.
 
 const underWay = (st) => LIVE.includes(st.say.state) || st.say.state === "paused";
 const recorded = (values) => lastKnown(values) >= 0;
@@ -246,7 +247,7 @@ function clientSpread(st, env) {
       const nearest = Math.min(...far, Infinity);
       return nearest < 8 ? far.indexOf(nearest) : -1;
     },
-    legend: ({ now }) => [{ name: translate("best client"), colour: "sky", width: 1, ys: now.best_client },
+    legend: ({ now }) => [{ name: translate("best client"), colour: "sky", width: 1, ys: now.best_client, minor: true },
       { name: translate("mean"), ...LEAD, ys: now.mean_client },
       { name: translate("worst client"), colour: "vermillion", width: 1.5, ys: now.worst_client },
       now.clients[whose()] && { name: st.clientName(whose()), colour: "purple", width: 3.5, ys: now.clients[whose()] }],

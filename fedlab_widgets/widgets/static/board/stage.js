@@ -23,6 +23,7 @@ function makeStage(model, st, env) {
   const node = tag("div", { class: "flb-stage" }, view, note, inspector);
   let scene = [], targets = [], open = false;
 
+  const drawFacts = redrawn(facts, (text) => text.replace(": ", "\n").split("\n").map((line, i) => tag(i ? "span" : "strong", {}, line)));
   const clients = () => targets.filter(({ id }) => id !== SERVER);
   const selected = () => clients().find(({ id }) => id === env.marked);
   function select(id) {
@@ -68,7 +69,7 @@ function makeStage(model, st, env) {
     for (const [name, value] of [["cx", client?.x], ["cy", client?.y], ["r", client && client.radius + 4]]) ring.setAttribute(name, value ?? 0);
     inspector.hidden = !(client && open);
     if (inspector.hidden) return;
-    put(facts, describe(client));
+    drawFacts(describe(client));
     roles.hidden = !editable || locked;
     hint.hidden = !editable || !locked;
     buttons.forEach((button, i) => { button.ariaPressed = String(ROLES[i][0] === client.role); });
