@@ -226,10 +226,17 @@ class Page:
         self.page.wait_for_function("id => document.querySelector('.flb-stage')?.targets?.some(t => t.id === id)",
                                     arg=client)
         stage = self.page.locator(".flb-stage").first
+        if stage.locator(".flb-inspector").is_visible():   # it may cover the target
+            stage.locator(".flb-scene").press("Escape")
         stage.click(position=stage.evaluate(POSITION, client))
         if role:
             stage.get_by_role("button", name=role).click()
             stage.get_by_role("button", name=role, pressed=True).wait_for()
+
+    def roles(self, *wanted: str) -> None:
+        """Wait until the stage shows clients with exactly these roles."""
+        self.wait_for("b.querySelector('.flb-stage').targets.filter(t => t.id >= 0).map(t => t.role).join() === "
+                      f"'{','.join(wanted)}'")
 
     def button(self, name: str):
         if name in ("All settings", "Show code"):

@@ -1,4 +1,4 @@
-"""The sentence under the plots, its button and the criterion switch, on the first screen of a small laptop."""
+"""The sentence under the enlarged decomposition, its button and the criterion switch, on a small laptop."""
 
 import pytest
 
@@ -14,6 +14,7 @@ def test_the_advice_is_in_sight_and_its_button_closes_the_gap(notebook):
     page.takes(0)
     page.button("Start").click()
     find, card = page.page.locator, page.page.locator("[data-card=disparity]")
+    page.enlarge("disparity")
     find(".flb-advice button").wait_for(timeout=180_000)
     page.shot("advice")
     window, advice = find(".jp-WindowedPanel-outer").bounding_box(), find(".flb-advice").bounding_box()

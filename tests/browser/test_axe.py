@@ -73,6 +73,11 @@ def test_axe_finds_nothing_serious(page, name):
     theme(page, name)
     try:
         found = {"lab": serious(page, ".fedlab-lab")} | {name: serious(page, ".fl-pages") for name in pages(page)}
+        page.client(3)
+        found["inspector"] = serious(page, ".flb-stage")
+        page.enlarge("disparity")
+        found["enlarged"] = serious(page, ".flb")
+        page.enlarge("disparity")
         page.shot(f"axe-{name.split()[1].lower()}")
     finally:
         theme(page, "JupyterLab Light")

@@ -134,26 +134,34 @@ def card(page, name):
     return page.locator(f"[data-card={name}]")
 
 
+def enlarge(page, name) -> None:
+    if (enlarged := data(page)["expanded"]) != name:
+        for each in filter(None, (enlarged, name)):
+            card(page, each).locator(".flb-expand").click()
+    until(page, expanded=name)
+
+
 def pick(page, name, plot) -> None:
+    enlarge(page, name)
     card(page, name).locator(".flb-pick").select_option(plot)
     page.locator(f"[data-plot={plot}]").wait_for()
 
 
-def test_grows_then_the_next_run_has_a_ghost(page):
+def test_grows_then_stays_beside_the_next_run(page):
     shoot(page, "0_empty")
     kernel(page, "begin('Adult, 8 clients, FedAvg'); grow(1, 12, pause=0.05)")
     until(page, n=12, state="running", gaps=0)
     shoot(page, "1_running_light")
     kernel(page, "grow(13, 30); end()")
-    until(page, n=30, state="done", gaps=0, ghost=0)
+    until(page, n=30, state="done", gaps=0, others="")
     kernel(page, "begin('Adult, 8 clients, FedAvg, private'); grow(1, 20, up=0.012, private=True)")
-    until(page, n=20, ghost=30, gaps=0)
+    until(page, n=20, others=30, gaps=0)
     assert page.locator(".flb-against").inner_text() == (
-        "Accuracy +1.2 points, gap between groups +1.2 points against the previous run (same settings).")
+        "Accuracy +1.2 points, gap between groups +1.2 points against “Adult, 8 clients, FedAvg” in round 20.")
     assert page.locator(".flb-round").inner_text() == "Round 20 of 30"
-    assert page.locator(".flb-legend", has_text="previous run").count() == 3
+    assert page.locator(".flb-legend [data-run]", has_text="Adult, 8 clients, FedAvg").count() == 3
     pick(page, "communication", "epsilon")
-    shoot(page, "2_ghost_light")
+    shoot(page, "2_others_light")
 
 
 def test_the_middle_card_has_the_decomposition_and_the_signed_gap(page):
@@ -182,6 +190,7 @@ def test_before_the_first_round_the_axis_ends_with_the_last_one_planned(page):
 def test_a_title_opens_what_it_means_and_gives_the_focus_back(page):
     kernel(page, "begin('Words'); grow(1, 5); end()")
     until(page, n=5)
+    enlarge(page, "disparity")
     word = button(page, "^Disparity decomposition$")
     word.focus()
     page.keyboard.press("Enter")
@@ -193,6 +202,7 @@ def test_a_title_opens_what_it_means_and_gives_the_focus_back(page):
     shoot(page, "8_note")
     page.keyboard.press("Escape")
     assert note.count() == 0 and word.evaluate("w => w === document.activeElement")
+    enlarge(page, "convergence")
     button(page, "^Convergence$").click()
     page.get_by_role("dialog", name="what is Convergence?").wait_for()
     page.locator(".flb-round").click()
@@ -204,34 +214,34 @@ def test_only_runs_on_the_same_data_are_compared(page):
     kernel(page, f"begin('A liar among us', about={adult!r}); grow(1, 30); end();"
                  f"begin('Again', about={adult!r}, says='Aggregator: Mean → Median');"
                  "grow(1, 20, up=0.01); end()")
-    until(page, n=20, ghost=30)
-    # 0.70 + 0.01 + 0.15 (1 - exp(-4)) after 20 rounds, and 0.70 + 0.15 (1 - exp(-6)) after 30: 0.8 points more
+    until(page, n=20, others=30)
     said = page.locator(".flb-against")
-    assert re.fullmatch(r"Accuracy \+0.8 points, .* against the previous run \(Aggregator: Mean → Median\).",
+    assert re.fullmatch(r"Accuracy \+1.0 points, .* against “A liar among us” in round 20. Aggregator: Mean → Median.",
                         said.inner_text())
     kernel(page, f"begin('Other settings', about={adult!r}, says=None); grow(1, 10); end()")
-    until(page, n=10, ghost=0)
-    assert said.inner_text() == "Not compared with the previous run: too many settings differ."
+    until(page, n=10, others="20,30")
+    assert said.inner_text().endswith("against “Again” in round 10. More than three settings differ.")
     kernel(page, f"begin('Digits', about={digits!r}, says='nothing to say'); grow(1, 5, up=-0.3); end()")
-    until(page, n=5, ghost=0)
-    assert said.inner_text() == "Not compared with the previous run, which used other data (adult, sex)."
+    until(page, n=5, others="")
+    assert said.inner_text() == "" and page.locator(".flb-chip[data-drawn=false] [title*='other data']").count() == 3
 
 
 def test_old_figures_turn_grey_and_the_board_says_why(page):
     kernel(page, "begin('Old'); grow(1, 5); board.say('done', 'done', 1.0, old='Settings changed: press Start.')\n"
                  "board.flush()")
     page.locator(".flb-old .flb-text", has_text="Settings changed: press Start.").wait_for()
-    assert page.locator(".flb-grid").evaluate("g => getComputedStyle(g).opacity") == "0.5"
+    assert card(page, "convergence").evaluate("g => getComputedStyle(g).opacity") == "0.5"
     kernel(page, "end()")
     page.locator(".flb:not(.flb-old)").wait_for()
-    assert page.locator(".flb-grid").evaluate("g => getComputedStyle(g).opacity") == "1"
+    assert card(page, "convergence").evaluate("g => getComputedStyle(g).opacity") == "1"
 
 
 def test_amounts_are_rounded_once(page):
     kernel(page, "begin('Small'); board.add(dict(round=1, bytes_up=123_400, bytes_down=123_400, accuracy=0.7)); end()")
     until(page, n=1)
     # 123.4 kB twice are 246.8 kB
-    summary = card(page, "communication").locator(".flb-summary")
+    enlarge(page, "communication")
+    summary = card(page, "communication")
     assert "Total 247 kB 123 kB upload, 123 kB download" in " ".join(summary.inner_text().split())
     kernel(page, "board.add(dict(round=2, bytes_up=10_000, bytes_down=20_000_000)); board.flush()")
     until(page, n=2)                               # 0.1334 MB up and 20.1234 MB down
@@ -241,19 +251,18 @@ def test_amounts_are_rounded_once(page):
 def test_dark_live_axis_hover_and_table(page):
     kernel(page, "begin('Adult, 8 clients'); grow(1, 30); end(); begin('Adult, again'); "
                  "grow(1, 30, up=-0.01, private=True); end()")
-    until(page, n=30, ghost=30)
+    until(page, n=30, others=30)
     theme(page, "JupyterLab Dark")
     until(page, theme="dark")
     shoot(page, "3_dark")
     # A key right after the change, before the plot is drawn anew, reads the round as well
     page.evaluate("""() => { const axis = document.querySelector('.flb select[aria-label="Horizontal axis"]');
         axis.value = 'mb'; axis.dispatchEvent(new Event('change'));
-        document.querySelector('.flb-canvas')
+        document.querySelector('[data-card=convergence] .flb-canvas')
             .dispatchEvent(new KeyboardEvent('keydown', {key: 'ArrowLeft', bubbles: true})); }""")
     page.locator(".flb-read", has_text="Round 29: Accuracy").wait_for()
     pick(page, "disparity", "gap")
     assert page.get_by_role("combobox", name="Horizontal axis").input_value() == "mb"
-    button(page, "^Gap between groups: enlarge").click()
     table = page.get_by_role("region", name="Gap between groups as a table")
     table.get_by_role("row").nth(30).wait_for()
     assert table.get_by_role("row").count() == 31
@@ -303,8 +312,9 @@ def test_plain_keys_do_not_reach_jupyterlab(page):
     until(page, n=5)
     cells = "() => window.jupyterapp.shell.currentWidget.content.widgets.length"
     before = page.evaluate(cells)
+    enlarge(page, "convergence")
     for target in (button(page, "^Convergence: enlarge"), page.get_by_role("combobox", name="Horizontal axis"),
-                   page.get_by_role("group", name=re.compile("^Communication")), button(page, "^Convergence$")):
+                   page.get_by_role("group", name=re.compile("^Convergence")), button(page, "^Convergence$")):
         page.locator(".flb-round").click()                  # the notebook is in command mode, where letters act
         page.evaluate("() => window.jupyterapp.commands.execute('notebook:enter-command-mode')")
         target.focus()
@@ -350,4 +360,4 @@ def test_a_new_view_shows_the_snapshot_when_nobody_answers(own_page):
                  "board.send = lambda *a: None")
     show_again(page)
     page.wait_for_function("() => { const d = document.querySelectorAll('.flb')[1]?.dataset; return d && d.n === '6' "
-                           "&& d.ghost === '5' && d.seq === '-1' && d.state === 'done'; }")
+                           "&& d.others === '5' && d.seq === '-1' && d.state === 'done'; }")

@@ -28,11 +28,11 @@ def test_step_then_branch_while_paused_and_after_a_rewind(notebook):
     page.set("Attack", "Sign flipping")
     page.button("Branch from round 3").wait_for()
     page.shot("branch-offered")
-    bar, head = (page.page.locator(what).bounding_box() for what in (".fedlab-run-bar > button >> nth=-1", ".flb-head"))
-    assert bar["x"] + bar["width"] <= head["x"], "the buttons leave room for the progress"
+    buttons, slider = (page.page.locator(what).bounding_box() for what in (".flb-buttons", ".flb-track"))
+    assert buttons["x"] + buttons["width"] <= slider["x"], "the buttons leave room for the progress"
     page.button("Branch from round 3").click()
     page.wait_for("b.dataset.state === 'done'")
-    assert (page.points(), page.data()["ghost"], changes(page)) == (8, "3", "[(3, 'attack')]")
+    assert (page.points(), page.data()["others"], changes(page)) == (8, "3", "[(3, 'attack')]")
 
     page.page.locator("input.flb-slider").fill("2")
     page.until_in_kernel("lab.experiment.attack is None")
@@ -40,7 +40,7 @@ def test_step_then_branch_while_paused_and_after_a_rewind(notebook):
     page.until_in_kernel("lab.experiment.attack is not None")
     page.set("Aggregator", "Median")
     page.button("Branch from round 5").click()
-    page.wait_for("b.dataset.state === 'done' && b.dataset.ghost === '8'")
+    page.wait_for("b.dataset.state === 'done' && b.dataset.others === '8,3'")
     assert changes(page) == "[(3, 'attack'), (5, 'aggregate')]"
     page.shot("branch-twice")
 

@@ -37,7 +37,7 @@ def test_more_marks_a_way_out_and_a_scenario(lab):
     lab.set("Malicious", 30)
     lab.shot("warning")
     assert lab.kernel("print(lab.experiment.task.name, lab.experiment.aggregate.f)").split() == ["digits", "1"]
-    assert lab.page.evaluate(FITS)
+    lab.page.wait_for_function(FITS)
 
     lab.set("Method", "SCAFFOLD")
     lab.button("Show me where this matters").click()

@@ -6,7 +6,7 @@ import pytest
 
 pytestmark = [pytest.mark.browser]
 CELL = "import fedlab_widgets as fl\nlab = fl.Lab(out='runs-headlines')\nlab"
-# The experiment, the first two headlines (# is a number), and the plot in the middle.
+# The experiment, the first two headlines (# is a number), and the plot in the middle or beside the stage.
 CASES = {
     "two groups": ("fl.Experiment(rounds=2)", "Accuracy #%", "Parity gap +# points", "disparity"),
     "failed": ("fl.Experiment(local=fl.SGD(lr=1, weight_decay=10, steps=200))", "Accuracy –", "Parity gap –",
@@ -17,7 +17,7 @@ CASES = {
                      "clients"),
     "backdoor": ("fl.recipe('backdoor').changed(rounds=2)", "Attack success rate #%", "Parity gap +# points",
                  "disparity"),
-    "own view": ("fl.recipe('private-bandits').changed(rounds=4)", "Regret #", "", "view:")}
+    "own view": ("fl.recipe('private-bandits').changed(rounds=4)", "Regret #", "view:")}
 
 
 @pytest.fixture(scope="module")
@@ -31,11 +31,13 @@ def page(shared_notebook):
 @pytest.mark.parametrize("case", CASES)
 def test_at_the_end(page, case):
     experiment, *headlines, middle = CASES[case]
+    card = "beside" if case == "own view" else "disparity"
     before = page.data()["run"]
     page.kernel(f"lab.form.show({experiment})")
     page.button("Start").click()
     page.wait_for(f"b.dataset.run > {before} && b.dataset.state === '{'failed' if case == 'failed' else 'done'}'")
-    page.page.locator(f"[data-card=disparity][data-plot^='{middle}']").wait_for()
-    for shown, wanted in zip(page.page.locator(".flb-value").all_text_contents(), headlines, strict=False):
+    page.page.locator(f"[data-card={card}][data-plot^='{middle}']").wait_for()
+    values = page.page.locator(".flb-plots .flb-value").all_text_contents()
+    for shown, wanted in zip(values, headlines, strict=False):
         assert re.fullmatch(re.escape(wanted).replace(r"\#", r"[\d.]+"), shown.strip())
     assert not re.search(r"\b(nan|undefined|null(?! range))\b", page.board().inner_text(), re.I) and not page.broken

@@ -57,19 +57,21 @@ def test_pause_holds_and_stop_ends(notebook):
 
 
 def test_an_example_runs_after_its_baseline_and_says_what_to_look_at(notebook):
-    page = opened(notebook, "quick")
+    page = opened(notebook, "quick", width=1366, height=768)
     page.takes(0)
     page.example("Watch it learn")
     page.page.get_by_role("img", name=re.compile("model, round 30")).wait_for()
-    assert page.data()["ghost"] == "30" and "Six clients each see" in page.page.locator(".fedlab-point").inner_text()
-    left, middle, right = (page.page.locator(what).bounding_box()
-                           for what in ("[data-card=convergence]", ".fl-stage", "[data-card=communication]"))
-    assert left["x"] + left["width"] < middle["x"] < right["x"] - middle["width"] and middle["y"] == left["y"]
+    assert page.data()["others"] == "30" and "Six clients each see" in page.page.locator(".fedlab-point").inner_text()
+    page.settle()
+    stage, side, plots, point, window = (page.page.locator(what).bounding_box() for what in (
+        ".flb-stage", ".fl-side", ".flb-plots", ".fedlab-point", ".jp-WindowedPanel-outer"))
+    assert stage["x"] + stage["width"] < side["x"] and stage["y"] == side["y"] <= plots["y"] - side["height"]
+    assert point["y"] + point["height"] <= window["y"] + window["height"]
     page.shot("quick-plane")
     page.example("What if clients are non-IID?")
-    assert "against the baseline (IID clients)" in page.page.locator(".flb-against").inner_text()
+    assert "against “IID clients" in page.page.locator(".flb-against").inner_text()
     assert page.page.locator("[data-card=disparity]").get_attribute("data-plot") == "clients"
-    page.page.locator(".fl-stage").wait_for(state="detached")
+    page.page.locator(".fl-side").wait_for(state="detached")
     page.shot("quick-digits")
 
 
@@ -78,7 +80,7 @@ def test_keys_do_no_harm(notebook):
     page.button("All settings").click()
     cells = page.page.locator(".jp-Cell").count()
     for target in (page.button("Examples.*"), page.button("All settings"), page.button("Step"), page.button("Export"),
-                   page.page.locator(".fls-bars button").first,
+                   page.page.locator(".flb-scene"), page.page.locator(".fls-more"),
                    page.page.locator(".fl-section").first, page.page.get_by_role("combobox", name="Speed")):
         page.command("notebook:enter-command-mode")   # where letters act
         target.focus()

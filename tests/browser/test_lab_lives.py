@@ -123,12 +123,12 @@ def test_the_picture_of_a_run_is_in_the_file_and_shows_without_its_kernel(lab, s
     outputs = [o for c in nbformat.read(file, 4).cells for o in c.get("outputs", ())]
     html = [o.data["text/html"] for o in outputs if "fedlab-still" in o.get("data", {}).get("text/html", "")]
     print(f"saved notebook: {file.stat().st_size / 1000:.0f} kB, the picture {len(html[0]) / 1000:.0f} kB of it")
-    assert len(html) == 1 and "<svg" in html[0] and file.stat().st_size <= 300_000
+    assert len(html) == 1 and "<img" in html[0] and file.stat().st_size <= 300_000
     page.page.evaluate("() => window.jupyterapp.shell.currentWidget.sessionContext.shutdown()")
     page.page.goto("about:blank")
     page.ready()   # a kernel that has run nothing
     page.output("Saved picture of the last run").wait_for(timeout=30_000)
-    picture = page.output("Saved picture of the last run").locator("svg").first
+    picture = page.output("Saved picture of the last run").locator("img").first
     picture.scroll_into_view_if_needed()
     page.shot("picture-without-kernel")
     box = picture.bounding_box()

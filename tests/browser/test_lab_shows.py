@@ -76,7 +76,7 @@ def test_parts_of_a_cell_are_in_the_menus_at_once_and_run(notebook):
     page.kernel(PARTS)
     page.set("Partition", "Odd even")
     page.set("Aggregator", "Loudest")
-    assert page.page.locator(".fls-bars button").count() == 2
+    page.roles("included", "included")
     page.shot("own-part-chosen")
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done'", 120)
@@ -93,29 +93,30 @@ lab = fl.Lab(name="{big}", show=("partition",), question="Which split is hardest
 lab"""], width=1366, height=768)
         page.button("Start").wait_for(timeout=60_000)
         pieces = {name: page.page.locator(f".fedlab-lab {name}").first for name in (
-            ".fedlab-question", ".fedlab-run-bar button:visible", ".fl-section", ".fl-form select", ".flb-plot h4")}
+            ".fedlab-question", ".flb-buttons button", ".fl-section", ".fl-form select", ".flb-plots h4")}
         heights[big] = {name: piece.bounding_box()["height"] for name, piece in pieces.items()}
     page.shot("projector")
     assert all(heights[True][name] >= 1.15 * height for name, height in heights[False].items()), heights
 
 
-def test_the_run_before_stays_as_a_ghost_and_the_difference_is_said(notebook):
-    page = opened(notebook, "ghost")
+def test_the_run_before_stays_in_the_plots_and_the_difference_is_said(notebook):
+    page = opened(notebook, "previous")
     page.button("Start").click()
-    page.wait_for("b.dataset.state === 'done' && b.dataset.n === '6' && b.dataset.ghost === '0'", 120)
+    page.wait_for("b.dataset.state === 'done' && b.dataset.n === '6' && b.dataset.others === ''", 120)
     first = float(page.kernel("print(lab.run.history.accuracy.iloc[-1])"))
     page.kernel("lab.form.show(lab.experiment.changed(**{'local.lr': 0.0005}))")
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done' && b.dataset.run === '2' && b.dataset.n === '6'", 120)
-    assert page.data()["ghost"] == "6"
+    assert page.data()["others"] == "6"
     second = float(page.kernel("print(lab.run.history.accuracy.iloc[-1])"))
-    page.shot("ghost")
+    page.shot("previous")
     sign, points = "+−"[second < first], f"{abs(100 * (second - first)):.1f}"
     assert points != "0.0"
     said = page.page.locator(".flb-against").inner_text()
     print(f"accuracy {first:.4f}, then {second:.4f}; the lab says: {said!r}")
-    assert said == f"Accuracy {sign}{points} points against the previous run (Learning rate: 0.1 → 0.0005)."
-    assert "previous run" in page.page.locator("[data-card=convergence] .flb-legend").inner_text()
+    name = page.page.locator(".flb-name").first.inner_text()
+    assert said == f"Accuracy {sign}{points} points against “{name}” in round 6. Learning rate: 0.1 → 0.0005."
+    assert name in page.page.locator("[data-card=convergence] .flb-legend").inner_text()
 
 
 def test_another_setting_makes_the_figures_old(notebook):
@@ -138,7 +139,8 @@ def test_a_run_that_fails_says_why_in_words(notebook):
     page.wait_for("b.dataset.state === 'failed'", 30)
     page.shot("fails")
     assert re.search("no longer finite|diverged", alert.inner_text()) and "Traceback" not in alert.inner_text()
-    assert page.button("Start").is_enabled() and page.button("Stop").is_disabled()
+    page.button("Start").wait_for()
+    assert not page.button("Stop").count()
 
 
 def test_a_broken_part_is_said_and_its_details_are_there_on_request(notebook):

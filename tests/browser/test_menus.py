@@ -60,6 +60,7 @@ def test_menus_have_groups_and_say_what_cannot_be_chosen(notebook):
 def test_the_search_sets_a_method_and_finds_a_field(notebook):
     shown = notebook("search", [CELL.replace("dp-fedavg", "fedavg")], height=1400)
     page, search = shown.page, shown.page.get_by_label("Search or ask")
+    shown.more()
     search.press_sequentially("scaffold", timeout=120_000)
     page.locator(".fl-search").get_by_role("option", name=re.compile("^SCAFFOLD")).first.click()
     page.wait_for_function("() => document.querySelector('[data-key=method] select').value === 'scaffold'")

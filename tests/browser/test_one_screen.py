@@ -1,4 +1,4 @@
-"""Beside JupyterLab's file browser, the main settings, Start and three plots are seen without scrolling."""
+"""Beside JupyterLab's file browser, the main settings, the stage, Start and three plots fit on one screen."""
 
 import os
 import re
@@ -16,8 +16,8 @@ OUT_OF_SIGHT = """() => {
     const find = s => [...document.querySelectorAll('.fedlab-lab ' + s)]
         .filter(e => e.checkVisibility({visibilityProperty: true}));
     const panel = document.querySelector('.jp-WindowedPanel-outer').getBoundingClientRect();
-    const start = find('.fedlab-run-bar button').filter(b => b.textContent.trim() === 'Start');
-    const needed = {settings: [16, find('.fls-field')], strip: [1, find('.fls-bars')], Start: [1, start],
+    const start = find('.flb-buttons button').filter(b => ['Start', 'Pause'].includes(b.textContent.trim()));
+    const needed = {settings: [8, find('.fls-field').slice(0, 8)], stage: [1, find('.flb-stage')], Start: [1, start],
         round: [1, find('.flb-round')], headlines: [3, find('.flb-value')], plots: [3, find('.flb-plot')]}, out = {};
     for (const [name, [count, found]] of Object.entries(needed)) {
         if (found.length !== count) out[name] = `${found.length} instead of ${count}`;
@@ -25,10 +25,13 @@ OUT_OF_SIGHT = """() => {
             const far = Math.max(panel.top - r.top, r.bottom - panel.bottom, panel.left - r.left,
                 r.right - panel.right);
             if (far > 0.5 || !r.height) out[`${name}: ${e.textContent.trim().slice(0, 30)}`] = Math.round(far); } }
+    if (find('.flb-grid')[0].getBoundingClientRect().bottom > find('.flb-foot')[0].getBoundingClientRect().top + 1)
+        out.plots = 'behind the buttons';
     return out; }"""
 TOO_WIDE = "() => { const lab = document.querySelector('.fedlab-lab'); return lab.scrollWidth - lab.clientWidth; }"
 SCROLL = "y => { document.querySelector('.jp-WindowedPanel-outer').scrollTop = y; }"
 TOP = "document.querySelector('.jp-WindowedPanel-outer').scrollTop"
+TO_THE_TOP = "document.querySelector('.fedlab-lab').scrollIntoView()"
 SOURCE = "code => window.jupyterapp.shell.currentWidget.content.widgets[0].model.sharedModel.setSource(code)"
 PLACES = """() => [...document.querySelectorAll('.fedlab-lab :is(button, .flb-round, .fls-field, .flb-plot)')]
     .filter(e => e.checkVisibility()).map(e => { const r = e.getBoundingClientRect();
@@ -49,11 +52,11 @@ def page(shared_notebook):
 
 
 def resized(page, width, height) -> None:
-    """The notebook at its top in a window of this size, once nothing moves any more. JupyterLab scrolls by itself when
+    """The lab at the top of a window of this size, once nothing moves any more. JupyterLab scrolls by itself when
     it has measured a cell anew, so that one scroll to the top may not be enough."""
     page.page.set_viewport_size({"width": width, "height": height})
     page.page.evaluate("() => { window.stood = 0; }")
-    page.page.wait_for_function(f"""width => {{ ({SCROLL})(0); const now = JSON.stringify(({PLACES})());
+    page.page.wait_for_function(f"""width => {{ {TO_THE_TOP}; const now = JSON.stringify(({PLACES})());
         window.stood = innerWidth === width && now === window.places ? window.stood + 1 : 0;
         window.places = now; return window.stood > 2; }}""", arg=width, polling=200)
     assert page.page.locator(".jp-FileBrowser").bounding_box()["width"] > 200
@@ -82,25 +85,30 @@ def test_start_stays_in_sight_beside_the_settings_and_closing_them_restores_the_
     assert page.page.evaluate(TOO_WIDE) <= 0
     page.button("All settings").click()
     page.page.locator(".fl-form").wait_for(state="detached")
+    page.page.locator(".fls-more").click()
+    page.page.locator(".fl-search").wait_for(state="detached")
     resized(page, width, height)
     assert page.page.evaluate(PLACES) == before
 
 
 def test_a_study_is_set_up_and_watched_without_scrolling_or_a_drawer(page):
     resized(page, *SIZES[0])
-    find = page.page.locator
+    find, top = page.page.locator, page.page.evaluate(TOP)
     for name, value in (("Clients", 20), ("Partition", "Dirichlet"), ("Dirichlet α", 0.1), ("Aggregator", "Krum"),
                         ("Fairness", "Parity penalty"), ("Rounds", 100), ("ε", 3)):
         page.set(name, value)
-    assert page.page.evaluate(OUT_OF_SIGHT) == {"strip": "0 instead of 1"}, "the conflict takes its place"
+    find(".fls-more").click()
+    find(".fl-search").wait_for(state="detached")
+    page.settle()
+    assert page.page.evaluate(OUT_OF_SIGHT) == {}, "the board makes room for the conflict"
     page.button("Keep Krum, use Local DP").click()
-    page.page.get_by_role("button", name=re.compile("^client 19, participates")).wait_for()
+    page.roles(*["included"] * 20)
     before = page.data()["run"]
     page.button("Start").click()
     page.wait_for(f"b.dataset.run > {before} && b.dataset.n >= 3 && b.dataset.state === 'running'", 180)
     page.shot("one-screen-study")
-    assert page.page.evaluate(OUT_OF_SIGHT) == {} and page.page.evaluate(TOP) == 0 and not find(".fl-form").count()
-    assert find(".flb-plot h4").all_inner_texts() == ["Convergence", "Disparity decomposition", "Communication"]
+    assert page.page.evaluate(OUT_OF_SIGHT) == {} and page.page.evaluate(TOP) == top and not find(".fl-form").count()
+    assert find(".flb-plots h4").all_inner_texts() == ["Convergence", "Disparity decomposition", "Communication"]
     assert find(".flb-plot canvas:visible").count() == 3
     assert re.search(r"ε = [\d.]+ spent, δ = 1e-5 per client", find("[data-card=communication]").inner_text())
     page.button("Stop").click()
@@ -108,27 +116,6 @@ def test_a_study_is_set_up_and_watched_without_scrolling_or_a_drawer(page):
     page.kernel("""assert lab.runner.experiment == fl.Experiment(
         partition=fl.Dirichlet(clients=20, alpha=0.1), aggregate=fl.Krum(), fairness=fl.ParityPenalty(),
         privatise=fl.LocalNoise(epsilon=3.0), rounds=100)""")
-
-
-def test_the_strip_follows_the_slider_and_the_keyboard(page):
-    from playwright.sync_api import expect
-
-    page.kernel("lab.form.show(fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet(clients=5, alpha=0.5)))")
-    bars, slider = page.page.locator(".fls-bars button"), page.page.get_by_role("slider", name="Dirichlet α, slider")
-    expect(bars).to_have_count(5, timeout=60_000)
-    before, at = bars.first.get_attribute("title"), slider.bounding_box()
-    page.page.mouse.move(at["x"] + at["width"] / 2, at["y"] + at["height"] / 2)
-    page.page.mouse.down()
-    page.page.mouse.move(at["x"] + at["width"] + 5, at["y"] + at["height"] / 2, steps=6)
-    expect(bars.first).not_to_have_attribute("title", before, timeout=60_000)   # while the button is still down
-    page.page.mouse.up()
-    page.page.locator(".fls[aria-busy=false]").wait_for()
-    bars.first.focus()
-    page.page.keyboard.press("ArrowRight")
-    for role in ("excluded", "malicious"):
-        page.page.keyboard.press("Enter")
-        expect(bars.nth(1)).to_have_attribute("data-role", role, timeout=60_000)
-    assert page.kernel("print(lab.experiment.partition.alpha, lab.experiment.attack.liars)").strip() == "100.0 (1,)"
 
 
 @pytest.mark.parametrize("arguments", ["projector=True", "show=('partition', 'aggregate'), question='Why?'",
@@ -141,6 +128,7 @@ def test_lessons_and_projectors_show_all_three_plots(page, arguments):
     page.wait_for("b.dataset.seq >= 0 && b.dataset.run == 0")
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done'")
+    page.shot(f"one-screen-lesson-{len(arguments)}")
     page.page.wait_for_function(f"() => !Object.keys(({OUT_OF_SIGHT})()).some(name => /^(plots|Start)/.test(name))")
 
 

@@ -62,13 +62,13 @@ def test_a_student_sees_it_learn_and_finds_a_clients_line(lab):
     find = page.page.locator
     page.example("Watch it learn")
     expect(find(".flb-small canvas")).to_have_count(6)
-    for piece in find(".flb-round, .flb-plot, .flb-plane canvas").all():
+    for piece in find(".flb-round, .flb-stage, .flb-plots > *, .flb-plane canvas").all():
         expect(piece).to_be_in_viewport(ratio=0.95)   # which a box that clips it would spoil, too
     page.example("Who is treated worse?")
     page.open_page("Clients")
     expect(find(".flc-size").nth(1)).to_be_in_viewport()
     find(".flc-size").nth(1).click()
-    expect(find("[data-card=convergence] .flb-legend")).to_contain_text("client 1, n = 475")
+    expect(find("[data-card=convergence] .flb-legend")).to_contain_text("client 1")
     expect(find(".fl-pages > .widget-toggle-buttons button")).to_have_text(
         ["Clients", "Fairness", "Privacy", "Compare", "Export"])
     page.button("All settings").click()
@@ -97,7 +97,7 @@ def test_a_teacher_shows_only_what_the_lesson_needs(lab):
     run(page)
     expect(find(".flb-round")).to_have_text("Round 2 of 2")
     page.cell("fl.Lab(projector=True)")
-    expect(find(".fedlab-projector .fedlab-run-bar > button:visible")).to_have_text(["Start", "Step", "Pause", "Stop"])
+    expect(find(".fedlab-projector .flb-buttons button")).to_have_text(["Start", "Step"])
 
 
 def test_a_researcher_compares_names_opens_and_deletes_runs(lab):
@@ -107,7 +107,7 @@ def test_a_researcher_compares_names_opens_and_deletes_runs(lab):
     run(page)
     end = page.kernel("print(f'{100 * lab.run.history.accuracy.iloc[-1]:.1f}'); lab.form.submit({'rounds': 2})").strip()
     run(page)
-    expect(find(".flb-against")).to_contain_text("against the previous run (Rounds: 6 → 2)")
+    expect(find(".flb-against")).to_contain_text("in round 2. Rounds: 6 → 2")
     page.open_page("Runs")
     expect(names).to_have_text(["2 rounds", "6 rounds"])
     ticks.last.click()

@@ -42,6 +42,9 @@ class Saved:
     def chosen(self, name):
         return self.menu(name).locator("option:checked").text_content()
 
+    def enlarge(self, card):
+        self.page.locator(f"[data-card={card}] .flb-expand").click()
+
     def value(self, card="convergence"):
         return self.page.locator(f"[data-card={card}] .flb-value strong").text_content()
 
@@ -88,18 +91,21 @@ def test_the_menus_show_each_run_and_the_grey_line_follows(opened, results, file
         own, other = (accuracy(results, rule, attack, seed) for rule in ("Median", "Mean"))
         assert saved.value() == f"{own:.1f}%"
         expect(saved.page.locator(".flb-against")).to_contain_text(f"{abs(own - other):.1f} points")
-        expect(saved.board).to_have_attribute("data-ghost", "6")
+        expect(saved.board).to_have_attribute("data-others", "6")
     saved.choose("Compare with", "Aggregator: Mean, Attack: None, Random seed: 0")
     change = accuracy(results, "Median", "Flip", 1) - accuracy(results, "Mean", "None")
     expect(saved.page.locator(".flb-against")).to_contain_text(f"{abs(change):.1f} points")
     saved.choose("Compare with", "Nothing")
-    expect(saved.board).to_have_attribute("data-ghost", "0")
+    expect(saved.board).to_have_attribute("data-others", "")
     assert saved.page.locator(".flb-advice button:visible").count() == 0
 
 
 def test_the_criterion_and_the_plot_stay_when_the_run_changes(opened, results, file):
     saved = opened(file)
+    saved.enlarge("disparity")
     saved.menu("Fairness criterion").select_option("opportunity")
+    saved.enlarge("disparity")
+    saved.enlarge("convergence")
     saved.page.locator("[data-card=convergence] .flb-pick").select_option("loss")
     saved.choose("Attack", "None")
     gap = results.data.set_index(["aggregate", "attack", "seed"]).opportunity_gap["Median", "None", 0]
@@ -133,9 +139,16 @@ def test_missing_failed_and_unfinished_runs_and_other_data(opened, tmp_path):
                    on_round=lambda result: result.round == 3),
             fl.run(QUICK.changed(task=fl.Digits()), tmp_path / "digits", progress=False),
             fl.open_run(tmp_path / "failed")]
+    chips = opened(fl.compare(runs).save_page(tmp_path / "chips.html"))
+    for i, (rounds, others) in enumerate((("6", "3,0"), ("3", "6,0"), ("6", ""), ("0", "6,3"))):
+        chips.page.locator(".flb-name").nth(i).click()
+        expect(chips.board).to_have_attribute("data-others", others)
+        expect(chips.board).to_have_attribute("data-n", rounds)
+
+    runs += [fl.run(QUICK.changed(seed=seed), tmp_path / str(seed), progress=False) for seed in (1, 2, 3)]
     saved = opened(fl.compare(runs).save_page(tmp_path / "a.html"))
     status = saved.page.locator(".flp-status")
-    expect(saved.board).to_have_attribute("data-ghost", "0")   # it opens with other data than the first run's
+    expect(saved.board).to_have_attribute("data-others", "")   # it opens with other data than the first run's
     expect(status).not_to_be_empty()
     saved.choose("Aggregator", "Median")
     assert saved.chosen("Attack") == "Sign flipping"
@@ -165,12 +178,17 @@ def test_users_text_stays_text(opened, tmp_path):
         for text in (".flp-settings", "[data-card=disparity] .flb-note"):
             expect(saved.page.locator(text)).to_contain_text(MARKUP)
         saved.page.get_by_role("button", name="Updates", exact=True).click()
-        for card in saved.page.locator(".flb-plot:visible").all():
-            card.locator(".flb-expand").click()
+        for key in ("beside", "path", "convergence", "disparity", "communication"):
+            card = saved.page.locator(f"[data-card={key}]")
+            saved.enlarge(key)
+            saved.drawn()
             for plot in card.locator(".flb-pick:visible option").all():
                 card.locator(".flb-pick").select_option(plot.get_attribute("value"))
                 saved.drawn()
                 assert saved.page.locator("img").count() == 0
+            saved.enlarge(key)
+        saved.page.locator(".flb-scene").press("Home")
+        expect(saved.page.locator(".flb-inspector")).to_contain_text(MARKUP[:30])
         assert saved.page.evaluate("window.ran") is None
     expect(saved.page.locator(".flb-against")).to_contain_text(MARKUP)
 
@@ -225,5 +243,5 @@ def test_the_labs_three_buttons_save_pages(notebook, opened, tmp_path):
     for row in (0, 1):
         page.page.locator(".flr tbody input").nth(row).click(timeout=LONG)
         expect(page.page.locator(".flr-bar")).to_contain_text(("is ticked", "2 runs")[row], timeout=LONG)
-    expect(download("comparison.html").board).to_have_attribute("data-ghost", "2")
+    expect(download("comparison.html").board).to_have_attribute("data-others", "2")
     assert not page.broken and not page.outside

@@ -16,6 +16,7 @@ def test_search_ask_choose_undo_and_tune(notebook):
         box.press("Enter")
         reply.get_by_text(answer).first.wait_for(timeout=120_000)
 
+    shown.more()
     box.fill("Byzantine", timeout=180_000)
     page.locator(".fl-search li", has_text="Krum").first.wait_for(timeout=120_000)
     shown.shot("search")

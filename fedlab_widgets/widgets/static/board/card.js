@@ -75,7 +75,7 @@ function makeCard(card, st, env) {
       series: [{}, ...plot.series().map((s) => ({ spanGaps: true, points: { show: sparse() && s.width > 0 }, ...s,
         width: zoom * s.width }))],
       bands: plot.bands?.(),
-      hooks: { drawAxes: [units, (at) => plot.under?.(at)], draw: [(at) => plot.over?.(at), drawOthers, (at) => overTime(at, st, env), unit],
+      hooks: { drawAxes: [units, (at) => plot.under?.(at)], draw: [(at) => plot.over?.(at), drawOthers, (at) => overTime(at, st, env, expanded() || card.key === "convergence"), unit],
         setCursor: [(at) => {
           const who = plot.pointed?.(at) ?? env.who;
           if (who !== env.who) { env.who = who; at.redraw(false, false); }

@@ -34,7 +34,7 @@ function detailsAt(st, env) {
 }
 
 // Later rounds are veiled, and a branch is marked where it leaves its parent.
-function overTime(u, st, env) {
+function overTime(u, st, env, labelled) {
   const { now } = env.view, b = u.bbox, r = dpr() * zoom, p = env.colours;
   const x = (i) => Math.round(u.valToPos(now.x[i], "x", true));
   const upright = (g, at, colour, width, dash) => {
@@ -53,6 +53,7 @@ function overTime(u, st, env) {
       const i = now.round.indexOf(round);
       if (i < 0) return;
       upright(g, x(i), p.purple, 1.5, [4, 3]);
+      if (!labelled) return;
       g.setLineDash([]);
       g.font = fontOf(dpr());
       const left = Math.max(Math.min(x(i) + 4 * r, b.left + b.width - g.measureText(label).width), b.left);
