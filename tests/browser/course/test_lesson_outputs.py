@@ -25,7 +25,8 @@ pytestmark = [pytest.mark.browser,
               pytest.mark.skipif("FEDLAB_LESSONS" not in os.environ, reason="FEDLAB_LESSONS is not set")]
 
 COURSE = Path(__file__).parents[3] / "notebooks"
-every_lesson = pytest.mark.parametrize("path", sorted(COURSE.glob("**/[0-9][0-9]_*.ipynb")), ids=lambda path: path.stem)
+LESSONS = [path for folder in (COURSE, COURSE / "de") for path in sorted(folder.glob("[0-9][0-9]_*.ipynb"))]
+every_lesson = pytest.mark.parametrize("path", LESSONS, ids=lambda path: path.stem)
 tutorials = runpy.run_path(str(Path(__file__).with_name("test_tutorial_outputs.py")))
 WIDGET = "application/vnd.jupyter.widget-view+json"
 CAPTION = "*A picture. Run the cell for the interactive version.*"

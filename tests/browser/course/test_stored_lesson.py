@@ -20,7 +20,7 @@ def test_an_untrusted_lesson_shows_its_lab_until_the_live_one_replaces_it(notebo
     picture = page.page.locator(".fedlab-still img")
     picture.wait_for()
     assert not page.page.evaluate("() => window.jupyterapp.shell.currentWidget.content.model.cells.get(1).trusted")
-    assert picture.evaluate("image => image.decode().then(() => image.naturalWidth)") > 600
+    assert picture.evaluate("image => image.decode().then(() => image.width)") > 600
     page.shot("lab-stored")
     page.run_all()
     page.page.locator(".flb-stage").wait_for(state="attached", timeout=120_000)

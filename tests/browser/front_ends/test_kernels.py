@@ -60,6 +60,7 @@ def test_the_lab_on(version, other_server, tmp_path):
 
 def busy(page, code: str) -> float:
     """From pressing Pause, as a busy cell of four seconds begins, to its effect on the screen, ms; goes on again."""
+    page.button("Pause").wait_for()   # it is drawn only while it can be pressed
     page.page.evaluate("""code => new Promise(begun => {
         const cell = window.jupyterapp.shell.currentWidget.sessionContext.session.kernel.requestExecute({code});
         cell.onIOPub = m => { if (m.header.msg_type === 'execute_input') begun(); };
@@ -70,6 +71,6 @@ def busy(page, code: str) -> float:
     took = 1000 * (time.monotonic() - began)
     assert page.points() >= before
     page.page.evaluate("() => window.busy.then(() => null)")
-    page.page.evaluate(CLICK, "Resume")
+    page.button("Resume").click()
     page.wait_for(f"b.dataset.state === 'running' && +b.dataset.n > {page.points()}", 30)
     return took

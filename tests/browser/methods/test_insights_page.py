@@ -29,5 +29,5 @@ def test_values_reach_the_table_and_slices_the_fairness_page(notebook):
     page.button("Start").click()
     page.wait_for("b.dataset.run == 2 && b.dataset.state === 'done'")
     page.open_page("Method state")
-    page.page.get_by_text("Bonus per correct label").first.wait_for()
+    page.page.locator(".fl-inside-method").get_by_text("Bonus per correct label").first.wait_for()
     page.shot("hiring")

@@ -1,8 +1,13 @@
-"""Drawn rows and a prompt stand among the plots while the run goes."""
+"""Generated samples and a prompt stand beside the stage, and cover neither it nor the plots."""
 
 import pytest
 
 pytestmark = [pytest.mark.browser, pytest.mark.slow]
+
+
+def overlap(a, b):
+    return all(a[at] + a[size] > b[at] + 1 and b[at] + b[size] > a[at] + 1
+               for at, size in (("x", "width"), ("y", "height")))
 
 
 def test_what_a_model_makes_is_shown(notebook):
@@ -20,7 +25,7 @@ def test_what_a_model_makes_is_shown(notebook):
             page.set_viewport_size({"width": width, "height": 768})
             shown.settle()
             made.scroll_into_view_if_needed()
-            first, own = page.locator(".flb-plot").first.bounding_box(), made.bounding_box()
-            assert first["y"] + first["height"] <= own["y"] + 1 or first["x"] + first["width"] <= own["x"]
+            for other in (".flb-stage", ".flb-plots"):
+                assert not overlap(page.locator(other).bounding_box(), made.bounding_box()), (name, width, other)
             shown.shot(f"{name}-{look}")
     assert " has a " in made.inner_text() and not shown.broken

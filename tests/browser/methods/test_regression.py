@@ -17,7 +17,8 @@ def test_rmse_is_named_and_never_shown_in_percent(notebook):
     page = notebook("regression", [CELL], width=1366, height=768)
     page.wait_for("b.innerText.includes('RMSE')")
     page.button("Start").click()
-    page.wait_for("b.dataset.state === 'done' && /Round 2: RMSE [0-9]/.test(b.innerText)")
+    page.wait_for("b.dataset.state === 'done' && /Round 2: RMSE [0-9]/.test(b.textContent)")
+    assert re.match(r"RMSE\s+\d", page.page.locator("[data-card=convergence] .flb-value").inner_text())
     assert not re.search("%|points|NaN|undefined", page.board().inner_text())
     for title, table in (("Clients", ".flc thead"), ("Runs", ".flr tbody")):
         page.kernel(f"lab.pages.chosen = {title!r}")
