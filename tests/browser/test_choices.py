@@ -43,6 +43,7 @@ def test_more_marks_a_way_out_and_a_scenario(lab):
     lab.button("Show me where this matters").click()
     lab.wait_for("b.dataset.run == 2 && b.dataset.state === 'done'", 300)
     lab.shot("scenario")
+    pytest.importorskip("playwright.sync_api").expect(lab.page.locator(".fedlab-point")).to_be_in_viewport()
     assert lab.page.locator(".fedlab-point p").count() == 1 and not lab.broken
 
 
@@ -50,6 +51,7 @@ def test_more_marks_a_way_out_and_a_scenario(lab):
 @pytest.mark.parametrize("key, name", [("method", "Method"), ("aggregate", "Aggregator"), ("fairness", "Fairness"),
                                        ("privatise", "Privacy"), ("attack", "Attack"), ("encode", "Compression")])
 def test_every_scenario_runs_from_its_button(lab, key, name):
+    lab.more()
     for value in lab.kernel(f"print(*lab.setup.featured[{key!r}][1:])").split():
         lab.kernel("lab.form.show(fl.Experiment())")
         menu(lab, name).select_option(value)

@@ -34,7 +34,7 @@ function fitInto(lab) {
   size.observe(lab);
   for (const kind of ["wheel", "keydown", "pointerdown"]) document.addEventListener(kind, () => { until = 0; }, how);
   lab.addEventListener("click", ({ target }) => {
-    if (target.closest(".fl-examples [role=menuitem], .fl-opens, .flb-buttons :is([data-key=start], [data-key=branch])")) {
+    if (target.closest(".fl-examples [role=menuitem], .fls-offer, .fl-opens, .flb-buttons :is([data-key=start], [data-key=branch])")) {
       until = target.closest(".fl-opens") ? Date.now() + MOMENT : Infinity;
       fit();
     }

@@ -4,7 +4,7 @@
 //   series(), data(view), range(the other runs' lines), ticks(value), bands(), under(u), over(u)     what uPlot draws
 //   legend(), read(view, i), head(), cells(view, i)                            the same in words
 //   other(view of a run), format(value)     the line of each other run; the values in the legend, whose entries have `ys`
-// A `minor` entry of a legend is left out where the plots stand in a row.
+// Where the plots stand in a row, a legend's `minor` entries are left out, and so is the headline's note unless needsNote().
 
 const underWay = (st) => LIVE.includes(st.say.state) || st.say.state === "paused";
 const recorded = (values) => lastKnown(values) >= 0;
@@ -64,6 +64,7 @@ function convergence(st, env) {
   }
   return {
     key: "convergence", name: translate("Metric"), offered: () => true, data,
+    needsNote: () => Boolean(st.run.metric) || !known(constant()),   // else the legend has its reference value
     series: () => [{ stroke: () => p().vermillion, width: 1.3 }, { stroke: () => p().green, width: 1.8, dash: [6, 3] },
       { stroke: () => p().blue, width: 2.5 }],
     other: (c) => c[st.sharedCurve(c.run)?.field], format: (v) => valueOf(lead(), v),
