@@ -84,7 +84,7 @@ def wish(words: Annotated[list[str], typer.Argument(metavar="WORDS", show_defaul
          choice: Annotated[int, typer.Option(metavar="N", min=0, help="Confirm a choice that was offered.")] = 0):
     """Turn a natural-language request into settings and print them with the reasons. Does not train."""
     from ..experiments.wishes.wish import Conflict
-    from ..experiments.wishes.wish import wish as grant
+    from ..experiments.wishes.wish import interpret as grant
     from ..runs.session import ready
     from .spec_file import check_free, saved
 

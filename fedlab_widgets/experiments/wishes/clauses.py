@@ -62,7 +62,7 @@ def unclear(sentence: Sentence, s: Settings) -> list[Clause]:
         unread = not clause.sets_something or any(word in left_over and word.tag != "UNKNOWN" for word in words)
         if not fits("courtesy", words) and (
                 question or unread or not fits("plain", words) or _for_some_clients(sentence, clause, s)
-                or _governed(sentence, before, joint, words)):
+                or _governed(sentence, before, joint, words) or fits("ambiguous", words, prefix=True)):
             found.append(clause)
         before = words
     return found

@@ -1,4 +1,4 @@
-"""Requests for a baseline: "compare with centralised training" keeps the method and sets *Compare with*."""
+"""Requests for a baseline: "compare with centralised training" keeps the method and sets *Baseline*."""
 
 from __future__ import annotations
 

@@ -54,7 +54,7 @@ class Wish:
         skipped: The clauses that were not applied, because a part of them was not understood or they need confirmation.
         device: The device that was asked for, to pass to `fl.run`, or None.
         choices: What the skipped clauses would set, as (label, wish). To confirm one, use its wish instead of this one.
-        baseline: The baseline that was asked for, such as "centralised", or None. The lab sets *Compare with* to it;
+        baseline: The baseline that was asked for, such as "centralised", or None. The lab sets *Baseline* to it;
             "" is the previous run.
     """
 
@@ -72,7 +72,7 @@ class Wish:
                  for c in self.changes]
         lines += [f"device: {self.device} (pass it to the run)"] if self.device else []
         if self.baseline is not None:
-            lines.append(f"baseline: {self.baseline or 'previous run'} (for “Compare with” in the lab)")
+            lines.append(f"baseline: {self.baseline or 'previous run'} (for “Baseline” in the lab)")
         unknown = [f"Not understood: {', '.join(self.unknown)}."] if self.unknown else []
         return "\n".join([*(lines or ["Nothing changed."]), *self.notes, *unknown,
                           *(f"Not applied: “{clause}”." for clause in self.skipped),

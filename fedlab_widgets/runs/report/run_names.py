@@ -34,7 +34,7 @@ def run_names(experiments: Sequence[Experiment], most: int = WIDTH) -> list[str]
     (['FedAvg'], ['Krum', 'Mean', 'Mean (2)'])
     """
     if len(experiments) == 1 and not (e := experiments[0]).name.endswith("-baseline"):
-        names = [choice_text({"name": _method({"name": e.name})}, "name")]   # `settings` imports every part
+        names = [choice_text({"name": method_name({"name": e.name})}, "name")]   # `settings` imports every part
     else:
         names = short_names([settings(json.loads(e.to_json())) for e in experiments], most=most)
     found: list[str] = []
@@ -52,7 +52,7 @@ def with_number(name: str, repeat: int, most: int = WIDTH) -> str:
 
 def short_names(runs: Sequence[Settings], apart: Collection[str] = (), most: int = WIDTH) -> list[str]:
     """The names of runs by their stored settings, not yet numbered. `apart` are slots that are shown elsewhere."""
-    runs = [{"attack": None, **run, "name": _method(run)} for run in runs]
+    runs = [{"attack": None, **run, "name": method_name(run)} for run in runs]
     paths = sorted((path for path in differing(runs) if path.partition(".")[0] not in apart), key=_rank)
     full: list[list[str]] = [[] for _ in runs]   # the paths that split the runs until each is alone
     groups = [[*range(len(runs))]]
@@ -93,7 +93,7 @@ def _rank(path: str) -> tuple[bool, int]:
     return path not in ORDER, (*ORDER, slot).index(slot)
 
 
-def _method(run: Settings) -> str:
+def method_name(run: Settings) -> str:
     """A run's recipe, or the user's name for it. A baseline is named after its run, whose method it may lack."""
     given, default = str(run.get("name", "run")), Experiment.model_fields["name"].default
     name = given.removesuffix("-baseline")

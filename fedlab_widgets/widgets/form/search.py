@@ -44,7 +44,7 @@ class Search(anywidget.AnyWidget):
         reveal: Called with the path of a setting, or the name of a plot, that the user picked. Defaults to opening the
             form at that setting.
         devices: The device menu, for requests such as "train on the GPU".
-        compare: The *Compare with* menu, for requests such as "compare with centralised training".
+        compare: The *Baseline* menu, for requests such as "compare with centralised training".
 
     >>> from fedlab_widgets.widgets.form.form import Form
     >>> box = Search(Form())
@@ -239,7 +239,7 @@ class Search(anywidget.AnyWidget):
             notes.append(translate("That baseline is not available for these settings."))
             return None, ""
         before, self.compare.value = self.compare.value, wanted
-        return before, _change(translate("Compare with"), offered[before], offered[wanted])
+        return before, _change(translate("Baseline"), offered[before], offered[wanted])
 
     def _chosen(self, key: str) -> str:
         slot, is_entry, name = key.partition("/")
@@ -318,7 +318,7 @@ class Search(anywidget.AnyWidget):
         said = [f"{_label(found.experiment, change.path)}: {_value(change.after)}" for change in found.changes]
         said += [f"{translate_label('Device')}: {found.device}"] if found.device else []
         if found.baseline is not None:
-            said.append(f"{translate('Compare with')}: {self._baselines().get(found.baseline, found.baseline)}")
+            said.append(f"{translate('Baseline')}: {self._baselines().get(found.baseline, found.baseline)}")
         said += found.notes if found.choices and not found.changes else []   # so Enter asks, and takes no search result
         return " · ".join(said) or ("" if found.unknown or found.skipped else translate("The settings already match."))
 

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import json
 from typing import TYPE_CHECKING, Any
 
 from ...core.language import speaking
+from ...runs.report.differences import settings
+from ...runs.report.run_names import method_name
 from ...runs.run import Run
 from .board import _Shown
 from .run_bar import ALWAYS
@@ -63,6 +66,7 @@ def _select(lab: Lab, run: _Shown) -> None:
     """Show a run with its settings. The board's experiment still holds the user's objects, unlike the stored one."""
     before, edited = lab.experiment, lab.board.edited
     if run.path and lab.runner.show(Run(run.path), run.made):
-        lab.form.show(run.made.changed(**lab.form.host.fixed))
+        name = method_name(settings(json.loads(run.made.to_json())))   # a baseline's own is in no menu
+        lab.form.show(run.made.changed(**{"name": name} | lab.form.host.fixed))
         if edited:
             lab.setup.replaced(before)

@@ -13,8 +13,8 @@ from ...core.errors import BadInput
 from ...core.threads import aside
 from ...disparity.reading import withheld
 from ...parts.task.base import Task
-from ...runs.report.run_names import run_names
 from ...runs.report.headline import by_group
+from ...runs.report.run_names import run_names
 from ...runs.run import Run
 from ...runs.sample_errors import slices_in_steps
 from ..audit.save_audit import pictures

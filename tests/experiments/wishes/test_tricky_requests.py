@@ -59,8 +59,8 @@ def outcome(start, text, means):
     return "asked" if found.choices else "skipped"
 
 
-# Read as four attackers, as sign flipping, and (with a note) as one combined method.
-KNOWN = {"4 attacks", "malicious data", "try fedprox and try scaffold"}
+# Read as one combined method, with a warning.
+KNOWN = {"try fedprox and try scaffold"}
 
 
 def ask(text, start="plain"):

@@ -283,5 +283,6 @@ def test_a_run_of_an_earlier_release_says_why_it_has_none(tmp_path):
     board = Board()
     for event in run.events:
         board_feed.show(board, event, run.experiment)
-    _, (details, _) = board.recording()
+    _, (details, _), (stage, _) = board.recording()
+    assert len(stage["scenes"]) == len(run.rows)
     assert details["missing"] and details["missing"] in str(refusal.value) and details["path"] is None

@@ -1,4 +1,4 @@
-"""Examples and the Compare with menu train a baseline first, and the board shows each run's own headline."""
+"""Examples and the Baseline menu train a baseline first, and the board shows each run's own headline."""
 
 import asyncio
 import math
