@@ -56,6 +56,7 @@ from .scenes import Scene, scene_of
 from .setup_panel import SetupPanel
 
 HERTZ = 10             # flushes a second, at most
+FULL_SPEED_HERTZ = 4   # during a run that is not slowed down for watching, with which drawing competes
 NUMBERED = re.compile(r"(\d+)-(?!\d\d-\d\dT)")   # run folders of a lab; others begin with a date
 
 
@@ -465,8 +466,11 @@ class Lab(Panels):
 
     def _flush_for_ever(self) -> None:
         with speaking(self.language):
-            while not (ending(1 / HERTZ) or self._view_closed):
+            hertz = HERTZ
+            while not (ending(1 / hertz) or self._view_closed):
                 self._flush()
+                unpaced = self.runner.phase is Phase.RUNNING and not self.runner.seconds_a_round
+                hertz = FULL_SPEED_HERTZ if unpaced else HERTZ
 
     @said
     def _flush(self) -> None:

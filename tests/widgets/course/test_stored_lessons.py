@@ -52,8 +52,10 @@ def test_the_text_of_a_question_does_not_depend_on_its_answer(texts):
 def test_a_diagram_and_a_figure_are_stored_and_nothing_stray(path):
     code = [cell for cell in cells(path) if cell["cell_type"] == "code" and not asked_in(cell["source"])]
     pictures = ["fl.diagram(" in cell["source"] for cell in code if stored(cell, "image/png")]
-    assert pictures.count(True) == 1 and False in pictures
-    for cell in code:
+    labs = [cell for cell in code if "fedlab-still" in "".join(stored(cell, "text/html"))]   # see test_stored_labs.py
+    assert pictures.count(True) == 1 and (False in pictures or labs)
+    assert all("fl.Lab(" in cell["source"] and len(cell["outputs"]) == 1 for cell in labs)
+    for cell in (cell for cell in code if cell not in labs):
         assert bool(cell["outputs"]) == ("stored" in cell["metadata"].get("tags", ())), cell["source"]
         assert not [output for output in cell["outputs"] if output.get("name") == "stderr"]
         assert not re.search(r"<(svg|style|script)|/tmp/|runs/", "".join(stored(cell, "text/html")))
