@@ -22,9 +22,9 @@ def opened(notebook, name, arguments):
     page.wait_for("b.dataset.seq >= 0")
     page.page.locator(".fedlab-lab").evaluate("lab => lab.scrollIntoView()")
     page.settle()
-    top, end = page.page.locator(".fedlab-lab").bounding_box(), page.page.locator(".flb-grid").bounding_box()
+    top, end = page.page.locator(".fedlab-lab").bounding_box(), page.page.locator(".flb-foot").bounding_box()
     return page, {"x": top["x"] - 8, "y": top["y"] - 4, "width": top["width"] + 12,
-                  "height": end["y"] + end["height"] - top["y"] + 8}
+                  "height": end["y"] + end["height"] - top["y"] + 4}
 
 
 def test_the_lab_after_the_default_run(notebook):

@@ -14,7 +14,7 @@ from ...drawing.svg import svg
 from ...experiments.experiment import Experiment
 from ...experiments.labels import path_label
 from ...runs.report.differences import differing, plain
-from ...runs.report.run_metrics import column_of, guarantee
+from ...runs.report.run_metrics import column_of, curve, guarantee
 from ...runs.run import Run
 from ...runs.store.run_list import Listed, titles
 from ...studies.compare import Comparison
@@ -75,7 +75,7 @@ class Ticked:
         return Experiment()
 
     def _results(self, plotted: str) -> Iterator[str]:
-        """Each run's last values, whichever round they are from, and in brackets the change from the reference."""
+        """Each run's last values, and in brackets the change from the reference."""
         yield _line(translate("Rounds"), [f"{run.end.rounds:,}" + ("" if run.state == "done" else f", {status(run)}")
                                           for run in self.listed.values()])
         found = self.results
@@ -85,12 +85,22 @@ class Ticked:
         for name, metric in found.metrics.items():
             if name in wanted - {"epsilon"}:
                 values = [found.finals.get(run, {}).get(name, math.nan) for run in self.listed]
-                changes = [f" ({metric.format(value - values[0], change=True)})"
-                           if i and math.isfinite(value - values[0]) else "" for i, value in enumerate(values)]
+                changes = [self._change(run, name) if i and math.isfinite(values[i] - values[0]) else ""
+                           for i, run in enumerate(self.listed)]
                 yield _line(metric.title, [metric.format(v) + c for v, c in zip(values, changes, strict=True)])
         spent = [guarantee(found.runs[name]) if name in found.runs else None for name in self.listed]
         if any(spent):
             yield _line(translate("Privacy spent"), [str(each or translate("no DP")) for each in spent])
+
+    def _change(self, name: str, metric: str) -> str:
+        """The change in the last round that both runs have, which is named unless both end there."""
+        before, now = ({row["round"]: value for row, value in zip(run.rows, curve(run, metric), strict=False)
+                        if math.isfinite(value)}
+                       for run in (self.results.runs[next(iter(self.listed))], self.results.runs[name]))
+        if (last := max(before.keys() & now.keys(), default=None)) is None:
+            return ""
+        change = self.results.metrics[metric].format(now[last] - before[last], change=True)
+        return f" ({change})" if max(before) == max(now) else f" ({change}, {translate('round')} {last})"
 
 
 def status(run: Listed) -> str:

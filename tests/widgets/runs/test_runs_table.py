@@ -50,14 +50,14 @@ def test_runs_are_there_newest_first(folder, whole):
     assert not page.table["opens"] and page.widget.comparison == ""
 
 
-def test_two_that_are_ticked_are_compared_end_with_end(folder, whole):
+def test_two_that_are_ticked_are_compared_at_equal_rounds(folder, whole):
     page = Page(folder)
     page.send("tick", key="2024-01-01T10-00-00-a", on=True)
     assert page.widget.comparison == ""
     page.send("tick", key="2024-01-02T10-00-00-b", on=True)
     html = page.widget.comparison
-    first, last = (fl.open_run(path).history.accuracy.iloc[-1] for path in sorted(folder.iterdir())[:2])
-    assert f"{100 * last:.1f} ({100 * (last - first):+.1f})".replace("-", "−") in html
+    last = whole.history.accuracy.iloc[-1]
+    assert re.search(rf"{100 * last:.1f} \(\+?0\.0, round 3\)", html), "one run is the first half of the other"
     assert "<td>3, stopped</td><td>6</td>" in html and html.count("<li>") == 2
     page.send("tick", on=False)
     assert page.table["ticked"] == [] and page.widget.comparison == ""

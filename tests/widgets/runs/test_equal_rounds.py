@@ -1,0 +1,23 @@
+"""The Compare page subtracts values of the same round."""
+
+import re
+
+import pytest
+
+import fedlab_widgets as fl
+from fedlab_widgets.runs.store.run_list import find
+from fedlab_widgets.widgets.runs.comparison import comparison
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("rounds, every, common", [((2, 6), 1, 2), ((6, 2), 1, 2), ((3, 6), 2, 2), ((4, 4), 1, 4)])
+def test_a_change_is_of_the_last_common_evaluation(rounds, every, common, tmp_path):
+    e = fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet(clients=4))
+    first = fl.run(e.changed(rounds=rounds[0]), tmp_path / "a", progress=False)
+    second = fl.run(e.changed(rounds=rounds[1], aggregate="median", **{"evaluate.every": every}), tmp_path / "b",
+                    progress=False)
+    table = comparison([*find(second.path), *find(first.path)]).partition("<table>")[2].replace("−", "-")
+    change, rest = re.search(r"\(([+-]?\d+\.\d+)(.*?)\)", table).groups()
+    expected = 100 * (second.rows[common - 1]["accuracy"] - first.rows[common - 1]["accuracy"])
+    assert float(change) == pytest.approx(expected, abs=0.06)
+    assert re.findall(r"\d+", rest) == ([] if rounds[0] == rounds[1] else [str(common)])
