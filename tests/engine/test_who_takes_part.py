@@ -68,7 +68,7 @@ def equally_fast_clients_are_in_step(cls: type[Part]) -> str | None:
     for schedule in (fl.Buffer(size=10, spread=0.0), fl.FixedTick(every=1.0, spread=0.0)):
         late = refused_of(case, task=Clients(), schedule=schedule, distribute=fl.LastSent())
         if not isinstance(late, str):
-            now = ends(case, task=Clients(), distribute=fl.Broadcast())
+            now = ends(case, task=Clients(), schedule=fl.Lockstep(), distribute=fl.Broadcast())
             found = found or difference(now[0].model, late[0].model, 1e-5)
     return found
 
