@@ -22,7 +22,7 @@ def shortened(names: Iterable[object], most: int) -> list[str]:
         ['Gene…North, W…', 'Gene…South, W…', 'Bern']
     """
     whole = [" ".join(str(name).splitlines()) for name in names]
-    texts, alike = {name: _cut(name, most // 2, most) for name in whole}, defaultdict(list)
+    texts, alike = {name: elided(name, most) for name in whole}, defaultdict(list)
     for name, text in texts.items():
         alike[text].append(name)
     for twins in (twins for twins in alike.values() if len(twins) > 1):
@@ -35,5 +35,7 @@ def shortened(names: Iterable[object], most: int) -> list[str]:
     return [texts[name] for name in whole]
 
 
-def _cut(name: str, head: int, most: int) -> str:
+def elided(name: str, most: int) -> str:
+    """One name in at most `most` characters, without its middle."""
+    head = most // 2
     return name if len(name) <= most else f"{name[:head].rstrip()}…{name[head + 1 - most:].lstrip()}"

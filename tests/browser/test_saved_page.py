@@ -187,7 +187,7 @@ def test_users_text_stays_text(opened, tmp_path):
                 saved.drawn()
                 assert saved.page.locator("img").count() == 0
             saved.enlarge(key)
-        saved.page.locator(".flb-scene").press("Home")
+        saved.page.locator(".flb-scene:visible").press("Home")
         expect(saved.page.locator(".flb-inspector")).to_contain_text(MARKUP[:30])
         assert saved.page.evaluate("window.ran") is None
     expect(saved.page.locator(".flb-against")).to_contain_text(MARKUP)

@@ -57,14 +57,6 @@ def malicious_text(who: float | tuple[int, ...]) -> str:
     return translate("malicious clients {clients}", clients=listed(map(str, who)) if len(who) < 4 else _ranges(who))
 
 
-def shortened(text: str, most: int) -> str:
-    """At most `most` characters. The middle goes, because a value or a file's name stands at the end."""
-    if len(text) <= most:
-        return text
-    tail = most // 3
-    return f"{text[:most - tail - 1]}…{text[len(text) - tail:]}"
-
-
 def _numbers(value: Any) -> str:
     if isinstance(value, (tuple, list)):
         return ", ".join(f"({_numbers(item)})" if isinstance(item, (tuple, list)) else _numbers(item) for item in value)

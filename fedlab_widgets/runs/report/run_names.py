@@ -12,9 +12,10 @@ from typing import Any
 from ...core.language import translate_label
 from ...core.spec.part import catalogue
 from ...core.text import without_folders
+from ...drawing.short_names import elided
 from ...experiments import labels
 from ...experiments.experiment import Experiment
-from ...experiments.labels.setting_texts import setting_text, shortened
+from ...experiments.labels.setting_texts import setting_text
 from .differences import Settings, differing, hashable, other_is_given, recipe_settings, settings
 
 WIDTH = 40
@@ -47,7 +48,7 @@ def run_names(experiments: Sequence[Experiment], most: int = WIDTH) -> list[str]
 def with_number(name: str, repeat: int, most: int = WIDTH) -> str:
     """A name with its number from the second run on, within `most` characters."""
     suffix = f" ({repeat})" if repeat > 1 else ""
-    return shortened(name, most - len(suffix)) + suffix
+    return elided(name, most - len(suffix)) + suffix
 
 
 def short_names(runs: Sequence[Settings], apart: Collection[str] = (), most: int = WIDTH) -> list[str]:
@@ -85,7 +86,7 @@ def _joined(words: Sequence[str], runs: Collection[frozenset[str]], most: int) -
         return whole
     fitting = [some for size in (3, 2, 1) for some in combinations(words, size)
                if size == 1 or len(", ".join(some)) <= most]
-    return shortened(", ".join(min(fitting, key=lambda some: sum(run.issuperset(some) for run in runs))), most)
+    return elided(", ".join(min(fitting, key=lambda some: sum(run.issuperset(some) for run in runs))), most)
 
 
 def _rank(path: str) -> tuple[bool, int]:

@@ -12,10 +12,11 @@ from ...core.errors import BadInput
 from ...core.language import translate
 from ...core.spec.data_fields import shown
 from ...core.spec.part import Part, Spec, built_in_name, paths_in
+from ...drawing.short_names import elided
 from ...experiments import labels
 from ...experiments.conflicts import BOUNDED_MEAN
 from ...experiments.experiment import Experiment, Unchecked
-from ...experiments.labels.setting_texts import setting_text, shortened
+from ...experiments.labels.setting_texts import setting_text
 from ...experiments.paths import value_at
 from ...experiments.remedies import remedies
 from ...experiments.supplied import hidden_fields
@@ -48,7 +49,7 @@ def chips(e: Experiment) -> list[Chip]:
     >>> chips(Experiment().changed(**{"local.lr": 0.5, "aggregate": "median"}))
     [Chip(path='local.lr', text='Learning rate 0.5')]
     """
-    return [Chip(found.path, shortened(found.text, 64)) for found in _Comparison(e).differences]
+    return [Chip(found.path, elided(found.text, 64)) for found in _Comparison(e).differences]
 
 
 def without(e: Experiment, path: str) -> Experiment:

@@ -107,6 +107,7 @@ class _Shown:
     name: str = ""
     label: str = ""            # what it is called as a baseline
     hidden: bool = False
+    differs: str | None = ""   # how the selected run differs from it, as in `says`
     against: int = 0           # the place of the run that `says`, `baseline` and `cause` refer to
 
     @property
@@ -129,7 +130,8 @@ class _Shown:
         return {"number": self.number, "title": self.title, "rounds": self.rounds, "majority": majority,
                 "groups": self.groups, "about": self.about, "decomposes": self.decomposes,
                 "name": self.name or self.title, "place": self.place, "style": self.style, "hidden": self.hidden,
-                "against": self.against, "predicts": self.lead.predicts, "view": self.lead.view,
+                "against": self.against, "differs": self.differs,
+                "predicts": self.lead.predicts, "view": self.lead.view,
                 "criterion": self.criterion, "criteria": self.criteria, "marks": sorted(self.marks.items()),
                 "curves": [{"field": name, "label": translate(each.label), "percent": each.scale == "percent"}
                            for name, each in self.curves().items()],
@@ -244,7 +246,7 @@ class Board(anywidget.AnyWidget):
             self._anew, self.round = True, None
 
     def change(self, run: _Shown, **fields: Any) -> None:
-        """Change the name, label or visibility of one of `runs`."""
+        """Change the name, label, differences or visibility of one of `runs`."""
         with self._lock:
             self._anew |= any(getattr(run, name) != value for name, value in fields.items())
             vars(run).update(fields)

@@ -14,6 +14,7 @@ from ...runs.report.run_names import run_names, with_number
 from ...runs.run import Run
 from ...runs.store.lineage import branchings, experiment_in
 from .board import Board
+from .board_feed import compared
 
 
 def chip_names(runs: Sequence[tuple[str, Experiment, Sequence[Event]]]) -> list[str]:
@@ -39,11 +40,12 @@ def _branch_name(e: Experiment, events: Sequence[Event]) -> str:
 
 
 def name_runs(board: Board) -> None:
-    """Name all runs again, because a name states a difference from the others."""
+    """Name all runs again, because a name states a difference from the others, and list what names leave out."""
     runs = sorted((run for run in board.runs() if run.made), key=lambda run: run.place)
     names = chip_names([(_title(run.path) or run.label, run.made, run.events) for run in runs])
+    selected = board.runs()[0].made
     for run, name in zip(runs, names, strict=True):
-        board.change(run, name=name)
+        board.change(run, name=name, differs=compared(run.made, selected) if selected else "")
 
 
 def _title(path: Path | None) -> str:

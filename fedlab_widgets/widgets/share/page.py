@@ -94,7 +94,8 @@ def _save(path: Path, runs: Sequence[Run], menus: Sequence[Menu], title: str = "
     content = {"traits": traits, "notes": [without_folders(note) for note in notes],
                "menus": [menu._asdict() for menu in menus if len(menu.options) > 1],
                "runs": [{"data": tasks.index(task), "settings": stated(run.experiment), "rounds": len(run.rows),
-                         "status": run.status, "criteria": _recordings(board, run, pool)}
+                         "status": run.status, "criteria": _recordings(board, run, pool),
+                         "differs": [_difference(other, run) for other in runs] if names else []}
                         for run, task in zip(runs, tasks, strict=True)],
                "messages": list(pool), "names": names, "selected": selected}
     html = _html(str(title or translate("Federated learning results")), content)
@@ -104,6 +105,11 @@ def _save(path: Path, runs: Sequence[Run], menus: Sequence[Menu], title: str = "
         raise BadInput(f"path = {str(path)!r} cannot be written ({error}); check the folder, its permissions "
                        "and the free disk space") from None
     return path
+
+
+def _difference(other: Run, run: Run) -> str | None:
+    text = board_feed.compared(other.experiment, run.experiment)
+    return text and without_folders(text)
 
 
 def _recordings(board: Board, run: Run, pool: dict[str, int]) -> dict[str, list[int]]:

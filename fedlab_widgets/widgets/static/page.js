@@ -69,7 +69,7 @@ function showSavedPage(main, { traits, menus, runs, messages, notes, names, sele
   function addOthers([full, buffers], others) {
     const varying = names.length || !others.length ? menus : differing(others[0], shown), width = 4 * full.columns.length;
     const chip = (run) => ({ name: names[run] ?? (nameOf(run, varying) || full.run.name), place: run, style: names.length ? run : 0,
-      hidden: hidden.has(run), about: runs[run].data });
+      hidden: hidden.has(run), about: runs[run].data, against: null, differs: runs[shown].differs[run] });
     const rows = [];
     full.others = others.map((run) => {
       const [[other, [bytes]]] = recording(run, 1), step = width + 4 * other.run.lines, n = other.run.criterion === full.run.criterion ? other.n : 0;

@@ -91,6 +91,17 @@ def test_the_page_holds_the_visible_runs_under_their_names(three):
     assert page_of(three)["names"] == ["<b>mine</b>"] and three.experiment == ATTACKED
 
 
+def test_what_a_name_leaves_out_is_stated_for_every_other_run(screen):
+    s = screen(DIGITS)
+    s.start()
+    for changes in ({"aggregate": "median", "local.lr": 0.37}, {"aggregate": fl.Krum(f=1)}):
+        s.lab.form.submit(changes)
+        s.start()
+    others = s.lab.board.recording()[0][0]["others"]
+    assert {run["name"]: "0.37" in run["differs"] for run in others} == {"Median": False, "Mean": True}
+    assert ["0.37" in text for text in page_of(s.lab)["runs"][1]["differs"]] == [False, False, True]
+
+
 def test_removed_runs_keep_their_folders(three, tmp_path):
     ask(three, "remove", "Median")
     assert ask(three, "remove", "Krum").experiment == ATTACKED and chips(three) == ["FedAvg"]

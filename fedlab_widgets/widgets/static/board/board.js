@@ -15,6 +15,7 @@ function cards(st, env, model, criterion) {
   const headline = (i, label) => (st.say.headlines[i]?.some(Boolean) ? st.say.headlines[i] : [label, "–", waiting(), ""]);
   const views = () => model.get("views").map((view, _, all) => ({ ...view, key: `view:${view.key}`,
     name: all.length > 1 ? view.title : translate("Method") }));
+  const roomForPath = () => !env.covered() && !env.narrow;
   const isResult = (view) => view.key === `view:${st.run.view}`;
   function middle() {
     const plots = [...offered(parts, gap, clients), ...views().sort((a, b) => isResult(b) - isResult(a))];
@@ -23,7 +24,7 @@ function cards(st, env, model, criterion) {
   }
   // Beside the stage: the round picture, else a panel of the lab, else the view that is the method's result.
   function beside() {
-    if (env.inside) return [arrows, route];
+    if (env.inside) return roomForPath() ? [arrows] : [arrows, route];
     return env.covered() || parts.offered() ? [] : views().filter(isResult);
   }
   function hint() {
@@ -42,7 +43,7 @@ function cards(st, env, model, criterion) {
   const gapAt = (i) => (recorded(env.view.now.apart) ? [headline(1, "")[0], gapText(st, at(env.view.now.apart, i))]
     : [translate("worst client"), st.score(at(env.view.now.worst_client, i))]);
   return [
-    { key: "beside", plots: beside }, { key: "path", plots: () => (env.inside && !env.covered() && !env.narrow ? [route] : []) },
+    { key: "beside", plots: beside }, { key: "path", plots: () => (env.inside && roomForPath() ? [route] : []) },
     { key: "convergence", title: translate("Convergence"), plots: () => offered(metric, losses),
       headline: () => headline(0, st.run.curves[0].label),
       rewound: (i) => [st.run.curves[0].label, valueOf(st.run.curves[0], at(env.view.now[st.run.curves[0].field], i))] },
@@ -73,9 +74,9 @@ function comparison(st, { now, rival: other }, cut) {
       { change: negative ? `${signed(100 * was("apart", i), 1)} → ${points(now.apart[i])}` : gapText(st, change("apart")) }));
   }
   const said = translate("{changes} against “{name}” in round {round}.", { changes: changes.join(", "), name: other.run.name, round: now.round[i] });
-  if (other.run.place !== st.run.against) return said;
-  const differs = st.run.says === null ? translate("More than three settings differ.") : st.run.says && `${st.run.says}.`;
-  return [said, differs, st.run.cause].filter(Boolean).join(" ");
+  const { says, cause } = other.run.place === st.run.against ? st.run : { says: other.run.differs };
+  const differs = says === null ? translate("More than three settings differ.") : says && `${says}.`;
+  return [said, differs, cause].filter(Boolean).join(" ");
 }
 
 // The switch between fairness criteria, and the sentence on what the decomposition means with its button.
