@@ -56,6 +56,14 @@ if VERSION >= (0, 6):
             for parameter in server.model.parameters():
                 parameter.data.mul_(0.99)
 
+if VERSION >= (0, 7):
+    @fl.part
+    class OwnFlag(fl.Flag):
+        """A subclass of a research part."""
+
+        def phrase(self):
+            return "the server projected them"
+
 
 def small(recipe="fedavg", **changes):
     """A recipe on digits with three clients, a small model and four rounds."""
@@ -81,6 +89,9 @@ RUNS = {
     "adamw": ((0, 3), lambda: small(local=fl.AdamW(lr=0.01))),
     "own_method": ((0, 6), lambda: small(local=Anchored(lr=0.2, batch=64))),
     "fedlc": ((0, 6), lambda: small("fedlc")),
+    "ifca": ((0, 7), lambda: small().changed(method=fl.IFCA(k=2))),
+    "fedamd": ((0, 7), lambda: small(local=fl.AnchorSampling(), aggregate=fl.Mean(weights="uniform"))),
+    "own_research_part": ((0, 7), lambda: small(aggregate=OwnFlag())),
 }
 # By name: the first version that has it, how the killed run's path ends, and the arguments of `fl.sweep`.
 SWEEPS = {
@@ -99,6 +110,9 @@ SWEEPS = {
         "experiment": private(), "axes": {"method": ["fedavg", "fedadam", "fedlc", Anchored()]}, "seeds": 2}),
     "sweep_tuned": ((0, 6), "fedlc/local.lr=0.3/seed-0", lambda: tuned()),
     "sweep_in_tuning": ((0, 6), "anchored/local.lr=0.001/seed-1000", lambda: tuned()),
+    "sweep_named": ((0, 7), "heterofl/seed-1", lambda: {
+        "experiment": small(), "axes": {"method": [fl.Scaffold(), fl.HeteroFL(), "pcb-merging", Anchored()]},
+        "seeds": 2}),
 }
 
 
