@@ -28,7 +28,8 @@ round (`core/stages`) and declare what they send (`core/messages`).
 
 A folder imports only those before it in this list: core (shared types), drawing, readers, disparity, parts,
 experiments, engine (one run in memory), runs (one run on disk), studies (several runs), sites (a run on real machines),
-widgets (the lab), course, contracts (`fl.check_part`), cli.
+widgets (the lab), course, contracts (`fl.check_part`), cli. Research code is in contrib, which builds on the folders up
+to studies; the core finds it only by name, through `core/spec/index`.
 
 >>> import fedlab_widgets as fl
 >>> fl.Experiment().changed(rounds=3, aggregate=fl.Median()).aggregate
@@ -54,15 +55,14 @@ _IMPORTING.enter_context(_imports.no_garbage())
 
 from .core import old_paths
 from .core.errors import BadInput
+from .core.spec import index as _index
 from .core.spec.part import catalogue, part
 from .core.spec.synonyms import missing_attribute as _missing_attribute
 from .core.version import __version__ as __version__
 from .disparity.audit import audit
-from .disparity.examples import canonical
 from .disparity.pid import decompose
 from .engine.executors import OneByOne, Stacked
 from .experiments.experiment import Evaluation, Experiment
-from .parts import folders as _folders
 from .parts.aggregate.base import Aggregate
 from .parts.attack.base import Attack
 from .parts.correct.base import Correct
@@ -80,21 +80,19 @@ from .parts.probe.base import Probe
 from .parts.schedule.base import Sampler, Schedule
 from .parts.server.base import Server
 from .parts.task.base import Classification, Task
-from .runs.export.write_text import write
 from .runs.run import Run, open_run, run
 from .runs.session import stream
-from .runs.store.run_list import list_runs
 from .studies.sweep import sweep
 
-_METHODS = """FedAvg FedProx Scaffold FedDyn FedNova Moon FedSAM FedAvgM FedAdam FedYogi FedAdagrad FedExP LocalOnly
-    Ditto APFL FedPer FedRep FedBN FedProto IFCA QFedAvg FairFed FedFB FedPAQ FedBuff HeteroFL FjORD""".split()
+_METHODS = list(_index.METHODS)
 # Imported when they are asked for, as parts are: scripts do without widgets, and a lab without most methods.
 _LATER = {"Ray": ".engine.ray_executor", "check_part": ".contracts",
           "attack_success": ".studies.attack_success", "audit_privacy": ".studies.audit_privacy",
-          "contributions": ".studies.contributions", "optimal_contract": ".parts.incentives.optimal_contract",
+          "contributions": ".studies.contributions", "optimal_contract": ".contrib.incentives.optimal_contract",
           "client_epsilons": ".runs.privacy.client_epsilons", "membership": ".studies.membership",
           "collect": ".course.grading", "Plan": ".engine.plan", "compare": ".studies.compare",
-          "verify_participation": ".runs.privacy.participation", "ClientExplorer": ".studies.client_explorer",
+          "verify_participation": ".runs.privacy.participation",
+          "ClientExplorer": ".contrib.clustering.client_explorer",
           "Lab": ".widgets.lab.lab", "LimitsPanel": ".widgets.disparity.limits_panel",
           "RunsTable": ".widgets.runs.runs_table", "SweepPanel": ".widgets.sweep.sweep_panel",
           "WhatIf": ".widgets.disparity.what_if",
@@ -121,17 +119,18 @@ _LATER = {"Ray": ".engine.ray_executor", "check_part": ".contracts",
                            "View", "World", "call_model", "client_batches", "hidden_features", "slot",
                            "training_batches", "Participation", "implements"), ".parts.extension"),
           "RequestModel": ".experiments.wishes.request_model",
-          "SearchSpace": ".studies.search_space",
+          "SearchSpace": ".contrib.capacity.search_space",
           **dict.fromkeys(("email_network", "shipped_table"), ".readers.shipped_tables"),
           "Algorithm": ".experiments.methods.algorithm",
-          **dict.fromkeys(_METHODS, ".experiments.methods.named"),
-          "Recommendation": ".parts.task.recommendation", "Recommender": ".parts.recommendation.base",
-          "from_interactions": ".parts.task",
-          "Oracle": ".parts.oracle", "Topology": ".parts.topology", "from_texts": ".parts.prompts",
-          **dict.fromkeys(("from_arrays", "from_datasets", "from_file", "from_folder", "from_frame", "from_graph"),
-                          ".parts.task"),
+          "Recommendation": ".parts.task.recommendation", "Recommender": ".contrib.recommendation.base",
+          "Oracle": ".contrib.oracle.base", "Topology": ".parts.topology.base",
+          "from_arrays": ".parts.task.arrays", "from_datasets": ".parts.task.datasets",
+          "from_file": ".parts.task.frame", "from_frame": ".parts.task.frame", "from_folder": ".parts.task.folder",
+          "from_graph": ".parts.task.graph", "from_interactions": ".parts.task.interactions",
+          "from_texts": ".parts.task.texts",
+          "canonical": ".disparity.examples", "list_runs": ".runs.store.run_list", "write": ".runs.export.write_text",
           **dict.fromkeys(("max_sum_by_trees", "max_sum_recomputed", "max_sum_selected", "prefix_sums"),
-                          ".parts.privatise")}
+                          ".parts.privatise.continual_release")}
 _FRONT = """Experiment Evaluation run open_run list_runs sweep compare tune reproduce recipe wish audit privacy_report
     open_sweep Lab SweepPanel catalogue part check_part BadInput Problem Method
     FedALA FedBABU FedDF FedLC FedNTD FedRoD LGFedAvg PerFedAvg PFedMe PowerOfChoice SplitFed
@@ -141,7 +140,9 @@ _FRONT = """Experiment Evaluation run open_run list_runs sweep compare tune repr
     Backdoor Reweigh Ray
     aggregate attack correct distribute encode evaluate fairness local net network partition personalise privatise probe
     schedule server task""".split()
-_FOLDERS = [found.name for found in pkgutil.iter_modules(sys.modules[_imports.PARTS].__path__) if found.ispkg]
+_FOLDERS = [*(found.name for found in pkgutil.iter_modules(sys.modules[_imports.PARTS].__path__) if found.ispkg),
+            *old_paths.FAMILIES]
+_CLASSES = _index.CLASSES | _index.METHODS
 
 
 def __getattr__(name: str) -> typing.Any:
@@ -149,12 +150,12 @@ def __getattr__(name: str) -> typing.Any:
         with contextlib.nullcontext() if __name__ + _LATER[name] in sys.modules else _imports.no_garbage():
             return getattr(import_module(_LATER[name], __name__), name)
     if name == "__all__":
-        return sorted({*_AT_ONCE, *_LATER, *_folders.class_names()})
+        return sorted({*_AT_ONCE, *_LATER, *_CLASSES})
     if name in _FOLDERS:
         return import_module(f".parts.{name}", __name__)
-    if cls := _folders.built_in(name):
-        return cls
-    if name in old_paths.OLD:
+    if name in _CLASSES:
+        return _CLASSES[name].load()
+    if name in old_paths.OLD or name == "contrib":
         return import_module(f".{name}", __name__)
     raise _missing_attribute(__name__, name)
 
@@ -168,7 +169,7 @@ _AT_ONCE = [
     "Aggregate", "Attack", "BadInput", "Classification", "Correct", "Distribute", "Encode", "Evaluate", "Evaluation",
     "Experiment", "Fairness", "Local", "Net", "Network", "OneByOne", "Partition", "Personalise", "Privatise", "Probe",
     "Run", "Sampler", "Schedule", "Server", "Stacked", "Task",
-    "audit", "canonical", "catalogue", "decompose", "list_runs", "open_run", "part", "run", "stream", "sweep", "write",
+    "audit", "catalogue", "decompose", "open_run", "part", "run", "stream", "sweep",
 ]
 
 old_paths.keep(sys.modules[__name__])

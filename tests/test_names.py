@@ -33,7 +33,7 @@ def test_all_names_what_is_there_and_no_more():
     parts = [cls.__name__ for shelf in fl.catalogue().values() for cls in shelf.values()
              if cls.__module__.startswith("fedlab_widgets.")]
     # Recipes and slots are folders and functions of one name; the function is what counts.
-    there = {*there, *fl._LATER, *parts} - {"import_module"}
+    there = {*there, *fl._LATER, *fl._METHODS, *parts} - {"import_module"}
     assert there == {n for n in fl.__all__ if not isinstance(getattr(fl, n), types.ModuleType)}
     assert set(PROMISED) <= set(fl.__all__)
 

@@ -244,7 +244,7 @@ def clients(what: Annotated[str, typer.Argument(metavar="[RECIPE or SPEC.json]")
             out: Annotated[Path | None, typer.Option(help="Write a spec file for IFCA, initialised from the clusters.",
                                                      show_default=False)] = None):
     """Find similar clients and clusters from MinHash signatures of their data. Does not train."""
-    from ..studies.client_explorer import ClientExplorer
+    from ..contrib.clustering.client_explorer import ClientExplorer
 
     if out is not None and out.exists():
         raise BadInput(f"out = {str(out)!r} already exists; choose another file")

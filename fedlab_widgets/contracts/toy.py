@@ -13,7 +13,7 @@ from pydantic import Field
 
 from ..core.data.client_data import Data
 from ..core.errors import BadInput
-from ..core.spec.part import Part, slot
+from ..core.spec.part import Part, lookup, slot
 from ..core.threads import one_thread
 from ..core.types import State
 from ..engine.build_world import world_of
@@ -23,7 +23,6 @@ from ..engine.round import Driver
 from ..experiments.experiment import Evaluation, Experiment, Unchecked
 from ..parts.aggregate import Gossip, Mean
 from ..parts.evaluate import Accuracy
-from ..parts.heavy_hitters.prefix_extension import PrefixExtension
 from ..parts.local import SGD
 from ..parts.net import Logistic
 from ..parts.partition import IID
@@ -113,7 +112,7 @@ PLACES: dict[str, tuple[str, Callable[[Any], dict]]] = {
     "net": ("net", _net),
     "partition": ("partition", lambda p: {"partition": p, "task": images()}),   # some turn them
     "topology": ("aggregate.topology", lambda p: {"aggregate": Gossip(topology=p)}),
-    "oracle": ("local.oracle", lambda p: {"local": PrefixExtension(shared=2, k=3, oracle=p)}),
+    "oracle": ("local.oracle", lambda p: {"local": lookup("local", "fl.prefix_extension")(shared=2, k=3, oracle=p)}),
     "sampler": ("schedule.sampler", lambda p: {"schedule": Lockstep(sampler=p)}),
     "schedule": ("schedule", lambda p: {"schedule": p}),
     "distribute": ("distribute", lambda p: {"distribute": p}),

@@ -1,15 +1,18 @@
-"""Importing quickly, and no sooner than needed: a lab opens without the two hundred parts that its run does not use."""
+"""The names of the package's folders of parts, and a way to import quickly."""
 
 from __future__ import annotations
 
 import gc
-import pkgutil
 from collections.abc import Iterator
 from contextlib import contextmanager
-from functools import cache
-from importlib import import_module
 
-PARTS = f"{__name__.partition('.')[0]}.parts"
+PACKAGE = __name__.partition(".")[0]
+PARTS, CONTRIB = f"{PACKAGE}.parts", f"{PACKAGE}.contrib"
+
+
+def is_parts_module(name: str) -> bool:
+    """Whether a module holds built-in parts, of the core or of a research family."""
+    return name.startswith((f"{PARTS}.", f"{CONTRIB}."))
 
 
 @contextmanager
@@ -25,11 +28,3 @@ def no_garbage() -> Iterator[None]:
             gc.unfreeze()
         if usual[0] != seldom:   # else another thread imports, and puts it back
             gc.set_threshold(*usual)
-
-
-@cache   # no lock of ours: Python has one for each module, and a second kind could wait for the first in a circle
-def import_parts() -> None:
-    """Import every file of `parts/`, which fills the catalogue: a new part is one file, entered nowhere else."""
-    with no_garbage():
-        for found in pkgutil.walk_packages(import_module(PARTS).__path__, f"{PARTS}."):
-            import_module(found.name)

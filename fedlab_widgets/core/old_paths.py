@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
+from functools import partial
 from importlib import import_module
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
+from importlib.util import find_spec
 from types import ModuleType
 from typing import ClassVar
 
@@ -19,7 +21,7 @@ PACKAGE = __name__.partition(".")[0]
 OLD = {
     "aggregate": "parts.aggregate", "attack": "parts.attack", "correct": "parts.correct",
     "distribute": "parts.distribute", "encode": "parts.encode", "evaluate": "parts.evaluate",
-    "fairness": "parts.fairness", "local": "parts.local", "nets": "parts.net", "oracle": "parts.oracle",
+    "fairness": "parts.fairness", "local": "parts.local", "nets": "parts.net", "oracle": "contrib.oracle",
     "partition": "parts.partition", "personalise": "parts.personalise", "privatise": "parts.privatise",
     "schedule": "parts.schedule", "server": "parts.server", "tasks": "parts.task", "topology": "parts.topology",
     "recipes": "experiments.recipes", "audit": "disparity.audit", "events": "core.events", "layout": "core.layout",
@@ -27,24 +29,35 @@ OLD = {
     "seeds": "core.random.seeds", "session": "runs.session runs.run core.threads", "shards": "core.data.client_data",
     "slots": "parts.slots", "spec": "experiments.experiment", "store": "runs.store.run_folder",
     "sweep": "studies.sweep", "types": "core.types core.world", "wire": "engine.wire core.payload_bytes",
-    "world": "engine.build_world", "directions": "parts.local.random_directions",
-    "prefixes": "parts.heavy_hitters.prefixes", "export": "drawing.figure",
+    "world": "engine.build_world", "directions": "contrib.seeded_updates.random_directions",
+    "prefixes": "contrib.heavy_hitters.prefixes", "export": "drawing.figure",
     "figures": "runs.figures.run_figures drawing.theme", "figure_bytes": "runs.figures.accuracy_per_megabyte",
     "figure_gain": "runs.figures.client_gains", "figure_limits": "disparity.limits_figure",
-    "figure_views": "drawing.view_figure", "aggregate.overlap": "parts.aggregate.mask_overlap",
-    "aggregate.reward": "parts.aggregate.reputation_scores", "aggregate.variances": "parts.aggregate.weight_variances",
+    "figure_views": "drawing.view_figure", "aggregate.overlap": "contrib.personalisation.mask_overlap",
+    "aggregate.reward": "contrib.robustness.reputation_scores",
+    "aggregate.variances": "parts.aggregate.gossip",
     "evaluate.backdoor": "studies.attack_success", "evaluate.canonical": "disparity.examples",
     "evaluate.decomposition": "parts.evaluate.decomposition runs.report.predictions",
     "evaluate.limits": "disparity.limits", "evaluate.pid": "disparity.pid",
-    "evaluate.private_tables": "disparity.private_tables", "local.adaptive_sync": "parts.bandits.adaptive_sync",
-    "local.bandit_noise": "parts.bandits.noise", "local.bandit_rounds": "parts.bandits.rounds",
+    "evaluate.private_tables": "disparity.private_tables", "local.adaptive_sync": "contrib.bandits.adaptive_sync",
+    "local.bandit_noise": "contrib.bandits.noise", "local.bandit_rounds": "contrib.bandits.rounds",
     "privatise.continual": "parts.privatise.continual_release",
     "privatise.participation": "runs.privacy.participation", "privatise.prefix": "parts.privatise.prefix_sum_noise",
     "privatise.tree_view": "parts.privatise.noise_tree_view", "schedule.clock": "parts.schedule.virtual_clock",
     "tasks.readers": "readers.shipped", "widgets.sweep_panel": "widgets.sweep.sweep_panel",
     "widgets.course": "course", "cli.slides": "course.slides",
+    "parts.aggregate.weight_variances": "parts.aggregate.gossip",
+    "parts.prompts.notes": "contrib.prompts.notes readers.text.byte_texts parts.task.texts",
+    "contrib.distillation.different_nets": "parts.net.different_nets",   # asked for by `from parts.distillation import`
+    "runs.export.made": "contrib.diffusion.export contrib.prompts.export",
+    "experiments.recipes.analytics":
+        "contrib.heavy_hitters.recipes contrib.bandits.recipes contrib.synthetic_data.recipes",
+    "experiments.recipes.generative": "contrib.diffusion.recipes contrib.prompts.recipes",
+    "experiments.recipes.k_means_and_trees": "contrib.k_means.recipes contrib.trees.recipes",
 }
-# The modules that left a package of version 0.5, by that package and today's. "old:new" is one that was renamed.
+FAMILIES = """bandits capacity clustering diffusion distillation heavy_hitters incentives oracle prompts rank_voting
+    recommendation synthetic_data""".split()   # the folders of contrib/ that were in parts/
+# The modules that left a package, by that package and the next. "old:new" is one that was renamed.
 _MOVED = {
     ("core", "core.data"): "activation client_data headline lazy_inputs metrics model_io scores targets",
     ("core", "core.fast"): "allocator batched_mlp conv_net decoder per_sample tracing",
@@ -84,10 +97,63 @@ _MOVED = {
         "sweep sweep_chart sweep_methods sweep_table sweep_text tune",
     ("runs", "course.hand_ins"): "collect hand_in_files hand_ins:reading people",
     ("cli", "course"): "course:folder teacher",
+    ("parts", "contrib"): " ".join(FAMILIES),
+    ("experiments.recipes", "contrib.capacity"): "capacity:recipes",
+    ("experiments.recipes", "contrib.distillation"): "distillation:recipes",
+    ("experiments.recipes", "contrib.domain_adaptation"): "domains:recipes",
+    ("experiments.recipes", "contrib.hierarchical"): "many_clients:recipes",
+    ("experiments.recipes", "contrib.incentives"): "incentives:recipes",
+    ("experiments.recipes", "contrib.offsite"): "offsite:recipes",
+    ("experiments.recipes", "contrib.recommendation"): "recommendation:recipes",
+    ("experiments.recipes", "contrib.seeded_updates"): "seeds:recipes",
+    ("parts.aggregate", "contrib.client_drift"): "pcb_merging",
+    ("parts.aggregate", "contrib.decentralised"): "sybil_wall",
+    ("parts.aggregate", "contrib.domain_adaptation"): "voted_labels",
+    ("parts.aggregate", "contrib.personalisation"): "collaborators functional_similarity mask_overlap",
+    ("parts.aggregate", "contrib.robustness"): "flag reputation reputation_scores",
+    ("parts.correct", "contrib.domain_adaptation"): "match_features",
+    ("parts.correct", "contrib.personalisation"): "critical",
+    ("parts.distillation", "parts.net"): "different_nets",
+    ("parts.distribute", "contrib.seeded_updates"): "rebuilt relayed",
+    ("parts.encode", "contrib.seeded_updates"): "seeded_projection",
+    ("parts.local", "contrib.client_drift"): "anchor_sampling",
+    ("parts.local", "contrib.label_privacy"): "bag_sgd bags",
+    ("parts.local", "contrib.seeded_updates"): "forward_gradients random_directions seeded_steps",
+    ("parts.local", "contrib.streaming_diloco"): "fragments streaming",
+    ("parts.local", "contrib.trees"): "online_forest",
+    ("parts.method", "contrib.distillation"): "deep_to_shallow",
+    ("parts.method", "contrib.domain_adaptation"): "domain_adversarial",
+    ("parts.method", "contrib.k_means"): "k_means",
+    ("parts.method", "contrib.trees"): "boosted_trees",
+    ("parts.net", "contrib.k_means"): "centres",
+    ("parts.net", "contrib.offsite"): "emulator emulator_on_text offsite",
+    ("parts.net", "contrib.personalisation"): "adapter_pool soft_mask",
+    ("parts.net", "contrib.trees"): "leaf_steps oblique_forest quantile_bins tree_cache tree_ensemble",
+    ("parts.network", "contrib.hierarchical"): "aggregator_tree leaf_spine",
+    ("parts.schedule", "contrib.client_selection"):
+        "adaptive_sampling election learning_curves majority_group multiwinner",
+    ("parts.schedule", "contrib.decentralised"): "address_books modest",
+    ("parts.topology", "contrib.decentralised"): "learned_links",
+    ("runs.export", "contrib.capacity"): "submodel",
+    ("runs.export", "contrib.recommendation"): "recommend",
+    ("studies", "contrib.capacity"): "search_space",
+    ("studies", "contrib.clustering"): "client_explorer",
 }
 MOVED = {f"{source}.{name.partition(':')[0]}": f"{target}.{name.rpartition(':')[2]}"
          for (source, target), names in _MOVED.items() for name in names.split()}
-EARLIER = {f"{PACKAGE}.{new}": f"{PACKAGE}.{old}" for old, new in MOVED.items()}   # fingerprints keep these names
+EARLIER = {f"{PACKAGE}.{new}": f"{PACKAGE}.{old}" for old, new in MOVED.items()}
+
+
+def earlier_name(module: str) -> str:
+    """The name that a module had before it moved. Stored fingerprints contain these names.
+
+    >>> earlier_name("fedlab_widgets.contrib.bandits.noise"), earlier_name("fedlab_widgets.contrib.capacity.submodel")
+    ('fedlab_widgets.parts.bandits.noise', 'fedlab_widgets.runs.submodel')
+    """
+    if module in EARLIER:
+        return earlier_name(EARLIER[module])
+    package, _, child = module.rpartition(".")
+    return f"{EARLIER[package]}.{child}" if package in EARLIER else module
 
 
 def todays(name: str) -> str | None:
@@ -137,11 +203,11 @@ class OldPaths(MetaPathFinder, Loader):
             module.__spec__ = self.kept.pop(module.__spec__.name)
 
 
-def _left_core(name: str) -> ModuleType:
+def _submodule(package: str, name: str) -> ModuleType:
     """`fl.core.part` and the like needed no import of their own."""
-    if f"core.{name}" not in MOVED:
-        raise AttributeError(f"module '{PACKAGE}.core' has no attribute {name!r}")
-    return import_module(f"{PACKAGE}.core.{name}")
+    if name.startswith("_") or not name.isidentifier() or not find_spec(f"{package}.{name}"):
+        raise AttributeError(f"module {package!r} has no attribute {name!r}")
+    return import_module(f"{package}.{name}")
 
 
 def keep(package: ModuleType) -> None:
@@ -149,5 +215,6 @@ def keep(package: ModuleType) -> None:
     for name in OLD:
         if callable(vars(package).get(name)):   # importing the module `run` must not replace the function `run`
             sys.modules[f"{PACKAGE}.{name}"] = module_at(OLD[name])
-    vars(package.core)["__getattr__"] = _left_core
+    for folder in (package.core, package.disparity, package.parts):
+        vars(folder)["__getattr__"] = partial(_submodule, folder.__name__)
     sys.meta_path.insert(0, OldPaths())   # before the finder of files, which would load a second copy

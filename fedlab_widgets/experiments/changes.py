@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from ..core.errors import BadInput
-from ..core.spec.part import Part, Spec, catalogue, catalogue_key
+from ..core.spec.part import Part, Spec, catalogue, catalogue_key, parts_named, slot_names
 from ..core.spec.synonyms import paths_called
 from ..parts.local.sgd import SGD
 
@@ -64,7 +64,7 @@ def _through_method(here: Any, path: str) -> str:
 
 def _wrapped(value: Any, slot: str) -> Any:
     """A function that was set by a shorter path of the same call, as the part that has its keywords."""
-    if callable(value) and not isinstance(value, type) and slot in catalogue():
+    if callable(value) and not isinstance(value, type) and slot in slot_names():
         return next(iter(catalogue(slot).values())).coerce(value) or value
     return value
 
@@ -84,7 +84,7 @@ def _classes(here: Any) -> list[type[Part]]:
     if not isinstance(here, dict) or "part" not in here:
         return []
     name = str(here["part"]).lower().replace("-", "_").replace(" ", "_")
-    return [shelf[name] for shelf in catalogue().values() if name in shelf]
+    return parts_named(name)
 
 
 def _get(here: Any, step: str) -> Any:

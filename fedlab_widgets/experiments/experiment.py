@@ -18,9 +18,9 @@ from ..core.spec.part import (
     Part,
     Spec,
     bad_input,
-    catalogue,
     catalogue_key,
     custom_parts,
+    find_part,
     is_current,
     parts_in,
     paths_in,
@@ -35,7 +35,6 @@ from ..core.user_code.user_objects import UserObject, implements, map_objects
 from ..parts.aggregate.base import Aggregate
 from ..parts.aggregate.mean import Mean
 from ..parts.attack.base import Attack
-from ..parts.distillation.different_nets import DifferentNets
 from ..parts.distribute.base import Distribute
 from ..parts.distribute.broadcast import Broadcast
 from ..parts.encode.base import Encode
@@ -49,6 +48,7 @@ from ..parts.legacy import participation_of
 from ..parts.local.base import Local
 from ..parts.local.sgd import SGD
 from ..parts.net.base import Net
+from ..parts.net.different_nets import DifferentNets
 from ..parts.net.mlp import MLP
 from ..parts.network.base import Network
 from ..parts.network.instant import Instant
@@ -76,7 +76,7 @@ def usual_partition(task: Any) -> Partition:
     """What an experiment on this task has where nobody names a partition."""
     if isinstance(name := task.get("part") if isinstance(task, dict) else task, str):
         fields = {key: value for key, value in task.items() if key != "part"} if isinstance(task, dict) else {}
-        task = catalogue("task").get(name.lower().replace("-", "_").replace(" ", "_"))
+        task = find_part("task", name.lower().replace("-", "_").replace(" ", "_"))
         with suppress(BadInput):   # the field's own validation reports it
             task = task(**fields) if task and fields else task   # the files may name the clients
     return Natural() if getattr(task, "names_clients", False) is True else ByGroup()

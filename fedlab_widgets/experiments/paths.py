@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from ..core.spec.data_fields import shown
-from ..core.spec.part import Part, Spec, catalogue
+from ..core.spec.part import Part, Spec, catalogue, parts_named
 from ..core.user_code.user_function import UserFunction
 from .changes import OPTIMISER
 
@@ -64,7 +64,7 @@ def without_data(spec: Any) -> Any:
         return spec
     if "part" not in spec:
         return {name: without_data(value) for name, value in spec.items()}
-    owners = [shelf[spec["part"]] for shelf in catalogue().values() if spec["part"] in shelf]
+    owners = parts_named(spec["part"])
     return {name: without_data(value) if name in ("part", "title") or _holds_parts(value) else
             shown(value, next((cls for cls in owners if name in cls.model_fields), None), name)
             for name, value in spec.items()}

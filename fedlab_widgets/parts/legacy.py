@@ -17,7 +17,7 @@ import torch
 from torch import Tensor
 
 from ..core import messages as kinds
-from ..core.imports import PARTS
+from ..core.imports import is_parts_module
 from ..core.messages import Message
 from ..core.spec.part import Part, inserted
 from ..core.stages import ModelState, Order, Point, RoundPart, Stage
@@ -272,7 +272,7 @@ def _overridden(cls: type, by: str, *names: str) -> bool:
     """Whether a class overrides one of these hooks, and no built-in class uses it in its own method `by`."""
     definers = [base for base in cls.__mro__
                 if vars(base).keys() & names and base.__module__ != __name__ and "slot" not in vars(base)]
-    return bool(definers) and not any(by in vars(base) and base.__module__.startswith(PARTS) for base in definers)
+    return bool(definers) and not any(by in vars(base) and is_parts_module(base.__module__) for base in definers)
 
 
 def stages(part: Any, e: Experiment) -> Iterator[Stage]:
@@ -282,7 +282,7 @@ def stages(part: Any, e: Experiment) -> Iterator[Stage]:
         from .aggregate import traffic, whole_models
 
         if overrides("excludes") and part.excludes:
-            from .aggregate.reputation import EXCLUSION
+            from .aggregate.exclusion import EXCLUSION
 
             yield EXCLUSION
         if overrides("of_models") and getattr(part, "of_models", False):
@@ -303,15 +303,15 @@ def stages(part: Any, e: Experiment) -> Iterator[Stage]:
             yield from damping_stages(lambda ctx: getattr(ctx.scratch.get("reply"), "damping", None))
     elif isinstance(part, LegacyLocal):
         if overrides("listening"):
-            from .local.anchor_sampling import record_downloads
+            from .local.transfer_stages import record_downloads
 
             yield Stage(Point.COHORT, partial(record_downloads, part), Order.LAST, dp_safe=True)
         if overrides("replies"):
-            from .distillation.feature_distillation import reply_stages
+            from .local.transfer_stages import reply_stages
 
             yield from reply_stages(part)
         if overrides("in_turn") and getattr(part, "in_turn", False):
-            from .local.streaming import keep_unsent
+            from .local.transfer_stages import keep_unsent
 
             yield Stage(Point.MODEL, keep_unsent)
     elif part.slot == "encode" and overrides("sums") and part.sums:
@@ -370,11 +370,11 @@ def messages(part: Any, e: Experiment) -> Iterator[Message]:
         yield Message(kinds.SELECTION, expected=lambda run: part.overhead(run.plan.world.clients))
     elif isinstance(part, LegacyLocal):
         if overrides("listening"):
-            from .local.anchor_sampling import expected_downloads
+            from .local.transfer_stages import expected_downloads
 
             yield Message(kinds.SHARED_STATE, "down", expected=partial(expected_downloads, part), exact=False)
         if overrides("replies"):
-            from .distillation.feature_distillation import reply_message
+            from .local.transfer_stages import reply_message
 
             yield reply_message(part)
         if overrides("in_turn") and getattr(part, "in_turn", False):
@@ -383,7 +383,7 @@ def messages(part: Any, e: Experiment) -> Iterator[Message]:
 
 def _may_damp(part: Any) -> bool:
     """Whether a fairness part has its own `reply`, which may set `Reply.damping`."""
-    return not type(part).reply.__module__.startswith(PARTS)
+    return not is_parts_module(type(part).reply.__module__)
 
 
 def _privatise_stages(part: Any, counts: bool, adds_summand: bool) -> Iterator[Stage]:
@@ -392,7 +392,7 @@ def _privatise_stages(part: Any, counts: bool, adds_summand: bool) -> Iterator[S
             ctx.log(clip=ctx.state["clip"])
         return cohort
 
-    if counts or not type(part).__module__.startswith(PARTS):
+    if counts or not is_parts_module(type(part).__module__):
         yield Stage(Point.COHORT, log_clip)
     if counts:
         from .privatise.clip_statistics import counting_stages

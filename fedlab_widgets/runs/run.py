@@ -22,7 +22,6 @@ from ..core.user_code.cpu_only import cpu_only
 from ..core.user_code.user_objects import UserObject, refreshed
 from ..core.watched import finished
 from ..disparity.predictions import Predictions
-from ..engine.build_world import rows_of
 from ..engine.early_stopping import Monitor
 from ..engine.evaluation import accuracies
 from ..engine.executors import Executor
@@ -356,7 +355,7 @@ class Run:
         Raises:
             BadInput: For other runs, for an invalid width, and as `model` does.
         """
-        from .export.submodel import submodel
+        from ..contrib.capacity.submodel import submodel
 
         with cpu_only(self.events):
             return submodel(self, width, best, objects)
@@ -421,14 +420,9 @@ class Run:
         Raises:
             BadInput: For other runs, or if the original data, which define the columns, are not available.
         """
-        from ..parts.synthetic_data.as_frame import as_frame
-        from ..parts.synthetic_data.synthetic_table import SyntheticTable
+        from ..contrib.synthetic_data.export import synthetic
 
-        if not isinstance(self.experiment.net, SyntheticTable):
-            raise BadInput(f"this run has net = {self.experiment.net.name}, which is not a synthetic table; run the "
-                           "recipe 'private-gsd' for synthetic data")
-        data = rows_of(self.experiment.task)
-        return as_frame(self.model(), data, self._folder.columns())
+        return synthetic(self)
 
     def tensors(self):
         """A data frame of the checkpoint's tensors: shape, dtype and bytes by name. Raises BadInput if there is none.
@@ -495,13 +489,13 @@ class Run:
         Raises:
             BadInput: For other runs.
         """
-        from .export.made import samples
+        from ..contrib.diffusion.export import samples
 
         return samples(self, seed, how | {"rows": rows})
 
     def prompt(self) -> str:
         """The prompt that a run of the recipe `dp-opt` has produced. Raises BadInput for other runs."""
-        from .export.made import prompt
+        from ..contrib.prompts.export import prompt
 
         return prompt(self)
 
@@ -525,7 +519,7 @@ class Run:
         Raises:
             BadInput: For other tasks, an unknown item, or a user without interactions.
         """
-        from .export.recommend import recommend
+        from ..contrib.recommendation.recommend import recommend
 
         return recommend(self, users, k, history, exclude, best, objects)
 

@@ -1,8 +1,5 @@
 """Write `fedlab_widgets/__init__.pyi`, through which editors see the names that are imported on first use, and
-the other generated files: the recipes' labels and the manual's reference pages.
-
-    python -m tests.api.write_stub
-"""
+the other generated files: the recipes' labels and the manual's reference pages."""
 
 from collections import defaultdict
 from pathlib import Path
@@ -31,7 +28,7 @@ def labels():
     return "\n".join([head, "[methods]", *(f'{name} = "{entry.label}"' for name, entry in BOOK.items()), ""])
 
 
-if __name__ == "__main__":
+def write():
     STUB.write_text(stub(), encoding="utf-8")
     LABELS.write_text(labels(), encoding="utf-8")
     write_pages()

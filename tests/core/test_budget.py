@@ -12,6 +12,7 @@ import pytest
 import fedlab_widgets as fl
 
 ROOT = Path(fl.__file__).parent
+FOLDERS = {"parts", "contrib"}
 MOST_CHECKS, MOST_PROBES = 50, 75
 PART_VARIABLES = {*"task net partition schedule sampler distribute local personalise encode network attack privatise "
                    "aggregate server topology probe part mechanism codec rule of then inner".split()}
@@ -24,10 +25,10 @@ def calls():
     """(place, function, first argument, second argument, the file's imported parts) of each call of a built-in."""
     parts = {cls.__name__ for shelf in fl.catalogue().values() for cls in shelf.values()}
     found = []
-    for path in (path for path in ROOT.rglob("*.py") if not path.is_relative_to(ROOT / "parts")):
+    for path in (path for path in ROOT.rglob("*.py") if path.relative_to(ROOT).parts[0] not in FOLDERS):
         nodes = list(ast.walk(ast.parse(path.read_text(encoding="utf-8"))))
         imported = parts & {alias.name for node in nodes if isinstance(node, ast.ImportFrom)
-                            and "parts" in (node.module or "").split(".") for alias in node.names}
+                            and FOLDERS & {*(node.module or "").split(".")} for alias in node.names}
         found += [(f"{path.relative_to(ROOT)}:{node.lineno}", node.func.id, *node.args[:2], imported) for node in nodes
                   if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and len(node.args) > 1]
     return found

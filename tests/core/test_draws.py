@@ -6,12 +6,12 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.contrib.seeded_updates.random_directions import Pool
+from fedlab_widgets.contrib.seeded_updates.seeded_projection import LONG
 from fedlab_widgets.core import kernels, large_tensors
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.types import Block, Memory, Space
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.parts.encode.seeded_projection import LONG
-from fedlab_widgets.parts.local.random_directions import Pool
 
 KEYS = seeds.keys(3, "a test", 1, torch.arange(6))
 

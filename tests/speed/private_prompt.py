@@ -18,8 +18,8 @@ from tempfile import TemporaryDirectory
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.parts.prompts.frozen_models import frozen_model
-from fedlab_widgets.parts.prompts.label_scores import question
+from fedlab_widgets.contrib.prompts.frozen_models import frozen_model
+from fedlab_widgets.contrib.prompts.label_scores import question
 
 DOMAINS = ("banking", "home", "travel", "work")
 PER_CLIENT, TEST_PER_DOMAIN = 4, 50

@@ -21,12 +21,12 @@ import torch
 import transformers
 
 import fedlab_widgets as fl
+from fedlab_widgets.contrib.seeded_updates import seeded_projection
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
-from fedlab_widgets.parts.encode import seeded_projection
 
 CLIENTS, CONTEXT, CACHED = 2, 64, 1 << 18
 

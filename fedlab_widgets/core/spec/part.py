@@ -29,7 +29,8 @@ from pydantic_core import InitErrorDetails, PydanticCustomError
 
 from ..errors import BadInput
 from ..federation import Federation
-from ..imports import PARTS, import_parts
+from ..imports import PACKAGE, is_parts_module
+from . import index
 from .data_fields import shown
 from .field_errors import field_at, sentence
 from .problem import Problem
@@ -307,7 +308,6 @@ def paths_in(spec: Spec, prefix: str = "") -> Iterator[tuple[str, Part]]:
 
 
 _CATALOGUE: dict[str, dict[str, type[Part]]] = {}
-_BUILT_IN: dict[str, type[Part]] = {}
 WATCHERS: WeakSet = WeakSet()   # open forms, whose menus show a new part at once
 
 
@@ -348,9 +348,9 @@ def part(cls: _Decorated) -> _Decorated:
         if words not in vars(cls):
             setattr(cls, words, getattr(Part, words))
     document_fields(cls)
-    built_in = cls.__module__.startswith(f"{PARTS}.")
+    built_in = is_parts_module(cls.__module__)
     if not built_in:
-        import_parts()   # one of them may hold the name
+        index.import_part(cls.slot, cls.name)   # it may hold the name
     shelf = _CATALOGUE.setdefault(cls.slot, {})
     holder = shelf.get(cls.name)
     if holder is not None and not built_in and built_in_name(holder):
@@ -359,16 +359,14 @@ def part(cls: _Decorated) -> _Decorated:
         raise BadInput(f"{cls.slot} already has a part {cls.name!r}, from {holder.__module__}; "
                        f"rename the class {cls.__name__}")
     shelf[cls.name] = cls
-    if built_in:
-        _BUILT_IN[cls.__name__] = cls
-        if holder is None:   # no news to a form: who makes a menu imports all parts first
-            return cls
+    if built_in and holder is None:   # no news to a form: who makes a menu imports all parts of its slot first
+        return cls
     refresh_forms(cls.name)
     return cls
 
 
 def _is_custom(cls: type[Part]) -> bool:
-    return cls.__module__.partition(".")[0] != PARTS.partition(".")[0] and hasattr(cls, "slot")
+    return cls.__module__.partition(".")[0] != PACKAGE and hasattr(cls, "slot")
 
 
 def registered(cls: type[Part]) -> type[Part]:
@@ -398,7 +396,7 @@ def built_in_name(part: Any) -> str:
     """The name of a built-in part or its class; "" if a user's class gave the name, even that of a built-in part."""
     cls = part if isinstance(part, type) else type(part)
     owner = next((base for base in cls.__mro__ if "name" in vars(base)), None)
-    return owner.name if owner and owner.__module__.startswith(f"{PARTS}.") else ""   # type: ignore[attr-defined]
+    return owner.name if owner and is_parts_module(owner.__module__) else ""   # type: ignore[attr-defined]
 
 
 def catalogue_key(cls: type[Part]) -> str:
@@ -432,11 +430,6 @@ def _list_function(function: Any) -> None:
     lookup(slot, BUILT_IN + name).of(function)
 
 
-def imported_parts() -> dict[str, type[Part]]:
-    """The package's own parts by class name, as far as their files are imported."""
-    return _BUILT_IN.copy()
-
-
 def catalogue(slot: str | None = None) -> dict:
     """List the built-in and registered parts.
 
@@ -450,16 +443,32 @@ def catalogue(slot: str | None = None) -> dict:
         >>> catalogue("aggregate")["median"].__name__
         'Median'
     """
-    import_parts()
     if slot is None:
-        return {name: dict(sorted(shelf.items())) for name, shelf in sorted(_CATALOGUE.items())}
-    if slot not in _CATALOGUE:
-        raise BadInput(f"slot = {slot!r} must be one of {', '.join(sorted(_CATALOGUE))}")
-    return dict(sorted(_CATALOGUE[slot].items()))
+        return {name: dict(sorted(_shelf(name).items())) for name in slot_names()}
+    if slot not in slot_names():
+        raise BadInput(f"slot = {slot!r} must be one of {', '.join(slot_names())}")
+    return dict(sorted(_shelf(slot).items()))
+
+
+def slot_names() -> list[str]:
+    """The slots that have a built-in or registered part."""
+    return sorted({*index.SLOTS, *_CATALOGUE})
+
+
+def find_part(slot: str, name: str) -> type[Part] | None:
+    """The class that a slot has under exactly this name, or None. Unlike `catalogue`, it imports no other part."""
+    if name not in _CATALOGUE.get(slot, ()):
+        index.import_part(slot, name)
+    return _CATALOGUE.get(slot, {}).get(name)
+
+
+def parts_named(name: str) -> list[type[Part]]:
+    """The classes of all slots that have this name."""
+    return [cls for slot in slot_names() if (cls := find_part(slot, name))]
 
 
 def _shelf(slot: str) -> dict[str, type[Part]]:
-    import_parts()
+    index.import_slot(slot)
     return _CATALOGUE.get(slot, {})
 
 
@@ -471,7 +480,7 @@ def _choices(slot: str) -> list[str]:
 def lookup(slot: str, name: Any) -> type[Part]:
     """The class that a slot knows under a name; hyphens, spaces and capitals do not matter."""
     key = str(name).lower().replace("-", "_").replace(" ", "_")
-    found = _CATALOGUE.get(slot, {}).get(key) or _shelf(slot).get(key)
+    found = find_part(slot, key)
     if found is None and key.startswith(BUILT_IN):   # no user's class has the name in this process
         found = _built_in(slot, key.removeprefix(BUILT_IN))
     if found is None:
@@ -485,6 +494,7 @@ def lookup(slot: str, name: Any) -> type[Part]:
 
 
 def _built_in(slot: str, name: str) -> type[Part] | None:
+    index.import_part(slot, name)
     shelf = _CATALOGUE.get(slot, {})
     found = shelf.get(BUILT_IN + name) or shelf.get(name)
     return found if built_in_name(found) else None

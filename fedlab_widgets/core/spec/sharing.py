@@ -11,7 +11,7 @@ from contextlib import suppress
 from typing import Any
 
 from ..errors import BadInput
-from ..imports import PARTS
+from ..imports import is_parts_module
 from .part import Part
 
 LOCAL_WORK = ("epochs", "steps", "batch")   # these mean the same in every optimiser
@@ -88,7 +88,7 @@ def _declaring(part: Part) -> type[Part]:
 def _chosen(part: Part) -> set[str]:
     """The fields that were passed to a part, or that a user's subclass declares again."""
     classes = type(part).__mro__
-    below = [cls for cls in classes[:classes.index(_declaring(part))] if not cls.__module__.startswith(f"{PARTS}.")]
+    below = [cls for cls in classes[:classes.index(_declaring(part))] if not is_parts_module(cls.__module__)]
     return part.model_fields_set.union(*map(inspect.get_annotations, below))
 
 

@@ -20,7 +20,7 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from ..old_paths import EARLIER
+from ..old_paths import earlier_name
 
 PACKAGE = __name__.partition(".")[0]
 STDLIB = sysconfig.get_path("stdlib")
@@ -111,7 +111,7 @@ class _Hasher:
         elif isinstance(value, partial):
             yield value.func, value.args, *sorted(value.keywords.items())
         elif isinstance(value, (ModuleType, BuiltinFunctionType)):
-            yield EARLIER.get(value.__name__, value.__name__)
+            yield earlier_name(value.__name__)
         elif isinstance(value, (property, cached_property)):
             yield value.fget if isinstance(value, property) else value.func
         else:

@@ -9,6 +9,7 @@ from pydantic_core import PydanticCustomError
 from torch import nn
 
 from ...core.errors import BadInput
+from ...core.spec import index
 from ...core.spec.part import Part, Spec, built_in_name, slot, slots
 from ...core.spec.spec_help import document_fields
 from ...core.user_code.signatures import accepts
@@ -184,13 +185,15 @@ def as_method(value: Any) -> Algorithm:
 
 def named(parts: dict[str, Any], bounded: bool = False) -> Algorithm:
     """The method with these parts, under the name that says most. With `bounded`, the setting decides the mean."""
-    from .named import NAMED, FedAvg  # they are subclasses
+    from .named import FedAvg  # a subclass
 
     found: list[Algorithm] = [FedAvg(**parts)]
     parts = found[0].parts
     by_class = {type(part).__name__: part for value in parts.values()
                 for part in (value if isinstance(value, tuple) else (value,)) if built_in_name(part)}
-    for cls in NAMED:
+    # A research family's method needs one of that family's parts, so no other family has to be imported.
+    families = {"", *(index.family_of(type(part).__module__) for part in by_class.values())}
+    for cls in (entry.load() for entry in index.METHODS.values() if index.family_of(entry.module) in families):
         if all(owner in by_class for owner, _ in cls._targets().values()):
             arguments = {name: getattr(by_class[owner], field) for name, (owner, field) in cls._targets().items()}
             defined = {name: part for name, part in cls(**arguments).parts.items() if not (bounded and is_mean(part))}

@@ -4,13 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from ...core.spec import index
 from ...parts.aggregate.mean import Mean
-from ...parts.capacity.ordered_dropout import OrderedDropout
-from ...parts.capacity.sub_models import SubModels
-from ...parts.clustering.branches import Branches
-from ...parts.clustering.by_branch import ByBranch
-from ...parts.clustering.least_loss import LeastLoss
-from ...parts.clustering.one_branch import OneBranch
 from ...parts.correct.contrastive import Contrastive
 from ...parts.correct.control_variate import ControlVariate
 from ...parts.correct.dynamic_regulariser import DynamicRegulariser
@@ -249,20 +244,6 @@ class FedProto(Algorithm):
     mu: float = argument(Prototypes, "mu")
 
 
-class IFCA(Algorithm):
-    """Clustered federated learning: each client trains the cluster model with the lowest loss on its data.
-
-    Source: Ghosh et al. (2020).
-    """
-
-    recipe = "ifca"
-    k: int = argument(Branches, "k", 4)
-
-    def defined(self) -> dict[str, Any]:
-        return {"net": Branches(k=self.k), "local": LeastLoss(), "distribute": KeepLayers(layers=("choice",)),
-                "encode": OneBranch(branches=self.k), "aggregate": ByBranch()}
-
-
 class QFedAvg(Algorithm):
     """Weights clients by their loss to the power q, between the mean and the worst client.
 
@@ -322,27 +303,10 @@ class FedBuff(Algorithm):
     staleness: float = argument(Buffer, "staleness", 0.5)
 
 
-class HeteroFL(Algorithm):
-    """Each client trains and sends only the first units of every layer, as many as it can afford.
-
-    Source: Diao et al. (2021).
-    """
-
-    recipe = "heterofl"
-    brings = {"local": SubModels()}
-    widths: tuple[float, ...] = argument(SubModels, "widths", (1.0, 0.5, 0.25, 0.125))
-
-
-class FjORD(Algorithm):
-    """In every step a client trains a random one of the nested sub-models it can afford, so all widths work.
-
-    Source: Horváth et al. (2021).
-    """
-
-    recipe = "fjord"
-    brings = {"local": OrderedDropout()}
-    widths: tuple[float, ...] = argument(OrderedDropout, "widths", (1.0, 0.5, 0.25, 0.125))
-    distil: bool = argument(OrderedDropout, "distil", True)
-
-
-NAMED = tuple(Algorithm.__subclasses__())
+def __getattr__(name: str) -> Any:
+    """`NAMED`, all named methods, and those that research families define, are imported on demand."""
+    if name == "NAMED":
+        return tuple(entry.load() for entry in index.METHODS.values())
+    if name in index.METHODS:
+        return index.METHODS[name].load()
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

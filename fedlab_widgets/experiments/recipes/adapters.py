@@ -24,8 +24,7 @@ from ...parts.task.benchmarks.shipped import Digits
 from ..experiment import Evaluation
 from .book import group
 
-enter = group("adapters on a frozen net", "when all clients have a pretrained model that is too large to train or "
-                                          "transmit")
+enter = group("adapters on a frozen net")
 
 FS_LLM = "Kuang et al. (2024)"
 

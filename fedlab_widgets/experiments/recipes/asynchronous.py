@@ -13,7 +13,7 @@ from ...parts.task.benchmarks.shipped import Digits
 from ..methods.named import FedBuff
 from .book import group, named
 
-enter = group("clients out of step", "when some clients are much slower than others, and waiting for them is costly")
+enter = group("clients out of step")
 
 COMMON = {"task": Digits(), "partition": Dirichlet(clients=20, alpha=0.3), "net": MLP(hidden=(64,)),
           "distribute": LastSent(), "aggregate": Mean(weights="uniform", denominator="expected")}

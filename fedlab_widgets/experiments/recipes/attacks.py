@@ -13,7 +13,7 @@ from ...parts.partition.dirichlet import Dirichlet
 from ...parts.task.benchmarks.shipped import Digits
 from .book import group
 
-enter = group("attacks", "to see what malicious clients can do, and against which aggregators")
+enter = group("attacks")
 
 # Liars who stay among honest rows harm as far as these differ: with rows dealt out alike none of them shows.
 UNLIKE = {"task": Digits(), "partition": Dirichlet(clients=10, alpha=0.3), "local": SGD(lr=0.1, epochs=2, batch=16)}

@@ -6,7 +6,7 @@ from ...parts.partition.iid import IID
 from ..methods.named import FedAvg, LocalOnly
 from .book import SAME, group, named
 
-enter = group("basics", "as a baseline to compare with")
+enter = group("basics")
 
 enter(
     **named(FedAvg),

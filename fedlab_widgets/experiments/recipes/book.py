@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import difflib
+import tomllib
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 from ...core.errors import BadInput
@@ -57,7 +59,9 @@ class Recipe:
 
 SAME = "None known."   # the `differences` of a recipe that follows its paper
 BOOK: dict[str, Recipe] = {}
-GROUPS: dict[str, str] = {}   # of the menu, in its order, and when to use each
+_CONTENTS = tomllib.loads(Path(__file__).with_name("contents.toml").read_text(encoding="utf-8"))
+PLACES = {name: place for place, name in enumerate(_CONTENTS["order"])}
+GROUPS: dict[str, str] = _CONTENTS["groups"]   # of the menu, in its order, and when to use each
 
 
 def enter(name: str, says: str, paper: str, tag: str = "", differences: str = "", label: str = "",
@@ -75,22 +79,18 @@ def named(method: type[Algorithm]) -> dict[str, Any]:
     return {"name": method.recipe, "says": summary, "paper": part_source(method).removesuffix("."), "method": method()}
 
 
-def group(tag: str, when: str) -> Callable[..., Recipe]:
-    """Begin a group of the menu; returns the `enter` of its recipes."""
-    GROUPS[tag] = when
-    return partial(enter, tag=tag)
+def enter_built_in(*args: Any, **kwargs: Any) -> Recipe:
+    """Like `enter`, but write out the citations, and give the recipe its place whichever file is imported first."""
+    entry = enter(*args, **kwargs)
+    BOOK[entry.name] = replace(entry, paper=expand(entry.source))
+    for name in sorted(BOOK, key=lambda name: PLACES.get(name, len(PLACES))):
+        BOOK[name] = BOOK.pop(name)
+    return BOOK[entry.name]
 
 
-def expand_papers() -> None:
-    """Write out the citations of the recipes entered so far, which are the built-in ones."""
-    BOOK.update({name: replace(entry, paper=expand(entry.source)) for name, entry in BOOK.items()})
-
-
-def arrange(*order: str) -> None:
-    """Put the book in this order of groups and single recipes; what is not named comes last."""
-    place = {name: i for i, name in enumerate(order)}
-    for entry in sorted(BOOK.values(), key=lambda entry: place.get(entry.name, place.get(entry.tag, len(order)))):
-        BOOK[entry.name] = BOOK.pop(entry.name)
+def group(tag: str) -> Callable[..., Recipe]:
+    """Return the function that enters built-in recipes in this group of the menu."""
+    return partial(enter_built_in, tag=tag)
 
 
 @keyword_hints()

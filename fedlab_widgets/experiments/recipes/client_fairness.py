@@ -13,7 +13,7 @@ from ...parts.partition.dirichlet import Dirichlet
 from ..methods.named import QFedAvg
 from .book import group, named
 
-enter = group("fairness among clients", "when the global model performs poorly for some clients")
+enter = group("fairness among clients")
 
 COMMON = {"partition": Dirichlet(clients=10, alpha=0.5, min_rows=500), "local": SGD(lr=0.1, steps=10, batch=64),
           "rounds": 60}

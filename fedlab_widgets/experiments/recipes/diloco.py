@@ -6,13 +6,10 @@ Step sizes are constant, and what streaming workers download is not in 4 bits. A
 """
 
 from ...parts.aggregate.mean import Mean
-from ...parts.distribute.changes import Changes
-from ...parts.encode.float4 import Float4
 from ...parts.evaluate.accuracy import Accuracy
 from ...parts.evaluate.writing import Writing
 from ...parts.local.adamw import AdamW
 from ...parts.local.sgd import SGD
-from ...parts.local.streaming import Streaming
 from ...parts.net.transformer import CharTransformer
 from ...parts.partition.by_group import ByGroup
 from ...parts.server.adaptive import Adaptive
@@ -21,7 +18,7 @@ from ...parts.task.benchmarks.austen import Austen
 from ..experiment import Evaluation
 from .book import group
 
-enter = group("workers that seldom meet", "to train a language model on a few machines with slow links between them")
+enter = group("workers that seldom meet")
 
 NOVELS = {"task": Austen(), "net": CharTransformer(), "partition": ByGroup(clients=6, skew=1.0),
           "aggregate": Mean(weights="uniform")}
@@ -45,14 +42,4 @@ enter(
     label="DiLoCo", differences="30 inner steps at a constant learning rate instead of 500 with a schedule.",
     **NOVELS, **OUTER, local=AdamW(lr=3e-3, steps=30, batch=16),
     evaluate=Evaluation(every=2, clients=2, readings=READINGS), rounds=10,
-)
-
-enter(
-    "streaming-diloco", "DiLoCo that synchronises 4-bit fragments of the model in turn while training continues.",
-    "Douillard et al. (2025)", label="Streaming DiLoCo",
-    differences=("Fragments are sent at equal intervals, downloads are not in 4 bits, and the 4-bit scaling and "
-                 "rounding are ours. Overlap saves time only on a simulated network, such as access_lines."),
-    **NOVELS, **OUTER, distribute=Changes(), encode=Float4(),
-    local=Streaming(lr=3e-3, steps=10, batch=16, fragments=3, overlap=1, mix=0.5),
-    evaluate=Evaluation(every=5, clients=2, readings=READINGS), rounds=30,
 )

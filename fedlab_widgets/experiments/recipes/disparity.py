@@ -11,8 +11,7 @@ from ...parts.partition.masked import Masked
 from ...parts.task.benchmarks.synthetic import TwoGaussians
 from .book import group
 
-enter = group("where disparity comes from", "to see how different partitions of the same data give different kinds of "
-                                            "disparity")
+enter = group("where disparity comes from")
 
 PAPER = "Hamman and Dutta (2024)"
 

@@ -13,7 +13,7 @@ from ...parts.schedule.samplers import Fixed
 from ..methods.named import FedPAQ
 from .book import SAME, group, named
 
-enter = group("fewer bytes", "when communication is slow or expensive")
+enter = group("fewer bytes")
 
 enter(
     "qsgd", "Unbiased stochastic quantisation of the updates: about 5 times less upload.",

@@ -10,7 +10,7 @@ from ...parts.method.replay import Replay
 from ...parts.shared_scenarios import DIGITS
 from .book import group
 
-enter = group("imperfect data", "when labels are wrong or missing, or the data change over rounds")
+enter = group("imperfect data")
 
 
 def _setting(partition: str, **fields: Any) -> dict[str, Any]:

@@ -11,9 +11,9 @@ from ...parts.method.power_of_choice import PowerOfChoice
 from ...parts.partition.dirichlet import Dirichlet
 from ...parts.shared_scenarios import DIGITS
 from ...parts.task.benchmarks.shipped import Digits
-from . import book
+from .book import group
 
-enter = partial(book.enter, tag="clients that differ", task=Digits(),
+enter = partial(group("clients that differ"), task=Digits(),
                 partition=Dirichlet(clients=20, alpha=0.1, min_rows=10))
 
 enter(

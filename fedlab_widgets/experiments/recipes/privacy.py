@@ -2,7 +2,6 @@
 
 from ...parts.aggregate.mean import Mean
 from ...parts.encode.secure_sum import SecureSum
-from ...parts.local.bag_sgd import BagSGD
 from ...parts.local.private_sgd import PrivateSGD
 from ...parts.local.sgd import SGD
 from ...parts.net.logistic import Logistic
@@ -20,7 +19,7 @@ from ...parts.server.momentum import Momentum
 from ...parts.task.benchmarks.shipped import Digits
 from .book import group
 
-enter = group("private", "when a model must not reveal whose data it was trained on")
+enter = group("private")
 
 enter(
     "dp-fedavg", "FedAvg with client-level differential privacy from a trusted server.",
@@ -64,14 +63,6 @@ enter(
     partition=IID(clients=300),
     local=SGD(lr=0.1, epochs=2, batch=8),
     privatise=LocalNoise(clip=0.5, epsilon=8.0),
-)
-
-enter(
-    "bag-labels", "Label privacy: trains on noisy label proportions of small bags of samples.",
-    "Javanmard et al. (2024)", label="Learning from label aggregates",
-    differences=("The paper is about regression without federation; classification and clients are ours. Its risk "
-                 "formula and optimal bag size, for least squares, are in the gallery."),
-    net=Logistic(), local=BagSGD(bag=8, rho=0.0, epsilon=1.0, lr=1.0, batch=16), rounds=20,
 )
 
 enter(

@@ -4,7 +4,7 @@ from ...parts.shared_scenarios import unequal_clients
 from ..methods.named import FedAdagrad, FedAdam, FedAvgM, FedYogi
 from .book import SAME, group, named
 
-enter = group("server optimisers", "when plain averaging converges slowly: the server uses momentum or adaptive steps")
+enter = group("server optimisers")
 
 enter(
     **named(FedAvgM),

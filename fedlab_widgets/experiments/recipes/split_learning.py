@@ -7,7 +7,7 @@ from ...parts.net.joined import Joined
 from ...parts.partition.by_columns import ByColumns
 from .book import group
 
-enter = group("split learning", "when clients hold only some layers of the model, or only some columns of the data")
+enter = group("split learning")
 
 enter(
     "splitfed", "Clients train the first layers and the server the rest; activations and gradients cross the cut.",

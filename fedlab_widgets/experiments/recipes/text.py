@@ -11,7 +11,7 @@ from ...parts.task.benchmarks.austen import Austen
 from ..experiment import Evaluation
 from .book import group
 
-enter = group("text", "for text")
+enter = group("text")
 
 # In the paper an LSTM guesses Shakespeare's characters, a client a role; here they are Austen's, a client a chapter,
 # and the net is a transformer small enough for a laptop. `fl.write` shows what a run can write.

@@ -10,7 +10,7 @@ from pathlib import Path
 from ...core.data.targets import IGNORE
 from ...core.errors import BadInput
 from ...core.spec.part import catalogue
-from ...parts.prompts import from_texts
+from ...parts.task.texts import from_texts
 from ...readers.text.tokenizer import portable_name, token_ids, tokenizer_of
 from ..experiment import Experiment
 from .language_model import check_timeout

@@ -1,6 +1,5 @@
 """Readings of the model: each is a function of one table of counts."""
 
-from ...disparity.pid import decompose
 from ..folders import parts_of
 
-__getattr__, __dir__ = parts_of(__name__, decompose)
+__getattr__, __dir__ = parts_of(__name__, decompose="...disparity.pid")

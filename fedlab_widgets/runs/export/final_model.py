@@ -18,7 +18,7 @@ from ...core.identifiers import match
 from ...core.user_code.user_objects import runs_user_code
 from ...engine.build_world import cpu_world
 from ...experiments.experiment import Experiment
-from ...parts.net.emulator import Emulated
+from ...parts.net.special_modules import Proxy
 from ...parts.task.base import Task
 from ...parts.task.recommendation import Recommendation
 from ...parts.task.supervised import Supervised
@@ -60,7 +60,7 @@ def final_model(run: Run, client: int | str | None, best: bool, thresholds: bool
         raise BadInput(f"{run.path} has a checkpoint but no recorded events; restore events.jsonl from a copy")
     folder, checkpoint = RunFolder(run.path), BEST if best and e.evaluate.keeps_best else SNAPSHOT
     description = "global model" if client is None or not e.own_models else f"personalised model of client {client}"
-    if isinstance(net, Emulated):   # it holds the withheld blocks too
+    if isinstance(net, Proxy):   # it holds the withheld blocks too
         net = net.plugged_in() if plugged_in else net.net
         description = "owner's full model" if plugged_in else EMULATOR
     elif plugged_in:

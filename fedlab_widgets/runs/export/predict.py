@@ -18,12 +18,12 @@ from ...core.data.scores import unscaled
 from ...core.data.targets import IGNORE, class_scores, evaluation_batch
 from ...core.errors import BadInput
 from ...core.random.rng import seeded
-from ...parts.prompts.notes import Notes, as_rows
-from ...parts.prompts.text_prompt import Prompted
+from ...parts.net.special_modules import TextReader
 from ...parts.task.array_fields import as_array
 from ...parts.task.base import Task
 from ...parts.task.datasets import Datasets
 from ...parts.task.language import is_tokenised
+from ...readers.text.byte_texts import as_rows
 from ...readers.text.text_corpus import Columns, corpus_of
 from ...readers.text.text_records import Reading, records_of
 from ...readers.text.text_samples import check_texts, is_empty, joined, truncated
@@ -90,8 +90,8 @@ def predict(model: FinalModel, x: Any, group: Any) -> np.ndarray:
     net, task, shape = model.net, model.task, model.row_shape
     if model.kind == "language":
         return _next_tokens(model, x)
-    if isinstance(net, Prompted) or isinstance(task, Notes):
-        shape = [] if isinstance(net, Prompted) else shape   # a language model reads texts of any length
+    if isinstance(net, TextReader) or task.has_byte_texts:
+        shape = [] if isinstance(net, TextReader) else shape   # a language model reads texts of any length
         x = _encoded(x, shape)
     try:
         if not is_tokenised(task):

@@ -18,10 +18,7 @@ from ...core.errors import BadInput, DiskProblem
 from ...core.files import write_new
 from ...core.random.rng import seeded
 from ...parts.net.hugging_face import language_model
-from ...parts.prompts import label_scores
-from ...parts.prompts.frozen_models import OnDisk, Shipped
-from ...parts.prompts.text_prompt import Prompted
-from ...parts.task.benchmarks.austen import CHARACTERS
+from ...parts.net.special_modules import TextReader
 from ...parts.task.datasets import Datasets
 from ...parts.task.language import is_tokenised
 from ...readers.tables import portable_reader
@@ -44,7 +41,7 @@ def save_model(model: FinalModel, folder: Path, run: Run) -> Path:
 
     def fill(draft: Path) -> None:
         if (found := _write_language_model(model, draft)) is None:
-            found = _write_prompt(model.net, draft) if isinstance(model.net, Prompted) else _write_graph(model, draft)
+            found = model.net.export(draft) if isinstance(model.net, TextReader) else _write_graph(model, draft)
             write_new(draft / "new_rows.py", [Path(new_rows.__file__).read_bytes()])
         write_new(draft / "model.json", [json.dumps(about | found, ensure_ascii=False, indent=1).encode()])
 
@@ -83,11 +80,11 @@ def _write_graph(model: FinalModel, folder: Path) -> dict[str, Any]:
             write_new(folder / name, [source])
     if model.offsets is not None:   # part of the graph, so that it cannot be run without them by mistake
         group = torch.zeros(len(Inputs(x)), dtype=torch.int64)
-        return about | {"groups": model.groups, "batch": _save(predictor, (x, group), folder, not model.row_shape)}
+        return about | {"groups": model.groups, "batch": save_graph(predictor, (x, group), folder, not model.row_shape)}
     with torch.no_grad():   # a plain classifier is exported as it is, with its own parameter names
         bare = model.kind == "classification" and isinstance(x, Tensor) and (
             isinstance(raw := net(x), Tensor) and torch.equal(raw, predictor(x)))
-    return about | {"batch": _save(net if bare else predictor, (x,), folder, not model.row_shape)}
+    return about | {"batch": save_graph(net if bare else predictor, (x,), folder, not model.row_shape)}
 
 
 def _example(model: FinalModel) -> Any:
@@ -102,23 +99,7 @@ def _example(model: FinalModel) -> Any:
         return source.read(np.arange(4) % len(source))[0]
 
 
-def _write_prompt(net: Prompted, folder: Path) -> dict[str, Any]:
-    """Write the frozen model that reads the prompt, and return the prompt and how to tokenise it."""
-    reader = net.reader
-    about: dict[str, Any] = {"text": net.prompt(net.tokens, net.chosen),
-                             "copying": reader.copying if net.spec.copying is None else net.spec.copying}
-    if isinstance(reader, Shipped):
-        _save(reader.net, (torch.tensor([reader.opening] * 2),), folder)
-        about |= {"characters": CHARACTERS, "opening": reader.opening}
-    elif isinstance(reader, OnDisk):
-        reader.net.model.save_pretrained(folder / "reader")
-        reader.tokenizer.save_pretrained(folder / "reader")
-        about |= {"longest": reader.longest}
-    write_new(folder / "label_scores.py", [Path(label_scores.__file__).read_bytes()])
-    return {"prompt": about}
-
-
-def _save(module: nn.Module, example: tuple[Any, ...], folder: Path, any_length: bool = False) -> int | None:
+def save_graph(module: nn.Module, example: tuple[Any, ...], folder: Path, any_length: bool = False) -> int | None:
     """Write `model.pt2`. Returns the only batch size that it takes, or None if it takes any."""
     lengths = {1: torch.export.Dim.AUTO} if any_length and hasattr(torch.export.Dim, "AUTO") else {}
 

@@ -127,12 +127,12 @@ def _collation_matters(data: Data) -> bool:
 
 def _reasons(e: Experiment, start: Started, rounds: int) -> Iterator[str]:
     # Imported here: this module is loaded with the package, and most runs need none of these parts.
+    from ...contrib.synthetic_data.row_noise import RowNoise
+    from ...contrib.synthetic_data.schema import from_table
     from ...experiments.privacy_checks import spec_problems, withheld_sums
     from ...parts.encode.secure_sum import SecureSum
     from ...parts.privacy_conflicts import privacy_conflicts
     from ...parts.privatise.discrete_gaussian import DiscreteGaussian, displaces
-    from ...parts.synthetic_data.row_noise import RowNoise
-    from ...parts.synthetic_data.schema import from_table
 
     yield from (problem.text for problem in (*spec_problems(e), *privacy_conflicts(e)))
     if isinstance(e.privatise, RowNoise) and from_table(e.task):

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Any
 
-from ...core.spec.part import catalogue
+from ...core.spec.part import find_part, parts_named
 from ...core.spec.saved_spec import CUSTOM_PARTS
 from ...core.user_code.user_function import UserFunction
 from ...experiments.experiment import Experiment
@@ -52,7 +52,7 @@ def _lay_out(path: str, value: Any, found: dict[str, Any]) -> None:
         if value.get("part") in OWN_SETTINGS:   # the user's object: its name, its settings, and a short version
             found[path] = value.get("title", value["part"])
             found |= {f"{path}.{name}": value[name] for name in OWN_SETTINGS[value["part"]] if value.get(name)}
-            if issubclass(cls := catalogue().get(path, {}).get(value["part"], object), UserFunction):
+            if issubclass(cls := find_part(path, value["part"]) or object, UserFunction):
                 for name in sorted(value.keys() - {"part", *cls.model_fields}):
                     _lay_out(f"{path}.{name}", value[name], found)
             if path != "task":
@@ -138,8 +138,8 @@ def other_is_given(run: Settings, path: str) -> bool:
     ['epsilon 3', 'noise 2']
     """
     owner, _, field = path.rpartition(".")
-    return run[path] is None and any(field in pair for shelf in catalogue().values() if run.get(owner) in shelf
-                                     for pair in shelf[run[owner]].alternatives)
+    return run[path] is None and any(field in pair for cls in parts_named(run.get(owner, ""))
+                                     for pair in cls.alternatives)
 
 
 def numbered(names: Sequence[Any]) -> list[int]:
@@ -206,8 +206,7 @@ def _short(path: str, value: Any) -> str:
     if path in ("rounds", "partition.clients"):
         return f"{value:,} {called(path)}"
     first = value[0] if isinstance(value, tuple) else value
-    named = isinstance(first, str) and ("." not in path or any(first in shelf for shelf in catalogue().values())
-                                        or isinstance(value, tuple))
+    named = isinstance(first, str) and ("." not in path or parts_named(first) or isinstance(value, tuple))
     return plain(value) if named else f"{called(path)} {plain(value)}"
 
 

@@ -12,9 +12,10 @@ from itertools import pairwise
 from statistics import mean, stdev
 
 from ...core.events import RoundEnded, Started
+from ...core.imports import is_parts_module
 from ...core.messages import UPDATE
 from ...core.spec.bibliography import cited
-from ...core.spec.part import PARTS, Spec, parts_in
+from ...core.spec.part import Spec, parts_in
 from ...core.text import listed, span
 from ...disparity.reading import Rate, other_pairs, read, signed, wilson
 from ...engine.forecast import size
@@ -53,7 +54,7 @@ def methods_text(run) -> str:
 def with_references(text: str, experiments: Iterable[Spec]) -> str:
     """Append the works that built-in parts cite in a text. A user's citation may mean another work."""
     own = cited(" ".join(part.phrase() for e in experiments for part in parts_in(e)
-                         if not type(part).phrase.__module__.startswith(PARTS)))
+                         if not is_parts_module(type(part).phrase.__module__)))
     references = [work.reference() for work in cited(text) if work not in own]
     return "\n".join((text, "", "References:", *references)) if references else text
 

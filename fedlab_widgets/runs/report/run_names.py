@@ -10,7 +10,7 @@ from itertools import combinations
 from typing import Any
 
 from ...core.language import translate_label
-from ...core.spec.part import catalogue
+from ...core.spec.part import find_part, slot_names
 from ...core.text import without_folders
 from ...drawing.short_names import elided
 from ...experiments import labels
@@ -109,9 +109,9 @@ def method_name(run: Settings) -> str:
 
 def _part(path: str, name: Any) -> Any:
     """The class of the part with this name at a path; None if it is not defined."""
-    shelves = catalogue()
-    slot = next((step for step in reversed(path.split(".")) if step in shelves), "")
-    return shelves.get(slot, {}).get(name) if isinstance(name, str) else None
+    slots = slot_names()
+    slot = next((step for step in reversed(path.split(".")) if step in slots), "")
+    return find_part(slot, name) if isinstance(name, str) else None
 
 
 def choice_text(run: Settings, path: str) -> str:

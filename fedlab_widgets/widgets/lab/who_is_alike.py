@@ -14,7 +14,7 @@ from ...experiments.experiment import Experiment
 from ..kit.field_texts import Word
 
 if TYPE_CHECKING:
-    from ...studies.client_explorer import ClientExplorer
+    from ...contrib.clustering.client_explorer import ClientExplorer
 
 DRAWN = 60   # clients in the map, beside the chosen one
 WORDS = {
@@ -78,7 +78,7 @@ class WhoIsAlike:
                 self.tell(asked | {"problem": f"{kind}{error}"})
 
     def _explorer(self, e: Experiment, asked: dict[str, Any]) -> ClientExplorer:
-        from ...studies.client_explorer import ClientExplorer
+        from ...contrib.clustering.client_explorer import ClientExplorer
 
         how = {name: asked[name] for name in ("by", "epsilon", "k")}
         key = e.task, e.partition, e.seed, e.net, how   # a net may take rows for itself

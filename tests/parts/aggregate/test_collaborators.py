@@ -5,6 +5,8 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.contrib.personalisation.critical import most
+from fedlab_widgets.contrib.personalisation.mask_overlap import choose, overlaps
 from fedlab_widgets.core.data.client_data import Data
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.threads import one_thread
@@ -14,9 +16,7 @@ from fedlab_widgets.engine.evaluation import measure
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.aggregate import Collaborators
-from fedlab_widgets.parts.aggregate.mask_overlap import choose, overlaps
 from fedlab_widgets.parts.correct import Critical
-from fedlab_widgets.parts.correct.critical import most
 from fedlab_widgets.parts.distribute import OwnModels
 from fedlab_widgets.parts.partition import Dirichlet
 from fedlab_widgets.parts.schedule import Fixed, Lockstep

@@ -11,13 +11,13 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
+from fedlab_widgets.contrib.personalisation.functional_similarity import questions, shares
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.evaluation import measure
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
-from fedlab_widgets.parts.aggregate.functional_similarity import questions, shares
 from fedlab_widgets.parts.net.gcn import random_graph
 
 RULE = fl.FunctionalSimilarity(tau=3)

@@ -6,9 +6,9 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.contrib.client_drift.pcb_merging import agreement
 from fedlab_widgets.core.events import Evaluated, RoundEnded, Shown
 from fedlab_widgets.parts.aggregate import PcbMerging
-from fedlab_widgets.parts.aggregate.pcb_merging import agreement
 
 
 def merged(rows, weights=None, **fields):

@@ -16,15 +16,15 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
+from fedlab_widgets.contrib.rank_voting.rank_sgd import RankSGD
+from fedlab_widgets.contrib.rank_voting.reverse_ranks import ReverseRanks
+from fedlab_widgets.contrib.rank_voting.scores_by_rank import ScoresByRank
+from fedlab_widgets.contrib.rank_voting.super_mask import SuperMask
 from fedlab_widgets.core.types import Block, Cohort, Kind, Memory, Space
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import models, prepare
 from fedlab_widgets.parts.aggregate import Reputation
 from fedlab_widgets.parts.distribute import OwnModels
-from fedlab_widgets.parts.rank_voting.rank_sgd import RankSGD
-from fedlab_widgets.parts.rank_voting.reverse_ranks import ReverseRanks
-from fedlab_widgets.parts.rank_voting.scores_by_rank import ScoresByRank
-from fedlab_widgets.parts.rank_voting.super_mask import SuperMask
 
 REWARD = {"distribute": OwnModels()}
 

@@ -7,10 +7,10 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.contrib.domain_adaptation.voted_labels import poll
 from fedlab_widgets.core.events import Evaluated, Shown
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
-from fedlab_widgets.parts.aggregate.voted_labels import poll
 
 
 def test_the_commonest_label_wins_and_the_likelier_of_two():

@@ -10,17 +10,17 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import run
+from fedlab_widgets.contrib.bandits import noise as bandit_noise
+from fedlab_widgets.contrib.bandits.adaptive_sync import suspects, sync_times
+from fedlab_widgets.contrib.bandits.lin_ucb import LinUCB
+from fedlab_widgets.contrib.bandits.linear_bandit import LinearBandit
+from fedlab_widgets.contrib.bandits.linear_statistics import LinearStatistics
+from fedlab_widgets.contrib.bandits.rounds import closed, exploration, level, met, released, statistics
+from fedlab_widgets.contrib.bandits.vector_sum import bits, coins, grid, vector_sum
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
-from fedlab_widgets.parts.bandits import noise as bandit_noise
-from fedlab_widgets.parts.bandits.adaptive_sync import suspects, sync_times
-from fedlab_widgets.parts.bandits.lin_ucb import LinUCB
-from fedlab_widgets.parts.bandits.linear_bandit import LinearBandit
-from fedlab_widgets.parts.bandits.linear_statistics import LinearStatistics
-from fedlab_widgets.parts.bandits.rounds import closed, exploration, level, met, released, statistics
-from fedlab_widgets.parts.bandits.vector_sum import bits, coins, grid, vector_sum
 from fedlab_widgets.parts.privatise.prefix_sum_noise import sensitivities
 
 ORACLE = json.loads((Path(__file__).parents[2] / "oracles" / "privacy.json").read_text())

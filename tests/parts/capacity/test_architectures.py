@@ -10,7 +10,7 @@ import torch.nn.functional as F
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
-from fedlab_widgets.studies.search_space import evolve
+from fedlab_widgets.contrib.capacity.search_space import evolve
 
 from .test_partial_training import assert_same, experiment, trained
 

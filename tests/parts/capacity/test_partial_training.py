@@ -11,8 +11,8 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
+from fedlab_widgets.contrib.capacity.ordered_dropout import probabilities
 from fedlab_widgets.engine.plan import begin
-from fedlab_widgets.parts.capacity.ordered_dropout import probabilities
 
 from ...engine import architectures
 

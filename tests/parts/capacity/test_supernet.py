@@ -8,7 +8,7 @@ from torch.utils.data import TensorDataset
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
-from fedlab_widgets.parts.capacity.supernet import Supernet
+from fedlab_widgets.contrib.capacity.supernet import Supernet
 
 from ...engine import architectures
 from ...engine.architectures import Model

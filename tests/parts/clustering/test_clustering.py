@@ -15,11 +15,11 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import contracts_of, toy
+from fedlab_widgets.contrib.clustering.least_loss import _inner
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
-from fedlab_widgets.parts.clustering.least_loss import _inner
 from fedlab_widgets.parts.net.base import Net
 
 THREE = ((1.0, 1, 0), (2.0, 0, 0), (1.0, 2, 1), (2.0, 2, 2), (1.0, 2, 2))

@@ -6,9 +6,9 @@ import numpy as np
 import pytest
 import torch
 
+from fedlab_widgets.contrib.clustering.minhash import NOTHING, Signatures, minhash
+from fedlab_widgets.contrib.clustering.suggested_clusters import suggest
 from fedlab_widgets.core.random import seeds
-from fedlab_widgets.parts.clustering.minhash import NOTHING, Signatures, minhash
-from fedlab_widgets.parts.clustering.suggested_clusters import suggest
 
 KEY = torch.tensor(7)
 

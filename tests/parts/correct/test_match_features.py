@@ -6,8 +6,8 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.contrib.domain_adaptation.match_features import discrepancy
 from fedlab_widgets.core.events import RoundEnded
-from fedlab_widgets.parts.correct.match_features import discrepancy
 
 
 def by_pairs(a, b):

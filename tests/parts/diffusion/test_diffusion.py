@@ -5,13 +5,13 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
+from fedlab_widgets.contrib.diffusion.distances import precision, sliced_wasserstein
+from fedlab_widgets.contrib.diffusion.ensemble import by_lot, drawn, learnt_router, likeliest, mixed
+from fedlab_widgets.contrib.diffusion.flow_matching import FlowError
+from fedlab_widgets.contrib.diffusion.sample_views import picture
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.drawing.view_figure import view_data, view_figure
 from fedlab_widgets.drawing.view_html import page
-from fedlab_widgets.parts.diffusion.distances import precision, sliced_wasserstein
-from fedlab_widgets.parts.diffusion.ensemble import by_lot, drawn, learnt_router, likeliest, mixed
-from fedlab_widgets.parts.diffusion.flow_matching import FlowError
-from fedlab_widgets.parts.diffusion.sample_views import picture
 from fedlab_widgets.runs.report.summaries import convergence_summary
 from fedlab_widgets.widgets.lab.made_view import MadeView
 

@@ -6,12 +6,13 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.contrib.seeded_updates import seeded_projection
+from fedlab_widgets.contrib.seeded_updates.seeded_projection import variance
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.types import Block, Memory, Space
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
-from fedlab_widgets.parts.encode import SeededProjection, seeded_projection
-from fedlab_widgets.parts.encode.seeded_projection import variance
+from fedlab_widgets.parts.encode import SeededProjection
 
 KEYS = seeds.keys(1, "encode", 1, torch.arange(200))
 

@@ -9,7 +9,7 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import plan_of, run
-from fedlab_widgets.parts.heavy_hitters.prefixes import listed
+from fedlab_widgets.contrib.heavy_hitters.prefixes import listed
 from fedlab_widgets.readers.shipped import read_austen
 from tests.gpu.stand_in import Card
 

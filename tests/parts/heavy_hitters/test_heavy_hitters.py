@@ -10,14 +10,14 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import run
+from fedlab_widgets.contrib.heavy_hitters.prefixes import LAST, NONE, Candidates, as_weights, extended, listed, numbers
+from fedlab_widgets.contrib.heavy_hitters.tree_views import scores, truth
+from fedlab_widgets.contrib.oracle import GRR, OLH, OUE, LeastVariance
 from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.core.types import Cohort
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.experiments.recipes import recipe
-from fedlab_widgets.parts.heavy_hitters.prefixes import LAST, NONE, Candidates, as_weights, extended, listed, numbers
-from fedlab_widgets.parts.heavy_hitters.tree_views import scores, truth
-from fedlab_widgets.parts.oracle import GRR, OLH, OUE, LeastVariance
 from fedlab_widgets.parts.schedule import Lockstep
 
 ORACLES = json.loads((Path(__file__).parents[2] / "oracles" / "privacy.json").read_text())

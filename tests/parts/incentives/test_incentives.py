@@ -9,8 +9,8 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.parts.incentives import optimal_contract as module
-from fedlab_widgets.parts.incentives import paid_labels
+from fedlab_widgets.contrib.incentives import optimal_contract as module
+from fedlab_widgets.contrib.incentives import paid_labels
 
 optimal_contract = fl.optimal_contract
 UNTUNED = (101, 102, 103)

@@ -8,12 +8,12 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.contrib.label_privacy.bags import bag_loss, held_out, told
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.local import BagSGD
-from fedlab_widgets.parts.local.bags import bag_loss, held_out, told
 
 RHOS = (0, 0.05, 0.1, 0.2, 0.3, 0.5, 0.7, 1)
 

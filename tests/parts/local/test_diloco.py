@@ -10,6 +10,7 @@ import torch
 from torch.nn.functional import cross_entropy
 
 import fedlab_widgets as fl
+from fedlab_widgets.contrib.streaming_diloco.fragments import fragment_tensors, layer_names, sent_columns
 from fedlab_widgets.core.layout import Columns, Layout
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.core.types import Block, Cohort, Memory, Space, never
@@ -20,7 +21,6 @@ from fedlab_widgets.engine.transfers import update_bytes
 from fedlab_widgets.parts.distribute import Changes
 from fedlab_widgets.parts.encode import Float4
 from fedlab_widgets.parts.local import AdamW, Streaming
-from fedlab_widgets.parts.local.fragments import fragment_tensors, layer_names, sent_columns
 
 NESTEROV = fl.Momentum(lr=0.7, beta=0.9, nesterov=True)
 BASE = fl.Experiment(task=fl.Digits(), net=fl.MLP(hidden=(6, 5)), partition=fl.IID(clients=2), local=AdamW(steps=2),

@@ -7,8 +7,8 @@ import torch
 from torch import nn
 
 import fedlab_widgets as fl
+from fedlab_widgets.contrib.streaming_diloco.fragments import fragment_tensors, layer_names
 from fedlab_widgets.core.layout import Layout
-from fedlab_widgets.parts.local.fragments import fragment_tensors, layer_names
 
 
 def named(**children):

@@ -8,15 +8,16 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.contrib.seeded_updates import random_directions
+from fedlab_widgets.contrib.seeded_updates.random_directions import Pool, normals, two_point
+from fedlab_widgets.contrib.seeded_updates.seeded_steps import chances, draw_directions, updated_history
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.core.types import Block, Cohort, Memory, Space, never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.encode import Nonzero
-from fedlab_widgets.parts.local import SeededSteps, random_directions
-from fedlab_widgets.parts.local.random_directions import Pool, normals, two_point
-from fedlab_widgets.parts.local.seeded_steps import chances, draw_directions, updated_history
+from fedlab_widgets.parts.local import SeededSteps
 
 
 def plan_of(**changes):

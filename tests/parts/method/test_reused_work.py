@@ -8,9 +8,10 @@ import torch
 from torch.utils.data import TensorDataset
 
 import fedlab_widgets as fl
+from fedlab_widgets.contrib.k_means import centres
+from fedlab_widgets.contrib.trees import tree_cache
+from fedlab_widgets.contrib.trees.tree_ensemble import Trees
 from fedlab_widgets.engine.build_world import forget_worlds
-from fedlab_widgets.parts.net import centres, tree_cache
-from fedlab_widgets.parts.net.tree_ensemble import Trees
 
 X = np.random.default_rng(0).normal(size=(600, 4)).astype("float32")
 Y = np.digitize(X[:, 0] + X[:, 1] * X[:, 2], [-0.5, 0.5])

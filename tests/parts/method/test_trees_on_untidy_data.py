@@ -13,7 +13,7 @@ from torch import nn
 from torch.nn import functional as F
 
 import fedlab_widgets as fl
-from fedlab_widgets.parts.net.quantile_bins import PASSES, PROBES
+from fedlab_widgets.contrib.trees.quantile_bins import PASSES, PROBES
 from fedlab_widgets.parts.task.arrays import same_data
 from fedlab_widgets.parts.task.frame import Plan
 

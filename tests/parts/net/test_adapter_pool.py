@@ -6,7 +6,7 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import each_round, images, plan_of
-from fedlab_widgets.parts.net.adapter_pool import Adapted, centres
+from fedlab_widgets.contrib.personalisation.adapter_pool import Adapted, centres
 
 
 def by_hand(chosen):

@@ -8,8 +8,8 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
+from fedlab_widgets.contrib.offsite.emulator import blocks_of, clustered, hidden_states, linear_cka, uniform
 from fedlab_widgets.engine.evaluation import measure, readings
-from fedlab_widgets.parts.net.emulator import blocks_of, clustered, hidden_states, linear_cka, uniform
 
 from .test_hugging_face import save_tokenizer
 

@@ -5,9 +5,9 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import plan_of, run
+from fedlab_widgets.contrib.hierarchical.leaf_spine import loads
 from fedlab_widgets.core.types import Memory
 from fedlab_widgets.experiments.recipes import BOOK
-from fedlab_widgets.parts.network.leaf_spine import loads
 
 KEY = torch.tensor(1)
 GB = 1e9

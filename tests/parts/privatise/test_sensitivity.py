@@ -18,10 +18,11 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import run
+from fedlab_widgets.contrib.bandits import lin_ucb
+from fedlab_widgets.contrib.label_privacy import bag_sgd
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
-from fedlab_widgets.parts.bandits import lin_ucb
-from fedlab_widgets.parts.local import bag_sgd, poisson_batches
+from fedlab_widgets.parts.local import poisson_batches
 from fedlab_widgets.parts.privatise.discrete_gaussian import displaces
 
 CLIENTS, TARGET, CLIP, ROUNDS = 8, 0, 0.01, 3

@@ -12,6 +12,8 @@ import torch
 from torch import nn
 
 import fedlab_widgets as fl
+from fedlab_widgets.contrib.rank_voting.reverse_ranks import ReverseRanks
+from fedlab_widgets.contrib.rank_voting.super_mask import Masked, mask
 from fedlab_widgets.core.layout import Layout
 from fedlab_widgets.core.ranking import at_places, ballot, kept, places
 from fedlab_widgets.core.threads import one_thread
@@ -22,8 +24,6 @@ from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts import distribute, encode, local, server
 from fedlab_widgets.parts import net as nets
 from fedlab_widgets.parts.net.base import Net
-from fedlab_widgets.parts.rank_voting.reverse_ranks import ReverseRanks
-from fedlab_widgets.parts.rank_voting.super_mask import Masked, mask
 
 ORDERS = torch.tensor([[0, 1, 2], [0, 2, 1], [1, 0, 2]])
 PLACES = torch.tensor([[0.0, 1, 2], [0, 2, 1], [1, 0, 2]])

@@ -13,9 +13,9 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
+from fedlab_widgets.contrib.recommendation import click_log_gossip
+from fedlab_widgets.contrib.recommendation.graph_hash import frequency_buckets, graph_buckets
 from fedlab_widgets.engine.plan import begin
-from fedlab_widgets.parts.recommendation import click_log_gossip
-from fedlab_widgets.parts.recommendation.graph_hash import frequency_buckets, graph_buckets
 from fedlab_widgets.parts.task.ranking_metrics import recall_and_ndcg, top_items
 
 ROUNDS = {"federated-mf": 20, "graphhash": 20, "g-rank": 24}

@@ -8,7 +8,7 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
-from fedlab_widgets.parts.recommendation.click_log_search import _queries, reciprocal_rank
+from fedlab_widgets.contrib.recommendation.click_log_search import _queries, reciprocal_rank
 
 TITLES = [f"{colour} {thing}" for colour in ("Red", "green", "blue") for thing in ("car", "hat", "cup", "pen", "box")]
 USERS = torch.arange(12)

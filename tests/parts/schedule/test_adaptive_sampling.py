@@ -6,10 +6,10 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import each_round, plan_of
+from fedlab_widgets.contrib.client_selection.adaptive_sampling import losses
+from fedlab_widgets.contrib.client_selection.majority_group import majority_group
 from fedlab_widgets.core.errors import BadInput
 from fedlab_widgets.core.events import RoundEnded, Shown, Warned
-from fedlab_widgets.parts.schedule.adaptive_sampling import losses
-from fedlab_widgets.parts.schedule.majority_group import majority_group
 
 RECIPE = fl.recipe("equitable-sampling").changed(**{"evaluate.clients": 3})
 SMALL = RECIPE.changed(**{"task.clients": 60, "schedule.size": 6})   # 42, 12 and 6 clients

@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 import torch
 
-from fedlab_widgets.parts.schedule.learning_curves import EXPONENTS, Curves, best_split, dealt, fitted, sums
+from fedlab_widgets.contrib.client_selection.learning_curves import EXPONENTS, Curves, best_split, dealt, fitted, sums
 
 VARIANCE = torch.tensor([1.0, 4.0, 16.0], dtype=torch.float64)
 ONE, NONE = torch.ones_like(VARIANCE), torch.zeros_like(VARIANCE)

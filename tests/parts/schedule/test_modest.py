@@ -7,12 +7,12 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import each_round
+from fedlab_widgets.contrib.decentralised.address_books import ENTRY, PING, Books, sampled
+from fedlab_widgets.contrib.decentralised.modest import turn
 from fedlab_widgets.core.events import Shown, Warned
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.evaluation import measure, readings
 from fedlab_widgets.engine.plan import begin, prepare
-from fedlab_widgets.parts.schedule.address_books import ENTRY, PING, Books, sampled
-from fedlab_widgets.parts.schedule.modest import turn
 from fedlab_widgets.parts.schedule.virtual_clock import durations
 
 THREE = ((1.0, 1, 0), (2.0, 0, 0), (1.0, 2, 1), (1.0, 2, 2), (2.0, 2, 2))

@@ -5,9 +5,9 @@ from itertools import combinations
 import pytest
 import torch
 
+from fedlab_widgets.contrib.client_selection.multiwinner import elected, proportional, quality, ranked
 from fedlab_widgets.core.errors import BadInput
 from fedlab_widgets.core.random import seeds
-from fedlab_widgets.parts.schedule.multiwinner import elected, proportional, quality, ranked
 
 SCORES = ("borda", "chamberlin_courant", "bloc", "sntv")
 NO_TIES = torch.zeros(4)

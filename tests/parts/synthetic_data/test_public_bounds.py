@@ -11,9 +11,9 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import plan_of, run
+from fedlab_widgets.contrib.synthetic_data.schema import ADULT
 from fedlab_widgets.core.types import Memory
 from fedlab_widgets.engine.build_world import rows_of
-from fedlab_widgets.parts.synthetic_data.schema import ADULT
 
 BOUNDS = {"income": (0, 1, 20_000, 50_000, 200_000), "children": (0, 5), "rate": (0, 1), "insured": (0, 1),
           "since": (date(2020, 1, 1), "2021-01-01")}

@@ -11,12 +11,12 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import run
+from fedlab_widgets.contrib.synthetic_data.genetic_search import search
+from fedlab_widgets.contrib.synthetic_data.marginals import Marginals
 from fedlab_widgets.core.data.client_data import Data
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.engine.build_world import rows_of, world_of
 from fedlab_widgets.engine.plan import begin, prepare
-from fedlab_widgets.parts.synthetic_data.genetic_search import search
-from fedlab_widgets.parts.synthetic_data.marginals import Marginals
 
 Y, N = torch.tensor([0, 1, 1]), torch.zeros(3, dtype=torch.int64)
 # A colour of three, a yes or no, and a number; three rows.
@@ -145,7 +145,7 @@ def test_rows_can_be_taken_out_and_learnt_from(task, tmp_path):
 @pytest.mark.long
 def test_adult_comes_back_with_its_names():
     e = fl.recipe("private-gsd")
-    from fedlab_widgets.parts.synthetic_data.as_frame import as_frame
+    from fedlab_widgets.contrib.synthetic_data.as_frame import as_frame
 
     frame = as_frame(world_of(e, torch.device("cpu")).net, rows_of(e.task), None)
     assert list(frame)[:3] == ["age", "workclass", "education-num"] and list(frame)[-2:] == ["outcome", "group"]

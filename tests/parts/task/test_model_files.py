@@ -11,9 +11,9 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.contrib.prompts.frozen_models import frozen_model
 from fedlab_widgets.core.user_code.file_digest import file_fingerprints
 from fedlab_widgets.parts.net.hugging_face import longest_row
-from fedlab_widgets.parts.prompts.frozen_models import frozen_model
 from fedlab_widgets.readers.text.tokenizer import pad_id, tokenizer_of
 from fedlab_widgets.runs.store.external_files import check_unchanged
 

@@ -1,0 +1,22 @@
+"""Clients whose data look different, and a look for which the server has rows but no labels."""
+
+from ...experiments.recipes.book import group
+from ...parts.local.sgd import SGD
+from ...parts.net.mlp import MLP
+from ...parts.partition.domains import Domains
+from ...parts.schedule.lockstep import Lockstep
+from ...parts.task.benchmarks.shipped import Digits
+from .match_features import MatchFeatures
+from .voted_labels import VotedLabels
+
+enter = group("data that look different")
+
+enter(
+    "fedka", "Domain generalisation: clients vote on pseudo-labels for a target domain, and the server trains on them.",
+    "Sun et al. (2022)", label="FedKA",
+    differences=("The feature loss has a constant weight, and clients continue from the model that the server "
+                 "fine-tuned. The domain classifier (fl.DomainAdversarial) and fl.GroupEffect are optional."),
+    task=Digits(), net=MLP(hidden=(64,)), partition=Domains(target="turned"), schedule=Lockstep(clients=(1, 2, 3, 4)),
+    local=SGD(lr=0.05, epochs=5, batch=16, correct=(MatchFeatures(mu=0.3, target=0),)), aggregate=VotedLabels(target=0),
+    rounds=10,
+)

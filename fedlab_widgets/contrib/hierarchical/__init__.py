@@ -1,0 +1,5 @@
+"""Hierarchical aggregation in a data centre."""
+
+from ...parts.folders import parts_of
+
+__getattr__, __dir__ = parts_of(__name__)

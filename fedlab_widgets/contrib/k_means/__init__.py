@@ -1,0 +1,5 @@
+"""Federated k-means."""
+
+from ...parts.folders import parts_of
+
+__getattr__, __dir__ = parts_of(__name__)

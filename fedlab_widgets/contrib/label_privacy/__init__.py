@@ -1,0 +1,5 @@
+"""Learning from private aggregates of labels."""
+
+from ...parts.folders import parts_of
+
+__getattr__, __dir__ = parts_of(__name__)

@@ -1,0 +1,161 @@
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any
+
+import torch
+from pydantic import Field
+from torch import Tensor
+
+from ...core import mixed_precision
+from ...core.spec.guarantee import Guarantee
+from ...core.spec.part import part
+from ...core.spec.problem import Problem
+from ...core.types import Block, Cohort, Interrupted, Memory, Space, State, Stop, Tamper, Trained
+from ...core.world import World
+from ...parts.fairness.base import sends_statistics
+from ...parts.local.base import POLL, Local
+from ...parts.local.batches import batches
+from .bags import bag_loss, held_out, told
+
+
+@part
+class BagSGD(Local):
+    """Learn from label proportions: clients know the label frequencies of each bag of samples, but no single label.
+
+    Maps weights [C, P] to trained weights [C, P] by SGD on batches of whole bags. The loss is the squared error between
+    predicted probabilities and label proportions: rho = 0 fits a bag's mean prediction (bag loss), and rho = 1 each
+    sample's prediction (instance loss). A client's training samples are split into bags once, at random and regardless
+    of labels; a remainder of fewer than `bag` samples is unused.
+
+    With `epsilon`, Laplace noise is added to each bag's proportions once for the whole run. This gives label
+    differential privacy for any number of rounds; neighbouring datasets differ in one label. Runs that differ only in
+    rho or the number of steps reuse the same noisy proportions at no further privacy cost. With another seed, bag size
+    or epsilon, the epsilons add up. When you change the partition, change the seed too: the same noise on different
+    bags would cancel out.
+
+    Raises BadInput if a client has fewer samples than a bag, since bags never span clients.
+
+    Source: Javanmard et al. (2024). Differs: the paper is about centralised regression; the federated setting and
+    softmax outputs are ours.
+    """
+
+    label = "SGD on label aggregates"
+    needs_classes = True
+    when = "when labels are private, or known only as proportions within groups of samples"
+
+    bag: int = Field(4, ge=1, le=1_000_000, description="samples per bag; only their label proportions are known")
+    rho: float = Field(
+        0.0, ge=0, le=1,
+        description="0 fits a bag's mean prediction (bag loss), 1 each sample's prediction (instance loss)")
+    epsilon: float | None = Field(None, gt=0, le=1e4,
+                                  description="privacy budget for label differential privacy; no noise if empty")
+    lr: float = Field(0.5, gt=0, le=100, description="learning rate")
+    epochs: int = Field(1, ge=1, le=1000, description="passes over a client's bags per round")
+    batch: int = Field(8, ge=1, le=1_000_000, description="bags per step")
+
+    @property
+    def own_account(self) -> str:   # type: ignore[override]   # here it depends on a field
+        return "" if self.epsilon is None else (
+            f"each sample's label is differentially private with epsilon = {self.epsilon:g}, for any number of rounds; "
+            "its features are not protected")
+
+    @property
+    def protected_unit(self) -> str:
+        return "" if self.epsilon is None else "label"
+
+    def guarantees(self, record: Any) -> Iterator[Guarantee]:
+        if (epsilon := self.epsilon) is not None:
+            yield Guarantee("label DP", "label", self.slot, "replace one sample's label",
+                            "every update that a client sends",
+                            "features, and which client holds each sample, are public", 0.0, lambda round: epsilon)
+
+    def gives(self, world: World) -> Space:
+        return Space((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
+
+    def steps_of(self, sizes: Tensor, largest: int) -> Tensor:
+        return (sizes // self.bag + self.batch - 1) // self.batch * self.epochs
+
+    def train(self, world: World, start: Tensor, cohort: Cohort, mine: Memory, keys: Tensor,
+              tamper: Tamper | None, stop: Stop) -> Trained:
+        shards, device, k = world.shards, world.device, self.bag
+        total = self.steps_of(cohort.sizes, shards.largest)
+        order = total.argsort(descending=True, stable=True)   # who rests first stands last: those at work are a prefix
+        who, back = order.to(device), order.argsort().to(device)
+        begin = shards.offsets[cohort.ids[order]].to(device)
+        bags = replace(shards, offsets=0 * order, train=cohort.sizes[order] // k)   # a client's bags, from 0 on
+        width = min(self.batch, max(shards.largest // k, 1))
+        w = start[who].contiguous()
+        taken, loss = (w.new_zeros(len(w)) for _ in range(2))
+        for steps in batches(bags, torch.arange(len(w)), keys.cpu()[order], width, total[order], world.dtype, POLL):
+            if stop():
+                raise Interrupted
+            for which, share, alive, a in zip(*steps, strict=True):
+                which, share, alive = which[:a], share[:a], alive[:a]
+                first = (begin[:a, None] + k * which) * (share > 0)
+                x, y = shards.gather((first[..., None] + torch.arange(k, device=device)).flatten(1))
+                x, y = tamper(x, y, who[:a]) if tamper else (x, y)
+                known = told(world, first, y.unflatten(1, (-1, k)), self.epsilon)
+                g, losses = self._gradient(world, w[:a], x, known, share)
+                w[:a].addcmul_(g, alive[:, None], value=-self.lr)
+                taken[:a] += alive
+                loss[:a] += losses * alive
+        return Trained(w[back], (loss / taken.clamp(min=1))[back])
+
+    def _gradient(self, world: World, w: Tensor, x: Tensor, known: Tensor, share: Tensor) -> tuple[Tensor, Tensor]:
+        """The gradient [C, P] and the mean loss [C] of bags that count `share` [C, m]; rows x [C, m k, ...]."""
+        with torch.enable_grad():
+            free = w.detach().requires_grad_()
+            with mixed_precision.autocast(world):
+                outputs = world.forward(free, x)
+            answers = outputs.to(world.dtype).softmax(-1).unflatten(1, (-1, self.bag))
+            losses = (bag_loss(answers, known, self.rho) * share).sum(1)
+            return mixed_precision.gradients(world, losses.sum(), [free])[0], losses.detach()
+
+    def misfits(self, e: Any) -> Iterator[str]:
+        if not e.task.by_cross_entropy:
+            yield Problem(f"task = {e.task.name} has a custom loss, but local = bag_sgd compares class probabilities "
+                          "with label proportions", "choose a classification task, such as adult", "task")
+        for f in e.fairness:
+            if sends_statistics(f):
+                yield Problem(f"fairness = {f.name} needs the labels of individual samples, which are unknown with "
+                              "local = bag_sgd", "remove one of them", "fairness")
+
+    def problems_with_data(self, plan: Any) -> Iterator[str]:
+        sizes = plan.world.shards.train
+        small = int(sizes[sizes > 0].min())
+        if small < self.bag:
+            yield Problem(f"local.bag = {self.bag} exceeds the {small} training samples of the smallest client, and a "
+                          "bag cannot span clients", f"set local.bag to {small} or less, or use fewer clients",
+                          "local.bag")
+
+    def remarks(self, plan: Any) -> Iterator[str]:
+        shares = int((plan.world.shards.train // self.bag).sum()) * len(plan.world.data.labels)
+        weights = plan.world.layout.real.width
+        if self.rho == 0 and shares <= weights:
+            yield (f"local.rho = 0 leaves the model underdetermined: the bags give {shares:,} label proportions for "
+                   f"{weights:,} parameters; set local.rho above 0, or choose a smaller bag or model")
+        if self.epsilon is not None:
+            yield (f"epsilon = {self.epsilon:g} protects any one sample's label (replace-one) from the server and "
+                   "anyone who sees the model; features and the assignment of samples to clients are treated as "
+                   "public. Per-client metrics use the true labels and are not covered. The noise is derived from the "
+                   "seed, so it demonstrates the mechanism but gives no real protection")
+
+    def figures(self, plan: Any, state: State) -> dict[str, float]:
+        """Return the bag loss on validation bags, which can be used to tune rho without individual labels."""
+        world = plan.world
+        first = held_out(world, plan.panel, self.bag)
+        if plan.experiment.own_models or not len(first):
+            return {}
+        x, y = world.shards.gather(first[:, None] + torch.arange(self.bag, device=world.device))
+        with torch.no_grad():
+            answers = world.read(state.model, x.flatten(0, 1)).softmax(-1).unflatten(0, y.shape)
+        return {"bag_loss": float(bag_loss(answers, told(world, first, y, self.epsilon), 0).cpu().double().mean())}
+
+    def phrase(self) -> str:
+        variance = f" plus {self.rho:g} times the variance of the predictions within a bag" if self.rho else ""
+        noise = "" if self.epsilon is None else f", with Laplace noise for a label epsilon of {self.epsilon:g}"
+        return (f"{self.epochs} epoch{'s' * (self.epochs != 1)} of SGD on batches of {self.batch:,} bags of "
+                f"{self.bag:,} samples, with a learning rate of {self.lr:g}; only each bag's label proportions were "
+                f"known{noise}, and the objective was the bag loss{variance} (after Javanmard et al., 2024)")

@@ -1,0 +1,19 @@
+"""The synthetic data of a run."""
+
+import pandas as pd
+
+from ...core.errors import BadInput
+from ...engine.build_world import rows_of
+from ...runs.run import Run
+from ...runs.store.run_folder import RunFolder
+from .as_frame import as_frame
+from .synthetic_table import SyntheticTable
+
+
+def synthetic(run: Run) -> pd.DataFrame:
+    """See `Run.synthetic`."""
+    if not isinstance(run.experiment.net, SyntheticTable):
+        raise BadInput(f"this run has net = {run.experiment.net.name}, which is not a synthetic table; run the "
+                       "recipe 'private-gsd' for synthetic data")
+    data = rows_of(run.experiment.task)
+    return as_frame(run.model(), data, RunFolder(run.path).columns())

@@ -1,0 +1,5 @@
+"""Gradient-boosted trees and oblique forests."""
+
+from ...parts.folders import parts_of
+
+__getattr__, __dir__ = parts_of(__name__)

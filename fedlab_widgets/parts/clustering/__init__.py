@@ -1,5 +1,0 @@
-"""Models for kinds of clients that nobody knows beforehand: branches of one net."""
-
-from ..folders import parts_of
-
-__getattr__, __dir__ = parts_of(__name__)

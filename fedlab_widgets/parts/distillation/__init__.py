@@ -1,5 +1,0 @@
-"""Clients that exchange answers instead of weights, and so may have different nets."""
-
-from ..folders import parts_of
-
-__getattr__, __dir__ = parts_of(__name__)

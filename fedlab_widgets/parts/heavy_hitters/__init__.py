@@ -1,5 +1,0 @@
-"""Finding the commonest items in private: a tree of prefixes, its parties and what they send."""
-
-from ..folders import parts_of
-
-__getattr__, __dir__ = parts_of(__name__)

@@ -1,5 +1,0 @@
-"""Paying clients for costly effort."""
-
-from ..folders import parts_of
-
-__getattr__, __dir__ = parts_of(__name__)

@@ -1,5 +1,0 @@
-"""Recommenders: matrix factorisation, hashed item tables and gossiped click logs. They use only names under `fl.`."""
-
-from ..folders import parts_of
-
-__getattr__, __dir__ = parts_of(__name__)
