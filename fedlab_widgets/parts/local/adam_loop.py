@@ -16,7 +16,7 @@ from .corrected import Corrections
 from .flat_loop import FlatRound
 from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
 from .optimiser import Optimiser
-from .step_loop import clipped
+from .step_loop import clipped, descend
 
 
 @inserted
@@ -78,7 +78,8 @@ class Adam(Optimiser):
                     before(t, run.w, run.who)
                 yield batch
 
-        done = run.train(batches())
+        descend(batches(), run.gradient, run.correct, run.update)
+        done = run.finish()
         return done.end, done.loss, done.own
 
     def _update(self, w: Tensor, g: Tensor, alive: Tensor | None, lr: float, state: dict[str, Tensor]) -> None:

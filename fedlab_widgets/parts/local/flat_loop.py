@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -50,9 +50,13 @@ class FlatRound(Training):
         """The number of samples [C] that each client trains on in an epoch."""
         return cohort.sizes
 
-    def train(self, batches: Iterable[Batch] | None = None) -> Trained:
-        """Take the steps, by default on `self.batches()`, and return the clients in their original order."""
-        descend(self.batches() if batches is None else batches, self.gradient, self.correct, self.update)
+    def train(self) -> Trained:
+        """Take all steps of the round."""
+        descend(self.batches(), self.gradient, self.correct, self.update)
+        return self.finish()
+
+    def finish(self) -> Trained:
+        """The result after the last step, with the clients in their original order."""
         taken = upload((self.total * (self.cohort.sizes > 0)).to(self.w.dtype), self.w.device)
         done = self.result(self.trained(), self.loss / taken.clamp(min=1), taken, self.state)
         if not self.reordered:
@@ -67,16 +71,17 @@ class FlatRound(Training):
 
     def batches(self) -> Iterator[Batch]:
         for steps in self.pieces():
-            if self.stop():
-                raise Interrupted
             yield from self.batches_in(steps)
 
     def pieces(self, most: int = POLL) -> Iterator[Steps]:
-        """The shuffled sample indices, `most` steps at a time."""
+        """The shuffled sample indices, `most` steps at a time. Raises Interrupted if the run is stopped."""
         shards = self.world.shards
         # A full batch is as wide as the largest client of all, so that shapes, and bits, do not depend on the chunk.
         batch = min(self.optimiser.batch or shards.largest, max(shards.largest, 1))
-        return batches(shards, self.cohort.ids, self.keys.cpu(), batch, self.total, self.world.dtype, most)
+        for steps in batches(shards, self.cohort.ids, self.keys.cpu(), batch, self.total, self.world.dtype, most):
+            if self.stop():
+                raise Interrupted
+            yield steps
 
     def batches_in(self, steps: Steps) -> Iterator[Batch]:
         for rows, share, alive, a in zip(steps.rows, self.shares(steps), steps.alive, steps.at_work, strict=True):
@@ -94,7 +99,6 @@ class FlatRound(Training):
     def correct(self, g: Tensor, w: Tensor, batch: Batch) -> Tensor:
         return self.corrections.apply(g, w, batch.x, batch.y, batch.share)
 
-    def update(self, w: Tensor, g: Tensor | None, batch: Batch) -> None:
-        if g is not None:
-            state = {name: rows[batch.clients] for name, rows in self.state.items()}
-            self.optimiser._update(w, g, batch.alive[:, None], self.lr, state)
+    def update(self, w: Tensor, g: Tensor, batch: Batch) -> None:
+        state = {name: rows[batch.clients] for name, rows in self.state.items()}
+        self.optimiser._update(w, g, batch.alive[:, None], self.lr, state)
