@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 import warnings
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from functools import partial
@@ -45,6 +45,10 @@ if TYPE_CHECKING:
 # personalised models are evaluated in chunks; boosted trees sum a client's samples in a fixed order.
 REVISION = 6
 TRIAL_BATCH = 4
+# The fields of a world that hold a fast path, or None. Each is valid for one model, and the explicit forward and
+# backward passes also for one loss. `stacks`, `vmaps` and `stacking` only say how clients are batched.
+EXPLICIT_PASSES = ("stack", "conv_net", "decoder", "traced")
+FAST_PATHS = (*EXPLICIT_PASSES, "channels_last")
 
 
 @dataclass(frozen=True)
@@ -94,7 +98,7 @@ class World:
     original: tuple[Data, Shards] | None = None
 
     def __post_init__(self) -> None:
-        # Parts make worlds with another net or loss by `replace`, and a kernel would not notice.
+        # Users' parts may change the model or loss by `replace`, without `with_net` or `with_task`.
         if self.decoder and not (self.decoder.net is self.net and getattr(self.task, "by_cross_entropy", False)):
             object.__setattr__(self, "decoder", None)
         if self.traced and not (self.traced.net is self.net and self.traced.task is type(self.task)
@@ -133,9 +137,71 @@ class World:
 
     def as_plain(self, why: str) -> World:
         """The same world without any fast path."""
-        if self.plain:
-            return replace(self, traced=None, channels_last=None, stacking="", obstacle=why)
-        return replace(self, plain=True, stacks=False, stack=None, conv_net=None, decoder=None, why=why, obstacle=why)
+        return self._without(FAST_PATHS, plain=True, stacks=False, stacking="", obstacle=why,
+                             why=self.why if self.plain else why)
+
+    def with_net(self, net: nn.Module, layout: Layout | None = None) -> World:
+        """Derive the world of another model, such as a submodel or an auxiliary one.
+
+        Args:
+            net: The model. Its clients are batched as in this world, so it may be run under vmap.
+            layout: The layout of its flat weights; by default, its trainable parameters.
+
+        Returns:
+            A world without this model's fast paths. All else is kept, including `sent`.
+
+        Example:
+            `world.with_net(world.net[:2]).read(w, x)` returns the features after two layers with weights w.
+        """
+        return self._without(FAST_PATHS, net=net, layout=Layout.of(net) if layout is None else layout)
+
+    def with_task(self, task: Task, *, same_loss: bool = False) -> World:
+        """Derive the world in which the model minimises another task's loss on the same data.
+
+        Args:
+            task: The task whose `loss` is used.
+            same_loss: Whether that equals the current loss, so that all fast paths stay valid.
+
+        Returns:
+            A world without the fast paths that would compute a wrong loss.
+
+        Example:
+            `world.with_task(task).gradient(w, x, y, share)` differentiates `task.loss`.
+        """
+        if same_loss:
+            return replace(self, task=task, traced=self.traced and replace(self.traced, task=type(task)))
+        return self._without(EXPLICIT_PASSES, task=task)
+
+    def _without(self, paths: Sequence[str], **changes: Any) -> World:
+        cleared: dict[str, Any] = dict.fromkeys(paths)
+        return replace(self, **cleared, **changes)
+
+    def fused(self, *, always: bool = False) -> World:
+        """Give a derived world explicit passes again, if it trains a sequential MLP by cross-entropy.
+
+        Args:
+            always: Do so even if the run trains its clients one by one.
+
+        Returns:
+            A world that computes the same up to rounding. The model's hooks are not called.
+
+        Example:
+            `world.with_net(branch).fused()` trains one branch of a model.
+        """
+        if self.mixed or not (self.stacks or always):
+            return self
+        return replace(self, stack=Stack.of(self.net, self.layout, self.task)[0])
+
+    def vectorised(self) -> World:
+        """Batch a model that is known to support vmap, even if the run trains its clients one by one.
+
+        Returns:
+            A world that uses vmap, except on the plain path.
+
+        Example:
+            `world.with_net(head).vectorised()` trains the server's copies of a small head together.
+        """
+        return replace(self, stacks=True)
 
     @property
     def unoptimised(self) -> bool:
@@ -206,8 +272,7 @@ class World:
         own = [buffer for buffer in self.layout.buffers if buffer.name.startswith(prefix)]
         layout = Layout.of(net, tuple(b.name[len(prefix):] for b in own if b.name not in self.layout.server_buffers))
         first = self.layout.offsets[self.layout.names.index(f"nets.{kind}.{layout.names[0]}")]
-        one = replace(self, net=net, layout=layout, sent=Columns((), layout.total),
-                      stack=Stack.of(net, layout, self.task)[0] if self.stacks and not self.mixed else None,
+        one = replace(self.with_net(net, layout).fused(), sent=Columns((), layout.total),
                       conv_net=None if self.mixed or self.plain else self._conv_net_of(net, layout))
         if own:   # they follow the parameters of all models
             spans = [(first, layout.buffers[0].offset), *((b.offset, b.shape.numel()) for b in own)]
@@ -225,7 +290,7 @@ class World:
         """The outputs [C, B, K] of C models with weights w [C, P], each on its own batch x [C, B, ...]."""
         if self.plain:
             return torch.stack([plain_path.forward(self, row, x[i]) for i, row in enumerate(w)])
-        return self._nets(self.layout.views(w), x) if self.stack is None else self.stack.forward(w, x)
+        return self.map_batched(self._one, self.layout.views(w), x) if self.stack is None else self.stack.forward(w, x)
 
     def read(self, w: Tensor, x: Tensor) -> Tensor:
         """The outputs [B, K] of one model with weights w [P] on a batch x [B, ...], for evaluation."""
@@ -245,11 +310,22 @@ class World:
         tensors = {name: channels_last(t) for name, t in self.layout.views(w).items()}
         return torch.func.functional_call(_mine(self.net, train=False), tensors, (channels_last(x),))
 
-    def _nets(self, tensors: dict[str, Tensor], x: Tensor) -> Tensor:
-        """The same of the nets' named tensors [C, *shape]."""
+    def map_batched(self, function: Callable[..., Tensor], *arguments: Any) -> Tensor:
+        """Map a function that calls the model over a leading dimension: by vmap if the run allows it, else in a loop.
+
+        Args:
+            function: Takes one slice of each argument, and returns a tensor.
+            *arguments: Tensors [C, ...]. All but the last may be named tensors, as from `layout.views`.
+
+        Returns:
+            The stacked results [C, ...].
+
+        Example:
+            `world.map_batched(lambda own, batch: batch @ own["weight"].T, world.layout.views(w), x)`
+        """
         if self.stacks:
-            return torch.vmap(self._one)(tensors, x)
-        return torch.stack([self._one({n: t[i] for n, t in tensors.items()}, rows) for i, rows in enumerate(x)])
+            return torch.vmap(function)(*arguments)
+        return torch.stack([function(*(_at(each, i) for each in arguments)) for i in range(len(arguments[-1]))])
 
     def _one(self, tensors: dict[str, Tensor], x: Tensor) -> Tensor:
         return torch.func.functional_call(_mine(self.net), tensors, (x,))
@@ -327,7 +403,7 @@ class World:
             tensors, x = {name: channels_last(t) for name, t in tensors.items()}, channels_last(x[0])[None]
         tensors = {name: t.detach().requires_grad_() for name, t in tensors.items()}
         with mixed_precision.autocast(self):
-            outputs = self._nets(tensors, x) if self.stacks else self._one(tensors, x[0])[None]
+            outputs = self.map_batched(self._one, tensors, x) if self.stacks else self._one(tensors, x[0])[None]
         outputs = outputs.to(self.dtype)
         losses = (self.task.loss(outputs, y) * share).sum(1)
         whole = losses if beside is None else losses + self.penalty(y, share, beside, outputs)
@@ -352,6 +428,10 @@ class PersonalWorld(World):
 def seed_of(key: Tensor) -> int:
     """A seed for torch's generator from a key."""
     return int(key) % 2**32
+
+
+def _at(batched: Any, i: int) -> Any:
+    return {name: tensor[i] for name, tensor in batched.items()} if isinstance(batched, dict) else batched[i]
 
 
 _NETS = threading.local()

@@ -13,7 +13,7 @@ from torch import Tensor, nn
 
 from ..core.errors import BadInput
 from ..core.evaluation.reuse import TestResults
-from ..core.layout import Columns, Layout, named_tensors
+from ..core.layout import Columns, named_tensors
 from ..core.printing import spell_out_missing_characters
 from ..core.random import noise, seeds
 from ..core.random.rng import Scope, seeded
@@ -162,7 +162,7 @@ class Plan:
         Example:
             `plan.test_metric(plan.world.module(state.model))` is the global model's.
         """
-        world = replace(self.world.as_plain("another model is evaluated"), net=model, layout=Layout.of(model))
+        world = self.world.as_plain("another model is evaluated").with_net(model)
         data, metric, count = world.data, world.task.scoring(world.data)[0], len(world.data.test_y)
         samples = Samples(data.test_x, data.test_y, data.test_group, torch.arange(count),
                           torch.zeros(count, dtype=torch.int64), 1)

@@ -1,5 +1,4 @@
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import replace
 from functools import cache
 from numbers import Integral
 from random import Random
@@ -11,7 +10,6 @@ import torch
 from torch import nn
 
 from ...core.errors import BadInput
-from ...core.layout import Layout
 from ...core.random.rng import seeded
 from ...core.user_code.cpu_only import cpu_only
 from ...engine.build_world import cpu_world
@@ -148,7 +146,7 @@ class SearchSpace:
 
     def _describe(self, architecture: Any, trained: nn.Module | None = None) -> dict[str, Any]:
         model = self._local.submodel(self._world, self._weights, architecture) if trained is None else trained
-        world = replace(self._world.as_plain("another model is evaluated"), net=model, layout=Layout.of(model))
+        world = self._world.as_plain("another model is evaluated").with_net(model)
         data, weights = world.data, world.layout.flatten(model, world.dtype, world.device)[None]
         validation, test = (
             score(world, weights, Samples(x, y, group, rows, torch.zeros_like(rows), 1), world.task.scoring(data)[:1],

@@ -5,8 +5,6 @@ import torch
 from pydantic import Field
 from torch import Tensor, nn
 
-from ...core.fast.batched_mlp import Stack
-from ...core.layout import Layout
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import Block, Memory, Space
@@ -102,11 +100,9 @@ class LeastLoss(Local):
 
 
 def _inner(world: World) -> World:
-    """The world of a single branch: written out by hand where that can be done and clients run side by side."""
-    net = world.net.branches[0]
-    layout = Layout.of(net)
-    stack = Stack.of(net, layout, world.task)[0] if world.stacks and not world.mixed else None
-    return replace(world, net=net, layout=layout, sent=layout.real, stack=stack)
+    """The world of a single branch."""
+    branch = world.with_net(world.net.branches[0]).fused()
+    return replace(branch, sent=branch.layout.real)
 
 
 def _losses(world: World, w: Tensor, ids: Tensor) -> Tensor:

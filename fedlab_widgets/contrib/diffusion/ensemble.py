@@ -15,9 +15,7 @@ import torch
 from torch import Tensor, nn
 
 from ...core.data.client_data import Shards
-from ...core.fast.batched_mlp import Stack
 from ...core.float64 import double
-from ...core.layout import Layout
 from ...core.random import seeds
 from ...core.types import Cohort, Memory, never
 from ...core.world import World
@@ -85,11 +83,11 @@ def learnt_router(world: World, x: Tensor, owner: Tensor, experts: int, steps: i
     # Only the shapes: torch's own random numbers are left alone.
     net = nn.Sequential(nn.Linear(seen.shape[1], WIDTH, device="meta"), nn.ReLU(),
                         nn.Linear(WIDTH, experts, device="meta"))
-    layout, task, first, size = Layout.of(net), Points(), torch.tensor([0]), torch.tensor([n])
+    first, size = torch.tensor([0]), torch.tensor([n])
     # To the training loop the router is a lone client with a task of classes.
-    alone = replace(world, task=task, net=net, layout=layout, stack=Stack.of(net, layout, task)[0], mixed=False,
-                    shards=Shards(seen, owner[which], 0 * which, first, size, size), fairness=())
-    w = 0.1 * seeds.normals(keys[2:3], layout.total, x.dtype)
+    alone = replace(world, mixed=False, shards=Shards(seen, owner[which], 0 * which, first, size, size), fairness=())
+    alone = alone.with_net(net).with_task(Points()).fused(always=True)
+    w = 0.1 * seeds.normals(keys[2:3], alone.layout.total, x.dtype)
     for i, (lr, some) in enumerate(((0.02, steps - steps // 4), (0.002, steps // 4))):   # short steps settle it
         w = AdamW(lr=lr, steps=some, batch=BATCH, keep=False).train(
             alone, w, Cohort(1, first, size, torch.ones(1), first, 1, 0.0), Memory(), seeds.fold(keys[3:], i), None,

@@ -1,7 +1,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 from itertools import count
 from typing import Any
 
@@ -70,7 +69,7 @@ class FlowMatching(Adam):
             drawn = seeds.normals(tickets[who] + next(step), batch * (1 + columns), x.dtype).view(clients, batch, -1)
             return torch.cat([torch.special.ndtr(drawn[..., :1]), x, drawn[..., 1:]], 2), y
 
-        noisy = replace(world, net=FlowError(*world.net.children()), task=WithFlowError(of=world.task))
+        noisy = world.with_net(FlowError(*world.net.children()), world.layout).with_task(WithFlowError(of=world.task))
         end, loss, own = self.walk(noisy, start, mine.own, cohort, keys, with_noise, stop)
         return Trained(end, loss, own=own)
 

@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import torch
 from torch import Tensor, nn
 
-from ...core.layout import Layout
 from ...core.world import World
 
 
@@ -24,8 +21,7 @@ def cuts(net: nn.Module) -> list[int]:
 def before(world: World, depth: int) -> World:
     """The world of the first `depth` hidden layers. Their weights are the first columns of the whole net's row."""
     assert isinstance(world.net, nn.Sequential)   # others have no cuts
-    net = world.net[:cuts(world.net)[depth - 1]]
-    return replace(world, net=net, layout=Layout.of(net), stack=None, conv_net=None)
+    return world.with_net(world.net[:cuts(world.net)[depth - 1]])
 
 
 def pooled(seen: Tensor, width: int) -> Tensor:

@@ -10,7 +10,6 @@ from pydantic import Field
 from torch import Tensor, nn
 
 from ...core.client_table import Table
-from ...core.layout import Layout
 from ...core.messages import UPDATE, Message
 from ...core.net_kinds import nets_in
 from ...core.random import seeds
@@ -177,8 +176,7 @@ class FeatureDistillation(Distillation):
         return [standardised(z), *rest]   # one step size then suits all nets, and liars
 
     def _head(self, world: World) -> World:
-        net = _head(self.width, len(world.data.labels))
-        return replace(world, net=net, layout=Layout.of(net), stacks=True, stack=None, conv_net=None)
+        return world.with_net(_head(self.width, len(world.data.labels))).vectorised()
 
     def figures(self, plan: Plan, state: State) -> dict[str, float]:
         table, ids = state.memory["local"].own["reply"], plan.panel

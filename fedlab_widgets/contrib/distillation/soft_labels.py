@@ -38,8 +38,8 @@ class _Lesson:
 
 
 def with_loss(world: World, loss: Loss) -> World:
-    """The world in which steps minimise loss(outputs, y) alone. Nets written out by hand know only cross-entropy."""
-    return replace(world, task=cast(Task, _Lesson(loss)), stack=None, conv_net=None, fairness=())
+    """The world in which steps minimise loss(outputs, y) alone, without fairness terms."""
+    return replace(world.with_task(cast(Task, _Lesson(loss))), fairness=())
 
 
 def fitted(sgd: SGD, world: World, start: Tensor, x: Tensor, loss: Loss, cohort: Cohort, keys: Tensor,

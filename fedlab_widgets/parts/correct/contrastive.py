@@ -98,6 +98,4 @@ def features(world, tensors, x):
             torch.func.functional_call(net, some, *arguments(net, rows))
         return (seen[-1] if seen else rows).flatten(1)
 
-    if world.stacks:
-        return torch.vmap(one)(tensors, x)
-    return torch.stack([one({name: t[i] for name, t in tensors.items()}, x[i]) for i in range(len(x))])
+    return world.map_batched(one, tensors, x)

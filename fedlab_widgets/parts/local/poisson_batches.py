@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import nullcontext
-from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -167,8 +166,7 @@ def clipped_sum(world, w: Tensor, x: Tensor, y: Tensor, there: Tensor, clip: flo
         return torch.stack(sums), torch.stack(losses)
     if world.stack is None:
         together = samples_at_once(world, there.shape[1])
-        return _one_by_one((replace(world, stacks=True) if world.vmaps else world).gradient, together,
-                           w, x, y, there, clip)
+        return _one_by_one((world.vectorised() if world.vmaps else world).gradient, together, w, x, y, there, clip)
     layers = world.stack.layers
     seen = forward(layers, w, x)
     d, losses = top(seen.pop(), y, upload(there, w.device))

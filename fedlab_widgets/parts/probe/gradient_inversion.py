@@ -7,7 +7,7 @@ from typing import Any
 import torch
 from pydantic import Field
 from torch import Tensor
-from torch.func import functional_call, grad, vmap
+from torch.func import functional_call, grad
 from torch.nn.functional import cosine_similarity
 
 from ...core.random import seeds
@@ -94,9 +94,6 @@ class GradientInversion(Probe):
         y = world.layout.views(way)[world.layout.names[-1]].argmax()
         net = world.module(start)
 
-        def each(function: Any, xs: Tensor) -> Tensor:
-            return vmap(function)(xs) if world.stacks else torch.stack([*map(function, xs)])
-
         def miss(x: Tensor) -> Tensor:
             def loss(weights: dict) -> Tensor:
                 return world.task.batch_loss(functional_call(net, weights, (x[None].clone(),)), y[None], world.data)
@@ -110,11 +107,11 @@ class GradientInversion(Probe):
         search = torch.optim.Adam([x], lr=self.lr)
         slower = torch.optim.lr_scheduler.MultiStepLR(search, [self.steps * k // 8 for k in (3, 5, 7)], 0.3)
         for _ in range(self.steps):
-            x.grad = each(grad(miss), x)
+            x.grad = world.map_batched(grad(miss), x)
             search.step()
             slower.step()
             x.clamp_(low, high)
-        return x[each(miss, x).argmin()]
+        return x[world.map_batched(miss, x).argmin()]
 
     def phrase(self) -> str:
         return ("an honest-but-curious server tried to reconstruct a sample from the update of the first client in "

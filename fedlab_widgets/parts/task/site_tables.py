@@ -83,8 +83,7 @@ class SiteTables(Classification):
         data = self.load()
         assert data.client is not None
         shards = Shards.of(replace(data, x=torch.empty(len(data.y), 0)), data.client, len(self.clients), world.seed)
-        return replace(world, task=self, data=data, public=data, shards=replace(shards, x=data.x),
-                       traced=world.traced and replace(world.traced, task=type(self)))
+        return replace(world.with_task(self, same_loss=True), data=data, public=data, shards=replace(shards, x=data.x))
 
     def misfits(self, e: Any) -> Iterable[str]:
         return unsupported(e) if self.clients else ()
