@@ -44,6 +44,15 @@ def test_a_derived_world_has_the_gradient_of_its_own_model_and_loss(some, path):
         torch.testing.assert_close(tuple(derived.layout.views(found[0]).values()), expected)
 
 
+@pytest.mark.long
+@pytest.mark.filterwarnings("ignore::UserWarning")
+def test_a_distillation_loss_trains_alike_in_plain_pytorch(some, tmp_path):
+    e = fl.recipe("fedmd").changed(task=some().task, partition=fl.IID(clients=3), rounds=2, precision="float64")
+    e = e.changed(**{"local.rows": 8, "local.epochs": 1})
+    fast, plain = fl.run(e, tmp_path / "fast"), fl.run(e, tmp_path / "plain", fl.OneByOne(plain=True))
+    torch.testing.assert_close(plain.model(1).state_dict(), fast.model(1).state_dict(), rtol=0, atol=1e-10)
+
+
 def test_no_part_outside_local_training_touches_a_fast_path():
     fields = "|".join([*FAST_PATHS, "stacks", "vmaps", "stacking"])
     touches = re.compile(rf"world\.({fields}|layers|by_hand|is_mlp)\b|\b({fields})=|import .*\bStack\b"

@@ -13,7 +13,7 @@ from ...core.data.client_data import Shards
 from ...core.types import Cohort, Memory, Stop
 from ...core.world import World
 from ...parts.local.sgd import SGD
-from ...parts.task.base import Task
+from ...parts.task.base import Batching, Task
 
 Loss = Callable[[Tensor, Tensor], Tensor]
 
@@ -34,6 +34,7 @@ class _Lesson:
 
     loss: Loss
     by_cross_entropy = False
+    batching = Batching()
     prediction, batch_loss, micro_batches = Task.prediction, Task.batch_loss, Task.micro_batches
 
 
