@@ -24,6 +24,7 @@ from ..core.errors import BadInput
 from ..core.spec.bibliography import expand
 from ..core.version import __version__
 from ..drawing.figure import PATIENCE, _font, write_files
+from ..drawing.html_table import Cell, Row, html_table, tag
 from ..drawing.short_names import shortened
 from .reading import MEANS, Reading, bits, in_data, larger, percent, signed
 from .roc_hull import one_against_rest
@@ -168,7 +169,7 @@ def _clients_table(r: Reading, groups, yes, n) -> tuple[str, bool]:
         shown, rest = np.sort(order[:MOST_ROWS - 1]), order[MOST_ROWS - 1:]
         names = [*(names[i] for i in shown), f"{len(rest):,} others together"]
         yes, n = (np.concatenate([a[shown], a[rest].sum(0, keepdims=True)]) for a in (yes, n))
-    cells, fewer = [[""] * len(groups) for _ in names], False
+    rows, fewer = [[Cell(name)] for name in shortened(names, 30)], False
     for g in range(len(groups)):
         no_n = hidden(n[:, g])
         no_rate = hidden(yes[:, g], n[:, g] - yes[:, g], already=no_n)
@@ -177,16 +178,13 @@ def _clients_table(r: Reading, groups, yes, n) -> tuple[str, bool]:
         for c in range(len(names)):
             rate = (percent(yes[c, g] / n[c, g]) if not no_rate[c] else
                     HIDDEN if no_n[c] else _bound(given, refused, int(n[c, g])))
-            cells[c][g] = rate + ("" if no_n[c] else f"<small>of {n[c, g]:,}</small>")
-    rows = "".join(f"<tr><th scope=row>{safe(name)}" + "".join(f"<td>{cell}" for cell in row)
-                   for name, row in zip(shortened(names, 30), cells, strict=True))
-    total = "".join(f"<td>{_rate(k, m)}<small>of {m:,}</small>" for k, m in zip(yes.sum(0), n.sum(0), strict=True))
-    head = "".join(f"<th scope=col>{safe(g)}" for g in shortened(groups, 24))
+            rows[c].append(Cell(rate, "" if no_n[c] else tag("small", f"of {n[c, g]:,}")))
+    total = [Cell(_rate(k, m), tag("small", f"of {m:,}")) for k, m in zip(yes.sum(0), n.sum(0), strict=True)]
     note = (f"<p class=note>Under, over, {HIDDEN}: the cell has fewer than {LEAST} people, or fewer than {LEAST} with "
             "one of the predictions, or it would allow such a count to be derived. The reason is not disclosed.</p>")
-    return (f"<table class={'many' if len(groups) > 4 else 'few'}><caption>Selection rate of “{safe(r.answer)}” by "
-            f"group</caption><thead><tr><th scope=col>{safe(r.place)}{head}</thead><tbody>{rows}<tr class=total><th "
-            f"scope=row>overall{total}</table>{note if fewer else ''}"), fewer
+    table = html_table([r.place, *shortened(groups, 24)], [*rows, Row(["overall", *total], class_="total")],
+                       caption=f"Selection rate of “{r.answer}” by group", class_="many" if len(groups) > 4 else "few")
+    return table + (note if fewer else ""), fewer
 
 
 def _rate(part, n) -> str:
@@ -223,10 +221,8 @@ def _criteria(whole, groups, good) -> str:
             ("tpr", hit, true), ("fpr", wrong, n - true), ("ppv", hit, k))}
     names = {"rate": "selection rate", "tpr": "true positive rate",
              "fpr": "false positive rate", "ppv": "precision"}
-    head = "".join(f"<th scope=col>{name}" for name in names.values())
-    rows = "".join(f"<tr><th scope=row>{safe(g)}" + "".join(
-        f"<td>{HIDDEN if math.isnan(rates[r][i]) else percent(rates[r][i])}" for r in names) for i, g in
-        enumerate(shortened(groups, 24)))
+    rows = [[group, *(HIDDEN if math.isnan(rates[r][i]) else percent(rates[r][i]) for r in names)]
+            for i, group in enumerate(shortened(groups, 24))]
     lines = []
     for name, which, what, when in CRITERIA:
         found = [d for d in (_largest(rates[r], groups) for r in which) if d]
@@ -234,8 +230,8 @@ def _criteria(whole, groups, good) -> str:
         said = (f"{signed(100 * value[0])} points at most ({safe(value[1])} − {safe(value[2])})" if len(found) == len(
             which) else "withheld, because a count is below " + str(LEAST))
         lines.append(f"<b>{name}</b> compares {what}: {said}. {when}")
-    return (f"<table class=few><thead><tr><th scope=col>group{head}</thead><tbody>{rows}</table><ul>"
-            f"{''.join(f'<li>{line}' for line in [*lines, TOGETHER])}</ul>")
+    return (html_table(["group", *names.values()], rows, class_="few")
+            + f"<ul>{''.join(f'<li>{line}' for line in [*lines, TOGETHER])}</ul>")
 
 
 def _largest(rates, groups) -> tuple[float, str, str] | None:
@@ -312,13 +308,12 @@ def _square(told, totals, names, grain) -> str:
 
 def parts(reading: Reading) -> str:
     """The parts in bits against what chance reaches, and which of global and local is larger."""
-    rows = "".join(f"<tr><th scope=row>{a.name}<td>{bits(a.bits)}<td>{bits(a.high)}<td>{'yes' if a.above else 'no'}<td "
-                   f"class=text>{MEANS[a.name]}" for a in reading.atoms)
+    rows = [[a.name, bits(a.bits), bits(a.high), "yes" if a.above else "no", Cell(MEANS[a.name], class_="text")]
+            for a in reading.atoms]
     gap = reading.disparity.gap
     sure = f" Each component is exact to within {gap:.0e} bits." if gap > 1e-12 else ""
-    return ("<table class=few><caption>Components of the disparity</caption><thead><tr><th scope=col>component<th "
-            "scope=col>bits<th scope=col>null range up to<th scope=col>above it<th scope=col "
-            f"style='text-align:left'>meaning</thead><tbody>{rows}</table><p>{safe(larger(reading))}{sure}</p>")
+    head = ["component", "bits", "null range up to", "above it", Cell("meaning", style="text-align:left")]
+    return html_table(head, rows, caption="Components of the disparity", class_="few") + tag("p", larger(reading), sure)
 
 
 def _printed(text: str) -> bytes:

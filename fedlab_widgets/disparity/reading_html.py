@@ -11,6 +11,7 @@ import itertools
 import math
 from collections.abc import Sequence
 
+from ..drawing.html_table import Cell, Html, Row, html_table, tag
 from .criteria import CRITERIA, RATES
 from .names import capital, many, people
 from .reading import TABLES, WHOSE, Atom, Gap, Rate, Reading, bits, percent, signed, span, worst_first
@@ -114,23 +115,22 @@ def _safe(text) -> str:
 
 def overall(r: Reading) -> str:
     """All groups: predicted, and in the data, by the name of the truth where it is another."""
-    truth = "in the data" if r.truth == r.answer else _safe(r.truth)
+    truth = "in the data" if r.truth == r.answer else r.truth
     known = r.truth_known and not r.among
-    rows = "".join(f"<tr><th scope=row>{_safe(people(p.group))}<td>{p.n:,}{_share(p)}{_share(d) * known}"
-                   for p, d in zip(r.rates, r.data_rates, strict=True))
-    ends = _ends(r.gap) + _ends(r.data_gap) * known
-    last = f"<tr><th scope=row>{_minus(r.gap)}<td>{ends}"
-    return (f"<div class=wide tabindex=0 role=group aria-label='Overall'><table><caption>Overall {RATES[r.among]} of "
-            f"“{_safe(r.answer)}”</caption><thead><tr><th scope=col>group<th scope=col>n<th "
-            f"scope=col>predicted{f'<th scope=col>{truth}' * known}</thead><tbody>{rows}{last}</table></div>")
+    rows: list[list[object]] = [[people(p.group), f"{p.n:,}", _share(p), *[_share(d)] * known]
+                                for p, d in zip(r.rates, r.data_rates, strict=True)]
+    rows.append([_minus(r.gap), "", _ends(r.gap), *[_ends(r.data_gap)] * known])
+    table = html_table(["group", "n", "predicted", *[truth] * known], rows,
+                       caption=f"Overall {RATES[r.among]} of “{r.answer}”")
+    return f"<div class=wide tabindex=0 role=group aria-label='Overall'>{table}</div>"
 
 
-def _ends(gap: Gap) -> str:
-    return f"<td>{signed(gap.points)}<small>{signed(gap.low)} to {signed(gap.high)}</small>"
+def _ends(gap: Gap) -> Cell:
+    return Cell(signed(gap.points), tag("small", f"{signed(gap.low)} to {signed(gap.high)}"))
 
 
-def _share(rate: Rate) -> str:
-    return f"<td>{percent(rate.rate)}<small>{rate.positives:,} of {rate.n:,}</small>"
+def _share(rate: Rate) -> Cell:
+    return Cell(percent(rate.rate), tag("small", f"{rate.positives:,} of {rate.n:,}"))
 
 
 def by_client(r: Reading, named: bool = False) -> str:
@@ -142,34 +142,33 @@ def by_client(r: Reading, named: bool = False) -> str:
     wide = 25 * math.ceil(max(ends, default=25) / 25 - 1e-9)      # coarse, so that it holds still while dragging
     pair = [r.groups.index(rate.group) for rate in (r.gap.first, r.gap.second)]
     order = [*pair, *(g for g in range(len(r.groups)) if g not in pair)]
-    head = "".join(f"<th scope=col>{_safe(people(r.groups[g]))}" for g in order)
-    rows = "".join(f"<tr{' class=out' * (c in marked)}><th scope=row>{_safe(r.called(c))}{_gap_cells(c.gap, wide)}"
-                   f"{''.join(_share(c.rates[g]) for g in order)}" for c in shown)
+    rows = [Row([r.called(c), *_gap_cells(c.gap, wide), *(_share(c.rates[g]) for g in order)],
+                class_="out" if c in marked else None) for c in shown]
     more = f": the {len(shown)} most significant of {r.places(len(r.clients))}" if len(r.clients) > len(shown) else ""
     more = f": {len(shown)} of {r.places(len(r.clients))}" if named else more
     axis = f"<svg width=92 height=14 role=img aria-label='axis from −{wide} to +{wide} points'>"
     axis += "".join(f"<text x={x} y=11 text-anchor={a}>{t}</text>" for x, a, t in
                     ((0, "start", f"−{wide}"), (46, "middle", 0), (92, "end", f"+{wide}"))) + "</svg>"
-    return ("<div class=wide tabindex=0 role=group "
-            f"aria-label='{_safe(capital(many(r.place)))}'><table><caption>{capital(RATES[r.among])} of "
-            f"“{_safe(r.answer)}” by "
-            f"{_safe(r.place)}{more}{f'<small>{UNPROTECTED}</small>' if r.private else ''}</caption><thead><tr><th "
-            f"scope=col>{_safe(r.place)}<th scope=col>{_minus(r.gap)}<small>points, simultaneous 95% "
-            f"CI</small><th scope=col>{axis}{head}</thead><tbody>{rows}</table></div>")
+    head = [r.place, Cell(_minus(r.gap), tag("small", "points, simultaneous 95% CI")), Html(axis),
+            *(people(r.groups[g]) for g in order)]
+    caption = _safe(f"{capital(RATES[r.among])} of “{r.answer}” by {r.place}{more}")
+    table = html_table(head, rows, caption=Html(caption + (tag("small", UNPROTECTED) if r.private else "")))
+    return f"<div class=wide tabindex=0 role=group aria-label='{_safe(capital(many(r.place)))}'>{table}</div>"
 
 
 def _minus(gap: Gap) -> str:
-    return f"{_safe(people(gap.first.group))} − {_safe(people(gap.second.group))}"
+    return f"{people(gap.first.group)} − {people(gap.second.group)}"
 
 
-def _gap_cells(gap: Gap | None, wide: float) -> str:
+def _gap_cells(gap: Gap | None, wide: float) -> tuple[Cell, str]:
     if gap is None:
-        return "<td>–<small>one group only</small><td>"
+        return Cell("–", tag("small", "one group only")), ""
     at = [46 + 45 * p / wide for p in (gap.low, gap.points, gap.high)]
     fill = "var(--ink)" if gap.clear else "var(--ground)"
-    return (f"{_ends(gap)}<td><svg width=92 height=16 "
-            f"aria-hidden=true><path d='M46 0V16' stroke='var(--line)'/><path d='M{at[0]:.1f} 8H{at[2]:.1f}' "
-            f"stroke='var(--ink)'/><circle cx={at[1]:.1f} cy=8 r=3.5 fill='{fill}' stroke='var(--ink)'/></svg>")
+    return _ends(gap), Html(
+        "<svg width=92 height=16 aria-hidden=true><path d='M46 0V16' stroke='var(--line)'/>"
+        f"<path d='M{at[0]:.1f} 8H{at[2]:.1f}' stroke='var(--ink)'/>"
+        f"<circle cx={at[1]:.1f} cy=8 r=3.5 fill='{fill}' stroke='var(--ink)'/></svg>")
 
 
 def parts(r: Reading, scale: float | None) -> str:

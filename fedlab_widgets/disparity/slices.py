@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from ..core.errors import BadInput
+from ..drawing.html_table import html_table
 from ..drawing.numbers import significant
 from .group_gaps import LEVEL, exact_limits, lower_tail
 from .slice_attributes import Attribute, attribute
@@ -125,10 +126,7 @@ class Slices:
 
     def _repr_html_(self) -> str:
         names = ("Slice", "Samples", self.metric.capitalize(), "95% CI", "Elsewhere", "Adjusted p")
-        head = "".join(f"<th scope=col>{escape(name)}</th>" for name in names)
-        body = "".join(f"<tr><th scope=row>{escape(name)}</th>{''.join(f'<td>{escape(c)}</td>' for c in cells)}</tr>"
-                       for name, *cells in map(self._cells, self))
-        table = f"<table><thead><tr>{head}</tr></thead><tbody>{body}</tbody></table>" if body else ""
+        table = html_table(names, map(self._cells, self)) if len(self) else ""
         # The classes keep MathJax away from dollar signs in the user's values.
         return (f'<style>{STYLE}</style><div class="fl-slices tex2jax_ignore mathjax_ignore"><p>'
                 f"{escape(self._summary())}</p>{table}<p>{escape(self._method())}</p></div>")

@@ -13,6 +13,7 @@ from ..core.data.client_data import Data, load_batch
 from ..core.data.scores import unscaled
 from ..core.random.rng import seeded
 from ..core.text import listed
+from .html_table import Cell, Html, html_table
 from .png import png
 
 ROWS, COLUMNS, PICTURES, NAMED = 5, 8, 12, 10
@@ -73,14 +74,11 @@ def _table(data: Data, x: Tensor, targets: list[str]) -> str:
         beside.append(("group", data.groups, data.group))
     if data.client is not None:
         beside.append(("client", data.client_names, data.client))
-    head = "".join(f"<th scope=col>{escape(str(name))}</th>" for name in [*(b[0] for b in beside), *names[:COLUMNS]])
-    body = ""
-    for i, row in enumerate(x[:, :COLUMNS].tolist()):
-        told = [names[int(of[i])] if names else str(int(of[i])) for _, names, of in beside]
-        body += f"<tr>{''.join(f'<td>{escape(str(cell))}</td>' for cell in [*told, *(f'{v:.3g}' for v in row)])}</tr>"
+    rows = [[*(called[int(of[i])] if called else int(of[i]) for _, called, of in beside), *(f"{v:.3g}" for v in row)]
+            for i, row in enumerate(x[:, :COLUMNS].tolist())]
     more = f", first {COLUMNS} of {x.shape[1]:,} features" if x.shape[1] > COLUMNS else ""
-    return ("<table><caption>The first samples, as the model receives "
-            f"them{more}</caption><thead><tr>{head}</tr></thead><tbody>{body}</tbody></table>")
+    return html_table([*(b[0] for b in beside), *names[:COLUMNS]], rows, row_headers=False,
+                      caption=f"The first samples, as the model receives them{more}")
 
 
 def _pictures(x: Tensor, targets: list[str]) -> str:
@@ -88,6 +86,6 @@ def _pictures(x: Tensor, targets: list[str]) -> str:
     x = x.float().mean(1)
     low, high = float(x.min()), float(x.max())
     grey = ((x - low) / max(high - low, 1e-9) * 255).to(torch.uint8)
-    cells = "".join(f'<td><img alt="" src="{png(one.tolist())}"><br>'
-                    f"{escape(target)}</td>" for one, target in zip(grey, targets, strict=False))
-    return f"<table><caption>The first images, with their labels</caption><tr>{cells}</tr></table>"
+    cells = [Cell(Html(f'<img alt="" src="{png(one.tolist())}"><br>'), target)
+             for one, target in zip(grey, targets, strict=False)]
+    return html_table([], [cells], caption="The first images, with their labels", row_headers=False)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
-from html import escape
 
 from ..core.text import listed
 from ..core.types import View
+from .html_table import html_table, tag
 from .numbers import number
 
 Reading = tuple[int, View]
@@ -216,7 +216,5 @@ def table(view: View) -> str:
             ends = short(names)[1]
             head, rows = (*head, "linked with"), [(*row, ", ".join(ends[j] for j in its))
                                                   for row, its in zip(rows, linked, strict=False)]
-    top = "".join(f"<th scope=col>{escape(h)}" for h in head)
-    body = "".join(f"<tr><th scope=row>{escape(row[0])}" + "".join(f"<td>{escape(c)}" for c in row[1:]) for row in rows)
-    return (f'<div class=fv-wide tabindex=0 role=group aria-label="{escape(view.title)}: numbers"><table><thead>'
-            f"<tr>{top}<tbody>{body}</table></div>")
+    return tag("div", html_table(head, rows), class_="fv-wide", tabindex=0, role="group",
+               aria_label=f"{view.title}: numbers")

@@ -7,7 +7,6 @@ import sys
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from html import escape
 from pathlib import Path
 from statistics import fmean, stdev
 from typing import TYPE_CHECKING
@@ -15,6 +14,7 @@ from typing import TYPE_CHECKING
 from ..core.errors import BadInput
 from ..core.text import span
 from ..core.types import Stop, never
+from ..drawing.html_table import html_table, tag
 from ..experiments.experiment import Experiment
 from ..experiments.published import ROUNDS, SETTINGS, Case, Setting, setting
 from ..runs import quick_try
@@ -131,15 +131,11 @@ class Reproduction:
         return "\n\n".join([*texts, f"{RULE}\n{self._summary()}"])
 
     def _repr_html_(self) -> str:
-        def tagged(tag: str, texts: Iterable[str]) -> str:
-            return "".join(f"<{tag}>{escape(text)}</{tag}>" for text in texts)
-
         sections = "".join(
-            f"<p><b>{escape(entry.title)}</b>: {escape(entry.measure.text)}</p><table><tr>{tagged('th', HEADER)}</tr>"
-            + "".join(f"<tr>{tagged('td', row)}</tr>" for row in rows)
-            + f"</table><p>Source: {escape(entry.source)}.</p><p>Differences, besides random numbers:</p>"
-            + f"<ul>{tagged('li', entry.differences)}</ul>" for entry, rows in self._sections())
-        return sections + tagged("p", (RULE, self._summary()))
+            tag("p", tag("b", entry.title), f": {entry.measure.text}") + html_table(HEADER, rows, row_headers=False)
+            + tag("p", f"Source: {entry.source}.") + tag("p", "Differences, besides random numbers:")
+            + tag("ul", *(tag("li", text) for text in entry.differences)) for entry, rows in self._sections())
+        return sections + tag("p", RULE) + tag("p", self._summary())
 
 
 def reproduce(name: str, seeds: int | None = None, *, cases: str | Sequence[str] | None = None,

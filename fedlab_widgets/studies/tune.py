@@ -27,6 +27,7 @@ from ..core.spec.keywords import refuse_unknown
 from ..core.text import listed, size
 from ..core.types import Stop, never
 from ..core.user_code.user_objects import refreshed
+from ..drawing.html_table import Row, html_table
 from ..engine.executors import Executor
 from ..engine.plan import Plan
 from ..experiments.experiment import Evaluation, Experiment
@@ -137,10 +138,9 @@ class Tuning:
         ranked = sorted(zip(self.trials, rows, strict=True),
                         key=lambda pair: (-pair[0].rounds,
                                           math.inf if pair[0].problem else -self.metric.sign * pair[0].held_out))
-        body = "".join(f'<tr title="{escape(t.problem)}"{" style=font-weight:700" * (t is self.best)}>'
-                       + "".join(f"<td>{escape(cell)}</td>" for cell in row) + "</tr>" for t, row in ranked)
+        body = [Row(row, title=t.problem, style="font-weight:700" if t is self.best else None) for t, row in ranked]
         return ('<div style="overflow-x:auto" tabindex=0 role=group aria-label=Trials>'
-                f"<table><tr>{''.join(f'<th scope=col>{head}</th>' for head in heads)}</tr>{body}</table></div>")
+                f"{html_table(heads, body, row_headers=False)}</div>")
 
     def __repr__(self) -> str:
         return "\n".join([*self.lines(), self.summary()])

@@ -15,6 +15,7 @@ from ...core.spec.guarantee import GIVEN
 from ...core.spec.part import parts_in
 from ...core.text import size
 from ...core.threads import one_thread
+from ...drawing.html_table import Cell, html_table, tag
 from ...engine.build_world import cpu_world, trains_privately
 from ...engine.forecast import expected_bytes
 from ...engine.plan import begin, prepare
@@ -94,19 +95,16 @@ class PrivacyReport:
         return "\n".join(lines)
 
     def _repr_html_(self) -> str:
-        def row(entry: Disclosure) -> str:
-            return (f"<tr><th scope=row>{escape(entry.kind)}</th><td>{escape(entry.content)}</td>"
-                    f"<td>{escape(entry.seen_by)}</td><td><b>{entry.covered}</b>"
-                    + f": {escape(entry.detail)}" * bool(entry.detail)
-                    + f"</td><td class=fl-bytes>{'' if entry.bytes is None else size(entry.bytes)}</td></tr>")
+        def row(entry: Disclosure) -> list[str | Cell]:
+            return [entry.kind, entry.content, entry.seen_by,
+                    Cell(tag("b", entry.covered), f": {entry.detail}" if entry.detail else ""),
+                    Cell("" if entry.bytes is None else size(entry.bytes), class_="fl-bytes")]
 
-        head = "".join(f"<th scope=col>{name}</th>" for name in ("Item", "Content", "Seen by", "Covered by ε"))
-        body = "".join(f"<tbody><tr><th scope=rowgroup colspan=5>{title}</th></tr>{''.join(map(row, entries))}</tbody>"
-                       for title, entries in self._sections())
+        table = html_table(["Item", "Content", "Seen by", "Covered by ε", Cell("Size", class_="fl-bytes")], *(
+            [[Cell(title, scope="rowgroup", colspan=5)], *map(row, entries)] for title, entries in self._sections()))
         said = [*(f"<p><b>Warning:</b> {escape(text)}</p>" for text in self.warnings),
                 *(f"<p>{escape(line)}</p>" for line in self._summary())]
-        return (f"<style>{STYLE}</style><div class=fl-privacy>{''.join(said)}<table><thead><tr>{head}"
-                f"<th scope=col class=fl-bytes>Size</th></tr></thead>{body}</table></div>")
+        return f"<style>{STYLE}</style><div class=fl-privacy>{''.join(said)}{table}</div>"
 
     def _summary(self) -> list[str]:
         if not self.guarantees:

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 from datetime import datetime
-from html import escape
 from pathlib import Path
 
 from pydantic import BaseModel, ConfigDict, Field, computed_field
 
 from ...core.files import write_whole
+from ...drawing.html_table import html_table, tag
 
 FILE = "answers.json"
 
@@ -101,11 +101,10 @@ class AnswerSheet(BaseModel):
 
     def _repr_html_(self) -> str:
         """The same, and each question in a row."""
-        rows = "".join(f"<tr><td>{escape(name)}<td>{one.state}<td>{len(one.tries)}<td>{one.hints}"
-                       f"<td>{'unmarked' if one.kind == 'prediction' else one.points}"
-                       for name, one in self.questions.items())
-        head = "<tr><th>question<th>answer<th>attempts<th>hints<th>points"
-        return f"<p>{escape(repr(self))}</p>" + (f"<table>{head}{rows}</table>" if rows else "")
+        rows = [[name, one.state, len(one.tries), one.hints, "unmarked" if one.kind == "prediction" else one.points]
+                for name, one in self.questions.items()]
+        head = ["question", "answer", "attempts", "hints", "points"]
+        return tag("p", repr(self)) + (html_table(head, rows, row_headers=False) if rows else "")
 
 
 class AnswerFile:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from ...drawing.html_table import Cell, html_table
 from ...drawing.numbers import significant
 from ...readers.tables.frame_columns import Values
 
@@ -49,17 +50,12 @@ border-bottom:1px solid var(--jp-border-color2);max-width:16em;overflow:hidden;t
 def preview(frame: pd.DataFrame, name: str, rows: int = 5) -> str:
     """The first rows in a table that scrolls, with each column's gaps and different values beneath."""
     shown = frame.iloc[:, :MOST_COLUMNS]
-    head = "".join(f"<th scope=col>{_safe(c)}" for c in shown.columns)
-    body = "".join(f"<tr>{''.join(f'<td>{_cell(v)}' for v in row)}"
-                   for row in shown.head(rows).itertuples(index=False, name=None))
-    gaps = "".join(f"<td>{int(shown[c].isna().sum()):,}" for c in shown.columns)
+    blank = Cell(scope="")
+    body = [[blank, *map(_cell, row)] for row in shown.head(rows).itertuples(index=False, name=None)]
+    gaps = ["missing", *(f"{int(shown[c].isna().sum()):,}" for c in shown.columns)]
     more = f" The first {MOST_COLUMNS} columns are shown." if frame.shape[1] > MOST_COLUMNS else ""
-    caption = (f"{_safe(name)}: {len(frame):,} rows, {frame.shape[1]:,} columns. The first {min(rows, len(frame))}:"
-               f"{more}")
-    return _scrolling(
-        f"<table><caption>{caption}</caption><thead><tr><td></td>{head}</tr></thead>"
-        f"<tbody>{body.replace('<tr>', '<tr><td></td>')}</tbody>"
-        f"<tfoot><tr><th scope=row>missing</th>{gaps}</tr></tfoot></table>", "The first rows")
+    caption = f"{name}: {len(frame):,} rows, {frame.shape[1]:,} columns. The first {min(rows, len(frame))}:{more}"
+    return _scrolling(html_table([blank, *shown.columns], body, caption=caption, foot=gaps), "The first rows")
 
 
 def counts(rows: Values, columns: Values, row_name: str, column_name: str) -> str:
@@ -67,26 +63,22 @@ def counts(rows: Values, columns: Values, row_name: str, column_name: str) -> st
     names, heads = rows.different, columns.different
     pairs = rows.places * len(heads) + columns.places
     table = np.bincount(pairs, minlength=len(names) * len(heads)).reshape(len(names), len(heads))
-    head = "".join(f"<th scope=col>{_safe(c)}" for c in heads)
-    body = "".join(f"<tr><th scope=row>{_safe(r)}{''.join(map(_count, line))}<td>{sum(line):,}"
-                   for r, line in zip(names[:MOST_ROWS], table.tolist(), strict=False))
+    body = [[name, *map(_count, line), f"{sum(line):,}"]
+            for name, line in zip(names[:MOST_ROWS], table.tolist(), strict=False)]
     rest = f" The first {MOST_ROWS} of {len(table):,}." if len(table) > MOST_ROWS else ""
-    sums = "".join(f"<td>{n:,}" for n in table.sum(0).tolist())
-    caption = f"Rows by {_safe(row_name)} and {_safe(column_name)}.{rest}"
-    return _scrolling(f"<table><caption>{caption}</caption><thead><tr><th scope=col>{_safe(row_name)}</th>{head}"
-                      f"<th scope=col>all</thead><tbody>{body}</tbody><tfoot><tr><th scope=row>all</th>{sums}"
-                      f"<td>{len(pairs):,}</tfoot></table>", caption)
+    sums = ["all", *(f"{n:,}" for n in table.sum(0).tolist()), f"{len(pairs):,}"]
+    caption = f"Rows by {row_name} and {column_name}.{rest}"
+    return _scrolling(html_table([row_name, *heads, "all"], body, caption=caption, foot=sums), caption)
 
 
 def means(rows: Values, target: Values, row_name: str, target_name: str) -> str:
     """The number of rows and the mean of a regression target for each client or group."""
     averages = np.bincount(rows.places, target.each.astype(float)) / rows.counts
-    body = "".join(f"<tr><th scope=row>{_safe(name)}{_count(int(n))}<td>{significant(mean)}"
-                   for name, n, mean in zip(rows.different[:MOST_MEANS], rows.counts, averages, strict=False))
+    body = [[name, _count(int(n)), significant(mean)]
+            for name, n, mean in zip(rows.different[:MOST_MEANS], rows.counts, averages, strict=False)]
     rest = f" The first {MOST_MEANS} of {len(averages):,}." if len(averages) > MOST_MEANS else ""
-    caption = f"{_safe(target_name)} by {_safe(row_name)}.{rest}"
-    return _scrolling(f"<table><caption>{caption}</caption><thead><tr><th scope=col>{_safe(row_name)}"
-                      f"<th scope=col>rows<th scope=col>mean</thead><tbody>{body}</tbody></table>", caption)
+    caption = f"{target_name} by {row_name}.{rest}"
+    return _scrolling(html_table([row_name, "rows", "mean"], body, caption=caption), caption)
 
 
 def few(values: Values, kind: str) -> str:
@@ -101,22 +93,18 @@ def few(values: Values, kind: str) -> str:
 
 def note(text: str) -> str:
     """A sentence with a line beside it; "" for none."""
-    return f"<p class=fl-notice>{_safe(text)}</p>" if text else ""
+    return f"<p class=fl-notice>{html.escape(text)}</p>" if text else ""
 
 
 def _scrolling(table: str, label: str) -> str:
-    return f'<div class=fl-data tabindex=0 role=region aria-label="{label}">{table}</div>'
+    return f'<div class=fl-data tabindex=0 role=region aria-label="{html.escape(label)}">{table}</div>'
 
 
-def _count(n: int) -> str:
-    return f"<td{' class=few' if n < FEW else ''}>{n:,}"
+def _count(n: int) -> Cell:
+    return Cell(f"{n:,}", class_="few" if n < FEW else None)
 
 
 def _cell(value) -> str:
     if isinstance(value, float):
         return "" if value != value else f"{value:.6g}"
-    return "" if value is None else _safe(str(value)[:60])
-
-
-def _safe(text) -> str:
-    return html.escape(str(text))
+    return "" if value is None else str(value)[:60]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import html
 import threading
 import time
 
@@ -10,6 +9,7 @@ import ipywidgets as w
 
 from ...core.errors import BadInput
 from ...core.text import size
+from ...drawing.html_table import Html, html_table
 from ...engine import ray_connection
 from ...engine.ray_executor import Ray
 from ..data.file_chooser import Status
@@ -104,20 +104,15 @@ def table(nodes: list[ray_connection.Node]) -> str:
         return ""
     gpus = any(n.gpus[1] for n in nodes)
     heads = ["Machine", "CPUs in use", *(["GPUs in use"] if gpus else []), "Memory", "Object store in use"]
-    rows = []
-    for n in nodes:
-        cells = [_bar(*n.cpus, "{:g}"), *([_bar(*n.gpus, "{:g}")] if gpus else []), size(n.memory),
-                 _bar(*n.store, size)]
-        rows.append(f"<tr><th scope='row'>{html.escape(n.name)}</th>{''.join(f'<td>{c}</td>' for c in cells)}</tr>")
+    rows = [[n.name, _bar(*n.cpus, "{:g}"), *([_bar(*n.gpus, "{:g}")] if gpus else []), size(n.memory),
+             _bar(*n.store, size)] for n in nodes]
     used, there = (sum(n.cpus[i] for n in nodes) for i in (0, 1))
     title = f"{len(nodes)} machine{'s' * (len(nodes) > 1)} in the cluster, {used:g} of {there:g} CPUs in use"
-    return (f"{STYLE}<div class='fl-machines'><table><caption>{title}</caption><thead><tr>"
-            f"{''.join(f'<th scope=col>{h}</th>' for h in heads)}</tr></thead><tbody>{''.join(rows)}</tbody></table>"
-            "</div>")
+    return f"{STYLE}<div class='fl-machines'>{html_table(heads, rows, caption=title)}</div>"
 
 
 def _bar(used: float, total: float, words) -> str:
     if not total:
         return "none"
     say, share = words.format if isinstance(words, str) else words, 100 * used / total
-    return f"<span style='--share:{share:.0f}%' aria-hidden='true'></span>{say(used)} of {say(total)}"
+    return Html(f"<span style='--share:{share:.0f}%' aria-hidden='true'></span>{say(used)} of {say(total)}")

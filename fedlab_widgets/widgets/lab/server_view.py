@@ -15,6 +15,7 @@ import ipywidgets as w
 from ...core.events import Evaluated, Event, Shown, Started
 from ...core.language import translate
 from ...core.types import View
+from ...drawing.html_table import Cell, Html, html_table, tag
 from ...drawing.png import png
 from ...drawing.view_html import page
 from ...drawing.view_text import some
@@ -129,14 +130,12 @@ class ServerView(w.VBox):
 def strip(read: list[tuple[int, View]], probe: Probe, metrics: Mapping[int, Mapping[str, float | None]]) -> str:
     """Pictures of a probe over each other, a column a round, and its score under them."""
     shown, rows = some(read, ROUNDS), []
-    for i, name in enumerate(escape(translate(label)) for label in read[-1][1].labels):
+    for i, name in enumerate(map(translate, read[-1][1].labels)):
         pictures = [png([[v * 255 // 99 for v in line] for line in view.values[i]]) for _, view in shown]
-        cells = "".join(f'<td><img alt="{name}, round {r}" src="{picture}">'
-                        for (r, _), picture in zip(shown, pictures, strict=True))
-        rows.append(f"<tr><th scope=row>{name}{cells}")
+        rows.append([name, *(Html(f'<img alt="{escape(name)}, round {r}" src="{picture}">')
+                             for (r, _), picture in zip(shown, pictures, strict=True))])
     scores = [metrics.get(r, {}).get(probe.score) for r, _ in shown]
-    said = "".join(f"<td>{'…' if score is None else f'{score:.0f}'}" for score in scores)
-    head = "".join(f"<th scope=col>{r}" for r, _ in shown)
     called, meaning = map(translate, probe.score_words)
-    return (f"<table class=fl-strip><thead><tr><th scope=row>{translate('round')}{head}<tbody>{''.join(rows)}"
-            f"<tr><th scope=row>{called}{said}</table><p>{meaning}</p>")
+    rows.append([called, *("…" if score is None else f"{score:.0f}" for score in scores)])
+    head = [Cell(translate("round"), scope="row"), *(r for r, _ in shown)]
+    return html_table(head, rows, class_="fl-strip") + tag("p", meaning)

@@ -10,6 +10,7 @@ from html import escape
 
 from ...core.errors import BadInput
 from ...core.language import translate, translate_label
+from ...drawing.html_table import Cell, Row, html_table
 from ...drawing.svg import svg
 from ...experiments.experiment import Experiment
 from ...experiments.labels import path_label
@@ -50,14 +51,13 @@ class Ticked:
             call = f'fl.compare({{\n{runs}}}, {metric!r}, x={x!r}).save("comparison.pdf")'
             code = (f"<details><summary>{translate('Save this plot')}</summary><pre tabindex=0>{escape(call)}</pre>"
                     "</details>")
-        head = "".join(f"<th scope=col>{escape(name)}</th>" for name in self.listed)
-        body = "".join([_part(translate("Results"), len(self.listed)), *self._results(metric),
-                        _part(translate("Settings that differ"), len(self.listed)), *self._settings()])
+        table = html_table([Cell(scope=""), *self.listed], [
+            _part(translate("Results"), len(self.listed)), *self._results(metric),
+            _part(translate("Settings that differ"), len(self.listed)), *self._settings()])
         label = translate("Results and settings that differ")
-        return (f'{plot}<div class=flr-wide tabindex=0 role=region aria-label="{label}">'
-                f"<table><thead><tr><td></td>{head}</tr></thead><tbody>{body}</tbody></table></div>{code}")
+        return f'{plot}<div class=flr-wide tabindex=0 role=region aria-label="{label}">{table}</div>{code}'
 
-    def _settings(self) -> Iterator[str]:
+    def _settings(self) -> Iterator[Row]:
         runs = list(self.listed.values())
         paths = differing([run.settings for run in runs])
         labels = {path: path_label(self._holder(path), path) for path in paths}
@@ -74,7 +74,7 @@ class Ticked:
                     return run.experiment
         return Experiment()
 
-    def _results(self, plotted: str) -> Iterator[str]:
+    def _results(self, plotted: str) -> Iterator[Row]:
         """Each run's last values, and in brackets the change from the reference."""
         yield _line(translate("Rounds"), [f"{run.end.rounds:,}" + ("" if run.state == "done" else f", {status(run)}")
                                           for run in self.listed.values()])
@@ -113,10 +113,9 @@ def comparison(runs: Sequence[Listed]) -> str:
     return Ticked(runs).html()
 
 
-def _part(title: str, columns: int) -> str:
-    return f"<tr class=flr-part><th scope=colgroup colspan={columns + 1}>{escape(title)}</th></tr>"
+def _part(title: str, columns: int) -> Row:
+    return Row([Cell(title, scope="colgroup", colspan=columns + 1)], class_="flr-part")
 
 
-def _line(label: str, cells: Sequence[str], path: str = "") -> str:
-    return (f'<tr><th scope=row title="{escape(path)}">{escape(label)}</th>'
-            f"{''.join(f'<td>{escape(cell)}</td>' for cell in cells)}</tr>")
+def _line(label: str, cells: Sequence[str], path: str = "") -> Row:
+    return Row([Cell(label, title=path), *cells])

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from html import escape
-
 import anywidget
 import traitlets
 
 from ...core.language import translate
+from ...drawing.html_table import Cell, html_table
 from ...studies.sweep_table import Names, SweepTable
 from ..kit.explain import files
 
@@ -23,22 +22,21 @@ class SweepGrid(anywidget.AnyWidget):
 
 def table_html(table: SweepTable, running: Names | None = None) -> str:
     """The table with the best means in bold, and a frame around the cell that is training."""
-    head = "".join(f"<th scope=col rowspan={1 + bool(table.column_title)}>{escape(title)}</th>"
-                   for title in table.row_titles)
+    head = [Cell(title, rowspan=1 + bool(table.column_title)) for title in table.row_titles]
     if table.column_title:
-        head += f"<th scope=colgroup colspan={len(table.columns)}>{escape(table.column_title)}</th></tr><tr>"
-    head += "".join(f"<th scope=col>{escape(name)}</th>" for name in table.headers)
+        head.append(Cell(table.column_title, scope="colgroup", colspan=len(table.columns)))
+    else:
+        head += map(Cell, table.headers)
 
-    def cell(names: Names, at: str) -> str:
+    def cell(names: Names, at: str) -> Cell:
         waiting = translate("training …") if names == running else translate("pending")
         text = table.text(names) if names in table.results else waiting
         kinds = ["best"] * (names in table.winners) + ["running"] * (names == running)
         kinds += ["pending"] * (names not in table.results)
-        return f'<td class="{" ".join(kinds)}" data-at="{at}">{escape(text)}</td>'
+        return Cell(text, scope="", class_=" ".join(kinds), data_at=at)
 
-    body = "".join("<tr>" + "".join(f"<th scope=row>{escape(name)}</th>" for name in table.labels(row))
-                   + "".join(cell(row + column, f"{i},{j}") for j, column in enumerate(table.columns)) + "</tr>"
-                   for i, row in enumerate(table.rows))
-    return (f'<div class="fl-sweep-table tex2jax_ignore mathjax_ignore"><table>'
-            f"<caption>{escape(table.caption)}</caption><thead><tr>{head}</tr></thead><tbody>{body}</tbody>"
-            "</table></div>")
+    rows = [[Cell(name, scope="row") for name in table.labels(row)]
+            + [cell(row + column, f"{i},{j}") for j, column in enumerate(table.columns)]
+            for i, row in enumerate(table.rows)]
+    grid = html_table(head, rows, caption=table.caption, subhead=table.headers if table.column_title else ())
+    return f'<div class="fl-sweep-table tex2jax_ignore mathjax_ignore">{grid}</div>'

@@ -209,7 +209,7 @@ def test_whose_answers(ask, refused):
     ask("mean", 4)
     ask("sent", "b")
     assert repr(fl.student(" Ada  Lovelace ")) == "Ada Lovelace: 1 of 2 questions correct, in 2 attempts; points: 1"
-    assert "sent<td>right<td>1<td>0" in fl.student("")._repr_html_(), "an empty name changes nothing"
+    assert "sent</td><td>right</td><td>1</td><td>0" in fl.student("")._repr_html_(), "an empty name changes nothing"
     assert About.of(None).by == "Ada Lovelace" and About.of("Ben").by == "Ben", "runs carry the name"
     assert json.loads(KEPT.read_text())["name"] == "Ada Lovelace"
     refused(lambda: fl.student(5), "by = 5")

@@ -135,7 +135,7 @@ def test_every_control_is_explained(panel, unexplained):
 
 def test_small_counts_are_marked_and_few_listed():
     shown = data_html.counts(values_of(PEOPLE["hospital"]), values_of(PEOPLE["sex"]), "hospital", "sex")
-    assert shown.count("class=few") == 5   # all but the 30 of the six cells
+    assert shown.count('class="few"') == 5   # all but the 30 of the six cells
     said = data_html.few(values_of(pd.Series([f"c{i}" for i in range(8)] + ["big"] * 20)), "client")
     assert said.startswith("Fewer than 20 rows: client c0 (1), c1 (1), c2 (1), c3 (1), c4 (1) and 3 more.")
 

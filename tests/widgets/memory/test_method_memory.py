@@ -206,7 +206,7 @@ def test_numbers_are_a_table():
     panel = Inside()
     panel.hear(shown(1, topology=GRAPH))
     panel.numbers.value = True
-    assert "<tr><th scope=row>client 1<td>0.5<td>0, 2" in panel.pictures.value
+    assert "<tr><th scope=row>client 1</th><td>0.5</td><td>0, 2" in panel.pictures.value
     assert "<th scope=col><" not in panel.pictures.value
 
 
