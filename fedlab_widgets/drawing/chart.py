@@ -1,7 +1,7 @@
 """A chart as data: two axes and a list of marks. `svg.py` and `plotly_figure.py` render it.
 
 All text is plain, with "\\n" for a line break; each renderer escapes it. Positions are in the units of the axes, sizes
-in pixels, and colours are keys of `theme.LIGHT` or "ink".
+in pixels, and colours are keys of `theme.LIGHT`, "ink", or a hexadecimal code for both themes.
 """
 
 from __future__ import annotations
@@ -31,6 +31,7 @@ class Axis:
         percent: Label fractions as percentages.
         whole: Place ticks at integers only.
         top: Draw a horizontal axis above the plot.
+        log: Use a logarithmic scale.
     """
 
     limits: tuple[float, float]
@@ -39,6 +40,7 @@ class Axis:
     percent: bool = False
     whole: bool = False
     top: bool = False
+    log: bool = False
 
     @classmethod
     def around(cls, values: Iterable[float], title: str = "", percent: bool = False, zero: bool = False) -> Axis:
@@ -59,6 +61,14 @@ class Axis:
         """An axis without a margin, such as that of the rounds."""
         return cls((first, last if last > first else first + 1), title, whole=whole)
 
+    @classmethod
+    def rows(cls, names: Sequence[str], title: str = "") -> Axis:
+        """A vertical axis with the names at 0, 1, ... from the top."""
+        return cls((len(names) - 0.4, -0.6), title, list(enumerate(names)))
+
+    def scaled(self, value: float) -> float:
+        return math.log10(value) if self.log else value
+
     @property
     def side_title(self) -> str:
         """The title in lines that fit beside the plot."""
@@ -73,6 +83,10 @@ class Axis:
         if self.ticks is not None:
             return self.ticks
         low, high = sorted(self.limits)
+        if self.log and high >= 5 * low:   # a shorter axis needs the evenly spaced ticks below
+            powers = range(math.floor(math.log10(low)), math.ceil(math.log10(high)) + 1)
+            at = [k * 10.0 ** power for power in powers for k in ((1,) if high >= 100 * low else (1, 2, 5))]
+            return [(v, f"{v:g}") for v in at if low <= v <= high]
         unit = 10.0 ** math.floor(math.log10((high - low) / most))
         step = max(next(unit * k for k in (1, 2, 5, 10) if (high - low) / (unit * k) <= most + 1e-9), self.whole)
         at = [i * step for i in range(math.ceil(low / step - 1e-9), math.floor(high / step + 1e-9) + 1)]
@@ -118,6 +132,7 @@ class Mark:
     colour: str = "ink"
     opacity: float = 1.0
     legend: bool = True
+    hover: bool = True   # whether plotly shows the values of a named line or band
     rank: int = 0
     frame: int | None = None   # the round that it belongs to, for a page with a slider
 
@@ -132,6 +147,8 @@ class Line(Mark):
     dash: Sequence[int] = ()
     symbol: Symbol | None = None
     value: str = ""
+    size: float = 7   # of the symbols
+    tips: Sequence[str] = ()
 
 
 @dataclass(frozen=True)
@@ -201,6 +218,16 @@ class Boxes(Mark):
 
 
 @dataclass(frozen=True)
+class Bars(Mark):
+    """Vertical bars of counts at x = 0, 1, ..., stacked on the chart's earlier ones. Only plotly draws the pattern."""
+
+    categories: Sequence[object]
+    heights: Sequence[float]
+    unit: str = ""
+    pattern: str = ""
+
+
+@dataclass(frozen=True)
 class Cells(Mark):
     """A heat map in the chart's shades: `values[i][j]` is centred at x = j, y = top + i."""
 
@@ -264,6 +291,7 @@ class Chart:
         equal: Give one unit the same length on both axes.
         shades: The colour scale of `Cells` and `Points.values`.
         note: A caption below the plot.
+        right: Pixels to leave free on the right of the plot, for labels.
     """
 
     x: Axis
@@ -273,6 +301,7 @@ class Chart:
     equal: bool = False
     shades: Shades = Shades(0.0, 1.0, legend=False)
     note: str = ""
+    right: int = 0
 
     @property
     def legend(self) -> list[Mark]:

@@ -16,7 +16,6 @@ import plotly.graph_objects as go
 
 from ..core.errors import BadInput
 from ..core.files import put_in_place, write_new
-from .plotly_chart import charts
 from .spreadsheet import ENCODING, csv_text
 from .svg import svg
 
@@ -50,12 +49,10 @@ class Figure:
                 "text/html": self._svg(), "text/plain": repr(self)}
 
     def _svg(self) -> str:
-        table, known = self.data.to_html(max_rows=30, index=False), getattr(self.figure, "_charts", None)
-        try:
-            drawn = "".join(svg(each, self.name) for each in known or charts(self.figure))
-        except (AttributeError, KeyError, TypeError, ValueError):   # the user added what only plotly can draw
-            return table
-        return f"{drawn}<details><summary>Data</summary>{table}</details>"
+        """The charts as they were described, without later edits of `figure`. A user's own figure has only data."""
+        table = self.data.to_html(max_rows=30, index=False)
+        drawn = "".join(svg(chart, self.name) for chart in getattr(self.figure, "_charts", ()))
+        return f"{drawn}<details><summary>Data</summary>{table}</details>" if drawn else table
 
     def save(self, path: str | Path, width: str | float = "column") -> Path:
         """Save the figure, and its data as a CSV file beside it. Existing files are replaced.

@@ -1,4 +1,4 @@
-"""Several charts as the panels of one plotly figure, with one legend."""
+"""Several charts as the panels of one plotly figure."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 
 import plotly.graph_objects as go
 
-from .axes import _blank, literal
+from .axes import _blank, _legend, literal
 from .chart import Chart, titled
 from .figure import keys
 from .plotly_figure import ROW, plotly_figure
@@ -21,7 +21,38 @@ GAP, BELOW = 0.05, 46   # between columns, as a fraction of the width; pixels un
 
 def plotly_panels(charts: Mapping[str, Chart]) -> go.Figure:
     """The charts under their titles, up to three across, or two in a printed column. They share their y axis."""
-    figure, listed = _blank("", ""), set()
+    figure = _joined(charts)
+    said = {title: re.split(r"(?<=\.) ", chart.note) for title, chart in charts.items()}
+    note = " ".join(dict.fromkeys(line if all(line in each for each in said.values()) else f"{title}: {line}"
+                                  for title, lines in said.items() for line in lines if line))
+    across = 2 if len(charts) == 4 else min(len(charts), 3)
+    figure.update_layout(_layout(charts, note, across, 200, 90),
+                         meta={"column": _layout(charts, note, min(across, 2), 110, 56)})
+    return keys(figure, 700, figure.layout.height, 13)
+
+
+def plotly_stacked(upper: Chart, lower: Chart) -> go.Figure:
+    """Two bar charts over one x axis, each under its own legend."""
+    figure, below = plotly_figure(upper), plotly_figure(lower)
+    figure.add_traces([trace.update(yaxis="y2", legend="legend2") for trace in below.data])
+    figure._charts = [upper, lower]
+    return figure.update_layout(height=420, yaxis_domain=[0.6, 1], yaxis2=below.layout.yaxis.update(domain=[0, 0.4]),
+                                xaxis_anchor="y2", legend2=_legend(0.42))
+
+
+def plotly_squares(charts: Mapping[str, Chart], heading: str = "") -> go.Figure:
+    """Square charts, each with its own title, axes and note: up to three across, or one in a printed column."""
+    across = min(len(charts), 3)
+    width, side, characters = (560, 480, 56) if across == 1 else (60 + 290 * across, 220, 30)
+    figure = _joined(charts).update_layout(_squares(charts, heading, across, side, characters), width=width,
+                                           hovermode="closest", meta={"column": _squares(charts, heading, 1, 250, 44)})
+    figure.update_xaxes(title_font_size=12).update_yaxes(title_font_size=12)
+    return keys(figure, width, figure.layout.height, 13)
+
+
+def _joined(charts: Mapping[str, Chart]) -> go.Figure:
+    """The charts on numbered axes that are yet to be placed, with one legend."""
+    figure, listed = _blank(), set()
     for i, chart in enumerate(charts.values(), 1):
         panel = plotly_figure(chart)
         for trace in panel.data:
@@ -30,14 +61,30 @@ def plotly_panels(charts: Mapping[str, Chart]) -> go.Figure:
             listed.add(trace.name)
         figure.layout[f"xaxis{i}"] = panel.layout.xaxis.update(anchor=f"y{i}")
         figure.layout[f"yaxis{i}"] = panel.layout.yaxis.update(anchor=f"x{i}")
-    said = {title: re.split(r"(?<=\.) ", chart.note) for title, chart in charts.items()}
-    note = " ".join(dict.fromkeys(line if all(line in each for each in said.values()) else f"{title}: {line}"
-                                  for title, lines in said.items() for line in lines if line))
-    across = 2 if len(charts) == 4 else min(len(charts), 3)
-    figure.update_layout(_layout(charts, note, across, 200, 90),
-                         meta={"column": _layout(charts, note, min(across, 2), 110, 56)})
     figure._charts = titled(charts)   # for `Figure` to draw as SVG
-    return keys(figure, 700, figure.layout.height, 13)
+    return figure
+
+
+def _squares(charts: Mapping[str, Chart], heading: str, across: int, side: int, characters: int) -> dict[str, Any]:
+    """The places of squares of `side` pixels, each with room for so many characters in a line."""
+    titles = ["\n".join(fill(line, characters) for line in title.splitlines()) for title in charts]
+    heading, notes = fill(heading, characters * across), [fill(chart.note, characters) for chart in charts.values()]
+    first, above, below = (ROW * max(len(text.splitlines()) for text in texts) + 8
+                           for texts in ([heading], titles, notes))
+    step = above + side + BELOW + below
+    whole = first + math.ceil(len(charts) / across) * step
+    layout: dict[str, Any] = {"height": whole + 3 * ROW}
+    texts = [{"text": literal(heading), "xref": "paper", "yref": "paper", "y": 1, "yanchor": "top"}]
+    for i, (title, note) in enumerate(zip(titles, notes, strict=True)):
+        (row, column), wide, n = divmod(i, across), (1 + 2 * GAP) / across, i + 1 if i else ""
+        left, top = column * wide, 1 - (first + above + row * step) / whole
+        layout[f"xaxis{n}"] = {"domain": [left, min(left + wide - 2 * GAP, 1)], "constraintoward": "left"}
+        layout[f"yaxis{n}"] = {"domain": [top - side / whole, top], "constraintoward": "top", "scaleanchor": f"x{n}"}
+        panel = {"xref": f"x{n} domain", "yref": f"y{n} domain"}
+        texts += [{"text": f"<b>{literal(title)}</b>", "y": 1, "yanchor": "bottom", "yshift": 4, **panel},
+                  {"text": literal(note), "y": 0, "yanchor": "top", "yshift": -BELOW, **panel}]
+    flush_left = {"x": 0, "xanchor": "left", "align": "left", "showarrow": False}
+    return layout | {"annotations": [text | flush_left for text in texts if text["text"]]}
 
 
 def _layout(charts: Mapping[str, Chart], note: str, across: int, tall: int, characters: int) -> dict[str, Any]:

@@ -16,6 +16,7 @@ from .chart import (
     Arrow,
     Axis,
     Band,
+    Bars,
     Boxes,
     Cells,
     Chart,
@@ -44,9 +45,10 @@ def plotly_figure(chart: Chart) -> go.Figure:
         '&lt;b&gt;'
     """
     traces = [trace for mark in chart.marks if type(mark) in TRACES for trace in TRACES[type(mark)](mark, chart)]
-    annotations = [_label(mark) for mark in chart.marks if isinstance(mark, Label)]
-    annotations += [_arrow(mark) for mark in chart.marks if isinstance(mark, Arrow)]
-    labels = ROW * (max((text.count("\n") + 1 for _, text in chart.x.marks()), default=0) + bool(chart.x.title)) + 14
+    annotations = [_label(mark, chart) for mark in chart.marks if isinstance(mark, Label)]
+    annotations += [_arrow(mark, chart) for mark in chart.marks if isinstance(mark, Arrow)]
+    tick_rows = max((text.count("\n") + 1 for _, text in chart.x.marks()), default=0)
+    labels = ROW * (tick_rows + len(chart.x.title.splitlines())) + 14
     above, below = (labels, 8) if chart.x.top else (8, labels)
     if note := wrap(chart.note, NOTE_WIDTH):   # right-aligned, so that it can extend below the labels of the y axis
         text = literal("\n".join(note))
@@ -56,33 +58,40 @@ def plotly_figure(chart: Chart) -> go.Figure:
         below += ROW * len(note) + 4
     plot = chart.height or (min(420, max(560 * chart.ratio, 120)) if chart.equal else 240 if note else None)
     height = None if plot is None else round(plot + above + below + ROW * math.ceil(len(chart.legend) / 3))
-    curves = any(isinstance(mark, (Line, Band)) for mark in chart.marks) and not any(
+    curves = any(isinstance(mark, (Line, Band, Bars)) for mark in chart.marks) and not any(
         getattr(mark, "tips", ()) for mark in chart.marks)
-    figure = _blank("", "").add_traces(traces).update_layout(
+    figure = _blank().add_traces(traces).update_layout(
         xaxis=_axis(chart.x, chart.equal) | {"side": "top" if chart.x.top else "bottom"},
         yaxis=_axis(replace(chart.y, title=chart.y.side_title), chart.equal)
         | ({"scaleanchor": "x"} if chart.equal else {}),
-        annotations=annotations, height=height, margin={"t": above, "b": below}, legend=_legend(),
-        hovermode="x unified" if curves else "closest",
+        annotations=annotations, height=height, margin={"t": above, "b": below, "r": 10 + chart.right},
+        legend=_legend(), hovermode="x unified" if curves else "closest",
         barmode="overlay" if any(isinstance(mark, Boxes) for mark in chart.marks) else None)
+    if bars := next((mark for mark in chart.marks if isinstance(mark, Bars)), None):
+        figure.update_layout(barmode="stack", bargap=0.16, xaxis={
+            "type": "category", "tickvals": [bars.categories[int(at)] for at, _ in chart.x.ticks or ()] or None,
+            "autotickangles": [0, 30, 90]})
     figure._charts = [chart]   # for `Figure` to draw as SVG
     return keys(figure, 700, height or 360, 13).update_layout(showlegend=bool(chart.legend))
 
 
 def _axis(axis: Axis, equal: bool) -> dict[str, Any]:
-    look: dict[str, Any] = {"title": {"text": literal(axis.title)}, "range": list(axis.limits)}
+    look: dict[str, Any] = {"title": {"text": literal(axis.title)}, "range": [*map(axis.scaled, axis.limits)]}
     if equal:
         look["constrain"] = "domain"
     if axis.ticks is not None:
         return look | {"tickvals": [at for at, _ in axis.ticks], "ticktext": [literal(text) for _, text in axis.ticks],
                        "showgrid": False, "visible": bool(axis.ticks or axis.title), "autotickangles": [0, -90]}
+    if axis.log:
+        return look | {"type": "log", "tickvals": [at for at, _ in axis.marks()], "tickformat": "~g",
+                       "minor": {"ticks": "outside", "ticklen": 3, "tickcolor": SOFT, "dtick": "D1"}}
     if axis.whole:
         return look | {"tickformat": "d", "dtick": 1 if abs(axis.limits[1] - axis.limits[0]) < 8 else None}
     return look | {"tickformat": ".2~%" if axis.percent else None}
 
 
 def _colour(name: str, opacity: float = 1.0) -> str:
-    code = {"ink": INK, "card": CARD}.get(name) or LIGHT[name]
+    code = (LIGHT | {"ink": INK, "card": CARD}).get(name, name)
     return code if opacity == 1 else f"rgba({','.join(str(int(code[i:i + 2], 16)) for i in (1, 3, 5))},{opacity})"
 
 
@@ -99,12 +108,14 @@ def _scale(shades: Shades) -> list[tuple[float, str]]:
     return [(share, mixed(shades.low + share * (shades.high - shades.low))) for share in (0, 0.5, 1)]
 
 
-def _trace(mark: Mark, tips: Sequence[Any] = (), **fields: Any) -> dict[str, Any]:
-    """A trace with the mark's name, which shows its tips on hover."""
+def _trace(mark: Mark, tips: Sequence[Any] = (), template: str = "", **fields: Any) -> dict[str, Any]:
+    """A trace with the mark's name. On hover it shows its tips or, if it is named, its values in the template."""
     hover: dict[str, Any] = {"hoverinfo": "skip"}
     if tips:
         texts = [literal(tip) if isinstance(tip, str) else [*map(literal, tip)] for tip in tips]
         hover = {"hovertext": texts, "hovertemplate": "%{hovertext}<extra></extra>"}
+    elif template and mark.name and mark.hover:
+        hover = {"hovertemplate": template}
     return {"type": "scatter", "name": literal(mark.name), "showlegend": bool(mark.name and mark.legend),
             "legendrank": mark.rank, **hover, **fields}
 
@@ -115,11 +126,10 @@ def _number(chart: Chart) -> str:
 
 def _line(line: Line, chart: Chart) -> Traces:
     dots = line.symbol or np.isfinite(np.asarray(line.y, float)).sum() == 1
-    hover: dict[str, Any] = {"hoverinfo": None, "hovertemplate": f"%{{y:{_number(chart)}}}"} if line.name else {}
     x, y = list(line.x) or [math.nan], list(line.y) or [math.nan]   # an empty trace would have no legend entry
-    return [_trace(line, x=x, y=y, mode="lines+markers" if dots else "lines", connectgaps=True,
-                   opacity=line.opacity, line=_stroke(line, line.width, line.dash), cliponaxis=False,
-                   marker={"size": 7, "symbol": line.symbol or "circle"}, **hover)]
+    return [_trace(line, line.tips, f"%{{y:{_number(chart)}}}", x=x, y=y, mode="lines+markers" if dots else "lines",
+                   connectgaps=True, opacity=line.opacity, line=_stroke(line, line.width, line.dash), cliponaxis=False,
+                   marker={"size": line.size, "symbol": line.symbol or "circle"})]
 
 
 def _band(band: Band, chart: Chart) -> Traces:
@@ -127,11 +137,11 @@ def _band(band: Band, chart: Chart) -> Traces:
     x, low, high = (values[np.isfinite(low + high)].tolist() for values in (x, low, high))
     if len(x) == 1:
         return [_trace(band, x=x * 2, y=low + high, mode="lines", line=_stroke(band, 10), opacity=band.opacity)]
-    hover = {"hoverinfo": None, "customdata": low,
-             "hovertemplate": f"%{{customdata:{_number(chart)}}} to %{{y:{_number(chart)}}}"} if band.name else {}
     return [_trace(Mark(), x=x, y=low, mode="lines", line={"width": 0}),
             _trace(band, x=x, y=high, mode="lines", fill="tonexty", fillcolor=_colour(band.colour, band.opacity),
-                   line={"width": 0} if band.edge is None else _stroke(band, 1.5, band.edge), **hover)]
+                   line={"width": 0} if band.edge is None else _stroke(band, 1.5, band.edge),
+                   template=f"%{{customdata:{_number(chart)}}} to %{{y:{_number(chart)}}}",
+                   customdata=low if band.name else None)]
 
 
 def _points(points: Points, chart: Chart) -> Traces:
@@ -173,6 +183,13 @@ def _boxes(boxes: Boxes, _: Chart) -> Traces:
                        "line": {"color": _colour(boxes.colour), "width": 1}})]
 
 
+def _bars(bars: Bars, _: Chart) -> Traces:
+    colour = _colour(bars.colour, bars.opacity)
+    pattern = {"shape": bars.pattern, "fgcolor": CARD, "bgcolor": colour, "size": 5, "solidity": 0.2}
+    return [_trace(bars, template=f"%{{y:,}} {literal(bars.unit)}", type="bar", x=list(bars.categories),
+                   y=list(bars.heights), marker={"color": colour, "line": {"width": 0}, "pattern": pattern})]
+
+
 def _cells(cells: Cells, chart: Chart) -> Traces:
     shades, gap = chart.shades, int(len(cells.values) <= 40)
     return [_trace(cells, cells.tips, type="heatmap", z=[list(row) for row in cells.values], x0=0, dx=1, y0=cells.top,
@@ -196,19 +213,21 @@ def _image(image: Image, _: Chart) -> Traces:
                    showlegend=False)]
 
 
-def _label(label: Label) -> dict[str, Any]:
+def _label(label: Label, chart: Chart) -> dict[str, Any]:
     side, text = {"start": "left", "middle": "center", "end": "right"}[label.anchor], literal(label.text)
-    return {"x": label.at[0], "y": label.at[1], "text": f"<b>{text}</b>" if label.bold else text, "showarrow": False,
+    x, y = chart.x.scaled(label.at[0]), chart.y.scaled(label.at[1])
+    return {"x": x, "y": y, "text": f"<b>{text}</b>" if label.bold else text, "showarrow": False,
             "xanchor": side, "yanchor": "middle", "align": side, "xshift": label.shift[0], "yshift": label.shift[1],
             "textangle": -90 * label.upright, "bgcolor": _colour("card", 0.8) if label.plate else None}
 
 
-def _arrow(arrow: Arrow) -> dict[str, Any]:
-    return {"x": arrow.end[0], "y": arrow.end[1], "ax": arrow.start[0], "ay": arrow.start[1], "axref": "x",
+def _arrow(arrow: Arrow, chart: Chart) -> dict[str, Any]:
+    x, y = chart.x.scaled, chart.y.scaled
+    return {"x": x(arrow.end[0]), "y": y(arrow.end[1]), "ax": x(arrow.start[0]), "ay": y(arrow.start[1]), "axref": "x",
             "ayref": "y", "text": "", "arrowhead": 2, "arrowwidth": 2, "arrowcolor": _colour(arrow.colour),
             "standoff": 9, "startstandoff": 8}
 
 
 TRACES: dict[type, Callable[[Any, Chart], Traces]] = {
     Line: _line, Band: _band, Points: _points, Segments: _segments, Boxes: _boxes, Cells: _cells, Contours: _contours,
-    Image: _image, Vectors: _vectors}
+    Image: _image, Vectors: _vectors, Bars: _bars}

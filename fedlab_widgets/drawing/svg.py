@@ -7,6 +7,7 @@ import re
 from base64 import b64encode
 from collections.abc import Callable, Iterable, Sequence
 from html import escape
+from itertools import takewhile
 from typing import Any
 
 import numpy as np
@@ -14,6 +15,7 @@ import numpy as np
 from .chart import (
     Arrow,
     Band,
+    Bars,
     Boxes,
     Cells,
     Chart,
@@ -106,7 +108,7 @@ class _Frame:
         self.across, self.up = x.marks(7 if width > 400 else 5), y.marks(6 if width > 400 else 5)
         self.beside = ROW * len(y.side_title.splitlines())
         self.left = 2 + self.beside + 4 * bool(y.title) + (_widest(self.up) + 7 if self.up else 0)
-        self.wide = width - self.left - (12 if self.across else 2)
+        self.wide = width - self.left - (12 if self.across else 2) - chart.right
         self.tall = chart.height or (self.wide * chart.ratio if chart.equal else 185 if width > 400 else 150)
         if chart.equal and self.tall > 300:
             self.wide, self.tall = self.wide * 300 / self.tall, 300
@@ -115,12 +117,13 @@ class _Frame:
         self.upright = _widest(self.across) > min(np.diff(at), default=math.inf)
         rows = max((text.count("\n") + 1 for _, text in self.across), default=0)
         self.labels = 4 + (_widest(self.across) if self.upright else ROW * rows)
-        room = self.labels + 18 * bool(x.title)
+        room = self.labels + 18 * bool(x.title) + ROW * x.title.count("\n")
         self.top = room if x.top else 8
         self.height = self.top + self.tall + (4 if x.top else room)
 
     def __call__(self, x: float, y: float) -> Point:
-        (left, right), (low, high) = self.chart.x.limits, self.chart.y.limits
+        x, left, right = map(self.chart.x.scaled, (x, *self.chart.x.limits))
+        y, low, high = map(self.chart.y.scaled, (y, *self.chart.y.limits))
         return self.left + (x - left) / (right - left) * self.wide, self.top + (high - y) / (high - low) * self.tall
 
     def axes(self) -> str:
@@ -135,7 +138,8 @@ class _Frame:
             at = self(value, y.limits[0])[0]
             drawn.append(_text(at, edge + 4 * away, text, "start" if x.top else "end", upright=True) if self.upright
                          else _text(at, edge + away * (3 + ROW * (text.count("\n") + 1) / 2), text))
-        return "".join([*drawn, _text(self.left + self.wide / 2, edge + away * (self.labels + 8), x.title),
+        title_at = edge + away * (self.labels + 8 + ROW * x.title.count("\n") / 2)
+        return "".join([*drawn, _text(self.left + self.wide / 2, title_at, x.title),
                         _text(1 + self.beside / 2, self.top + self.tall / 2, y.side_title, upright=True)])
 
     def clipped(self, drawn: str, points: Iterable[Point]) -> str:
@@ -156,7 +160,7 @@ def _line(line: Line, frame: _Frame) -> str:
     at = [frame(*point) for point in _thinned(zip(line.x, line.y, strict=True), most)]
     symbol = line.symbol or ("circle" if len(at) == 1 else None)
     return (frame.clipped(_stroke(_path(at), line, line.width, line.dash), at) * (len(at) > 1)
-            + (_symbols(at, symbol, 7, line) if symbol and at else ""))
+            + (_symbols(at, symbol, line.size, line) if symbol and at else ""))
 
 
 def _band(band: Band, frame: _Frame) -> str:
@@ -225,6 +229,13 @@ def _boxes(boxes: Boxes, frame: _Frame) -> str:
         for (left, right, y, opacity), tip in zip(boxes.boxes, boxes.tips, strict=True))
 
 
+def _bars(bars: Bars, frame: _Frame) -> str:
+    earlier = takewhile(lambda mark: mark is not bars, frame.chart.marks)
+    base = np.sum([[0] * len(bars.heights), *(mark.heights for mark in earlier if isinstance(mark, Bars))], axis=0)
+    return _fill("".join(_rectangle(frame(x - 0.42, base[x]), frame(x + 0.42, base[x] + height))
+                         for x, height in enumerate(bars.heights) if height), bars.colour, bars.opacity)
+
+
 def _cells(cells: Cells, frame: _Frame) -> str:
     painted = [(i, j, frame.chart.shades.paint(v)) for i, row in enumerate(cells.values) for j, v in enumerate(row)
                if v is not None]
@@ -281,7 +292,7 @@ def _label(label: Label, frame: _Frame) -> str:
 
 RENDER: dict[type, Callable[[Any, _Frame], str]] = {
     Line: _line, Band: _band, Points: _points, Segments: _segments, Arrow: _arrow, Boxes: _boxes, Cells: _cells,
-    Contours: _contours, Image: _image, Label: _label, Vectors: _vectors}
+    Contours: _contours, Image: _image, Label: _label, Vectors: _vectors, Bars: _bars}
 
 
 def _legend(chart: Chart) -> str:
@@ -314,6 +325,8 @@ def _swatch(drawn: str, width: int) -> str:
 
 
 def _paint(colour: str) -> str:
+    if colour.startswith("#"):
+        return colour
     if colour == "card":
         return "var(--jp-layout-color0,var(--fl-card,#fff))"
     return "currentColor" if colour == "ink" else f"var(--fl-{colour},{LIGHT[colour]})"

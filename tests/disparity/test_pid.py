@@ -3,7 +3,6 @@
 import doctest
 import json
 import math
-import time
 from pathlib import Path
 
 import numpy as np
@@ -13,7 +12,7 @@ from hypothesis import strategies as st
 from hypothesis.extra.numpy import arrays
 
 from fedlab_widgets.disparity import pid, pid_solver
-from fedlab_widgets.disparity.pid import atoms_binary, band, decompose
+from fedlab_widgets.disparity.pid import atoms_binary, decompose
 
 ORACLE = json.loads((Path(__file__).parents[1] / "oracles" / "pid.json").read_text())
 QUICK = settings(deadline=None, max_examples=60, derandomize=True)
@@ -213,27 +212,3 @@ def test_a_batch_is_its_tables_one_by_one(oracle_keys, values):
 def test_the_examples_in_the_docstrings(module):
     result = doctest.testmod(module)
     assert result.attempted and not result.failed
-
-
-@pytest.mark.long
-def test_speed_is_printed(capsys):
-    """Printed (pytest -s), never asserted: machines differ."""
-    rng = np.random.default_rng(0)
-
-    def timed(what, work, repeat):
-        start = time.perf_counter()
-        for _ in range(repeat):
-            work()
-        print(f"{what:40s} {1e3 * (time.perf_counter() - start) / repeat:9.3f} ms")
-
-    many = rng.dirichlet(np.ones(80), 10_000).reshape(-1, 2, 2, 20)
-    wide = rng.poisson(20, (2, 2, 100))
-    three = rng.poisson(20, (3, 3, 4))
-    with capsys.disabled():
-        print()
-        timed("10 000 tables 2 x 2 x 20, closed form", lambda: atoms_binary(many), 1)
-        timed("2 x 2 x 100, probabilities", lambda: decompose(wide / wide.sum()), 20)
-        timed("2 x 2 x 100, counts, corrected", lambda: decompose(wide).corrected, 20)
-        timed("2 x 2 x 100, band of 200", lambda: band(wide), 3)
-        timed("3 x 3 x 4, cone", lambda: decompose(three), 5)
-        timed("3 x 3 x 4, band of 200", lambda: band(three), 1)

@@ -32,11 +32,11 @@ def every_mark(text):
     return c.Chart(c.Axis((0, 1), text, [(0.5, text)]), c.Axis((0, 1), text, [(0.5, text)]), [
         c.Contours([0, 1], [0, 1], z, 0.2, [[text] * 2] * 2, opacity=0.5), c.Cells([[0.5]], [[text]]),
         c.Image((0, 1), [[0, 99]], **named), c.Band([0, 1], [0, 0], [1, 1], **named), c.Line([0, 1], [0, 1], **named),
-        c.Line([0], [0], value=text, **named), c.Points([0], [0], tips=[text], **named),
+        c.Line([0], [0], value=text, tips=[text], **named), c.Points([0], [0], tips=[text], **named),
         c.Segments([((0, 0), (1, 1))], **named), c.Boxes([(0, 1, 0.5, 1)], tips=[text], **named),
         c.Vectors((0, 0), [(1, 1), (0, 0)], tips=[text] * 2, frame=1, **named),
         c.Vectors((0, 0), [], hollow=True, **named), c.Arrow((0, 0), (1, 1)),
-        c.Label((0, 0), text, bold=True)], note=text)
+        c.Bars([0], [1], text, **named), c.Label((0, 0), text, bold=True)], note=text)
 
 
 def test_both_renderers_know_every_mark():
@@ -67,7 +67,20 @@ def test_a_point_lies_at_the_same_share_of_the_axes_in_both():
     assert end[1] < start[1]
 
 
-@pytest.mark.cases("all")
+def test_bars_stand_on_each_other():
+    chart = c.Chart(UNIT, c.Axis((0, 10)), [c.Bars("a", [height]) for height in (2, 2, 5)], height=100)
+    ends = np.array(re.findall(r"([\d.]+)H[\d.]+V([\d.]+)H", svg(chart, "")), float)
+    assert (ends[0, 0] - ends).tolist() == [[0, 20], [20, 40], [40, 90]]
+    assert plotly_figure(chart).layout.barmode == "stack"
+
+
+@pytest.mark.parametrize("high, ticks", [(1000, [1, 10, 100, 1000]), (9, [1, 2, 5]), (3, [1, 1.5, 2, 2.5, 3])])
+def test_a_logarithmic_axis_has_the_geometric_mean_in_its_middle(high, ticks):
+    chart = c.Chart(c.Axis((1, high), log=True), UNIT, [c.Line([1, high ** 0.5, high], [0, 0, 0])])
+    left, middle, right = map(float, re.findall(r"[ML](\S+)", parsed(svg(chart, "")).findall("path")[-1].get("d")))
+    assert middle == pytest.approx((left + right) / 2, abs=0.1) and [at for at, _ in chart.x.marks()] == ticks
+
+
 @pytest.mark.parametrize("values", [[], [math.nan], [0.0], [0.5, 0.5], [-3.0], [1e-12, 2e-12], [1e30, math.inf],
                                     [-1e6, 1e-6], [1.0, 1.0 + 1e-15]])
 @pytest.mark.parametrize("percent", [False, True])
@@ -103,6 +116,7 @@ def test_no_header_or_cell_of_a_csv_is_a_formula(formula, dtype):
     assert list(csv.reader(io.StringIO(text, newline=""))) == [[f"'{formula}", "x"], [f"'{formula}", "-0.5"], ["", ""]]
 
 
+@pytest.mark.long
 def test_names_from_the_data_stay_text_in_every_figure_of_a_run(tmp_path):
     x = np.random.default_rng(0).normal(size=(240, 3))
     task = fl.from_arrays(x, x[:, 0] > 0, client=["=2+2", "<i>$a$", "round"] * 80, group=["@g", "<b>h"] * 120)

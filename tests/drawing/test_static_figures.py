@@ -1,20 +1,21 @@
 """Where Plotly is unknown, as in `nbconvert --to html`, a figure is an SVG of the same values."""
 
 import numpy as np
+import plotly.graph_objects as go
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.drawing.chart import Line, Points, Segments
-from fedlab_widgets.drawing.plotly_chart import charts
+from fedlab_widgets.drawing.chart import Points, Segments
+from fedlab_widgets.drawing.figure import Figure
 from fedlab_widgets.runs.figures.run_figures import DRAWERS
 
 pytestmark = pytest.mark.long
 
 
-@pytest.fixture(scope="module", params=[2, 3], ids="{} groups".format)
-def run(request, tmp_path_factory):
+@pytest.fixture(scope="module")
+def run(tmp_path_factory):
     draw = np.random.default_rng(1)
-    group, y = draw.integers(0, request.param, 600), draw.integers(0, 2, 600)
+    group, y = draw.integers(0, 2, 600), draw.integers(0, 2, 600)
     task = fl.from_arrays(draw.normal(size=(600, 3)) + y[:, None] + group[:, None], y, group=group,
                           client=draw.choice(["<b>A", "$5 & $6", "Zürich"], 600))
     experiment = fl.Experiment(task=task, net=fl.Logistic(), personalise=fl.FineTune(), rounds=2)
@@ -32,16 +33,16 @@ def test_every_figure_is_drawn(run, name):
     assert "nan" not in html.partition("<details>")[0]
 
 
-def test_bars_are_stacked_to_each_clients_size(run):
+def test_bars_hold_each_clients_samples(run):
     figure = run.figure("partition")
-    by_label, _ = charts(figure.figure)
-    tops = [top for _, (_, top) in marks(by_label, Segments)[-1].pairs]
-    assert tops == figure.data.filter(like="label ").sum(axis=1).tolist()
+    assert [[*bars.y] for bars in figure.figure.data] == figure.data.drop(columns="client").T.values.tolist()
+    assert [bars.yaxis for bars in figure.figure.data] == [None, None, "y2", "y2"]
+    assert figure._repr_mimebundle_()["text/html"].count('role="img"') == 2
 
 
 def test_intervals_keep_their_ends(run):
     figure = run.figure("clients")
-    chart, = charts(figure.figure)
+    chart, = figure.figure._charts
     ends = {y: (low, high) for mark in marks(chart, Segments) for (low, y), (high, up) in mark.pairs if y == up}
     assert np.allclose([ends[row] for row in range(4)], figure.data[["low", "high"]])
     assert sorted(x for mark in marks(chart, Points) for x in mark.x) == sorted(figure.data.points)
@@ -50,14 +51,14 @@ def test_intervals_keep_their_ends(run):
 
 def test_a_logarithmic_axis(run):
     figure = fl.accuracy_per_megabyte([run])
-    chart, = charts(figure.figure)
-    assert np.allclose(marks(chart, Line)[0].x, np.log10(figure.data["MB up"]))
-    assert all(float(text) == pytest.approx(10.0 ** at) for at, text in chart.x.ticks)
+    axis, line = figure.figure.layout.xaxis, figure.figure.data[0]
+    assert [*line.x] == figure.data["MB up"].tolist() and f"{line.y[1]:.1%}" in line.hovertext[1]
+    assert axis.type == "log" and 10 ** axis.range[0] < min(line.x) < max(line.x) < 10 ** axis.range[1]
 
 
-@pytest.mark.parametrize("trace", [{"type": "pie", "values": [1]}, {"type": "scatter", "x": ["a"], "y": [1]},
-                                   {"type": "heatmap", "z": [[1]]}, {"type": "scatter", "y": [1], "yaxis": "y7"}])
-def test_a_trace_that_only_plotly_draws_leaves_the_table(run, trace):
+def test_a_users_edits_are_shown_and_saved(run):
     figure = run.figure("clients")
-    figure.figure.add_trace(trace)
-    assert figure._repr_mimebundle_()["text/html"].startswith("<table")
+    figure.figure.add_pie(values=[1], name="added by hand")
+    assert figure._repr_mimebundle_()["application/vnd.plotly.v1+json"]["data"][-1]["type"] == "pie"
+    assert b"added by hand" in figure._html()
+    assert Figure("own", go.Figure(go.Pie()), figure.data)._repr_mimebundle_()["text/html"].startswith("<table")

@@ -74,41 +74,39 @@ class Collected:
         Raises:
             BadInput: For an unknown metric, or if no run has both metrics.
         """
-        from ...drawing.axes import _axis, _blank, plain, plain_names
+        from ...drawing.chart import Axis, Chart, Label, Line, Mark
         from ...drawing.figure import Figure
-        from ...drawing.theme import BLUE, INK
+        from ...drawing.plotly_figure import plotly_figure
+        from ...drawing.short_names import elided, shortened
         from ...runs.figures.names_apart import names_apart
 
         x = x or ("gap" if 2 * self.data.gap.notna().sum() >= len(self.data) else "megabytes")
-        axes = {name: plain(name) for name in self.data.select_dtypes("float")} | AXES
+        axes = {name: elided(name, 60) for name in self.data.select_dtypes("float")} | AXES
         for name in (x, y):
             if name not in axes:
                 raise BadInput(f"{name!r} is not an available metric; choose {listed(map(repr, axes))}")
         points = self.data.dropna(subset=[x, y]).sort_values("when")
         if not len(points):
             raise BadInput(f"no run here has both {x} and {y}; choose other metrics, or wait until a run has finished")
-        fig, last = _blank("", axes[y]), points.groupby("who", sort=True).last()
-        places = zip(*(_places(last[name], points[name], name) for name in (x, y)), strict=True)
-        short = dict(zip(last.index, plain_names(last.index, 24), strict=True))
-        names = names_apart(dict(zip(short.values(), places, strict=True)))
-        for who, runs in points.groupby("who", sort=True):
-            name, side = names[short[who]] if len(points) <= NAMED else ("", "top left")
-            fig.add_scatter(
-                x=runs[x], y=runs[y], text=[*[""] * (len(runs) - 1), name], mode="lines+markers+text",
-                customdata=[f"{plain(who)}: {plain(run)}" for run in runs.name], opacity=0.8, showlegend=False,
-                hovertemplate="%{customdata}<extra></extra>", textposition=side, cliponaxis=False,
-                line={"color": BLUE, "width": 1}, marker={"size": 8, "color": BLUE}, textfont={"color": INK})
-        fig.update_xaxes(**_axis(axes[x]))
-        for axis, name in ((fig.layout.xaxis, x), (fig.layout.yaxis, y)):
-            axis.update({"tickformat": "~%"} if name == "accuracy" else {"rangemode": "tozero"})
-        fig.update_layout(hovermode="closest", height=420, margin={"t": 26, "r": 40})
-        return Figure(f"class_{y}_by_{x}", fig, points[["who", "name", x, y]].reset_index(drop=True))
+        across, up = (Axis.around(points[name], axes[name], percent=name == "accuracy", zero=name != "accuracy")
+                      for name in (x, y))
+        marks: list[Mark] = [
+            Line(runs[x].tolist(), runs[y].tolist(), width=1, symbol="circle", size=8, colour="blue", opacity=0.8,
+                 tips=[f"{elided(str(who), 60)}: {elided(run, 60)}" for run in runs.name])
+            for who, runs in points.groupby("who", sort=True)]
+        if len(points) <= NAMED:
+            last = points.groupby("who", sort=True).last()
+            places = zip(_places(last[x], *across.limits), _places(last[y], *up.limits), strict=True)
+            names = names_apart(dict(zip(shortened(last.index, 24), places, strict=True)))
+            marks += [Label((a, b), name, "end" if side == "top left" else "start", (0, 11))
+                      for a, b, (name, side) in zip(last[x], last[y], names.values(), strict=True) if name]
+        drawn = plotly_figure(Chart(across, up, marks, height=364)).update_layout(margin_t=26)   # for a name at 100%
+        return Figure(f"class_{y}_by_{x}", drawn, points[["who", "name", x, y]].reset_index(drop=True))
 
 
-def _places(some: pd.Series, drawn: pd.Series, name: str) -> pd.Series:
-    """Where values lie on the axis of a reading, 0 to 1."""
-    low, high = drawn.min() if name == "accuracy" else 0, drawn.max()
-    return (some - low) / (high - low or 1)
+def _places(values: pd.Series, low: float, high: float) -> pd.Series:
+    """Where values lie on an axis, 0 to 1."""
+    return (values - low) / (high - low)
 
 
 def collect(folder: str | Path, *, depth: int | None = None, mark: Marker | None = None) -> Collected:

@@ -11,16 +11,15 @@ from collections.abc import Iterable, Mapping
 import pandas as pd
 
 from ...core.errors import BadInput
-from ...drawing.axes import _blank, plain
-from ...drawing.figure import Figure, keys
-from ...drawing.theme import BLUE, CARD, GREEN, INK, ORANGE, PURPLE, SKY, SOFT, VERMILLION, YELLOW
+from ...drawing.chart import SYMBOLS, Axis, Chart, Line, style
+from ...drawing.figure import Figure
+from ...drawing.plotly_figure import plotly_figure
+from ...drawing.short_names import shortened
 from ..report.primary_metric import PrimaryMetric
 from ..run import Run
 from .over_rounds import started
 
-TINTS = (INK, BLUE, VERMILLION, GREEN, PURPLE, ORANGE, SKY, YELLOW)
-DASHES = ("solid", "7px,3px", "2px,2px", "9px,3px,2px,3px", "4px,2px")
-MARKS = ("circle", "square", "diamond", "triangle-up", "cross", "x", "star", "pentagon", "hourglass", "triangle-down")
+TINTS = ("ink", "blue", "vermillion", "green", "purple", "orange", "sky", "yellow")
 
 
 def accuracy_per_megabyte(runs: Mapping[str, Run] | Iterable[Run], both_ways: bool = False) -> Figure:
@@ -53,30 +52,23 @@ def accuracy_per_megabyte(runs: Mapping[str, Run] | Iterable[Run], both_ways: bo
     if len(metrics := {run.metric for run in runs.values()}) > 1:
         raise BadInput(f"runs have different primary metrics ({', '.join(sorted(metrics))}); compare runs of one task")
     metric = PrimaryMetric.of(next(iter(runs.values())).events)
-    digits = ".1%" if metric.in_percent else ".4~g"
+    digits = ".1%" if metric.in_percent else ".4g"
     sent = "MB" if both_ways else "MB up"
     table = pd.concat([_bought(name, run, sent) for name, run in runs.items()], ignore_index=True)
-    fig = _blank("", "accuracy")
-    for i, (name, rows) in enumerate(table.groupby("run", sort=False)):
-        line = {"color": TINTS[i % len(TINTS)], "width": 2, "dash": DASHES[i % len(DASHES)]}
-        fig.add_scatter(
-            x=rows[sent], y=rows[metric.name], name=plain(name), mode="lines", line=line, showlegend=False,
-            customdata=rows[["round", "lowest", "highest"]], hovertemplate=f"%{{y:{digits}}} "
-            f"(%{{customdata[1]:{digits}}} to %{{customdata[2]:{digits}}}), round %{{customdata[0]}}, %{{x:.3~g}} MB")
-        fig.add_scatter(   # the end alone, so that the key shows the mark on the line
-            x=rows[sent].tail(1), y=rows[metric.name].tail(1), name=plain(name), mode="lines+markers",
-            line=line, cliponaxis=False, hoverinfo="skip", legendrank=i + 1,
-            marker={"size": 9, "symbol": MARKS[i % len(MARKS)], "color": line["color"], "opacity": 1,
-                    "line": {"color": CARD, "width": 1}})
+    marks, names = [], shortened(table["run"].unique(), 60)
+    for i, (_, rows) in enumerate(table.groupby("run", sort=False)):
+        x, y = rows[sent].tolist(), rows[metric.name].tolist()
+        tips = [f"{score:{digits}} ({row.lowest:{digits}} to {row.highest:{digits}}), round {row.round}, {mb:.3g} MB\n"
+                f"{names[i]}" for mb, score, row in zip(x, y, rows.itertuples(), strict=True)]
+        look = style(i) | {"name": names[i], "colour": TINTS[i % len(TINTS)]}
+        marks += [Line(x, y, tips=tips, legend=False, **look),   # the legend shows the end: the marker on its line
+                  Line(x[-1:], y[-1:], symbol=SYMBOLS[i % len(SYMBOLS)], size=9, hover=False, **look)]
     rows = {started(run).test_rows for run in runs.values()}
     of = f" ({rows.pop():,} test samples)" if len(rows) == 1 else ""
     title = "Upload and download of all clients (MB)" if both_ways else "Upload of all clients (MB)"
-    fig.update_xaxes(type="log", title_text=title, dtick=1, minor={
-        "ticks": "outside", "ticklen": 3, "tickcolor": SOFT, "dtick": "D1"}, tickformat="~g", exponentformat="none")
-    fig.update_yaxes(title_text=plain(metric.title) + of,
-                     tickformat=".2~%" if metric.in_percent else None)
-    fig.update_layout(hovermode="closest")
-    return Figure("accuracy_per_megabyte", keys(fig, 700, 400, 13).update_layout(height=400), table)
+    chart = Chart(Axis((table[sent].min() / 1.1, table[sent].max() * 1.2), title, log=True),
+                  Axis.around(table[metric.name], metric.title + of, metric.in_percent), marks, height=327)
+    return Figure("accuracy_per_megabyte", plotly_figure(chart), table)
 
 
 def _bought(name: str, run: Run, column: str) -> pd.DataFrame:

@@ -6,17 +6,18 @@ import numpy as np
 import pandas as pd
 
 from ...core.errors import BadInput
-from ...drawing.axes import _blank, plain, plain_names
-from ...drawing.figure import Figure, keys
-from ...drawing.theme import BLUE, CARD, INK, SOFT, VERMILLION
+from ...drawing.chart import Axis, Chart, Label, Line, Points
+from ...drawing.figure import Figure
+from ...drawing.plotly_figure import plotly_figure
+from ...drawing.short_names import elided, shortened
 from ...parts.distribute.base import Distribute
 from ..report.primary_metric import PrimaryMetric
 from .over_rounds import client_names
 from .run_figures import MOST_ROWS, TICK
 
 # What a client does with its own model: the word, and colour, mark, its size and dash; the sign of the rows gained.
-KINDS = (("gain", BLUE, "circle", 10, "solid", 1), ("stay", SOFT, "square", 5, "solid", 0),
-         ("lose", VERMILLION, "diamond", 10, "5px,3px", -1))
+KINDS = (("gain", "blue", "circle", 10, (), 1), ("stay", "soft", "square", 5, (), 0),
+         ("lose", "vermillion", "diamond", 10, (5, 3), -1))
 
 
 def gain_table(run, against=None) -> pd.DataFrame:
@@ -63,35 +64,25 @@ def gains(run, against=None) -> Figure:
         raise BadInput(f"{run.path}: no client has validation samples, so there is nothing to compare; give each "
                        "client at least five samples")
     half = MOST_ROWS // 2
-    shown = table if len(table) <= MOST_ROWS else pd.concat([table[:half], table[-half:]])
-    at, fig = pd.Series(range(len(shown)), shown.index), _blank("", "")
-    for _, colour, _, _, dash, sign in KINDS:
-        mine = shown[np.sign(shown.rows) == sign]
-        for place, a, b in zip(at[mine.index], mine.shared, mine.own, strict=True):
-            fig.add_scatter(x=[a, b], y=[place, place], mode="lines", showlegend=False, hoverinfo="skip",
-                            line={"color": colour, "width": 2.5, "dash": dash})
-    fig.add_scatter(x=shown.shared, y=at, mode="markers", hoverinfo="skip", legendrank=1,
-                    name="global model" if against is None else f"the model of {against.experiment.name}",
-                    marker={"size": 11, "color": CARD, "line": {"color": INK, "width": 1.6}})
-    for word, colour, symbol, size, _, sign in KINDS:
+    shown = table if len(table) <= MOST_ROWS else pd.concat([table[:half], table[-half:]], ignore_index=True)
+    lines, ends = [], []
+    for word, colour, symbol, size, dash, sign in KINDS:
         mine, count = shown[np.sign(shown.rows) == sign], int((np.sign(table.rows) == sign).sum())
+        lines += [Line([c.shared, c.own], [c.Index] * 2, 2.5, dash, colour=colour) for c in mine.itertuples()]
+        tips = [f"{elided(c.client, 60)}: {c.own:.1%} personalised, {c.shared:.1%} global, {c.rows:+d} of {c.n} samples"
+                for c in mine.itertuples()]
         if count:
-            fig.add_scatter(
-                x=mine.own, y=at[mine.index], mode="markers", name=f"personalised: {count} {word}{'s' * (count == 1)}",
-                marker={"size": size, "color": colour, "symbol": symbol}, legendrank=3 - sign,
-                customdata=mine.assign(client=mine.client.map(plain))[["client", "n", "shared", "rows"]],
-                hovertemplate="%{customdata[0]}: %{x:.1%} personalised, %{customdata[2]:.1%} global, "
-                "%{customdata[3]:+d} of %{customdata[1]} samples<extra></extra>")
-    for place, rows, n in zip(at, shown.rows, shown.n, strict=True):
-        fig.add_annotation(x=1, xref="paper", xanchor="left", xshift=8, y=place, showarrow=False,
-                           text=(f"{rows:+d}" if rows else "±0").replace("-", "−") + f" of {n:,}")
-    low = min(shown.shared.min(), shown.own.min())
-    fig.update_xaxes(title_text=_words(table, len(shown)), tickformat=".0%", range=[max(low - 0.05, -0.03), 1.03])
-    fig.update_yaxes(tickvals=list(at), ticktext=plain_names(shown.client, TICK), showgrid=False,
-                     range=[len(shown) - 0.4, -0.6])
-    fig.update_layout(hovermode="closest", margin_r=84, plot_bgcolor=CARD, showlegend=True)
-    height = 19 * len(shown) + 148
-    return Figure("gains", keys(fig, 700, height, 13).update_layout(height=height), table)
+            ends.append(Points(mine.own.tolist(), mine.index.tolist(), symbol, size, tips=tips, colour=colour,
+                               name=f"personalised: {count} {word}{'s' * (count == 1)}"))
+    rings = Points(shown.shared.tolist(), shown.index.tolist(), size=11, hollow=True,
+                   name="global model" if against is None else f"the model of {against.experiment.name}")
+    left, right = max(min(shown.shared.min(), shown.own.min()) - 0.05, -0.03), 1.03
+    changes = [Label((right, c.Index), (f"{c.rows:+d}" if c.rows else "±0").replace("-", "−") + f" of {c.n:,}", "start",
+                     (8, 0)) for c in shown.itertuples()]
+    chart = Chart(Axis((left, right), _words(table, len(shown)), percent=True),
+                  Axis.rows(shortened(shown.client, TICK)), [*lines, rings, *ends, *changes],
+                  height=19 * len(shown) + 40, right=74)
+    return Figure("gains", plotly_figure(chart), table)
 
 
 def _clients(run) -> pd.DataFrame:
@@ -108,5 +99,5 @@ def _clients(run) -> pd.DataFrame:
 def _words(table: pd.DataFrame, shown: int) -> str:
     of = "" if shown == len(table) else f"; {shown} of {len(table):,} clients"
     mean = f"{100 * table.gain.mean():+.1f}".replace("-", "−")
-    return (f"Accuracy on the client’s validation samples{of}<br>right: change in correct predictions<br>"
+    return (f"Accuracy on the client’s validation samples{of}\nright: change in correct predictions\n"
             f"mean gain {mean} points, each client counting once")

@@ -12,10 +12,12 @@ from ...core.errors import BadInput
 from ...core.geometry import EVERY_ROUND
 from ...disparity import reading
 from ...disparity.reading import Client
-from ...drawing.axes import _axis, _blank, _legend, plain, plain_names
+from ...drawing.chart import Axis, Bars, Chart, Label, Points, Segments
 from ...drawing.figure import Figure, keys
+from ...drawing.panels import plotly_stacked
 from ...drawing.plotly_figure import plotly_figure
-from ...drawing.theme import CARD, COLOURS, INK, PATTERNS, SOFT
+from ...drawing.short_names import shortened
+from ...drawing.theme import COLOURS, PATTERNS
 from ...drawing.view_figure import view_data, view_figure
 from . import over_rounds
 from .model_path import ModelPath
@@ -48,7 +50,7 @@ def figure(run, name: str, x: str = "rounds", round: int | None = None) -> Figur
     if not run.rows:
         raise BadInput(f"{run.path} has no finished round to plot yet")
     drawn, table = draw(run, x)
-    return Figure(name, keys(drawn, 700, drawn.layout.height or 360, 13), table)
+    return Figure(name, keys(drawn, drawn.layout.width or 700, drawn.layout.height or 360, 13), table)
 
 
 def _rendered(describe, run, x):
@@ -69,27 +71,17 @@ def partition(run, _):
     kinds = {kind: [c for c in table if c.startswith(kind + " ")] for kind in ("label", "group")}
     kinds = {kind: columns for kind, columns in kinds.items() if columns} or {"use": ["train", "held_out"]}
     table = table[["client", *(c for columns in kinds.values() for c in columns)]].head(MOST_BARS)
-    fig = _blank("", "")
-    fig.update_xaxes(title_text=_some(MOST_BARS, len(run.clients)), type="category", tickangle=0, showgrid=False,
-                     nticks=12 if len(table) > 20 else 0)
-    if "name" in run.clients:
-        every = range(0, len(table), math.ceil(len(table) / 20))
-        fig.update_xaxes(tickvals=list(every), tickangle=None,
-                         ticktext=plain_names(run.clients["name"].iloc[list(every)], TICK))
-    for i, (kind, columns) in enumerate(kinds.items()):
-        for j, column in enumerate(columns):
-            fig.add_bar(x=table["client"], y=table[column], yaxis=f"y{i + 1}",
-                        name=plain(column.removeprefix(kind + " ")),
-                        legend=f"legend{i + 1}" if i else "legend", hovertemplate="%{y:,} samples",
-                        marker={"color": COLOURS[j % len(COLOURS)], "line": {"width": 0}, "pattern": {
-                            "shape": PATTERNS[j % len(PATTERNS)], "fgcolor": CARD, "size": 5, "solidity": 0.2,
-                            "bgcolor": COLOURS[j % len(COLOURS)]}})
-    if len(kinds) > 1:   # label mix above, group mix below, a key over each
-        fig.update_layout(height=420, yaxis_domain=[0.6, 1], yaxis2={**_axis("Samples by group"), "domain": [0, 0.4]},
-                          xaxis_anchor="y2")
-    fig.update_layout(legend=_legend(), legend2=_legend(0.42), yaxis_title_text=f"Samples by {next(iter(kinds))}",
-                      barmode="stack", bargap=0.16)
-    return fig, table
+    names, most = (run.clients["name"], 20) if "name" in run.clients else (table["client"], 12)
+    every = list(range(0, len(table), math.ceil(len(table) / most) if len(table) > 20 else 1))
+    across = Axis((-0.5, len(table) - 0.5), _some(MOST_BARS, len(run.clients)),
+                  list(zip(every, shortened(names.iloc[every], TICK), strict=True)))
+    charts = []
+    for kind, columns in kinds.items():
+        labels = shortened((column.removeprefix(kind + " ") for column in columns), 60)
+        bars = [Bars(table["client"].tolist(), table[column].tolist(), "samples", PATTERNS[j % len(PATTERNS)],
+                     name=labels[j], colour=COLOURS[j % len(COLOURS)]) for j, column in enumerate(columns)]
+        charts.append(Chart(across, Axis.around(table[columns].sum(axis=1), f"Samples by {kind}", zero=True), bars))
+    return plotly_stacked(*charts) if len(charts) > 1 else plotly_figure(*charts), table
 
 
 def clients(run, _):
@@ -106,30 +98,23 @@ def clients(run, _):
     unadjusted = [gap and reading.gap(gap.first, gap.second) for gap in gaps]
     for column in ("low", "high"):
         table[f"{column}_unadjusted"] = [getattr(gap, column) if gap else math.nan for gap in unadjusted]
-    first, second, good = plain_names((told.gap.first.group, told.gap.second.group, told.favourable), TICK)
-    fig = _blank("", _some(MOST_ROWS, len(told.clients)))
-    fig.add_vline(x=0, line={"color": SOFT, "width": 1.5})
-    rows = list(range(len(shown)))
-    for row in (row for row in rows if unadjusted[row]):
-        fig.add_scatter(x=[unadjusted[row].low, unadjusted[row].high], y=[row, row], mode="lines", opacity=0.35,
-                        line={"color": SOFT, "width": 9}, name="unadjusted 95% CI", legendgroup="unadjusted",
-                        showlegend=row == 0, hoverinfo="skip")
+    first, second, good = shortened((told.gap.first.group, told.gap.second.group, told.favourable), TICK)
+    up = Axis.rows(shortened(table["client"], TICK), _some(MOST_ROWS, len(told.clients)))
+    marks = [Segments([((0, up.limits[0]), (0, up.limits[1]))], 1.5, colour="soft"),
+             Segments(_intervals(unadjusted), 9, name="unadjusted 95% CI", colour="soft", opacity=0.35),
+             Segments(_intervals(gaps), 1.4)]
     for clear, label in ((True, "adjusted CI excludes 0"), (False, "adjusted CI includes 0")):
-        at = [i for i in rows if gaps[i] and gaps[i].clear == clear]
-        some = table.iloc[at]
-        fig.add_scatter(
-            x=some["points"], y=at, mode="markers", name=label, hovertemplate="%{x:+.1f} points",
-            marker={"size": 8, "color": INK if clear else CARD, "line": {"color": INK, "width": 1.4}},
-            error_x={"type": "data", "symmetric": False, "array": some["high"] - some["points"],
-                     "arrayminus": some["points"] - some["low"], "color": INK, "thickness": 1.4, "width": 0})
-    alone = [i for i in rows if gaps[i] is None]
-    fig.add_scatter(x=[0] * len(alone), y=alone, mode="text", text=["one group only"] * len(alone), showlegend=False,
-                    textposition="middle right", hoverinfo="skip")
-    fig.update_yaxes(tickvals=rows, ticktext=plain_names(table["client"], TICK), showgrid=False,
-                     range=[len(shown) - 0.4, -0.6])
-    fig.update_xaxes(title_text=f"{first} − {second}, percentage points<br>(selection rate of “{good}”)")
-    fig.update_layout(height=19 * len(shown) + 110, hovermode="closest")
-    return fig, table
+        if rows := [i for i, gap in enumerate(gaps) if gap and gap.clear == clear]:
+            marks.append(Points([gaps[i].points for i in rows], rows, hollow=not clear, name=label,
+                                tips=[f"{reading.signed(gaps[i].points)} points\n{label}" for i in rows]))
+    marks += [Label((0, i), "one group only", "start", (3, 0)) for i, gap in enumerate(gaps) if gap is None]
+    title = f"{first} − {second}, percentage points\n(selection rate of “{good}”)"
+    across = Axis.around([*table["low"], *table["high"]], title, zero=True)
+    return plotly_figure(Chart(across, up, marks, height=19 * len(shown) + 20)), table
+
+
+def _intervals(gaps):
+    return [((gap.low, row), (gap.high, row)) for row, gap in enumerate(gaps) if gap]
 
 
 def hull(run, x):

@@ -14,6 +14,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core import events
+from fedlab_widgets.drawing.figure import drawings
 from fedlab_widgets.runs.report.primary_metric import PrimaryMetric
 
 plotly = pytest.importorskip("plotly")
@@ -289,6 +290,7 @@ def test_clients_are_called_what_the_file_calls_them(tmp_path):
 
 
 @pytest.mark.long
+@needs_chrome
 def test_names_stay_text_and_leave_room(tmp_path):
     """A client of fifty letters takes no room from the plot, and one that looks like a tag is read as it is."""
     long = "Universitätsklinikum Schleswig-Holstein, Campus Kiel"
@@ -298,8 +300,8 @@ def test_names_stay_text_and_leave_room(tmp_path):
     task = fl.from_frame(frame, outcome="ok", sensitive="sex", client="site")
     run = fl.run(fl.Experiment(task=task, rounds=1), out=tmp_path / "run", progress=False)
     assert list(run.clients.name) == ["<i>Ulm</i>", long]
-    for name in ("clients", "partition"):
-        drawn = run.figure(name).save(tmp_path / f"{name}.svg").read_text("utf-8")
+    figures = [*map(run.figure, ("clients", "partition"))]
+    for drawn in drawings(figures, 3.35):
         words = " ".join(html.unescape(t) for t in re.findall("<text[^>]*>(.*?)</text>", drawn))
         assert all(said in words for said in ("Universitäts…Campus Kiel", "<i>Ulm</i>", "<b>F")), words
-    assert long in (tmp_path / "clients.csv").read_text("utf-8-sig")
+    assert long in figures[0].data.client.tolist()

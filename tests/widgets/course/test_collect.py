@@ -67,8 +67,8 @@ def test_the_picture_has_a_line_for_each_person(handed_in, refused):
     drawn = found.figure()
     assert drawn.name == "class_accuracy_by_megabytes"
     # Ada and Cem handed in the same run: their names share its place.
-    assert [trace.text[-1] for trace in drawn.figure.data] == ["ada, cem", "ben", ""]
-    assert drawn.figure.layout.yaxis.tickformat == "~%"   # 85.6 % and 85.7 %, not 86 % twice
+    assert [name.text for name in drawn.figure.layout.annotations] == ["ada, cem", "ben"]
+    assert drawn.figure.layout.yaxis.tickformat == ".2~%"   # 85.6 % and 85.7 %, not 86 % twice
     assert sorted(drawn.data.accuracy) == sorted(found.data.accuracy)
     assert {"text/plain", "text/html", "application/vnd.plotly.v1+json"} == set(found._repr_mimebundle_())
     refused(lambda: found.figure(x="gap"), "no run here has both gap and accuracy")
