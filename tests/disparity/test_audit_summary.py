@@ -196,7 +196,8 @@ def test_names_are_not_markup():
 
 
 @pytest.mark.long
-def test_three_groups_and_an_empty_one():
+def test_three_groups_and_an_empty_one(monkeypatch):
+    monkeypatch.setattr("fedlab_widgets.disparity.pid.CONE_CELLS", 0)   # three groups get 20 draws
     counts = np.zeros((3, 4, 2, 2), int)
     counts[:, [0, 1]], counts[:, 3] = BIG, [[30, 30], [30, 30]]
     text = page(made(counts, groups=tuple("abcd")))

@@ -64,7 +64,8 @@ def test_the_joints_are_those_of_the_reference(name):
 
 
 @pytest.mark.parametrize("name", EXAMPLES)
-def test_counts_and_frame_say_the_same(name):
+def test_counts_and_frame_say_the_same(name, monkeypatch):
+    monkeypatch.setattr("fedlab_widgets.disparity.pid.CONE_CELLS", 0)   # three groups get 20 draws
     told = canonical(name)
     counts, rows = told.counts, told.frame()
     assert counts.sum() == len(rows) == 4000

@@ -21,7 +21,6 @@ from fedlab_widgets.runs.report.remedy_effect import _clients, _groups
 SIZES = {"equal": lambda groups: [200] * groups,
          "unequal": lambda groups: np.geomspace(2000, 20, groups).astype(int),
          "tiny": lambda groups: [1000, *(1 + g % 5 for g in range(groups - 1))]}
-REPEATS = [pytest.param(100, marks=pytest.mark.long), pytest.param(1000, marks=pytest.mark.slow)]
 LARGE = [(300, 1000), (600, 1000)]
 
 
@@ -50,8 +49,9 @@ def allowed(repeats):
     return binom.ppf(0.99, repeats, 0.05) / repeats
 
 
-@pytest.mark.parametrize("repeats", REPEATS)
-@pytest.mark.parametrize("groups", [2, 3, 5, 10, 50])
+@pytest.mark.long
+@pytest.mark.parametrize(("groups", "repeats"), [
+    (2, 100), (5, 100), *(pytest.param(groups, 1000, marks=pytest.mark.slow) for groups in (2, 3, 5, 10, 50))])
 def test_false_alarms_among_groups(groups, repeats):
     rng = np.random.default_rng(groups)
     repeats = {2: 10 * repeats, 50: repeats // 4}.get(groups, 2 * repeats)
@@ -61,9 +61,12 @@ def test_false_alarms_among_groups(groups, repeats):
     assert max(found.values()) <= allowed(repeats)
 
 
-@pytest.mark.parametrize("repeats", REPEATS)
-@pytest.mark.parametrize(("groups", "clients", "size", "rate"), [
-    (2, 1, 200, 0.3), (2, 20, 100, 0.5), (2, 100, 20, 0.05), (5, 1, 200, 0.3), (3, 5, 400, 0.5), (10, 20, 30, 0.1)])
+@pytest.mark.long
+@pytest.mark.parametrize(("groups", "clients", "size", "rate", "repeats"), [
+    (2, 20, 100, 0.5, 100), (5, 1, 200, 0.3, 100), (3, 5, 400, 0.5, 100),
+    *(pytest.param(*case, 1000, marks=pytest.mark.slow) for case in (
+        (2, 1, 200, 0.3), (2, 20, 100, 0.5), (2, 100, 20, 0.05), (5, 1, 200, 0.3), (3, 5, 400, 0.5),
+        (10, 20, 30, 0.1)))])
 def test_false_alarms_of_each_verdict_of_a_report(groups, clients, size, rate, repeats):
     rng, alarms = np.random.default_rng(clients), []
     cells = np.outer([0.6, 0.4], [1 - rate, rate]).ravel()
@@ -93,7 +96,7 @@ def test_false_alarms_of_the_decomposition(groups, clients, draws, repeats):
     assert found.max() <= allowed(repeats)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_false_alarms_among_the_panels_of_the_hull():
     rng, alarms = np.random.default_rng(0), 0
     for _ in range(60):
@@ -103,7 +106,8 @@ def test_false_alarms_among_the_panels_of_the_hull():
     assert alarms / 60 <= allowed(60)
 
 
-@pytest.mark.parametrize("repeats", REPEATS)
+@pytest.mark.parametrize("repeats", [pytest.param(100, marks=pytest.mark.long),
+                                     pytest.param(1000, marks=pytest.mark.slow)])
 def test_tiny_groups_take_almost_no_power(repeats):
     """A true gap of 6.3 points between two groups of 1,000, which a single test finds four times in five."""
     power = {}

@@ -14,6 +14,8 @@ from fedlab_widgets.disparity.audit import Audit
 from fedlab_widgets.disparity.limits import frontier, limits
 from fedlab_widgets.disparity.pid import decompose
 
+from ..grids import each_value
+
 SCENARIOS = json.loads((Path(__file__).parents[1] / "oracles" / "pid.json").read_text())["aglfop"]["scenarios"]
 POINTS = [(name, point) for name, s in SCENARIOS.items() for point in s["points"]]
 ADULT = np.array([[14423, 1769], [22732, 9918]])   # [group, label]
@@ -88,24 +90,24 @@ def test_masked_clients_are_globally_fair_at_no_cost():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("most", [0.002, 0.01, 0.05, 0.1])
-def test_one_client_against_brute_force(most):
+def test_one_client_against_brute_force():
     # One client, two groups of shares P(z) and base rates b(z). At a rate h(z) the least error is P(z) |h - b|: try
     # all pairs of rates on a fine grid. The grid finds no more than the best, and nearly that.
     counts = np.array([[[40], [10]], [[15], [55]]])
     p = counts[:, :, 0] / counts.sum()
     share, base = p.sum(1), p[:, 1] / p.sum(1)
-    h0, h1 = np.meshgrid(np.linspace(0, 1, 2001), np.linspace(0, 1, 2001), indexing="ij")
+    h0, h1 = np.meshgrid(np.linspace(0, 1, 2001), np.linspace(0, 1, 2001), indexing="ij", sparse=True)
     G = coin(share[0] * h0 + share[1] * h1) - share[0] * coin(h0) - share[1] * coin(h1)
-    accuracy = np.where(most >= G, 1 - share[0] * abs(h0 - base[0]) - share[1] * abs(h1 - base[1]), 0).max()
-    best = limits(counts, most)
-    assert accuracy <= best.accuracy + best.gap + 1e-12 and accuracy > best.accuracy - 1e-3
+    for most in (0.002, 0.01, 0.05, 0.1):
+        accuracy = np.where(most >= G, 1 - share[0] * abs(h0 - base[0]) - share[1] * abs(h1 - base[1]), 0).max()
+        best = limits(counts, most)
+        assert accuracy <= best.accuracy + best.gap + 1e-12 and accuracy > best.accuracy - 1e-3
 
 
 # --- properties ---------------------------------------------------------------------------------------------------
 
-@pytest.mark.parametrize("shape", [(2, 2, 1), (2, 2, 3), (3, 2, 4), (10, 2, 2), (2, 2, 40)])
-@pytest.mark.parametrize("caps", [(0.01, 0.02), (0, 0.02), (0.01, 0), (0, 0), (0, math.inf)])
+@each_value(shape=[(3, 2, 4), (2, 2, 3), (2, 2, 40), (10, 2, 2), (2, 2, 1)],
+            caps=[(0.01, 0.02), (0, 0.02), (0.01, 0), (0, 0), (0, math.inf)])
 def test_the_table_keeps_the_people_and_the_limits(shape, caps):
     counts = draw(3, shape)
     best = limits(counts, *caps)
@@ -148,8 +150,9 @@ def test_the_frontier_is_limits_on_a_grid():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("seed", "shape", "shares"), [(0, (2, 2, 3), (0.5, 0.3)), (1, (3, 2, 2), (0.2, 0.6)),
-                                                       (2, (2, 2, 8), (0.3, 0.7)), (3, (4, 2, 3), (0.1, 0.05))])
+@pytest.mark.parametrize(("seed", "shape", "shares"), [
+    (0, (2, 2, 3), (0.5, 0.3)), pytest.param(2, (2, 2, 8), (0.3, 0.7), marks=pytest.mark.slow),
+    (1, (3, 2, 2), (0.2, 0.6)), pytest.param(3, (4, 2, 3), (0.1, 0.05), marks=pytest.mark.slow)])
 def test_prices_are_the_slopes(seed, shape, shares):
     counts = draw(seed, shape)
     truth = decompose(counts)      # perfect predictions: [group, prediction = label, client]
@@ -177,6 +180,7 @@ def test_a_limit_that_holds_anyway_is_free_and_words_say_so():
     assert f"would gain {zero.global_more:.2f} accuracy points" in zero.sentences[1]
 
 
+@pytest.mark.long
 def test_empty_groups_and_clients_change_nothing():
     counts = draw(5, (2, 2, 3))
     wide = np.zeros((4, 2, 6), int)
@@ -186,7 +190,7 @@ def test_empty_groups_and_clients_change_nothing():
         assert some.accuracy == pytest.approx(more.accuracy, abs=1e-7) and more.table.shape == (4, 2, 2, 6)
 
 
-@pytest.mark.cases(1)
+@pytest.mark.long
 @pytest.mark.parametrize("most", [1e-4, 1e-6, 1e-8, 1e-12])
 def test_near_zero_the_gap_stays_honest(most):
     # A thousandth of a limit has at least a thousandth of the gain (concave), and never less than a limit of zero.
@@ -232,6 +236,7 @@ def test_opposite_mistakes_are_mended_only_by_who_knows_the_client():
 
 @pytest.mark.parametrize("each_client", [False, True])
 @pytest.mark.parametrize("caps", [(), (0.004, 0.01), (0, 0)])
+@pytest.mark.long
 def test_rates_stay_in_the_parallelogram(each_client, caps):
     counts = draw(4, (2, 2, 3), 200)
     rates = np.random.default_rng(4).uniform(0.1, 0.45, counts.shape) + np.array([0, 0.4])[:, None]

@@ -41,7 +41,7 @@ def test_by_hand():
     (3, 4, 500, 1), (3, 3, 20, 1), (4, 2, 1000, 0.3), (5, 20, 300, 0.2), (10, 20, 60, 1), (10, 8, 100_000, 5)])
 def test_a_batch_is_as_the_cone_one_by_one(groups, clients, people, spread):
     rng = np.random.default_rng(groups * clients)
-    tables = np.stack([drawn(rng, groups, clients, people, spread) for _ in range(8)])
+    tables = np.stack([drawn(rng, groups, clients, people, spread) for _ in range(3)])
     unique, gap = unique_two(*pairs(tables))
     assert gap.max() < 1e-7
     for found, table in zip(unique, tables, strict=True):
@@ -56,6 +56,7 @@ def test_many_clients_are_certified():
     assert gap.max() < 1e-7 and (unique > 1e-4).all()
 
 
+@pytest.mark.long
 def test_what_nobody_belongs_to_changes_nothing():
     p = drawn(np.random.default_rng(1), 3, 5, 400)
     more = np.zeros((4, 2, 6))

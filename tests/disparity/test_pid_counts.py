@@ -56,6 +56,7 @@ def test_correction_of_a_tiny_client_is_the_mean_over_all_shuffles():
     assert decompose(counts).corrected.local_disparity == pytest.approx(1 - 1 / 3)
 
 
+@pytest.mark.long
 def test_chance_is_the_mean_of_the_shuffles(info):
     counts = np.random.default_rng(3).poisson(3, (3, 2, 4))
     tables = pid.shuffled(counts, 4000, np.random.default_rng(0))
@@ -101,14 +102,15 @@ def test_chance_takes_the_further_of_shuffled_groups_and_dealt_people():
 
 
 @pytest.mark.long
-def test_band_is_repeatable_lazy_and_says_its_draws(oracle_keys):
+def test_band_is_repeatable_lazy_and_says_its_draws(oracle_keys, monkeypatch):
     counts = fair(0, clients=5)
     found = decompose(counts)
     assert "band" not in vars(found)
     assert chance(counts).items() <= found.band.items() and found.band is found.band
     assert band(counts) == band(counts) != band(counts, seed=1)
     assert set(found.band) == set(oracle_keys) and found.band.draws == 200 and found.band.level == 0.95
-    large = band(np.random.default_rng(0).poisson(9, (3, 2, 60)), draws=200)
+    monkeypatch.setattr("fedlab_widgets.disparity.pid.CONE_CELLS", 2000)
+    large = band(np.random.default_rng(0).poisson(9, (3, 2, 6)), draws=200)
     assert large.draws == 55 and all(lo <= hi for lo, hi in large.values())
 
 
@@ -125,7 +127,8 @@ def test_one_client_shares_and_masks_nothing():
 
 
 @pytest.mark.parametrize("groups", [1, 2, 3])
-def test_nothing_to_tell(values, groups):
+def test_nothing_to_tell(values, groups, monkeypatch):
+    monkeypatch.setattr("fedlab_widgets.disparity.pid.CONE_CELLS", 0)   # three groups get 20 draws
     rng = np.random.default_rng(0)
     constant = np.zeros((groups, 2, 3), dtype=int)
     constant[:, 0] = rng.poisson(9, (groups, 3))

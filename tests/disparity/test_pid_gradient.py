@@ -226,6 +226,7 @@ def test_the_penalty_of_the_clients_has_the_gradient_of_the_parts(knobs):
     torch.testing.assert_close(told, found, atol=2e-7, rtol=1e-5)    # float32 tables
 
 
+@pytest.mark.long
 def test_steering_lowers_the_part_that_it_is_told_to():
     # Small steps on the predictions themselves, [client, group] -> share: unique falls, and masked with its own knob.
     rate = np.array([[0.2, 0.8], [0.3, 0.9], [0.6, 0.4]])              # [client, group]

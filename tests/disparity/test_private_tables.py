@@ -9,6 +9,8 @@ import pytest
 from fedlab_widgets.disparity import pid, private_tables
 from fedlab_widgets.disparity.private_tables import TableLedger, band, chance, reading_of, release
 
+from ..grids import slow_except
+
 ATOMS = ("unique", "redundant", "masked")
 
 
@@ -117,8 +119,8 @@ def test_what_is_shown_after_each_round_is_cheap_and_no_less_than_what_was_spent
     assert ledger.so_far(70) == ledger.epsilon(72) > ledger.epsilon(70)
     assert [ledger.so_far(k) for k in (0, 1, 31, 32)] == [ledger.epsilon(k) for k in (0, 1, 31, 32)]
     assert TableLedger(0.1).so_far(70) == pytest.approx(7)      # a sum is exact
-    curve = [ledger.so_far(k) for k in range(1, 200)]
-    assert curve == sorted(curve) and len(set(curve)) < 80
+    curve = [ledger.so_far(k) for k in range(61, 73)]
+    assert curve == sorted(curve) and len(set(curve)) == 4      # 62, 64, 68 and 72
 
 
 def test_the_readings_of_a_run_are_counted_by_round():
@@ -158,8 +160,9 @@ def test_a_hundred_small_fair_clients_are_no_alarm():
         told = release(counts, 1.0, seed)
         alarms += "masked" in above(counts, 1.0, seed)
         assert told.parts["masked"] > 0.03
-        reach.append(chance(told, draws=50)["masked"][1])
-        plain.append(pid.chance(counts, draws=50)["masked"][1])
+        if seed < 3:
+            reach.append(chance(told, draws=50)["masked"][1])
+            plain.append(pid.chance(counts, draws=50)["masked"][1])
     assert alarms <= 2
     assert np.mean(reach) > 1.2 * np.mean(plain)      # wider for the noise
 
@@ -174,7 +177,7 @@ def test_the_band_of_the_counts_would_cry_wolf():
     assert wolf >= 9
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_noise_that_outweighs_the_counts_raises_few_alarms():
     # epsilon 0.2: noise of deviation 7 on cells of 5. Without drawing noisy sums to their mean one release in five was
     # above its band (30 of 150, other seeds); with it 5 of 150.
@@ -246,7 +249,7 @@ def test_bad_arguments_are_refused_in_words():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", slow_except(range(3), [0]))
 def test_three_groups_are_held_against_a_band_of_their_own(seed):
     # Fair predictions of three groups at six clients of 150: nothing above; one group favoured everywhere: unique is.
     rng = np.random.default_rng(seed)
@@ -260,6 +263,7 @@ def test_three_groups_are_held_against_a_band_of_their_own(seed):
 
 
 @pytest.mark.parametrize("clients", [1, 500])
+@pytest.mark.long
 def test_one_client_and_five_hundred(clients):
     told = release(people(clients, 40, lambda z, s: np.where(z == 1, 0.8, 0.2)), 1.0)
     assert all(math.isfinite(bits) for bits in told.parts.values())

@@ -255,14 +255,17 @@ def test_the_note_on_secure_aggregation_is_always_there():
     assert told(*IID).sentences[-1] == fairness.TABLES and "Plain secure aggregation" in fairness.TABLES
 
 
-TABLES = st.integers(2, 3).flatmap(lambda g: st.integers(1, 5).flatmap(lambda k: arrays(
-    np.int64, (k, g, 2, 2), elements=st.one_of(st.integers(0, 3), st.integers(0, 300)))))
+def tables(groups):
+    return st.integers(1, 5).flatmap(lambda clients: arrays(
+        np.int64, (clients, groups, 2, 2), elements=st.one_of(st.integers(0, 3), st.integers(0, 300))))
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("groups", [2, pytest.param(3, marks=pytest.mark.slow)])
 @QUICK
-@given(TABLES)
-def test_no_verdict_and_no_cause_over_generated_tables(counts):
+@given(data=st.data())
+def test_no_verdict_and_no_cause_over_generated_tables(groups, data):
+    counts = data.draw(tables(groups))
     if (counts.sum((0, 2, 3)) > 0).sum() < 2:
         return
     r = read(Predictions(counts, ("Female", "Male", "Other")[:counts.shape[1]], LABELS, 1), draws=20)

@@ -153,6 +153,7 @@ def test_sentence_where_nothing_is_shaded():
     assert sentence(hull(constant)) == NOTHING and hull(constant).unique == 0
 
 
+@pytest.mark.long
 def test_many_small_fair_clients_are_a_false_alarm():
     rng, counts = np.random.default_rng(0), np.zeros((2, 2, 100), int)
     for z in (0, 1):
@@ -190,6 +191,7 @@ def test_three_groups_in_small_multiples():
     assert len(figure._charts) == 3
 
 
+@pytest.mark.long
 def test_what_chance_reaches_is_what_the_record_says():
     known = {"redundant": (0.0, 0.1), "unique": (0.0, 0.2222), "masked": (0.0, 0.1)}
     assert "(null range up to 0.2222)" in words(hull_figure(given(AND, *NAMES, band=known)))

@@ -226,6 +226,7 @@ def test_secure_sums_and_medians_of_a_large_model():
 
 
 @pytest.mark.parametrize("width", [8193, 2 * 8191, 64 * 8191 + 5, 1_200_000])
+@pytest.mark.long
 def test_the_sketch_keeps_the_products_of_regular_vectors(width):
     at = torch.arange(width)
     vectors = torch.stack([at >= 0, at % 1024 == 0, at % 2 == 0, at >= width - 99, at < width // 2]).float()
@@ -244,6 +245,7 @@ def test_rounds_that_an_earlier_version_sampled_are_drawn_but_stay_out_of_a_late
 
 @pytest.mark.parametrize("value", [math.nan, math.inf, 1e30, 1e6, 0.0])
 @pytest.mark.parametrize("precision", ["float32", "float64"])
+@pytest.mark.long
 def test_wild_updates_are_drawn_or_named(value, precision):
     class Wild(fl.SignFlip):
         def lie(self, rows, liars, keys, space):

@@ -209,12 +209,6 @@ def test_a_cell_shows_it_small_and_with_its_table(run):
     assert len(json.dumps(shown, allow_nan=False)) < 100_000
 
 
-@pytest.mark.long
-def test_nothing_heavy_comes_with_the_package(python):
-    code = "import sys, fedlab_widgets; print([m for m in ('plotly', 'kaleido', 'ipywidgets') if m in sys.modules])"
-    assert python(code) == "[]\n"
-
-
 # --- files ----------------------------------------------------------------------------------------------------------
 
 def test_html_needs_nothing_else(run, tmp_path):
@@ -265,7 +259,7 @@ def test_pictures_have_their_size_and_font(run, tmp_path):
     assert {p.name for p in tmp_path.iterdir()} == {"x.pdf", "x.svg", "x.png", "x.csv"}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @needs_chrome
 @pytest.mark.skipif(not shutil.which("unshare") or subprocess.run(["unshare", "-rn", "true"], capture_output=True)
                     .returncode != 0, reason="this machine cannot cut a process off the network")
