@@ -53,31 +53,10 @@ class LegacyAttack(RoundPart):
     poisons: ClassVar[bool] = False
 
 
-@inserted
-class LegacyServerStep(RoundPart):
-    def settle(self, world: World, value: dict[str, Tensor], memory: Memory, share: float) -> dict[str, Tensor]:
-        """The aggregated blocks for the server optimiser; `share` is the fraction of clients that they represent."""
-        return value
-
-    def fold(self, world: World, value: dict[str, Tensor], memory: Memory, share: float) -> Memory:
-        """The part's new state, from the blocks as they were before `settle`."""
-        return memory
-
-
-class LegacyCorrect(LegacyServerStep):
+class LegacyCorrect(RoundPart):
     plain_steps: ClassVar[bool] = False   # whether it assumes SGD without momentum
     linear: ClassVar[bool] = True
     sees_rows: ClassVar[bool] = False
-
-    def step_gradient(self, g: Tensor, step: Any) -> Tensor:
-        if implements(self, "batch"):
-            g = g + self.batch(*step)
-        return self.grad(g, step.weights, step.start, step.state)
-
-    def batch(self, world: World, w: Tensor, x: Tensor, y: Tensor, share: Tensor, start: Tensor,
-              mine: Memory) -> Tensor:
-        """The gradient [C, P] of an additional loss on a batch."""
-        return torch.zeros_like(w)
 
     def grad(self, g: Tensor, w: Tensor, start: Tensor, mine: Memory) -> Tensor:
         """The corrected gradient [C, P]; see `Correct.step_gradient`."""
@@ -85,14 +64,6 @@ class LegacyCorrect(LegacyServerStep):
 
 
 class LegacyDistribute(RoundPart):
-    def price(self, world: World) -> int:
-        """The bytes of one client's model download."""
-        return payload_bytes(world.sent.width, world.dtype)
-
-    def downloads(self, plan: Plan, state: State, cohort: Cohort) -> int:
-        """The bytes of the models that all clients sampled for the round after `state` download."""
-        return kinds.for_sampled(cohort, self.price(plan.world))
-
     def local_memory(self, state: State, ids: Tensor, mine: Memory) -> Memory:
         """The state that local training is given."""
         return mine
@@ -118,7 +89,7 @@ class LegacyFairness(RoundPart):
     penalises: ClassVar[bool] = False
 
 
-class LegacyLocal(LegacyServerStep):
+class LegacyLocal(RoundPart):
     def listening(self, world: World, cohort: Cohort) -> int:
         """How many of the sampled clients download the shared state."""
         return cohort.invited
@@ -196,10 +167,6 @@ class LegacySchedule(RoundPart):
     def eligible(self, clients: int) -> Sequence[int]:
         """See `Participation.eligible`."""
         return _declared(self, clients).eligible
-
-    def rate(self, clients: int) -> float:
-        """See `Participation.rate`."""
-        return _declared(self, clients).rate
 
     def asked(self, clients: int) -> float:
         """See `Participation.sampled`."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from abc import abstractmethod
 from typing import Any, ClassVar, NamedTuple
 
+import torch
 from torch import Tensor
 
 from ...core.types import Block, Memory
@@ -91,7 +92,17 @@ class Correct(LegacyCorrect):
         Returns:
             The corrected gradient, shape [C, P].
         """
-        return super().step_gradient(g, step)
+        if implements(self, "batch"):
+            g = g + self.batch(*step)
+        return self.grad(g, step.weights, step.start, step.state)
+
+    def batch(self, world: World, w: Tensor, x: Tensor, y: Tensor, share: Tensor, start: Tensor,
+              mine: Memory) -> Tensor:
+        """Return the gradient [C, P] of an additional loss on a batch, which the default `step_gradient` adds.
+
+        The arguments are the fields of `LocalStep`.
+        """
+        return torch.zeros_like(w)
 
     def finish(self, world: World, start: Tensor, end: Tensor, path: Tensor,
                mine: Memory) -> tuple[dict[str, Tensor], dict[str, Tensor]]:
@@ -110,6 +121,27 @@ class Correct(LegacyCorrect):
             instead of `end - start`.
         """
         return {}, {}
+
+    def settle(self, world: World, value: dict[str, Tensor], memory: Memory, share: float) -> dict[str, Tensor]:
+        """On the server, adjust the aggregate before the server optimiser applies it, as FedNova does.
+
+        Args:
+            world: The run's data, model and random streams.
+            value: The aggregated blocks by name: "update" and those that `blocks` declares.
+            memory: The correction's state.
+            share: The fraction of all eligible clients that the aggregate represents.
+
+        Returns:
+            The blocks, of which the server optimiser gets "update".
+        """
+        return value
+
+    def fold(self, world: World, value: dict[str, Tensor], memory: Memory, share: float) -> Memory:
+        """On the server, return the correction's new state, such as SCAFFOLD's global control variate.
+
+        It gets the same arguments as `settle`, so `value` is the aggregate before any adjustment.
+        """
+        return memory
 
 
 class ExtraLoss(Correct):

@@ -4,21 +4,25 @@ from __future__ import annotations
 
 from abc import abstractmethod
 from collections.abc import Callable
-from typing import ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 from torch import Tensor
 
 from ...core.layout import Layout
-from ...core.types import Memory, State, Table
+from ...core.messages import for_sampled
+from ...core.types import Cohort, Memory, State, Table, payload_bytes
 from ...core.world import World
 from ..legacy import LegacyDistribute
+
+if TYPE_CHECKING:
+    from ...engine.plan import Plan
 
 
 class Distribute(LegacyDistribute):
     """Base class of model distribution: which weights clients start a round from, and what they keep locally.
 
     Only `start` is required. C is the number of clients, P the number of parameters and N the number of all clients.
-    Every sampled client is charged one model, unless a stage at `Point.COHORT` records the message "model".
+    Every sampled client is charged one model, unless you override `price` or `downloads`.
     """
 
     slot = "distribute"
@@ -49,6 +53,14 @@ class Distribute(LegacyDistribute):
     def init(self, world: World, shared: dict[str, Tensor]) -> Memory:
         """Create any further state. `shared` holds the tensors that clients download besides the model."""
         return Memory()
+
+    def price(self, world: World) -> int:
+        """Return the bytes of one client's model download. The forecast uses it too."""
+        return payload_bytes(world.sent.width, world.dtype)
+
+    def downloads(self, plan: Plan, state: State, cohort: Cohort) -> int:
+        """Return the bytes that all clients sampled for the round after `state` download; by default `price` each."""
+        return for_sampled(cohort, self.price(plan.world))
 
     @abstractmethod
     def start(self, world: World, state: State, ids: Tensor) -> Tensor:

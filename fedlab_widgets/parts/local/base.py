@@ -183,3 +183,11 @@ class Local(LegacyLocal):
         Returns:
             The trained weights [C, P], mean losses [C], extra blocks and new client state.
         """
+
+    def settle(self, world: World, value: dict[str, Tensor], memory: Memory, share: float) -> dict[str, Tensor]:
+        """On the server, return the aggregated blocks that the server optimiser gets; see `Correct.settle`."""
+        return value
+
+    def fold(self, world: World, value: dict[str, Tensor], memory: Memory, share: float) -> Memory:
+        """On the server, return the part's new state from the aggregated blocks; see `Correct.fold`."""
+        return memory

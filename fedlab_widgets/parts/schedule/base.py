@@ -77,3 +77,7 @@ class Schedule(LegacySchedule):
     def participation(self, clients: int) -> Participation:
         """Declare which of the `clients` clients may participate, and how often."""
         raise NotImplementedError(f"{type(self).__name__} must implement participation")
+
+    def rate(self, clients: int) -> float:
+        """Return the mean number of reports per eligible client and round; by default that of `participation`."""
+        return type(self).participation(self, clients).rate   # by class: an older part may have a field of this name
