@@ -6,13 +6,23 @@ import sys
 
 import pytest
 
+from fedlab_widgets.core.spec import index
+
+from ..api import write_index
+
 pytestmark = [pytest.mark.long, pytest.mark.skipif(not hasattr(os, "fork"), reason="each case is a fork")]
 
 # Runs each line in a fork of its own, and answers with what went wrong there.
 FORKS = """
 import os, signal, sys, traceback
 import fedlab_widgets as fl
-from fedlab_widgets.core.imports import import_parts
+from fedlab_widgets.core.spec import index
+
+def loaded():
+    return {module for name, module in sys.modules.items() if name.startswith("fedlab_widgets")}
+
+def families():
+    return {index.family_of(module.__name__) for module in loaded()} - {""}
 
 def refusal(make):
     try:
@@ -44,12 +54,22 @@ CASES = {
     "no part": "assert 'krum' in refusal(lambda: fl.Experiment(aggregate=3))",
     "name taken": "class Krum(fl.Aggregate): pass\nassert fl.part(Krum) is fl.catalogue('aggregate')['krum']\n"
                   "assert fl.Krum is not Krum and type(fl.recipe('krum').aggregate) is fl.Krum",
-    "a new part is one file": """
-os.mkdir('more')
-with open('more/halved.py', 'w') as file:
-    print('import fedlab_widgets as fl', '@fl.part', 'class HalvedMean(fl.Mean): pass', sep=chr(10), file=file)
-fl.aggregate.__path__.append('more')
-assert fl.HalvedMean is fl.catalogue('aggregate')['halved_mean'] and 'HalvedMean' in fl.aggregate.__all__""",
+    "one family by class": "assert fl.LinUCB is fl.bandits.LinUCB and families() == {'bandits'}",
+    "one family by name": "assert fl.Experiment(aggregate='flag').to_json() and families() == {'robustness'}",
+    "a family's method": "assert repr(fl.Experiment(local='sub_models').method).startswith('HeteroFL')",
+    "a qualified name": "assert type(fl.Experiment(aggregate='fl.flag').aggregate) is fl.Flag",
+    "a family's name taken": "class Flag(fl.Mean): pass\nFlag()\n"
+                             "assert fl.Flag is not Flag is type(fl.Experiment(aggregate='flag').aggregate)",
+    "a family's recipes": """
+import fedlab_widgets.contrib.rank_voting.recipes
+from fedlab_widgets.experiments.recipes.book import BOOK, PLACES
+assert [*BOOK][:len(PLACES)] == [*PLACES] and BOOK['frl'].paper != BOOK['frl'].source""",
+    "a first run": """
+setting = fl.Experiment(task=fl.Digits(), partition=fl.Shards(clients=10), rounds=1)
+assert len(fl.run(setting, progress=False).history) == 1
+assert sum(len(open(module.__file__, 'rb').readlines()) for module in loaded()) <= 45_000
+fl.sweep(setting, {'method': [fl.FedAvg(), fl.Scaffold()]}, seeds=1, progress=False).figure('accuracy')
+assert not families()""",
     "threads": """
 from concurrent.futures import ThreadPoolExecutor
 wishes = (fl.catalogue, lambda: fl.recipe('frl'), lambda: fl.Ring, lambda: fl.check_part, fl.catalogue)
@@ -63,6 +83,7 @@ lab.bar.speed.value = 0.0
 lab.start()
 assert still([('run', asyncio.run(lab.wait()))])
 assert not {'fedlab_widgets.parts.aggregate.krum', 'pandas', 'scipy.stats', 'sklearn', 'plotly'} & {*sys.modules}
+assert not families()
 assert 'krum' in str(lab.form.field('aggregate').control.options)""",
 }
 
@@ -82,8 +103,12 @@ def test_as_if_all_were_imported(first, case):
     assert first(CASES[case]) == "fine"
 
 
-def test_any_file_of_parts_can_be_the_first(first):
-    """One that asked for all the others would meet itself, half made."""
-    files = [name for name in sys.modules if name.startswith("fedlab_widgets.parts.")]
-    said = {name: first(f"import {name}\nassert not import_parts.cache_info().misses") for name in files}
+def test_any_part_can_be_imported_first(first):
+    """A circular import would show only in this order."""
+    modules = sorted({entry.module for entry in (index.CLASSES | index.METHODS).values()})
+    said = {name: first(f"import {name}\nassert not index.import_slot.cache_info().misses") for name in modules}
     assert len(said) > 200 and {name: text for name, text in said.items() if text != "fine"} == {}
+
+
+def test_the_index_is_current():
+    assert index.FILE.read_text(encoding="utf-8") == write_index.text(), "run python -m tests.regenerate reference"

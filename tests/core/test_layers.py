@@ -1,40 +1,53 @@
-"""A folder imports only folders above it, no folders go round in a circle, and none is crowded."""
+"""A folder imports only folders above it, no folders import each other, and the core does not import contrib."""
 
 import ast
-import os
+from functools import cache
 from pathlib import Path
 
 import networkx
 import pytest
 
 import fedlab_widgets
+from fedlab_widgets.core.old_paths import todays
+from fedlab_widgets.core.spec import index
 
 ROOT = Path(fedlab_widgets.__file__).parent
 LAYERS = ("core", "drawing", "readers", "disparity", "parts", "experiments", "engine", "runs", "studies", "sites",
-          "widgets",
-          "course", "contracts", "cli")
+          "widgets", "course", "contracts", "cli")
 # Public methods that lead the other way: Experiment.forecast and .problems, Run.panel, and each save_page.
 DOORS = {("experiments/experiment.py", "engine"), ("runs/run.py", "widgets"), ("studies/compare.py", "widgets"),
          ("studies/sweep_results.py", "widgets")}
+# The only places that reach research code, each inside a function: methods such as Run.samples, the two front ends of
+# the client explorer, and a correction to the privacy reports of old runs.
+LATE_IMPORTS = {"runs/run.py", "cli/__init__.py", "widgets/lab/who_is_alike.py", "runs/privacy/privacy_corrections.py"}
 
 
-def imported(path):
+def statements(node, late):
+    """The statements that run, without those in functions unless `late`."""
+    for child in ast.iter_child_nodes(node):
+        for_typing = isinstance(child, ast.If) and ast.unparse(child.test) == "TYPE_CHECKING"
+        if not (for_typing or isinstance(child, ast.expr)) and (late or not isinstance(child, ast.FunctionDef)):
+            yield child
+            yield from statements(child, late)
+
+
+@cache
+def imported(path, late=True):
     """What a file imports of the package, as paths below it; not for type checkers alone."""
-    tree = ast.parse(path.read_text(encoding="utf-8"))
-    typing = {id(node) for block in ast.walk(tree) if isinstance(block, ast.If)
-              and "TYPE_CHECKING" in ast.unparse(block.test) for node in ast.walk(block)}
-    here = ("fedlab_widgets", *path.relative_to(ROOT).parent.parts)
-    for node in ast.walk(tree):
-        if isinstance(node, ast.ImportFrom) and id(node) not in typing:
+    here, found = ("fedlab_widgets", *path.relative_to(ROOT).parent.parts), []
+    for node in statements(ast.parse(path.read_text(encoding="utf-8")), late):
+        if isinstance(node, ast.ImportFrom):
             base = here[:len(here) - node.level + 1] if node.level else ()
             names = (*base, *(node.module.split(".") if node.module else ()))
-            if names[:1] == ("fedlab_widgets",):
-                yield from [(*names[1:], alias.name) for alias in node.names]
+            found += [(*names, alias.name) for alias in node.names]
+        elif isinstance(node, ast.Import):
+            found += [tuple(alias.name.split(".")) for alias in node.names]
+    return [names[1:] for names in found if names[0] == "fedlab_widgets" and names[1:]]
 
 
 def test_the_top_is_these_folders():
     assert {p.name for p in ROOT.iterdir() if p.is_dir() and p.name not in ("__pycache__", "data", "notebooks")} == {
-        *LAYERS}
+        *LAYERS, "contrib"}
     assert {p.name for p in ROOT.glob("*.py")} == {"__init__.py", "__main__.py"}
 
 
@@ -46,7 +59,7 @@ def test_imports_point_down():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("folder", ["parts", "widgets"])
+@pytest.mark.parametrize("folder", ["parts", "widgets", "contrib"])
 def test_no_circle_between_its_folders(folder):
     inside = {p.name for p in (ROOT / folder).iterdir() if p.is_dir()}
     links = networkx.DiGraph([
@@ -56,9 +69,22 @@ def test_no_circle_between_its_folders(folder):
     assert [*networkx.simple_cycles(links)] == []
 
 
-def test_no_folder_has_more_than_35_files():
-    checkout = Path(__file__).parents[2]
-    crowded = {folder: len(files) for top in (".ci", "data", "fedlab_widgets", "notebooks", "tests")
-               for folder, _, files in os.walk(checkout / top)
-               if len(files) > 35 and Path(folder).name not in ("__pycache__", ".ipynb_checkpoints")}
-    assert not crowded
+def is_research(names):
+    """Whether an import leads to contrib, also by an old path or by a part's name in its slot's folder."""
+    moved = [todays(".".join(names[:end])) or "" for end in range(2, len(names) + 1)]
+    part = index.CLASSES.get(names[-1]) if names[0] == "parts" and len(names) == 3 else None
+    return any(path.startswith("contrib") for path in (names[0], *moved)) or part and index.family_of(part.module)
+
+
+@pytest.mark.long
+def test_the_core_reaches_research_code_only_through_the_listed_late_imports():
+    found = {path.relative_to(ROOT).as_posix() for folder in LAYERS for path in (ROOT / folder).rglob("*.py")
+             if any(map(is_research, imported(path)))}
+    assert found == LATE_IMPORTS
+    assert not [name for name in found if any(map(is_research, imported(ROOT / name, late=False)))]
+
+
+@pytest.mark.long
+def test_research_code_imports_no_application():
+    used = {other[0] for path in (ROOT / "contrib").rglob("*.py") for other in imported(path)}
+    assert used.isdisjoint(LAYERS[LAYERS.index("sites"):])

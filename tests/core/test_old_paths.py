@@ -11,11 +11,15 @@ from fedlab_widgets.core.user_code.fingerprint import code_fingerprint, fingerpr
 
 PATHS = MOVED | {"widgets.course": "course", "widgets.course.try_code": "course.try_code",
                  "widgets.course.checks": "course.checks", "cli.slides.deck": "course.slides.deck",
-                 "tasks.read_table": "readers.tables.read_table", "seeds": "core.random.seeds"}
+                 "tasks.read_table": "readers.tables.read_table", "seeds": "core.random.seeds",
+                 "parts.bandits.noise": "contrib.bandits.noise", "oracle.grr": "contrib.oracle.grr",
+                 "aggregate.reputation": "contrib.robustness.reputation",
+                 "runs.export.made": "contrib.diffusion.export"}
 
 
 def test_old_paths_give_todays_modules():
-    for old, new in PATHS.items():
+    for old, then in PATHS.items():
+        new = MOVED.get(then, then)   # some have moved twice
         module, (package, _, name) = import_module(f"fedlab_widgets.{new}"), f"fedlab_widgets.{old}".rpartition(".")
         assert import_module(f"{package}.{name}") is module and module.__spec__.name == f"fedlab_widgets.{new}"
         assert getattr(__import__(package, fromlist=[name]), name) is module
@@ -29,6 +33,16 @@ def test_an_unknown_module_is_still_missing():
 
 def test_code_that_uses_a_moved_module_keeps_its_fingerprint():
     assert fingerprint(seeds) == fingerprint(type(seeds)("fedlab_widgets.core.seeds"))
+    for old in ("parts.bandits", "parts.bandits.noise", "parts.aggregate.flag", "runs.submodel"):
+        assert fingerprint(import_module(f"fedlab_widgets.{old}")) == fingerprint(type(seeds)(f"fedlab_widgets.{old}"))
+
+
+def test_folders_and_modules_keep_the_names_that_moved_out_of_them():
+    for old, name in (("parts.method", "KMeans"), ("parts.aggregate", "Flag"), ("parts.distillation", "DifferentNets"),
+                      ("parts.prompts", "from_texts"), ("parts.prompts.notes", "from_texts"),
+                      ("experiments.methods.named", "IFCA")):
+        module = import_module(f"fedlab_widgets.{old}")
+        assert getattr(module, name) is getattr(fl, name) and name in getattr(module, "__all__", [name])
 
 
 def test_a_module_that_left_core_is_still_its_attribute():

@@ -66,7 +66,8 @@ class ClientExplorer:
         BadInput: For values out of range, a single client, or too many clients.
 
     Example:
-        >>> explorer = ClientExplorer(recipe("ifca"))   # client i sees digits after i mod 4 quarter turns
+        >>> import fedlab_widgets as fl
+        >>> explorer = ClientExplorer(fl.recipe("ifca"))   # client i sees digits after i mod 4 quarter turns
         >>> sorted(explorer.neighbours(1, count=4).index), explorer.clusters[:8].tolist()
         ([5, 9, 13, 17], [0, 1, 2, 3, 0, 1, 2, 3])
     """

@@ -35,7 +35,7 @@ from ...core.types import Memory, State, Table
 from ...core.user_code.client_state import BytesTable
 from ...core.user_code.file_digest import file_fingerprints
 from ...experiments.experiment import SCHEMA, Experiment
-from ...parts.task import arrays, frame
+from ...parts.task import arrays
 from ...readers.tables import stored_schema
 from . import event_log, snapshot_index
 from .about import About
@@ -235,7 +235,7 @@ class RunFolder:
                            f"{task.made_by} first") from None
         arrays.put_rows(task, {name: t.clone().numpy() for name, t in tensors.items()})
         if schema := self.schema():
-            frame.put_schema(task, schema)
+            arrays.put_schema(task, schema)
         return arrays.hold(task)
 
     def record(self, event: Event) -> None:
