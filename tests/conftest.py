@@ -34,7 +34,6 @@ from .lanes import (  # noqa: F401
     pytest_addoption,
     pytest_collection_modifyitems,
     pytest_ignore_collect,
-    pytest_sessionfinish,
     pytest_xdist_auto_num_workers,
 )
 

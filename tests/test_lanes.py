@@ -1,11 +1,13 @@
-"""Every test is in exactly one lane, and the first lane's cost is reported."""
+"""Every test is in exactly one lane, and reduced grids cover what they promise."""
 
+from itertools import combinations, product
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
 from . import lanes
+from .grids import covering_pairs
 
 
 class Item:
@@ -20,7 +22,7 @@ class Item:
 
 
 def config(lane):
-    return SimpleNamespace(option=SimpleNamespace(lane=lane, sample=None, keyword="", markexpr="not slow"),
+    return SimpleNamespace(option=SimpleNamespace(lane=lane, keyword="", markexpr="not slow"),
                            args_source=None, hook=SimpleNamespace(pytest_deselected=lambda items: None))
 
 
@@ -44,29 +46,13 @@ def test_every_test_is_in_exactly_one_lane():
     assert sorted(names_in("first") + names_in("rest")) == sorted(names_in("all"))
 
 
-def test_samples_take_turns_and_leave_out_no_test_of_the_lanes():
-    whole = [Item("plain"), *(Item(f"opens[{i}]", "runs/test_older_versions.py") for i in range(20))]
-    few = [Item(f"few[{i}]") for i in range(2)]
-    many = [Item(f"many[{i}]") for i in range(9)]
-    slow = [Item(f"slow[{i}]", marks=[pytest.mark.slow]) for i in range(99)]
-    timed = [Item("timed", "speed/test_x.py", [pytest.mark.slow])]
-    samples = [lanes.sample_of(whole + few + many + slow + timed, f"{turn:x}") for turn in range(40)]
-    for items, times in ((whole, 40), (few, 20), (many, 10), (slow, 1), (timed, 0)):
-        assert {sum(item in sample for sample in samples) for item in items} == {times}
-    assert {len(sample & {*many}) for sample in samples} == {2, 3}
-
-
 def test_the_listed_paths_exist():
     assert [place for place in lanes.LONGEST if not Path(lanes.TESTS, place).exists()] == []
 
 
-@pytest.mark.parametrize("seconds, enforced, status", [
-    (lanes.CPU_BUDGET + 1, "1", 0), (lanes.CPU_LIMIT + 1, "", 0), (lanes.CPU_LIMIT + 1, "1", 1)])
-def test_only_the_enforced_limit_fails_a_run(monkeypatch, seconds, enforced, status):
-    warnings, session = [], SimpleNamespace(config=config("first"), exitstatus=0)
-    reporter = SimpleNamespace(write_line=lambda line: None, write_sep=lambda *words, **_: warnings.append(words))
-    session.config.pluginmanager = SimpleNamespace(get_plugin=lambda name: reporter)
-    monkeypatch.setattr(lanes, "os", SimpleNamespace(name="posix", times=lambda: (0, 0, seconds, 0, 0),
-                                                     environ={"FEDLAB_ENFORCE_CPU_LIMIT": enforced}))
-    lanes.report_cpu_time(session)
-    assert warnings and session.exitstatus == status
+def test_a_reduced_grid_has_every_pair_of_values():
+    sizes = (5, 2, 4, 3)
+    rows = covering_pairs(sizes)
+    assert len(rows) < 30
+    for a, b in combinations(range(len(sizes)), 2):
+        assert {(row[a], row[b]) for row in rows} == set(product(range(sizes[a]), range(sizes[b])))
