@@ -19,7 +19,7 @@ PATHS = MOVED | {"widgets.course": "course", "widgets.course.try_code": "course.
 
 def test_old_paths_give_todays_modules():
     for old, then in PATHS.items():
-        new = MOVED.get(then, then)   # some have moved twice
+        new = PATHS.get(then, then)   # some have moved twice
         module, (package, _, name) = import_module(f"fedlab_widgets.{new}"), f"fedlab_widgets.{old}".rpartition(".")
         assert import_module(f"{package}.{name}") is module and module.__spec__.name == f"fedlab_widgets.{new}"
         assert getattr(__import__(package, fromlist=[name]), name) is module
