@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import io
 from itertools import cycle
 from typing import NamedTuple
 
 import numpy as np
 import plotly.graph_objects as go
-from PIL import Image, PngImagePlugin
 from plotly.subplots import make_subplots
 
+from ..stored_png import store_figure, stored_values
 from .comparisons import comparisons
 from .measurements import FILE, Store
 from .scores import METRICS, rows
@@ -78,20 +77,12 @@ def figure(plot: Plot, store: Store) -> go.Figure:
 
 
 def stale_figures(store: Store) -> list[str]:
-    def saved(name: str) -> str:
-        if not (file := FILE.with_name(f"{name}.png")).exists():
-            return ""
-        with Image.open(file) as image:
-            return image.info.get("values", "")
-
-    return [name for name, plot in FIGURES.items() if saved(name) != contents(plot, store)]
+    return [name for name, plot in FIGURES.items()
+            if stored_values(FILE.with_name(f"{name}.png")) != contents(plot, store)]
 
 
 def write_figures(store: Store) -> None:
     """Draw the figures whose values have changed. This needs Chrome."""
     for name in stale_figures(store):
-        metadata = PngImagePlugin.PngInfo()
-        metadata.add_text("values", contents(FIGURES[name], store), zip=True)
-        image = Image.open(io.BytesIO(figure(FIGURES[name], store).to_image("png", scale=2))).convert("RGB")
-        image.quantize(128, Image.Quantize.MAXCOVERAGE, kmeans=1).save(FILE.with_name(f"{name}.png"), pnginfo=metadata,
-                                                                       optimize=True)
+        plot = FIGURES[name]
+        store_figure(FILE.with_name(f"{name}.png"), figure(plot, store).to_image("png", scale=2), contents(plot, store))

@@ -7,14 +7,14 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated
 from fedlab_widgets.experiments.recipes import BOOK, GROUPS
 
+from ..regenerate.recipes import missing
 from .catalogue import PROBLEMS
 from .catalogue_figures import stale_figures
 from .comparisons import compare, comparisons
-from .measure_recipes import missing
 from .measurements import SEEDS, fingerprint, load, measure, save
 from .scores import direction
 
-FIX = "run python -m tests.api.measure_recipes"
+FIX = "run python -m tests.regenerate recipes"
 
 
 @pytest.mark.long
@@ -42,7 +42,7 @@ def test_a_stored_result_can_be_measured_again(name):
     run = next(each.experiment for each in comparisons() if each.recipe == name)
     found, stored = measure(run, 2), load()[fingerprint(run)]["2"]
     for metric in ("accuracy", "mean_client", "loss", "upload", "download"):
-        assert found[metric] == pytest.approx(stored[metric], rel=0.015), f"{FIX} {name} --again"
+        assert found[metric] == pytest.approx(stored[metric], rel=0.015), f"{FIX} --only {name} --again"
 
 
 @pytest.mark.long

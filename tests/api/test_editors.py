@@ -17,7 +17,7 @@ ROOT = Path(__file__).parents[2]
 
 
 def test_the_stub_is_current():
-    assert STUB.read_text(encoding="utf-8") == stub(), "run python -m tests.api.write_stub"
+    assert STUB.read_text(encoding="utf-8") == stub(), "run python -m tests.regenerate reference"
     assert Path(fl.__file__).with_name("py.typed").is_file()
 
 

@@ -16,7 +16,7 @@ from .write_reference import DOCS, GENERATORS, page_text
 @pytest.mark.parametrize("page", GENERATORS)
 def test_the_page_is_current(page):
     is_current = (DOCS / page).read_text(encoding="utf-8") == page_text(page)   # pytest's diff of so much text is slow
-    assert is_current, "run python -m tests.api.write_reference"
+    assert is_current, "run python -m tests.regenerate reference"
 
 
 def test_every_result_names_its_recipes_and_how_it_was_measured():

@@ -1,6 +1,6 @@
 """Write the method catalogue (`methods.md`) and the list of public names (`api.md`), below each page's introduction.
 
-    python -m tests.api.write_reference
+    python -m tests.regenerate reference
 """
 
 from __future__ import annotations
@@ -66,7 +66,3 @@ def page_text(page: str) -> str:
 def write_pages() -> None:
     for page in GENERATORS:
         (DOCS / page).write_text(page_text(page), encoding="utf-8")
-
-
-if __name__ == "__main__":
-    write_pages()

@@ -16,7 +16,6 @@ def test_the_advice_is_in_sight_and_its_button_closes_the_gap(notebook):
     find, card = page.page.locator, page.page.locator("[data-card=disparity]")
     page.enlarge("disparity")
     find(".flb-advice button").wait_for(timeout=180_000)
-    page.shot("advice")
     window, advice = find(".jp-WindowedPanel-outer").bounding_box(), find(".flb-advice").bounding_box()
     assert advice["y"] + advice["height"] <= window["y"] + window["height"]
     assert card.locator(".uplot").get_attribute("data-faded") == ""
@@ -25,10 +24,8 @@ def test_the_advice_is_in_sight_and_its_button_closes_the_gap(notebook):
     page.wait_for("b.dataset.run == 2 && b.dataset.state === 'done'", 180)
     card.locator(".uplot[data-faded~=masked]").wait_for()
     assert abs(float(card.locator("strong").inner_text().split()[0].replace("−", "-"))) < 3
-    page.shot("advice-followed")
 
     page.page.get_by_label("Fairness criterion").select_option("opportunity")
     card.locator(".flb-value", has_text="Opportunity gap").wait_for()
     find(".flb-advice button").wait_for(timeout=120_000)   # closing one gap has opened the other
-    page.shot("advice-opportunity")
     assert not page.broken

@@ -17,7 +17,6 @@ def test_a_refusal_stands_beside_the_button(notebook):
     button.click(timeout=60_000)
     said = page.page.get_by_role("alert")
     said.wait_for()
-    page.shot("audit-refused")
     beside, at = said.bounding_box(), button.bounding_box()
     assert said.inner_text() == "no prediction column is selected; choose it above"
     assert beside["x"] >= at["x"] + at["width"] and abs(beside["y"] - at["y"]) < at["height"]

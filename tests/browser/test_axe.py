@@ -78,7 +78,6 @@ def test_axe_finds_nothing_serious(page, name):
         page.enlarge("disparity")
         found["enlarged"] = serious(page, ".flb")
         page.enlarge("disparity")
-        page.shot(f"axe-{name.split()[1].lower()}")
     finally:
         theme(page, "JupyterLab Light")
     assert {where: what for where, what in found.items() if what} == {}
@@ -111,7 +110,6 @@ def test_a_word_is_opened_by_keyboard_and_is_called_what_it_says(page):
     page.page.keyboard.press("Enter")
     note.get_by_text("Example:").wait_for()
     assert serious(page, ".fl-note") == []
-    page.shot("axe-note")
     page.page.keyboard.press("Escape")
     assert note.count() == 0 and word.evaluate("w => w === document.activeElement")
     assert {word for _ in pages(page) for word in page.page.evaluate(MISNAMED)} == set()
@@ -125,5 +123,4 @@ def test_nothing_is_cut_off(page, width, sidebar):
     page.page.set_viewport_size({"width": width, "height": 3000})
     page.settle()
     found = {name: page.page.evaluate(OUT) for name in pages(page)}
-    page.shot(f"axe-{width}{'-sidebar' * sidebar}")
     assert {where: what for where, what in found.items() if what} == {}

@@ -1,10 +1,7 @@
-"""The board in a real JupyterLab and a real chromium: growth, gaps, themes, keys, width. FEDLAB_SHOTS=folder keeps
-pictures for people; tests look at data attributes."""
+"""The board in a real JupyterLab and a real chromium: growth, gaps, themes, keys, width."""
 
 import json
-import os
 import re
-from pathlib import Path
 
 import pytest
 
@@ -111,13 +108,6 @@ def theme(page, name: str) -> None:
     page.evaluate("t => window.jupyterapp.commands.execute('apputils:change-theme', {theme: t})", name)
 
 
-def shoot(page, name: str) -> None:
-    folder = os.environ.get("FEDLAB_SHOTS")
-    if folder:
-        Path(folder).mkdir(parents=True, exist_ok=True)
-        page.locator(".flb").first.screenshot(path=f"{folder}/{name}.png", animations="disabled")
-
-
 def button(page, name):
     return page.locator(".flb").first.get_by_role("button", name=re.compile(name))
 
@@ -148,10 +138,8 @@ def pick(page, name, plot) -> None:
 
 
 def test_grows_then_stays_beside_the_next_run(page):
-    shoot(page, "0_empty")
     kernel(page, "begin('Adult, 8 clients, FedAvg'); grow(1, 12, pause=0.05)")
     until(page, n=12, state="running", gaps=0)
-    shoot(page, "1_running_light")
     kernel(page, "grow(13, 30); end()")
     until(page, n=30, state="done", gaps=0, others="")
     kernel(page, "begin('Adult, 8 clients, FedAvg, private'); grow(1, 20, up=0.012, private=True)")
@@ -161,7 +149,6 @@ def test_grows_then_stays_beside_the_next_run(page):
     assert page.locator(".flb-round").inner_text() == "Round 20 of 30"
     assert page.locator(".flb-legend [data-run]", has_text="Adult, 8 clients, FedAvg").count() == 3
     pick(page, "communication", "epsilon")
-    shoot(page, "2_others_light")
 
 
 def test_the_middle_card_has_the_decomposition_and_the_signed_gap(page):
@@ -199,7 +186,6 @@ def test_a_title_opens_what_it_means_and_gives_the_focus_back(page):
     assert {f"{part} disparity" for part in ("Redundant", "Unique", "Masked")} < {
         *note.locator("summary").all_inner_texts()}
     assert "Example: " in note.inner_text() and "Try: " in note.inner_text()
-    shoot(page, "8_note")
     page.keyboard.press("Escape")
     assert note.count() == 0 and word.evaluate("w => w === document.activeElement")
     enlarge(page, "convergence")
@@ -254,7 +240,6 @@ def test_dark_live_axis_hover_and_table(page):
     until(page, n=30, others=30)
     theme(page, "JupyterLab Dark")
     until(page, theme="dark")
-    shoot(page, "3_dark")
     # A key right after the change, before the plot is drawn anew, reads the round as well
     page.evaluate("""() => { const axis = document.querySelector('.flb select[aria-label="Horizontal axis"]');
         axis.value = 'mb'; axis.dispatchEvent(new Event('change'));
@@ -266,7 +251,6 @@ def test_dark_live_axis_hover_and_table(page):
     table = page.get_by_role("region", name="Gap between groups as a table")
     table.get_by_role("row").nth(30).wait_for()
     assert table.get_by_role("row").count() == 31
-    shoot(page, "4_dark_mb_table")
     theme(page, "JupyterLab Light")
     until(page, theme="light")
 
@@ -280,7 +264,6 @@ def test_narrow_page_does_not_overflow(page, shared):
     wide = page.evaluate("""() => { const end = document.querySelector('.flb').getBoundingClientRect().right + 1;
         return [...document.querySelectorAll('.flb *:not(.flb-sr)')]
             .filter(e => e.getBoundingClientRect().right > end).map(e => e.className || e.tagName); }""")
-    shoot(page, "5_narrow")
     assert wide == []
 
 
@@ -304,7 +287,6 @@ def test_without_groups_forty_clients_are_a_band(page):
     until(page, n=15)
     assert card(page, "disparity").get_attribute("data-plot") == "clients"
     assert "(client 39, n" in card(page, "disparity").locator(".flb-read").inner_text()
-    shoot(page, "6_no_groups_forty_clients")
 
 
 def test_plain_keys_do_not_reach_jupyterlab(page):

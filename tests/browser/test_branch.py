@@ -27,7 +27,6 @@ def test_step_then_branch_while_paused_and_after_a_rewind(notebook):
     assert not page.button("Branch.*").is_visible()
     page.set("Attack", "Sign flipping")
     page.button("Branch from round 3").wait_for()
-    page.shot("branch-offered")
     buttons, slider = (page.page.locator(what).bounding_box() for what in (".flb-buttons", ".flb-track"))
     assert buttons["x"] + buttons["width"] <= slider["x"], "the buttons leave room for the progress"
     page.button("Branch from round 3").click()
@@ -42,7 +41,6 @@ def test_step_then_branch_while_paused_and_after_a_rewind(notebook):
     page.button("Branch from round 5").click()
     page.wait_for("b.dataset.state === 'done' && b.dataset.others === '8,3'")
     assert changes(page) == "[(3, 'attack'), (5, 'aggregate')]"
-    page.shot("branch-twice")
 
 
 def test_other_clients_need_a_fresh_start(notebook):
@@ -52,7 +50,6 @@ def test_other_clients_need_a_fresh_start(notebook):
     page.until_in_kernel("not lab.form.host.locked")
     page.set("Clients", 4)
     page.button("Start a new run").wait_for()
-    page.shot("branch-refused")
     assert not page.button("Branch.*").is_visible()
     page.button("Start a new run").click()
     page.wait_for("b.dataset.state === 'done'")

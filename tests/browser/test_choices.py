@@ -31,18 +31,15 @@ def test_more_marks_a_way_out_and_a_scenario(lab):
     lab.page.keyboard.press("Escape")
 
     lab.set("Partition", "Domains")
-    lab.shot("conflict")
     lab.page.locator(".fls-conflict").get_by_role("button", name="Use Digits").click()
     lab.set("Aggregator", "Bulyan")
     lab.set("Malicious", 30)
-    lab.shot("warning")
     assert lab.kernel("print(lab.experiment.task.name, lab.experiment.aggregate.f)").split() == ["digits", "1"]
     lab.page.wait_for_function(FITS)
 
     lab.set("Method", "SCAFFOLD")
     lab.button("Show me where this matters").click()
     lab.wait_for("b.dataset.run == 2 && b.dataset.state === 'done'", 300)
-    lab.shot("scenario")
     pytest.importorskip("playwright.sync_api").expect(lab.page.locator(".fedlab-point")).to_be_in_viewport()
     assert lab.page.locator(".fedlab-point p").count() == 1 and not lab.broken
 
@@ -62,6 +59,5 @@ def test_every_scenario_runs_from_its_button(lab, key, name):
         lab.kernel("await lab.wait(300)")
         number = lab.kernel("print(lab.board.runs()[0].number)")
         lab.wait_for(f"b.dataset.run == {number} && b.dataset.state === 'done'", 60)
-        lab.shot(f"scenario-{key}-{value}")
         assert lab.kernel("print(lab.run.status, lab._training.reference is not None)").split() == ["finished", "True"]
         assert lab.page.locator(".fedlab-point p").count() == 1 and not lab.broken, value

@@ -33,22 +33,18 @@ def test_four_hospitals_are_uploaded_and_the_saved_model_predicts_alike(notebook
         page.button("Choose a file.*").click()
     chooser.value.set_files(files)
     page.page.get_by_text("so the columns are numbered").wait_for()
-    page.shot("hospitals-uploaded")
     page.page.get_by_role("textbox", name="Column names").fill(NAMES)
     page.page.keyboard.press("Enter")
     page.page.get_by_text("Rows by client and sex").wait_for()
     page.page.get_by_text("Rows by sex and num").wait_for()
-    page.shot("hospitals-named")
     page.button("Use these data").click()
     page.page.get_by_text("Your data. 920 rows were read").wait_for()
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done'")
-    page.shot("hospitals-trained")
     page.kernel("lab.pages.chosen = 'Export'")
     page.button("Save the model").click()
     with page.page.expect_download(timeout=120_000) as download:
         page.page.get_by_text("Download model.zip").click(timeout=120_000)
-    page.shot("hospitals-saved")
     ZipFile(download.value.path()).extractall(tmp_path)
     assert page.kernel("print(*lab.run.experiment.task.clients)").split() == [f.name.split(".")[1] for f in files]
 

@@ -40,7 +40,6 @@ def box(page, name):
 
 def test_ticks_reach_the_kernel_and_come_back(notebook):
     page = opened(notebook, "clients")
-    page.shot("light")
     assert page.page.locator(".flc tbody tr").count() == 10
     mix = page.page.locator(".flc-mix").first
     sizes, labels = (kernel(page, f"print(*Preview.of(form.experiment).{what}[0].tolist())").split()
@@ -53,7 +52,6 @@ def test_ticks_reach_the_kernel_and_come_back(notebook):
     page.page.get_by_text("9 of 10 included; none malicious.").wait_for()
     box(page, "client 7 is malicious").check()
     page.page.get_by_text("9 of 10 included; 1 malicious (Sign flipping).").wait_for()
-    page.shot("light-chosen")
     assert kernel(page, "print(form.experiment.schedule.clients, form.experiment.attack)") == (
         "(0, 1, 2, 4, 5, 6, 7, 8, 9) liars=(7,) scale=10.0")
     kernel(page, "form.show(form.experiment.changed(**{'partition.clients': 5}))")
@@ -98,7 +96,6 @@ def test_sorting_and_many_clients(notebook):
     page.page.wait_for_function("() => document.querySelector('.flc th[aria-sort=descending]') && "
                                 "document.querySelector('.flc tbody[aria-busy=false]')")   # rows out of sight as well
     sizes = [int(text) for text in page.page.locator(".flc-size span").all_inner_texts()]
-    page.shot("many")
     assert head.get_attribute("aria-sort") == "descending" and sizes == sorted(sizes, reverse=True)
     assert sizes[0] == int(kernel(page, "print(int(Preview.of(form.experiment).sizes.max()))"))
 
@@ -130,11 +127,9 @@ def test_nothing_overflows_in_a_narrow_window(notebook):
     kernel(page, "form.show(form.experiment.changed(**{'attack': fl.SignFlip()}));"
                  "follow(accuracy=[0.8 + i / 100 for i in range(10)])")
     page.page.locator(".flc tbody td", has_text="84.0%").wait_for()
-    page.shot("narrow-480")
     assert too_wide(page) == []
     kernel(page, "table.layout.width = '290px'")   # what is left of a window of 320; JupyterLab itself hides the page
     page.page.wait_for_function("() => document.querySelector('.flc').clientWidth <= 290")
-    page.shot("narrow-320")
     assert too_wide(page) == []
 
 

@@ -21,19 +21,16 @@ def test_choose_download_and_train(notebook, hub, parquet, tmp_path):  # noqa: F
     menu.hover()
     menu.select_option(value="femnist")
     shown.page.get_by_text("about 201 MB").wait_for()
-    shown.shot("download-offer")
     assert hub.requests == []
     assert shown.kernel("from huggingface_hub import constants; print(constants.ENDPOINT)").strip() == hub.url
 
     hub.fault = "unavailable"
     shown.button("Download").click()
     shown.page.get_by_text("could not be downloaded").wait_for()
-    shown.shot("download-failed")
     hub.fault = None
     shown.button("Download").click()
     shown.page.get_by_text("about 201 MB").wait_for(state="detached")
     shown.button("Start").click()
     shown.wait_for("b.dataset.n >= 2")
-    shown.shot("download-trained")
     assert shown.kernel("print(lab.experiment.task.name, lab.experiment.partition.name)").split() == [
         "femnist", "natural"]

@@ -25,5 +25,4 @@ def test_the_lab_in_german_fits_one_screen(notebook):
     page.wait_for("b.dataset.state === 'done' && b.dataset.n === '3'")
     page.page.locator(".flb-round", has_text="Runde 3 von 3").wait_for()
     page.page.locator(".flb-plot h4", has_text="Konvergenz").wait_for()
-    page.shot("german")
     assert page.page.evaluate(OUT_OF_SIGHT) == {}

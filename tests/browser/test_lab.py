@@ -13,7 +13,6 @@ def opened(notebook, name, **how):
     page = notebook(name, [*CELLS, *how.pop("more", ())], **how)
     page.button("Start").wait_for(timeout=120_000)
     page.wait_for("b.dataset.seq >= 0")
-    page.shot(f"{name}-opened")
     return page
 
 
@@ -30,9 +29,7 @@ def test_start_draws_and_another_cell_answers_meanwhile(notebook):
         await kernel.requestExecute({code: '1 + 1'}).done;
         return performance.now() - began; }""")
     page.wait_for(f"+b.dataset.n > {before}")
-    page.shot("start-running")
     page.wait_for("b.dataset.state === 'done'", 180)
-    page.shot("start-done")
     assert page.points() == 30 and page.board().get_attribute("data-gaps") == "0"
     assert answer < 8000, f"another cell took {answer:.0f} ms: it waited for the run"
     print(f"first point after {first * 1000:.0f} ms, another cell in {answer:.0f} ms")
@@ -44,7 +41,6 @@ def test_pause_holds_and_stop_ends(notebook):
     page.button("Start").click()
     page.wait_for("+b.dataset.n >= 2")
     page.button("Pause").click()
-    page.shot("pause-pressed")
     page.wait_for("b.dataset.state === 'paused'", 30)
     held = page.points()
     time.sleep(1.5)   # longer than a round, in which nothing is to happen
@@ -67,12 +63,10 @@ def test_an_example_runs_after_its_baseline_and_says_what_to_look_at(notebook):
         ".flb-stage", ".fl-side", ".flb-plots", ".fedlab-point", ".jp-WindowedPanel-outer"))
     assert stage["x"] + stage["width"] < side["x"] and stage["y"] == side["y"] <= plots["y"] - side["height"]
     assert point["y"] + point["height"] <= window["y"] + window["height"]
-    page.shot("quick-plane")
     page.example("What if clients are non-IID?")
     assert "against “IID clients" in page.page.locator(".flb-against").inner_text()
     assert page.page.locator("[data-card=disparity]").get_attribute("data-plot") == "clients"
     page.page.locator(".fl-side").wait_for(state="detached")
-    page.shot("quick-digits")
 
 
 def test_keys_do_no_harm(notebook):
@@ -105,14 +99,12 @@ def test_what_if_moves_the_parts_and_nothing_else(notebook):
     page.open_page("Fairness")
     panel = page.page.locator(".fl-what-if")
     page.page.get_by_text("The model did not change. Nobody's prediction changed.").wait_for(timeout=90_000)
-    page.shot("what-if-before")
     gap, parts = headline(panel), atoms(panel)
     panel.get_by_role("button", name="IID", exact=True).click()
     end = time.monotonic() + 60
     while atoms(panel) == parts:
         assert time.monotonic() < end, "the parts never moved"
         time.sleep(0.1)
-    page.shot("what-if-after")
     assert headline(panel) == gap
     assert parts["redundant"] > parts["unique"] and atoms(panel)["unique"] > atoms(panel)["redundant"]
 

@@ -47,7 +47,6 @@ def test_a_page_loaded_again_after_saving_shows_the_run_and_goes_on(lab):
     later = time.monotonic() - loaded
     print(f"page loaded in {loaded - began:.1f} s, the board back {later:.1f} s later at round {back}")
     page.wait_for(f"+b.dataset.n > {back}")
-    page.shot("reload-saved")
     page.kernel("lab.runner.seconds_a_round = 0")
     whole(page)
     print(f"gaps repaired after the reload: {page.data()['gaps']}")
@@ -73,7 +72,6 @@ def test_a_page_loaded_again_unsaved_gets_the_same_run_back_by_its_cell(lab):
     assert page.page.locator("[data-n]").count() == 0, "the notebook was not saved, so its outputs are gone"
     page.run_all()
     page.wait_for("+b.dataset.n >= 6 && b.dataset.state === 'running'")
-    page.shot("reload-unsaved")
     page.kernel("lab.runner.seconds_a_round = 0")
     whole(page)
     assert page.kernel(FOLDERS.format(name="unsaved")).strip() == "1", "a second run was started"
@@ -92,7 +90,6 @@ def test_a_restarted_kernel_is_said_and_the_cell_gives_a_new_lab(lab, state):
     page.page.locator(".flb-lost", has_text="run this cell again").first.wait_for(timeout=120_000)
     after = time.monotonic() - began
     print(f"{state}: said {after:.1f} s after the restart")
-    page.shot(f"restart-{state}")
     page.run_all()
     page.page.wait_for_function("() => { const b = document.querySelector('[data-n]'); "
                                 "return b && b.dataset.seq >= 0 && b.dataset.n === '0'; }", timeout=90_000)
@@ -130,7 +127,6 @@ def test_the_picture_of_a_run_is_in_the_file_and_shows_without_its_kernel(lab, s
     page.output("Saved picture of the last run").wait_for(timeout=30_000)
     picture = page.output("Saved picture of the last run").locator("img").first
     picture.scroll_into_view_if_needed()
-    page.shot("picture-without-kernel")
     box = picture.bounding_box()
     assert box["width"] > 240 and box["height"] > 100
     nothing_else(page)
@@ -149,7 +145,6 @@ def test_a_notebook_saved_during_the_first_run_says_how_to_get_the_lab_back(lab)
     page.ready()   # a kernel that has run nothing
     page.page.locator(".fedlab-absent").wait_for(timeout=60_000)
     nothing_else(page)
-    page.shot("saved-early")
 
 
 def test_two_cells_have_a_lab_each_and_a_cell_run_again_replaces_its_own(lab):
@@ -190,7 +185,6 @@ def test_widgets_that_load_slowly_still_hear_the_kernel(notebook):
         page.page.locator(".flr tbody tr").wait_for(timeout=120_000)
         page.page.locator(".fl-search input").fill("krum")
         page.page.locator(".fl-search").get_by_role("option").first.wait_for(timeout=120_000)
-        page.shot("slow-page")
     finally:
         page.page.evaluate("() => window.unstall()")   # the page goes on to other tests
     assert not page.broken
@@ -209,7 +203,6 @@ def test_a_panel_alone_leaves_a_picture_that_only_a_page_without_it_shows(notebo
     assert not still.is_visible()
     page.page.get_by_role("button", name="By group", exact=True).click()
     page.page.locator(".fl-what-if-still", has_text="By group, Skew").wait_for(state="attached")
-    page.shot("panel-alive")
     page.save()
     page.page.evaluate("() => window.jupyterapp.shell.currentWidget.sessionContext.shutdown()")
     page.page.goto("about:blank")
@@ -221,7 +214,6 @@ def test_a_panel_alone_leaves_a_picture_that_only_a_page_without_it_shows(notebo
         page.command("apputils:change-theme", theme=theme)
         page.settle()
         still.scroll_into_view_if_needed()
-        page.shot(f"panel-picture-{theme.split()[1].lower()}")
         ink, ground = still.locator(".fl-fair").first.evaluate(
             "e => [getComputedStyle(e).color, getComputedStyle(e).backgroundColor]")
         bright = lambda colour: sum(float(v) for v in re.findall(r"[\d.]+", colour)[:3])  # noqa: E731
@@ -239,7 +231,6 @@ def test_two_pages_show_the_same_lab(lab, notebook):
         one.wait_for("+b.dataset.n >= 4 && b.dataset.state === 'running'")
     page.button("Pause").click()
     other.wait_for("b.dataset.state === 'paused'", 30)
-    other.shot("two-pages-second")
     other.button("Stop").click()
     for one in (page, other):
         one.wait_for("b.dataset.state === 'stopped'", 30)

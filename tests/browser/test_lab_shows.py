@@ -44,7 +44,6 @@ def test_words_on_the_canvas_can_be_read_in_both_themes(notebook):
         page.wait_for(f"b.dataset.theme === '{theme.split()[1].lower()}'", 30)
         page.settle()
         seen[theme] = page.page.evaluate(CONTRAST)
-        page.shot(f"theme-{theme.split()[1].lower()}")
     print(seen)
     assert len(seen["JupyterLab Dark"]) == len(seen["JupyterLab Light"]) >= 3
     assert all(max(c["ground"]) < 80 for c in seen["JupyterLab Dark"])
@@ -77,7 +76,6 @@ def test_parts_of_a_cell_are_in_the_menus_at_once_and_run(notebook):
     page.set("Partition", "Odd even")
     page.set("Aggregator", "Loudest")
     page.roles("included", "included")
-    page.shot("own-part-chosen")
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done'", 120)
     ran = page.kernel("e = lab.run.experiment; print(type(e.partition).__name__, type(e.aggregate).__name__)")
@@ -95,7 +93,6 @@ lab"""], width=1366, height=768)
         pieces = {name: page.page.locator(f".fedlab-lab {name}").first for name in (
             ".fedlab-question", ".flb-buttons button", ".fl-section", ".fl-form select", ".flb-plots h4")}
         heights[big] = {name: piece.bounding_box()["height"] for name, piece in pieces.items()}
-    page.shot("projector")
     assert all(heights[True][name] >= 1.15 * height for name, height in heights[False].items()), heights
 
 
@@ -109,7 +106,6 @@ def test_the_run_before_stays_in_the_plots_and_the_difference_is_said(notebook):
     page.wait_for("b.dataset.state === 'done' && b.dataset.run === '2' && b.dataset.n === '6'", 120)
     assert page.data()["others"] == "6"
     second = float(page.kernel("print(lab.run.history.accuracy.iloc[-1])"))
-    page.shot("previous")
     sign, points = "+−"[second < first], f"{abs(100 * (second - first)):.1f}"
     assert points != "0.0"
     said = page.page.locator(".flb-against").inner_text()
@@ -125,7 +121,6 @@ def test_another_setting_makes_the_figures_old(notebook):
     page.wait_for("b.dataset.state === 'done' && b.dataset.n === '6'", 120)
     page.set("Rounds", 5)
     page.page.locator(".flb-old .flb-text", has_text="Settings changed: press Start.").wait_for()
-    page.shot("old-figures")
     page.set("Rounds", 6)
     page.page.locator(".flb:not(.flb-old)").wait_for()
 
@@ -137,7 +132,6 @@ def test_a_run_that_fails_says_why_in_words(notebook):
     alert = page.page.locator(".jp-OutputArea-output [role=alert]", has_text="local.lr")
     alert.wait_for(timeout=60_000)
     page.wait_for("b.dataset.state === 'failed'", 30)
-    page.shot("fails")
     assert re.search("no longer finite|diverged", alert.inner_text()) and "Traceback" not in alert.inner_text()
     page.button("Start").wait_for()
     assert not page.button("Stop").count()
@@ -154,5 +148,4 @@ def test_a_broken_part_is_said_and_its_details_are_there_on_request(notebook):
     page.page.locator("summary", has_text=re.compile("details", re.I)).first.click()
     trace = page.page.get_by_text("Traceback (most recent call last)").first
     trace.wait_for(timeout=5000)
-    page.shot("broken-details")
     assert "no such row" in trace.inner_text()

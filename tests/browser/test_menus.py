@@ -35,7 +35,6 @@ def test_menus_have_groups_and_say_what_cannot_be_chosen(notebook):
     reasons = slot.locator(".fl-refused li").first
     reasons.wait_for()
     assert "Krum" in reasons.inner_text() and "no known bound" in reasons.inner_text()
-    shown.shot("menus")
 
     shown.set("Privacy", "None")
     menu.focus()
@@ -54,7 +53,6 @@ def test_menus_have_groups_and_say_what_cannot_be_chosen(notebook):
     shown.settle()
     box, lab = menu.bounding_box(), page.locator(".fedlab-lab").bounding_box()
     assert box["width"] > 120 and box["x"] + box["width"] <= lab["x"] + lab["width"] + 1
-    shown.shot("menus-narrow")
 
 
 def test_the_search_sets_a_method_and_finds_a_field(notebook):
@@ -67,4 +65,3 @@ def test_the_search_sets_a_method_and_finds_a_field(notebook):
     search.fill("learning rate")
     page.locator(".fl-search").get_by_role("option", name=re.compile("^Learning rate")).first.click()
     page.locator(".fl-section.fl-is-open", has_text=re.compile("^Local training")).wait_for()
-    shown.shot("search")

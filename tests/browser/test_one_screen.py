@@ -65,7 +65,6 @@ def resized(page, width, height) -> None:
 @pytest.mark.parametrize(("width", "height"), SIZES)
 def test_everything_is_seen_without_scrolling(page, width, height):
     resized(page, width, height)
-    page.shot(f"one-screen-{width}")
     assert page.page.evaluate(OUT_OF_SIGHT) == {}
     assert page.page.evaluate(TOO_WIDE) <= 0
 
@@ -78,7 +77,6 @@ def test_start_stays_in_sight_beside_the_settings_and_closing_them_restores_the_
     page.page.locator(".fl-form .fl-section").first.wait_for()
     page.page.keyboard.press("Shift")   # as after any key, the lab no longer scrolls itself into view
     page.page.wait_for_function(f"() => {{ ({SCROLL})(400); return {TOP} === 400; }}")
-    page.shot(f"one-screen-more-{width}")
     panel = page.page.locator(".jp-WindowedPanel-outer").bounding_box()
     start = page.button("Start").bounding_box()
     assert panel["y"] <= start["y"] and start["y"] + start["height"] <= panel["y"] + panel["height"]
@@ -106,7 +104,6 @@ def test_a_study_is_set_up_and_watched_without_scrolling_or_a_drawer(page):
     before = page.data()["run"]
     page.button("Start").click()
     page.wait_for(f"b.dataset.run > {before} && b.dataset.n >= 3 && b.dataset.state === 'running'", 180)
-    page.shot("one-screen-study")
     assert page.page.evaluate(OUT_OF_SIGHT) == {} and page.page.evaluate(TOP) == top and not find(".fl-form").count()
     assert find(".flb-plots h4").all_inner_texts() == ["Convergence", "Disparity decomposition", "Communication"]
     assert find(".flb-plot canvas:visible").count() == 3
@@ -128,7 +125,6 @@ def test_lessons_and_projectors_show_all_three_plots(page, arguments):
     page.wait_for("b.dataset.seq >= 0 && b.dataset.run == 0")
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done'")
-    page.shot(f"one-screen-lesson-{len(arguments)}")
     page.page.wait_for_function(f"() => !Object.keys(({OUT_OF_SIGHT})()).some(name => /^(plots|Start)/.test(name))")
 
 
@@ -143,7 +139,6 @@ def test_a_lesson_on_points_shows_the_decision_boundary(page):
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done'")
     expect(page.page.locator(".flb-plane figure canvas")).to_be_in_viewport(ratio=0.95, timeout=60_000)
-    page.shot("lesson-points")
 
 
 def test_the_first_lesson_as_the_command_opens_it(chromium, tmp_path):

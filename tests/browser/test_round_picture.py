@@ -36,7 +36,6 @@ def test_one_click_shows_the_round_and_the_slider_drives_everything(notebook):
     arrows.first.wait_for()
     card(page, "path").locator('[data-when="now"]').first.wait_for()
     assert arrows.count() == 8 + 2
-    page.shot("round-picture")
 
     rewind(page, 3)
     page.until_in_kernel("lab.board.round == 3")
@@ -59,16 +58,13 @@ def test_one_click_shows_the_round_and_the_slider_drives_everything(notebook):
     arrows.first.locator("path").last.hover(force=True)
     read = card(page, "beside").locator(".flb-reading .flb-read").inner_text()
     assert any(f"norm {float(norm):.3g}," in read for norm in norms) and "cosine" in read and "weight" in read
-    page.shot("round-picture-rewound")
     page.command("apputils:change-theme", theme="JupyterLab Dark")
     page.settle()
-    page.shot("round-picture-dark")
 
     page.button("Updates").click()
     card(page, "beside").wait_for(state="hidden")
     total = float(page.kernel("h = lab.run.history[:3]; print(h.bytes_up.sum() + h.bytes_down.sum())"))
     assert card(page, "communication").locator("strong").inner_text().split()[0] == f"{total / 1e3:.0f}"
-    page.shot("rewound")
     rewind(page, 8)
     page.until_in_kernel("lab.board.round is None")
     assert not page.broken and not page.outside
@@ -88,7 +84,6 @@ lab"""
     assert page.page.locator(".flb-plane figure canvas").evaluate("canvas => canvas.toDataURL()") != last
     card(page, "beside").locator(".flb-about", has_text="Round 1.").wait_for()
     assert card(page, "beside").locator(".fl-vector").count() == 4 + 2
-    page.shot("round-picture-plane")
     assert not page.broken
 
 
@@ -100,6 +95,5 @@ lab = fl.Lab(fl.Experiment(task=fl.{task}(), partition=fl.IID(clients=6), attack
 lab""")
     picture = page.page.locator(".flb-inside svg:has(.fl-vector)")
     picture.scroll_into_view_if_needed()
-    page.shot(f"round-picture-lesson-{task}")
     box = picture.bounding_box()
     assert box["width"] > 230 and box["height"] > 150

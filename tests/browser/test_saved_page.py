@@ -1,7 +1,5 @@
 """A saved page, opened from its file without a kernel or a network; and the lab's buttons that save one."""
 
-import os
-from pathlib import Path
 
 import numpy as np
 import pandas as pd
@@ -47,10 +45,6 @@ class Saved:
 
     def value(self, card="convergence"):
         return self.page.locator(f"[data-card={card}] .flb-value strong").text_content()
-
-    def shot(self, name):
-        if "FEDLAB_SHOTS" in os.environ:
-            self.page.screenshot(path=Path(os.environ["FEDLAB_SHOTS"]) / f"{name}.png", full_page=True)
 
 
 @pytest.fixture
@@ -213,7 +207,6 @@ def test_it_follows_the_theme_and_fits_the_window(opened, file, theme, width):
     assert saved.page.evaluate("document.documentElement.scrollWidth") <= width
     saved.page.get_by_role("button", name="Updates", exact=True).click()
     expect(saved.page.locator("[data-plot=updates] .fl-vector").first).to_be_attached()
-    saved.shot(f"saved-{theme}-{width}")
 
 
 def test_the_labs_three_buttons_save_pages(notebook, opened, tmp_path):
@@ -224,7 +217,6 @@ def test_the_labs_three_buttons_save_pages(notebook, opened, tmp_path):
         page.button("Save as interactive page").click(timeout=LONG)
         with page.page.expect_download(timeout=LONG) as started:
             page.page.get_by_role("link", name=name).click(timeout=LONG)
-        page.shot(f"share-{name}")
         started.value.save_as(tmp_path / name)
         return opened(tmp_path / name)
 

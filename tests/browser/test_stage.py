@@ -117,7 +117,6 @@ def test_clicks_inspect_clients_and_set_their_roles(page, clients, excluded, mal
     page.kernel("assert lab.experiment == before")
     page.client(excluded, "Excluded")
     page.client(malicious, "Malicious")
-    page.shot(f"stage-{clients}")
     page.kernel(f"assert set(range({clients})) - set(lab.experiment.schedule.clients) == {{{excluded}}}\n"
                 f"assert lab.experiment.attack.liars == ({malicious},)")
     for client in (excluded, malicious):

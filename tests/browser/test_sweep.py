@@ -41,7 +41,6 @@ def test_three_methods_across_alpha_become_a_table_and_a_figure(notebook):
     assert [cell for row in rows for cell in row[1:]] == cells.all_inner_texts()
     assert b"SCAFFOLD & " in files["Table (LaTeX)"] and files["Figure (PDF)"].startswith(b"%PDF")
     panel.scroll_into_view_if_needed()
-    page.shot("sweep")
 
     page.open_page("Runs")
     for row in (0, 1):
@@ -51,7 +50,6 @@ def test_three_methods_across_alpha_become_a_table_and_a_figure(notebook):
     metric.select_option(label="Demographic parity difference, B − A", timeout=LONG)
     find.locator(".flr-compared").get_by_role("img", name="B − A").wait_for(timeout=LONG)
     find.locator(".flr-compared").scroll_into_view_if_needed()
-    page.shot("overlay")
     assert not page.broken and not page.outside
 
 
@@ -70,5 +68,4 @@ def test_a_panel_tunes_from_its_control(notebook):
     assert "3 separate seeds" in panel.locator("caption").inner_text()
     panel.get_by_text("Python code").click()
     panel.get_by_text("tune_seeds=3").wait_for(timeout=LONG)
-    page.shot("tuned-sweep")
     assert not page.broken and not page.outside

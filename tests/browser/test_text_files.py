@@ -22,4 +22,3 @@ def test_from_the_menu_to_a_perplexity(notebook, tmp_path):
     page.page.get_by_text("is empty; give").first.wait_for(state="hidden", timeout=120_000)
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done' && /Perplexity/.test(b.textContent)", 120)
-    page.shot("text-files")

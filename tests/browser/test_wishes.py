@@ -19,7 +19,6 @@ def test_search_ask_choose_undo_and_tune(notebook):
     shown.more()
     box.fill("Byzantine", timeout=180_000)
     page.locator(".fl-search li", has_text="Krum").first.wait_for(timeout=120_000)
-    shown.shot("search")
     for key in ("ArrowDown", "ArrowDown", "Enter"):
         box.press(key)
     reply.get_by_text("Aggregator: Mean →").wait_for()
@@ -27,10 +26,8 @@ def test_search_ask_choose_undo_and_tune(notebook):
     reply.get_by_role("button", name="Undo").wait_for(state="hidden")
 
     ask("20 clients, Dirichlet 0.1, Krum, epsilon 3", "cannot be combined")
-    shown.shot("conflict")
     reply.get_by_role("button", name="Keep Krum, use Local DP").click()
     reply.get_by_role("button", name="Undo").wait_for()
-    shown.shot("request")
     chosen = shown.kernel("e = lab.experiment; print(e.aggregate.name, e.privatise.name, e.privatise.epsilon)")
     assert chosen.split() == ["krum", "local_noise", "3.0"]
     reply.get_by_role("button", name="Undo").click()
@@ -45,14 +42,11 @@ def test_search_ask_choose_undo_and_tune(notebook):
     shown.button("Tune hyperparameters").click()
     page.get_by_text("Best of").wait_for(timeout=120_000)
     page.locator(".fl-tries").scroll_into_view_if_needed()
-    shown.shot("tune")
     shown.command("apputils:change-theme", theme="JupyterLab Dark")
     page.set_viewport_size({"width": 600, "height": 900})
     page.locator(".fl-tries").scroll_into_view_if_needed()
-    shown.shot("tries-dark-narrow")
     box.fill("privacy")
     page.locator(".fl-search li", has_text="Local DP").first.wait_for()
-    shown.shot("search-dark-narrow")
     box.press("Escape")
     shown.command("apputils:change-theme", theme="JupyterLab Light")
     shown.button("Apply the best").click()

@@ -27,7 +27,8 @@ def visible_fields():
 
 def test_every_recipe_has_its_published_spelling_and_a_group():
     methods = labels.table("methods")
-    assert {name: entry.label for name, entry in BOOK.items()} == methods["methods"], "run tests/api/write_stub.py"
+    assert {name: entry.label for name, entry in BOOK.items()} == methods["methods"], (
+        "run python -m tests.regenerate reference")
     assert set(GROUPS) == set(methods["groups"])
     assert len({labels.method_label(name) for name in BOOK}) == len(BOOK)
     assert [labels.method_label(name) for name in ("fedavg", "scaffold", "q-fedavg", "signsgd-ef", "diloco")] == [

@@ -1,4 +1,4 @@
-"""Writes the bibliography's page, and the references in the notebooks: `python tests/manual/bibliography.py`.
+"""Writes the bibliography's page, and the references in the notebooks.
 
 To add a reference to a notebook, write its citation alone as a list item: `- McMahan et al. (2017)`.
 """
@@ -99,7 +99,3 @@ def write(folder: Path = NOTEBOOKS) -> None:
     for path, content in stale_files(folder):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(content, encoding="utf-8", newline="\n")
-
-
-if __name__ == "__main__":
-    write()

@@ -10,19 +10,38 @@ import io
 import linecache
 import re
 from contextlib import redirect_stdout
+from importlib.util import find_spec
 from pathlib import Path
 
 import numpy as np
 import plotly.graph_objects as go
-from PIL import Image, PngImagePlugin
 
 from fedlab_widgets.drawing.figure import Figure
+
+from ..stored_png import store_figure, stored_values
 
 EXAMPLE = re.compile(r"^(?P<block>```python\n(?P<code>.*?)^```\n)(\n```output\n(?P<output>.*?)^```\n)?", re.M | re.S)
 PICTURE = re.compile(r"!\[[^\]]*\]\(([^)]+)\)")
 NUMBER = re.compile(r"-?\d+(?:\.\d+)?(?:e[-+]?\d+)?")
 TOLERANCE = 0.01   # processors round differently
-PIXELS = 1400      # twice the width of the site's text
+ROOT = Path(__file__).parents[2]
+PAGES = [page for page in (ROOT / "README.md", *sorted((ROOT / "notebooks").rglob("*.md")))
+         if EXAMPLE.search(page.read_text(encoding="utf-8")) and ".ipynb_checkpoints" not in page.parts]
+
+
+def missing_requirement(page):
+    """Why a page cannot run here, or None."""
+    text = page.read_text(encoding="utf-8")
+    if re.search(r"^from flwr", text, re.M) and not find_spec("flwr"):
+        return "it needs the environment that .ci/flower creates"
+    for name in re.findall(r'^\w+ = "([\w.-]+/[\w.-]+)"   # from the Hugging Face Hub', text, re.M):
+        from huggingface_hub import hf_hub_download
+
+        try:
+            hf_hub_download(name, "model.safetensors")
+        except OSError as error:
+            return f"{name} cannot be downloaded: {error}"
+    return None
 
 
 def same_number(stored, found):
@@ -83,8 +102,10 @@ def watch_figures(monkeypatch, render):
     return figures
 
 
-def run_blocks(page, text):
+def run_blocks(page, text, monkeypatch):
     """Yield what each block prints."""
+    monkeypatch.setenv("COLUMNS", "110")   # pandas fits tables to the terminal
+    monkeypatch.setattr("torch.cuda.is_available", lambda: False)   # a GPU draws other random numbers
     namespace = {"__name__": "__main__"}
     for number, example in enumerate(EXAMPLE.finditer(text), 1):
         name, code = f"<block {number} of {page.name}>", example["code"]
@@ -104,11 +125,11 @@ def stale_results(page, monkeypatch):
     """Run a page in the working directory, and describe each output or figure that differs from the stored one."""
     text = page.read_text(encoding="utf-8")
     figures = watch_figures(monkeypatch, render=False)
+    outputs = run_blocks(page, text, monkeypatch)
     results = [(example["code"], example["output"] or "", output)
-               for example, output in zip(EXAMPLE.finditer(text), run_blocks(page, text), strict=True)]
+               for example, output in zip(EXAMPLE.finditer(text), outputs, strict=True)]
     for name, values in figures.items():
-        with Image.open(linked_file(page, text, name)) as image:
-            results.append((name, image.info.get("values", ""), values))
+        results.append((name, stored_values(linked_file(page, text, name)), values))
     return [f"{source}\nStored:\n{stored[:2000]}\nFound:\n{found[:2000]}"
             for source, stored, found in results if not same_output(stored, found)]
 
@@ -117,7 +138,7 @@ def save_results(page, monkeypatch):
     """Run a page in the working directory, and replace its outputs and figures."""
     text = page.read_text(encoding="utf-8")
     figures = watch_figures(monkeypatch, render=True)
-    outputs = iter(list(run_blocks(page, text)))
+    outputs = iter(list(run_blocks(page, text, monkeypatch)))
 
     def with_output(example):
         output = next(outputs)
@@ -125,10 +146,4 @@ def save_results(page, monkeypatch):
 
     page.write_text(EXAMPLE.sub(with_output, text), encoding="utf-8")
     for name, values in figures.items():
-        target, metadata = linked_file(page, text, name), PngImagePlugin.PngInfo()
-        target.parent.mkdir(exist_ok=True)
-        metadata.add_text("values", values, zip=True)
-        with Image.open(name) as image:
-            image.thumbnail((PIXELS, 2 * PIXELS))
-            small = image.convert("RGB").quantize(128, Image.Quantize.MAXCOVERAGE, kmeans=1)
-        small.save(target, pnginfo=metadata, optimize=True)
+        store_figure(linked_file(page, text, name), Path(name).read_bytes(), values)

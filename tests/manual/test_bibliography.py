@@ -58,7 +58,7 @@ def test_every_work_is_cited(texts):
 
 @pytest.mark.long
 def test_the_page_and_the_lists_are_current():
-    assert [path.name for path, _ in stale_files()] == [], "run python tests/manual/bibliography.py"
+    assert [path.name for path, _ in stale_files()] == [], "run python -m tests.regenerate reference"
 
 
 @pytest.mark.parametrize("text", ["Nobody et al. (2020)", "(Li et al., 2020)", "Li et al. (2020z)", "Nobody (1999)",

@@ -1,11 +1,10 @@
-"""The check of the manual's outputs notices stale ones, and the guides keep to their length."""
+"""The check of the manual's outputs notices stale ones."""
 
 import os
 
 import pytest
 
 from .examples import same_output, save_results, stale_results
-from .lengths import guides, stretches
 
 PRINTS = "```python\nx = 92.8\n```\n\nText.\n\n```python\nprint('accuracy', x)\n```\n"
 DRAWS = """```python
@@ -42,8 +41,3 @@ def test_a_saved_result_goes_stale_when_its_code_changes(text, old, new, tmp_pat
     assert stale_results(page, monkeypatch) == []
     page.write_text(page.read_text().replace(old, new))
     assert len(stale_results(page, monkeypatch)) == 1
-
-
-def test_guides_are_short_and_show_results():
-    assert sum(len(text.split()) for text in guides().values()) <= 35_000
-    assert {name: stretches(text) for name, text in guides().items() if max(stretches(text)) > 400} == {}

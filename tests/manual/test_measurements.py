@@ -4,16 +4,15 @@ import re
 from collections import Counter
 
 import pytest
-from PIL import Image
 
+from ..stored_png import stored_values
 from .write_measurements import DATA, DOCS, SETTINGS, figures, plotted, reproductions, verdict
 
 
 @pytest.mark.long
 def test_figures_are_current():
     for path, figure in figures().items():
-        with Image.open(path) as image:
-            assert image.info["values"] == plotted(figure), "run tests/manual/write_measurements.py"
+        assert stored_values(path) == plotted(figure), "run python -m tests.regenerate results"
 
 
 def test_verdicts_are_those_that_the_page_counts():

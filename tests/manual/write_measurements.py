@@ -1,6 +1,6 @@
 """Write the tables of `reference/measurements.md` and the figures of `results.md` from `assets/measurements.toml`.
 
-    python tests/manual/write_measurements.py
+    python -m tests.regenerate reference results
 """
 
 from __future__ import annotations
@@ -16,10 +16,11 @@ from typing import Any
 import numpy as np
 import pandas as pd
 import plotly.graph_objects as go
-from PIL import Image, PngImagePlugin
 
 from fedlab_widgets.drawing.figure import Figure
 from fedlab_widgets.experiments.published import SETTINGS, Case
+
+from ..stored_png import store_figure
 
 DOCS = Path(__file__).resolve().parents[2] / "notebooks" / "docs"
 PAGE = DOCS / "reference" / "measurements.md"
@@ -146,21 +147,12 @@ def plotted(figure: go.Figure) -> str:
     return json.dumps(figure.to_dict()["data"], sort_keys=True)
 
 
-def write_figures() -> None:
-    """Render the figures, which needs Chromium. Each file's metadata hold its values, for the test."""
-    FIGURES.mkdir(exist_ok=True)
-    for path, figure in figures().items():
-        metadata = PngImagePlugin.PngInfo()
-        metadata.add_text("values", plotted(figure), zip=True)
-        figure.update_layout(template="simple_white", colorway=[BLUE, ORANGE], xaxis_showgrid=True,
-                             margin={"l": 60, "r": 20, "t": 10, "b": 45})
-        with (tempfile.TemporaryDirectory() as folder,
-              Image.open(Figure(path.stem, figure, pd.DataFrame()).save(Path(folder, path.name), "page")) as image):
-            image.thumbnail((1400, 1400))
-            small = image.convert("RGB").quantize(128, Image.Quantize.MAXCOVERAGE, kmeans=1)
-        small.save(path, pnginfo=metadata, optimize=True)
-
-
-if __name__ == "__main__":
-    PAGE.write_text(text(), encoding="utf-8")
-    write_figures()
+def write_figure(path: Path) -> None:
+    """Render one of the figures, which needs Chromium."""
+    figure = figures()[path]
+    values = plotted(figure)
+    figure.update_layout(template="simple_white", colorway=[BLUE, ORANGE], xaxis_showgrid=True,
+                         margin={"l": 60, "r": 20, "t": 10, "b": 45})
+    with tempfile.TemporaryDirectory() as folder:
+        rendered = Figure(path.stem, figure, pd.DataFrame()).save(Path(folder, path.name), "page")
+        store_figure(path, rendered.read_bytes(), values)

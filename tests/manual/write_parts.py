@@ -1,4 +1,4 @@
-"""Write the reference of slots, hooks and built-in parts from the code: `python tests/manual/write_parts.py`."""
+"""Write the reference of slots, hooks and built-in parts from the code."""
 
 import inspect
 import re
@@ -97,8 +97,3 @@ def sections() -> Iterator[str]:
 
 def text() -> str:
     return "\n\n".join(filter(None, sections())) + "\n"
-
-
-if __name__ == "__main__":
-    PAGE.parent.mkdir(exist_ok=True)
-    PAGE.write_text(text(), encoding="utf-8")

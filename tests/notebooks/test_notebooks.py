@@ -25,7 +25,7 @@ ENDINGS = {"": ("Formal statement", "Exercise: implement ", "Key terms", "Refere
            "de": ("Formale Beschreibung", "Übung: Implementiere ", "Fachbegriffe", "Literatur"),
            "seminar": ("Formal statement", "References")}
 OLDER = sorted(Path(__file__).with_name("older").glob("*.ipynb"))
-# They need a model or Flower, and run only to save their outputs: see test_tutorial_outputs.py and test_gallery.py.
+# They need a model or Flower, and run only in `python -m tests.regenerate`.
 DOWNLOADS = {"11_requests", "11_search_by_language_model",
              "12_lora_in_less_memory",
              "fine_tune_a_language_model", "from_the_lab_to_three_sites"}

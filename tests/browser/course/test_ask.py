@@ -70,7 +70,6 @@ def test_questions_in_a_notebook(notebook, questions):
         "mean", "sent", "stays")], width=1366, height=768)
     field = page.page.get_by_label("Your answer")
     field.wait_for(timeout=60_000)
-    page.shot("ask")
     field.fill("4")
     field.press("Enter")
     page.page.get_by_text("Not yet. ").wait_for()
@@ -79,7 +78,6 @@ def test_questions_in_a_notebook(notebook, questions):
     page.page.get_by_text("What must not leave the device?").wait_for()
     for choice in ("the rows", "the labels"):
         page.page.get_by_label(choice, exact=True).check()
-    page.shot("ask-wrong")
     assert hard_to_use(page) == []
     field.fill("5")
     field.press("Enter")
@@ -92,11 +90,9 @@ def test_questions_in_a_notebook(notebook, questions):
     page.page.get_by_text("Correct. Only weights travel.").wait_for()
     page.page.locator(".fl-ticks").get_by_role("button", name="Check").click()
     page.page.get_by_text("Correct. The server gets").wait_for()
-    page.shot("ask-right")
     page.command("apputils:change-theme", theme="JupyterLab Dark")
     page.page.wait_for_function("document.body.dataset.jpThemeLight === 'false'")
     page.settle()
-    page.shot("ask-dark")
     assert hard_to_use(page) == []
     kept = json.loads((questions / "answers.json").read_text(encoding="utf-8"))["questions"]
     assert [[one["answer"] for one in kept[name]["tries"]] for name in ("mean", "sent", "stays")] == [
@@ -110,7 +106,5 @@ def test_code_in_a_notebook(notebook, questions):
     page = notebook("ask-code", ["import fedlab_widgets as fl", """def weighted_mean(rows, values):
     return sum(values) / len(rows)""", "fl.ask('code', weighted_mean, texts='own/texts')"], width=1366, height=768)
     page.page.get_by_text("With rows [1, 3] and values [2, 6] it gives 4").wait_for(timeout=60_000)
-    page.shot("ask-code")
     page.button("Show me").click()
     page.page.locator(".fl-ask pre").wait_for()
-    page.shot("ask-code-shown")

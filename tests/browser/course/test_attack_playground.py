@@ -92,7 +92,6 @@ def test_keys_python_and_both_themes(page):
         page.command("apputils:change-theme", theme=f"JupyterLab {theme}")
         page.page.wait_for_function(f"document.body.dataset.jpThemeLight === '{light}'")
         page.settle()
-        page.shot(f"playground-{theme}")
         colours.add(page.page.locator(".fl-playground .honest").first.evaluate("e => getComputedStyle(e).color"))
         found = axe_playwright.Axe().run(page.page, context=".fl-playground").response["violations"]
         assert [one["id"] for one in found if one["impact"] in ("serious", "critical")] == []

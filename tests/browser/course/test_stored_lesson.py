@@ -21,7 +21,6 @@ def test_an_untrusted_lesson_shows_its_lab_until_the_live_one_replaces_it(notebo
     picture.wait_for()
     assert not page.page.evaluate("() => window.jupyterapp.shell.currentWidget.content.model.cells.get(1).trusted")
     assert picture.evaluate("image => image.decode().then(() => image.width)") > 600
-    page.shot("lab-stored")
     page.run_all()
     page.page.locator(".flb-stage").wait_for(state="attached", timeout=120_000)
     assert not picture.count() and not page.broken
@@ -42,13 +41,11 @@ def test_before_and_after_running(notebook, server):
     assert diagrams.evaluate("image => image.naturalWidth") > 600
     shown.locator("details summary").wait_for()
     assert not shown.locator("details p").is_visible()
-    page.shot("lesson-stored")
 
     page.run_all()
     page.output("2000").wait_for(timeout=180_000)
     shown.locator(".fl-ask").wait_for()
     page.settle()
-    page.shot("lesson-run")
     assert question.count() == 1 and diagrams.evaluate_all("all => all.map(one => one.tagName)") == ["svg"]
     assert shown.locator(".jp-OutputArea").last.inner_text().split()[-1:] == ["2000"]
     assert "runs," not in shown.inner_text() and "Error displaying" not in shown.inner_text() and not page.broken

@@ -37,7 +37,6 @@ def test_a_server_elsewhere_without_an_extension(other_server, tmp_path, has, la
     said = page.output(SAID)
     said.wait_for(timeout=60_000)
     text = said.inner_text()
-    page.shot(f"front-end-without-{package}")
     assert f"The JupyterLab extension {lacks} is missing in {tmp_path / 'hub'}" in text
     assert f"{python} -m pip install {package}" in text
     assert not any(f"extension {name} is missing" in text for name in has)
@@ -45,7 +44,6 @@ def test_a_server_elsewhere_without_an_extension(other_server, tmp_path, has, la
     code = text[text.index("import fedlab_widgets"):]
     page.cell(code.replace("fl.run(experiment)", "fl.run(experiment.changed(rounds=2), progress=False)"))
     page.output("always guessing").locator("svg").first.wait_for(timeout=60_000)   # what a page without plotly shows
-    page.shot(f"front-end-in-code-{package}")
     page.kernel("import subprocess, sys\nsaid = subprocess.run([sys.executable, '-m', 'fedlab_widgets', 'doctor'], "
                 "capture_output=True, text=True).stdout\n"
                 f"assert 'extension {lacks} is missing' in said and 'runs in {tmp_path / 'hub'}' in said, said")
@@ -62,7 +60,6 @@ def test_an_extension_that_is_switched_off(other_server, name):
     text = page.output(SAID).inner_text()
     assert f"The JupyterLab extension {name}" in text and "is disabled" in text
     assert f"-m jupyter labextension enable {name}" in text
-    page.shot(f"front-end-off-{name.split('/')[-1]}")
     page.takes(0)
     page.kernel("lab.start(); await lab.wait(120)")
     page.output("Saved picture of the last run").wait_for(timeout=30_000)

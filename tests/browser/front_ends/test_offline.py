@@ -47,5 +47,4 @@ def test_from_opening_to_what_if(notebook):
     page.open_page("Fairness")
     page.page.get_by_text("The model did not change. Nobody's prediction changed.").wait_for(timeout=90_000)
     page.output("Saved picture of the last run").wait_for(state="attached", timeout=30_000)
-    page.shot("offline")
     assert page.outside == [], "the page asked for something outside"

@@ -99,13 +99,11 @@ def from_start_to_what_if(page, name: str) -> None:
         page.page.mouse.move(at["x"] + x * at["width"], at["y"] + at["height"] / 2, steps=8)
         press()
     page.page.wait_for_function("html => document.querySelector('.fl-what-if .atoms').innerHTML !== html", arg=before)
-    page.shot(f"{name}-dragged")
     assert gap in panel.inner_text()
 
 
 def test_notebook_7(notebook7):
     page = notebook7()
-    page.shot("notebook7-opened")
     cells = page.page.locator(".jp-Cell").count()
     page.button("Examples.*").focus()
     for key in "bdd":
@@ -117,7 +115,6 @@ def test_notebook_7(notebook7):
     assert page.page.evaluate(WINDOW) <= 2, "… and the lab is in a small window"
     page.command("apputils:change-theme", theme="JupyterLab Dark")
     page.wait_for("b.dataset.theme === 'dark'", 30)
-    page.shot("notebook7-dark")
     assert page.outside == []
 
 
@@ -127,19 +124,16 @@ def test_notebook_7_in_a_narrow_window(notebook7):
     page.wait_for("b.dataset.state === 'done'", 180)
     page.open_page("Fairness")
     page.page.get_by_text(PINNED).wait_for(timeout=90_000)
-    page.shot("notebook7-480")
     assert max(page.page.evaluate(WIDE)) <= 2
 
 
 def test_voila(voila):
     page = voila()
-    page.shot("voila-opened")
     assert page.page.locator(".jp-InputArea").count() == 0, "Voila shows no code"
     other = voila("?theme=dark", width=480)
     other.wait_for("b.dataset.theme === 'dark'", 30)
     from_start_to_what_if(page, "voila")
     assert other.points() == 0, "every visitor has a kernel of their own"
-    other.shot("voila-480-dark")
     assert max(other.page.evaluate(WIDE)) <= 2
     page.open_page("Export")
     page.button("Save the figures").click()
@@ -168,4 +162,3 @@ def test_voila_takes_a_file(voila, tmp_path):
     page.wait_for("b.dataset.state === 'done' && b.dataset.n === '30'", 120)
     page.open_page("Fairness")
     page.page.get_by_text(PINNED).wait_for(timeout=60_000)
-    page.shot("voila-file")

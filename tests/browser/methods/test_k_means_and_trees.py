@@ -14,6 +14,5 @@ def test_the_scenario_runs_from_its_button(notebook, name, headline):
     menu.select_option(name, timeout=60_000)
     lab.button("Show me where this matters").click()
     lab.wait_for("b.dataset.run == 2 && b.dataset.state === 'done'", 300)
-    lab.shot(name)
     assert lab.page.get_by_text(headline).count() and not lab.broken
     assert not lab.page.get_by_text("Error:").count()

@@ -17,7 +17,6 @@ def test_progress_stop_and_results(notebook):
     page.board().wait_for(timeout=180_000)
     page.button("Start").click()
     page.wait_for("/clients done, step \\d of 8/.test(b.textContent)", 300)
-    page.shot("language-progress")
     page.button("Stop").click()
     page.wait_for("b.dataset.state === 'stopped'")
     assert page.points() == 0   # it did not wait for the end of the round
@@ -28,4 +27,3 @@ def test_progress_stop_and_results(notebook):
     panel.get_by_text("after round 2").wait_for()
     assert panel.get_by_text("before training").is_visible() and panel.evaluate("p => p.scrollHeight <= p.clientHeight")
     page.wait_for("/Perplexity/.test(b.textContent) && /% of full fine-tuning/.test(b.textContent)")
-    page.shot("language-done")

@@ -27,5 +27,4 @@ def test_what_a_model_makes_is_shown(notebook):
             made.scroll_into_view_if_needed()
             for other in (".flb-stage", ".flb-plots"):
                 assert not overlap(page.locator(other).bounding_box(), made.bounding_box()), (name, width, other)
-            shown.shot(f"{name}-{look}")
     assert " has a " in made.inner_text() and not shown.broken

@@ -22,10 +22,8 @@ def test_it_holds_the_notes_and_breaks_no_word(notebook):
     page.wait_for("b.dataset.state === 'done'")
     page.open_page("Compare")
     page.page.locator(".flr tbody tr").wait_for(timeout=120_000)
-    page.shot("compare-page")
     page.open_page("Privacy")
     page.page.locator(".fl-pages").get_by_text("times the clipping norm").wait_for(timeout=120_000)
     page.page.locator(".fl-privacy table").scroll_into_view_if_needed()
-    page.shot("privacy-page")
     assert page.page.locator(".fedlab-lab").get_by_text("times the clipping norm").count() == 1
     assert page.page.locator(".fl-privacy table").evaluate(BROKEN_WORDS) == []

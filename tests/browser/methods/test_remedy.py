@@ -18,7 +18,6 @@ def test_the_effect_of_a_mitigation_stands_beneath_the_plots(notebook):
     panel = page.page.locator(".fl-remedy")
     panel.get_by_role("button", name="without").click(timeout=180_000)
     panel.get_by_text("The gap fell from").wait_for(timeout=180_000)
-    page.shot("remedy")
     page.button("All settings").click()   # the picture stays beside the settings, and the plots do not cover it
     page.page.locator(".fl-form .fl-section").first.wait_for()
     panel.scroll_into_view_if_needed()

@@ -23,10 +23,8 @@ def test_a_picture_comes_back_until_a_defence_is_ticked(notebook):
     undefended, first = page.page.evaluate(ALIKE), page.data()["run"]
     assert len(undefended) == 10 and min(undefended) > 20
     page.wait_for(f"({BELOW})() <= 0")
-    page.shot("server-view")
     defence = page.page.get_by_role("checkbox", name="Secure aggregation")
     defence.click()
     page.wait_for(f"b.dataset.run > {first} && b.dataset.state === 'done' && ({COMPLETE})()"
                   f" && String(({ALIKE})()) !== String({undefended})", 180)
     assert max(page.page.evaluate(ALIKE)) < 15 and defence.is_checked()
-    page.shot("server-view-masks")

@@ -12,6 +12,5 @@ def test_the_lab_plots_accuracy_against_width(notebook):
     page.wait_for("b.dataset.state === 'done'", 300)
     card = page.page.locator("[data-card=beside][data-plot='view:widths']")
     card.get_by_role("listitem").filter(has_text="round 6").wait_for()
-    page.shot("widths")
     headline = page.page.locator("[data-card=convergence] .flb-value")
     assert headline.text_content().startswith("On-device accuracy") and not page.broken

@@ -22,23 +22,18 @@ def test_columns_need_the_vertical_method_and_each_method_has_its_headline(noteb
 
     choose("Partition", "by_columns")
     lab.page.locator(".fls-conflict").wait_for()
-    lab.shot("columns-conflict")
     lab.page.locator(".fls-conflict").get_by_role("button", name="Use Vertical FL").click()
     lab.until_in_kernel("lab.experiment.local.needs_columns and lab.experiment.partition.splits_columns")
     train(1, "label leak AUC")
-    lab.shot("vertical")
     for page in ("Clients", "Fairness"):
         lab.open_page(page)
         lab.page.wait_for_timeout(3000)
-        lab.shot(f"vertical-{page}")
     choose("Method", "splitfed")
     lab.page.locator(".fls-conflict").get_by_role("button", name="Use Dirichlet").click()
     lab.until_in_kernel("lab.experiment.local.name == 'splitfed' and not lab.experiment.partition.splits_columns")
     train(2, "traffic at the cut")
-    lab.shot("splitfed")
     choose("Method", "vertical")
     lab.until_in_kernel("lab.experiment.partition.splits_columns")
     lab.button("Show me where this matters").click()
     lab.wait_for("b.dataset.run == 4 && b.dataset.state === 'done'", 300)
-    lab.shot("vertical-scenario")
     assert not lab.broken

@@ -1,26 +1,25 @@
 """Measure the recipes and their baselines, then write the catalogue and its figures.
 
-    python -m tests.api.measure_recipes [RECIPE ...] [--again] [--max-seconds S] [--processes N]
-
 Stored runs are skipped, so an interrupted command resumes, and only new or changed settings are trained.
 Every recipe gets its first seed before the others follow, cheapest first.
 """
 
 from __future__ import annotations
 
-import argparse
-import math
 import sys
+from argparse import Namespace
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from multiprocessing import get_context
 
 import fedlab_widgets as fl
 from fedlab_widgets.experiments.recipes import BOOK
 
-from .catalogue_figures import write_figures
-from .comparisons import Comparison, comparisons
-from .measurements import SEEDS, Store, fingerprint, load, measure, save
-from .write_reference import write_pages
+from ..api.catalogue_figures import write_figures
+from ..api.comparisons import Comparison, comparisons
+from ..api.measurements import SEEDS, Store, fingerprint, load, measure, save
+from ..api.write_reference import write_pages
+
+NAMES = list(BOOK)
 
 
 def missing(chosen: list[Comparison], store: Store, seeds: tuple[int, ...]) -> list[tuple[fl.Experiment, int]]:
@@ -51,16 +50,8 @@ def train(jobs: list[tuple[fl.Experiment, int]], store: Store, processes: int) -
         pool.shutdown(cancel_futures=True)
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
-    parser.add_argument("recipes", nargs="*", metavar="RECIPE", help="all by default")
-    parser.add_argument("--again", action="store_true", help="discard their stored runs, after a change to the code")
-    parser.add_argument("--max-seconds", type=float, default=math.inf, help="leave slower runs at one seed")
-    parser.add_argument("--processes", type=int, default=1)
-    options = parser.parse_args()
-    if unknown := sorted(set(options.recipes) - set(BOOK)):
-        parser.error(f"unknown recipes: {', '.join(unknown)}; `fedlab list` names them all")
-    chosen = [each for each in comparisons() if each.recipe in (options.recipes or BOOK)]
+def write(names: list[str], options: Namespace) -> None:
+    chosen = [each for each in comparisons() if each.recipe in names]
     kept = {fingerprint(run) for each in comparisons() for run in each.runs}
     if options.again:
         kept -= {fingerprint(run) for each in chosen for run in each.runs}
@@ -73,7 +64,3 @@ def main() -> None:
     train(missing(sorted(cheap, key=lambda each: cost(each, store)), store, SEEDS), store, options.processes)
     write_pages()
     write_figures(store)
-
-
-if __name__ == "__main__":
-    main()

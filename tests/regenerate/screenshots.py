@@ -1,20 +1,18 @@
-"""The pictures of the lab in the manual and the animation in the README, made anew by
+"""Take the manual's screenshots of the lab, and record the README's animation."""
 
-FEDLAB_SHOTS=notebooks/docs/assets pytest -n 0 tests/browser/test_picture.py
-"""
+from argparse import Namespace
+from collections.abc import Callable
 
-import io
-import os
-from pathlib import Path
-
-import pytest
 from PIL import Image, ImageOps
 
-pytestmark = [pytest.mark.browser,
-              pytest.mark.skipif("FEDLAB_SHOTS" not in os.environ, reason="FEDLAB_SHOTS names no folder")]
+from ..browser.page import Page
+from ..stored_png import decoded, small_png
+from .environment import COURSE, in_jupyterlab
+
+ASSETS = COURSE / "docs" / "assets"
 
 
-def opened(notebook, name, arguments):
+def opened(notebook: Callable[..., Page], name: str, arguments: str) -> tuple[Page, dict[str, float]]:
     """A page with an idle lab, and the part of it from the settings to the slider."""
     page = notebook(name, [f"import fedlab_widgets as fl\nlab = fl.Lab({arguments})\nlab"], width=1300, height=790)
     page.page.evaluate("() => window.jupyterapp.shell.collapseLeft()")
@@ -27,31 +25,31 @@ def opened(notebook, name, arguments):
                   "height": end["y"] + end["height"] - top["y"] + 4}
 
 
-def test_the_lab_after_the_default_run(notebook):
+def default_run(notebook: Callable[..., Page]) -> None:
     page, clip = opened(notebook, "lab", "out='runs'")
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done'", 180)
     page.page.mouse.move(0, 0)
-    file = Path(os.environ["FEDLAB_SHOTS"]) / "lab.png"
+    file = ASSETS / "lab.png"
     page.page.screenshot(path=file, clip=clip)
     assert file.stat().st_size < 200_000
 
 
-def save_for_guide(page, name, *selectors):
+def save_for_guide(page: Page, name: str, *selectors: str) -> None:
     """Save the smallest rectangle around some elements, with a white margin."""
     page.page.mouse.move(0, 0)
     page.settle()
     boxes = [page.page.locator(selector).first.bounding_box() for selector in selectors]
     around = (min(box["x"] for box in boxes), min(box["y"] for box in boxes),
               max(box["x"] + box["width"] for box in boxes), max(box["y"] + box["height"] for box in boxes))
-    image = Image.open(io.BytesIO(page.page.screenshot())).convert("RGB").crop(around)
-    file = Path(os.environ["FEDLAB_SHOTS"]) / "lab" / f"{name}.png"
+    image = decoded(page.page.screenshot()).crop(around)
+    file = ASSETS / "lab" / f"{name}.png"
     file.parent.mkdir(exist_ok=True)
-    ImageOps.expand(image, 6, "white").quantize(256, Image.Quantize.MAXCOVERAGE, kmeans=1).save(file, optimize=True)
+    file.write_bytes(small_png(ImageOps.expand(image, 6, "white"), colours=256))
     assert file.stat().st_size < 60_000
 
 
-def test_the_steps_of_the_guide(notebook):
+def steps_of_the_guide(notebook: Callable[..., Page]) -> None:
     """Does what docs/lab.md tells its reader to do."""
     page, _ = opened(notebook, "guide", "fl.Experiment(task='digits', partition=fl.Dirichlet(clients=8, alpha=2))")
     page.page.set_viewport_size({"width": 1200, "height": 830})
@@ -97,7 +95,7 @@ def test_the_steps_of_the_guide(notebook):
     assert not page.broken
 
 
-def test_the_animation_of_a_branch(notebook):
+def animation_of_a_branch(notebook: Callable[..., Page]) -> None:
     """Client 3 turns malicious after round 10, and Krum takes over after round 15."""
     page, clip = opened(notebook, "branch", "fl.Experiment(partition=fl.Dirichlet(clients=8, alpha=100.0), rounds=24), "
                                             "out='runs'")
@@ -108,7 +106,7 @@ def test_the_animation_of_a_branch(notebook):
         page.page.mouse.move(0, 0)
         if control:
             control.evaluate("node => { node.style.boxShadow = '0 0 0 4px #e69f00'; }")
-        frames.append(Image.open(io.BytesIO(page.page.screenshot(clip=clip))).convert("RGB"))
+        frames.append(decoded(page.page.screenshot(clip=clip)))
         times.append(milliseconds)
         if control:
             control.evaluate("node => { node.style.boxShadow = ''; }")
@@ -153,6 +151,15 @@ def test_the_animation_of_a_branch(notebook):
         sample.paste(some, (0, i * some.height))
     palette = sample.quantize(96, Image.Quantize.FASTOCTREE)
     first, *rest = (each.quantize(palette=palette, dither=Image.Dither.NONE) for each in frames)
-    file = Path(os.environ["FEDLAB_SHOTS"]) / "branch.gif"
+    file = ASSETS / "branch.gif"
     first.save(file, save_all=True, append_images=rest, duration=times, loop=0)
     assert file.stat().st_size < 1_500_000
+
+
+NAMES = {"lab": default_run, "guide": steps_of_the_guide, "branch": animation_of_a_branch}
+
+
+def write(names: list[str], options: Namespace) -> None:
+    for name in names:
+        with in_jupyterlab(name) as notebook:
+            NAMES[name](notebook)
