@@ -5,6 +5,7 @@ place of `python -m ipykernel_launcher ARGUMENTS...`, is `python warm_kernel.py 
 folder, environment and output, passes signals on, and ends with its kernel.
 """
 
+import contextlib
 import gc
 import json
 import os
@@ -24,22 +25,42 @@ def stand_in(path: str, words: list[str]) -> None:
         kernel.recv(1)   # until it ends
 
 
-def serve(listening: int) -> None:
-    gc.disable()
+def preload() -> None:
+    """Load once what most kernels would load for themselves."""
     import dp_accounting  # noqa: F401
+    import ipykernel.debugger  # noqa: F401
     import ipykernel.kernelapp  # noqa: F401  (before the widgets, which find its comms)
     import pandas  # noqa: F401
+    import plotly.graph_objects
     import plotly.io._renderers  # noqa: F401
     import scipy.stats  # noqa: F401
     import sklearn.datasets  # noqa: F401
+    import torch._dynamo  # noqa: F401  (every optimiser of torch imports it)
 
     import fedlab_widgets.widgets.form.method
     import fedlab_widgets.widgets.lab.lab
+    from fedlab_widgets.core.threads import one_thread
+    from fedlab_widgets.engine.build_world import rows_of
 
     fedlab_widgets.catalogue()
+    plotly.graph_objects.Figure().to_dict()
+    with one_thread():   # a thread pool would not survive the fork
+        rows_of(fedlab_widgets.Adult())
+
+
+def reap(*_: object) -> None:
+    """Wait for the kernels that have ended. If the signal were ignored, the system would not count their CPU time."""
+    with contextlib.suppress(ChildProcessError):
+        while os.waitpid(-1, os.WNOHANG)[0]:
+            pass
+
+
+def serve(listening: int) -> None:
+    gc.disable()
+    preload()
     gc.freeze()   # else each kernel looks through all of it for garbage, and so copies its pages
     gc.enable()
-    signal.signal(signal.SIGCHLD, signal.SIG_IGN)   # no zombies
+    signal.signal(signal.SIGCHLD, reap)
     with socket.socket(fileno=listening) as door:
         while True:
             asked, _ = door.accept()

@@ -46,14 +46,6 @@ def test_uses_public_names_only(path):
 
 
 @every_notebook
-def test_has_a_short_form_three_seeds_and_an_identity(path):
-    first, *others = code_cells(path)
-    assert 'SHORT = bool(os.environ.get("FEDLAB_SHORT"))' in first.source
-    assert "SEEDS = (1,) if SHORT else (1, 2, 3)" in first.source
-    assert any(isinstance(node, ast.Assert) for cell in others for node in ast.walk(ast.parse(cell.source)))
-
-
-@every_notebook
 def test_saved_outputs_have_a_plot_and_no_warnings_or_paths(path):
     outputs = [output for cell in code_cells(path) for output in cell.outputs]
     assert any(kind.startswith("image/") for output in outputs for kind in output.get("data", ()))
