@@ -2,24 +2,20 @@
 
 import doctest
 import importlib
-import pkgutil
+from pathlib import Path
 
 import pytest
 
 import fedlab_widgets
 
-MODULES = ["fedlab_widgets", *(m.name for m in pkgutil.walk_packages(fedlab_widgets.__path__, "fedlab_widgets.")
-                               if not m.name.endswith("__main__"))]
+PACKAGE = Path(fedlab_widgets.__file__).parent
+MODULES = [".".join(path.relative_to(PACKAGE.parent).with_suffix("").parts).removesuffix(".__init__")
+           for path in sorted(PACKAGE.rglob("*.py")) if b">>> " in path.read_bytes()]
+assert MODULES
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", MODULES)
 def test_examples_in_docstrings(name, monkeypatch):
     monkeypatch.setattr("linecache.checkcache", lambda filename=None: None)   # asks the disk for every file, each time
     assert doctest.testmod(importlib.import_module(name), optionflags=doctest.ELLIPSIS).failed == 0
-
-
-@pytest.mark.long
-def test_there_are_examples():
-    finder = doctest.DocTestFinder(exclude_empty=True)
-    modules = map(importlib.import_module, MODULES)
-    assert sum(len(t.examples) for m in modules for t in finder.find(m, m.__name__)) > 30

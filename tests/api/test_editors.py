@@ -21,7 +21,7 @@ def test_the_stub_is_current():
     assert Path(fl.__file__).with_name("py.typed").is_file()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_pyright_accepts_the_manual_and_knows_every_name(tmp_path):
     for page in (ROOT / "README.md", *(ROOT / "notebooks" / "docs").rglob("*.md")):
         code = "\n".join(re.findall(r"```python\n(.*?)```", page.read_text(encoding="utf-8"), re.S))

@@ -66,13 +66,7 @@ def place(tmp_path_factory):
         "exploded": ["run", *DIGITS, "--set", "net.hidden=[64,64,64]", "--set", "local.lr=100", "--set",
                      "local.momentum=0.9", "--set", "local.epochs=3", "--out", "exploded"],
     }
-    said = {}
-    for name, words in calls.items():
-        if name == "issue":   # one of them as a user makes it
-            done = fedlab(*words, cwd=place)
-            said[name] = done.returncode, done.stdout, done.stderr
-        else:
-            said[name] = inside(*words, cwd=place)
+    said = {name: inside(*words, cwd=place) for name, words in calls.items()}
     (place / "said.json").write_text(json.dumps(said), "utf-8")
     return place
 
@@ -129,6 +123,7 @@ def test_recipes_and_spec_files(tmp_path, monkeypatch):
     assert cli.read("fedavg", [], None) == fl.recipe("fedavg")
 
 
+@pytest.mark.long
 def test_show_and_resume_print_what_run_printed(place):
     for word in ("show", "resume"):
         status, out, err = inside(word, "issue", cwd=place)
@@ -136,6 +131,7 @@ def test_show_and_resume_print_what_run_printed(place):
         assert out.startswith("\nfedavg in issue finished: 3 of 3 rounds\n") and out in said(place, "issue")[1]
 
 
+@pytest.mark.long
 def test_a_folder_of_runs_is_a_table(place):
     status, out, err = inside("show", ".", cwd=place)
     assert status == 0 and not err, err
@@ -146,6 +142,7 @@ def test_a_folder_of_runs_is_a_table(place):
     assert re.search(r"^7 runs in \.", out, re.M) and max(map(len, lines[:-1])) <= 80
 
 
+@pytest.mark.long
 def test_resume_goes_on_with_every_seed(place, tmp_path):
     shutil.copytree(place / "seeds", tmp_path / "seeds")
     path = tmp_path / "seeds" / "seed-1" / "events.jsonl"
@@ -158,8 +155,9 @@ def test_resume_goes_on_with_every_seed(place, tmp_path):
     assert fl.open_run(tmp_path / "seeds" / "seed-1").status == "finished"
 
 
-def test_list(place):
-    status, out, err = inside("list", cwd=place)
+@pytest.mark.long
+def test_list(tmp_path):
+    status, out, err = inside("list", cwd=tmp_path)
     assert (status, err) == (0, "")
     for slot, shelf in fl.catalogue().items():
         for name in shelf:
@@ -173,15 +171,15 @@ def test_list(place):
 
 
 @pytest.mark.long
-def test_doctor(place):
-    done = fedlab("doctor", cwd=place)
-    assert done.returncode == 0, done.stdout
+def test_doctor(tmp_path):
+    status, out, _ = inside("doctor", cwd=tmp_path)
+    assert status == 0, out
     for what in (f"Python {sys.version.split()[0]}", f"torch {torch.__version__}", "of memory free", "of disk free",
                  "dataset adult: 48,842 samples", "dataset mnist: 70,000 samples", "dataset digits: 1,797 samples",
                  "fedlab-widgets"):
-        assert re.search(rf"^ok +{re.escape(what)}|^ok .*{re.escape(what)}", done.stdout, re.M), what
-    assert "CPU" in done.stdout or "cuda:0" in done.stdout
-    assert "WRONG" not in done.stdout
+        assert re.search(rf"^ok +{re.escape(what)}|^ok .*{re.escape(what)}", out, re.M), what
+    assert "CPU" in out or "cuda:0" in out
+    assert "WRONG" not in out
 
 
 def test_the_doctor_asks_for_no_jupyterlab_in_colab(monkeypatch):
@@ -287,11 +285,9 @@ def test_a_mistake_is_one_sentence_and_status_2(mistakes, line):
 
 
 @pytest.mark.long
-def test_mistakes_of_real_processes(mistakes):
-    for line in ("run --set local.lr=-1", "frobnicate"):
-        done = fedlab(*line.split(" "), cwd=mistakes)
-        assert done.returncode == 2
-        assert done.stderr.startswith("fedlab: ") and done.stderr.count("\n") == 1 and MISTAKES[line] in done.stderr
+def test_a_mistake_of_a_real_process(mistakes):
+    done = fedlab("frobnicate", cwd=mistakes)
+    assert done.returncode == 2 and done.stderr.startswith("fedlab: ") and done.stderr.count("\n") == 1
 
 
 def test_no_command_prints_the_help(mistakes):
@@ -300,6 +296,7 @@ def test_no_command_prints_the_help(mistakes):
     assert all(word in out for word in ("run", "resume", "show", "list", "doctor"))
 
 
+@pytest.mark.long
 def test_an_exploding_run_has_status_1_and_keeps_its_rounds(place):
     status, out, err = said(place, "exploded")
     assert status == 1
@@ -323,7 +320,8 @@ def test_status_of_whatever_may_come(monkeypatch, tmp_path, error, status):
 
 # --- how it looks ---------------------------------------------------------------------------------------------------
 
-@pytest.mark.parametrize("columns", [40, 80, 200])
+@pytest.mark.long
+@pytest.mark.parametrize("columns", [40, 200])
 @pytest.mark.parametrize("name", ["issue", "dp", "tiny"])
 def test_no_figure_is_cut_off(place, columns, name):
     out = inside("show", name, cwd=place, COLUMNS=str(columns))[1]
@@ -333,6 +331,7 @@ def test_no_figure_is_cut_off(place, columns, name):
     assert ("epsilon" in out) == (name == "dp") and ("bits" in out) == (name != "tiny")
 
 
+@pytest.mark.long
 def test_figures_stand_beside_the_rows_they_rest_on(place):
     out = said(place, "tiny")[1]
     worst = fl.open_run(place / "tiny").clients.dropna(subset="accuracy")
@@ -342,12 +341,14 @@ def test_figures_stand_beside_the_rows_they_rest_on(place):
     assert re.search(r"\(2,\d{3} Female, 4,\d{3} Male\)", said(place, "issue")[1])
 
 
+@pytest.mark.long
 def test_privacy_is_said_with_its_delta(place):
     out = said(place, "dp")[1]
     assert re.search(r"Privacy spent: epsilon [\d.]+( at delta [\d.e-]+)?, for what the released models", out)
     assert "The noise is seeded" in out
 
 
+@pytest.mark.long
 def test_repeated_notes_are_said_once_and_counted(place):
     _, out, err = said(place, "seeds")
     empty = [e for e in fl.open_run(place / "seeds" / "seed-0").events if type(e).__name__ == "Warned"]

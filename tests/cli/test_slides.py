@@ -140,7 +140,7 @@ def test_a_cell_that_fails_is_said_and_the_others_run(tmp_path, monkeypatch):
     assert heard == ["01_it_fails"] and written.count("<section") == 2 and "goes on" in written
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_slides_of_the_first_lesson(tmp_path, monkeypatch):
     first = next(course_source().glob("01_*.ipynb"))
     shutil.copy(first, tmp_path)

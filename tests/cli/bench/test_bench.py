@@ -1,13 +1,12 @@
 """The benchmark: the same work on both sides, and figures that add up. Nothing here holds a time."""
 
 import json
-import subprocess
-import sys
 
 import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.cli import _status
 from fedlab_widgets.cli.bench import WORKS, compare, work
 from fedlab_widgets.engine.build_world import pick_device, rows_of, world_of
 
@@ -39,16 +38,11 @@ def test_both_sides_take_the_same_steps_and_shares_add_up():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("words", "status"), [("W3 --repeats 1 --no-raw --json", 0), ("W6", 2)])
-def test_the_command_prints_one_object(words, status):
-    command = [sys.executable, "-m", "fedlab_widgets", "bench", *words.split()]
-    done = subprocess.run(command, capture_output=True, text=True)
-    assert done.returncode == status
-    if status:
-        assert "one of W1, W2, W3, W4, W5" in done.stderr and "Traceback" not in done.stderr
-    else:
-        found = json.loads(done.stdout)
-        assert found["work"] == "W3" and "ratio_raw" not in found
+def test_the_command_prints_one_object(capsys):
+    assert _status("bench W3 --repeats 1 --no-raw --json".split()) == 0
+    found = json.loads(capsys.readouterr().out)
+    assert found["work"] == "W3" and "ratio_raw" not in found
+    assert _status(["bench", "W6"]) == 2 and "W1, W2, W3, W4, W5" in capsys.readouterr().err
 
 
 def test_made_rows_are_in_no_menu():
