@@ -9,6 +9,14 @@ from .opener import CHROMIUM, FLAGS, IDLE, opener
 from .page import Page
 from .servers import OPEN, jupyterlab, serving
 
+# A new lab would take over the settings and the run of the one before it.
+CLOSE_LABS = """from fedlab_widgets.widgets.lab.open_labs import _OPEN
+while _OPEN:
+    closing, _ = _OPEN.popitem()
+    if closing.busy:
+        closing.runner.halt()
+    closing.retire()"""
+
 
 @pytest.fixture(scope="session")
 def browser():
@@ -54,6 +62,25 @@ def shared_notebook(chromium, server):
     """The same, open until the file is done."""
     with opener(chromium, *server) as open_:
         yield open_
+
+
+@pytest.fixture(scope="module")
+def shared_page(shared_notebook, request):
+    return shared_notebook(request.path.stem, [""], run=False)
+
+
+@pytest.fixture
+def cell(shared_page):
+    """cell(code, width, height) -> Page whose only cell has run, in the notebook and kernel that a file shares."""
+    def run(code, width=1400, height=1000):
+        shared_page.page.set_viewport_size({"width": width, "height": height})
+        shared_page.replace(code)
+        return shared_page
+
+    shared_page.broken.clear()
+    yield run
+    shared_page.command("notebook:clear-all-cell-outputs")
+    shared_page.kernel(CLOSE_LABS)
 
 
 @pytest.fixture

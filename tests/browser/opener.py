@@ -60,3 +60,4 @@ def opener(chromium, address: str, root: Path):
         request = urllib.request.Request(f"{address}/api/sessions/{session['id']}", method="DELETE")
         with contextlib.suppress(OSError):
             urllib.request.urlopen(request)
+    assert [url for page, _ in opened for url in page.outside] == [], "a page made a request to another host"

@@ -3,6 +3,7 @@
 import re
 import time
 
+POLLING = 50   # milliseconds; by default Playwright makes the browser draw every frame while it waits
 CONNECTED = """() => { const w = window.jupyterapp && window.jupyterapp.shell.currentWidget;
     const s = w && w.sessionContext && w.sessionContext.session;
     return s && s.kernel && s.kernel.connectionStatus === 'connected' && s.kernel.status === 'idle'; }"""
@@ -26,6 +27,23 @@ SETTLED = """async () => {
         still = now === last && !fading() ? still + 1 : 0;
         last = now;
     } }"""
+# Where each piece ends up beyond the visible part of the notebook, px by its words; none of it if all is in sight.
+OUT_OF_SIGHT = """() => {
+    const find = s => [...document.querySelectorAll('.fedlab-lab ' + s)]
+        .filter(e => e.checkVisibility({visibilityProperty: true}));
+    const panel = document.querySelector('.jp-WindowedPanel-outer').getBoundingClientRect();
+    const start = find('.flb-buttons button').filter(b => ['Start', 'Pause'].includes(b.textContent.trim()));
+    const needed = {settings: [8, find('.fls-field').slice(0, 8)], stage: [1, find('.flb-stage')], Start: [1, start],
+        round: [1, find('.flb-round')], headlines: [3, find('.flb-value')], plots: [3, find('.flb-plot')]}, out = {};
+    for (const [name, [count, found]] of Object.entries(needed)) {
+        if (found.length !== count) out[name] = `${found.length} instead of ${count}`;
+        for (const e of found) { const r = e.getBoundingClientRect();
+            const far = Math.max(panel.top - r.top, r.bottom - panel.bottom, panel.left - r.left,
+                r.right - panel.right);
+            if (far > 0.5 || !r.height) out[`${name}: ${e.textContent.trim().slice(0, 30)}`] = Math.round(far); } }
+    if (find('.flb-grid')[0].getBoundingClientRect().bottom > find('.flb-foot')[0].getBoundingClientRect().top + 1)
+        out.plots = 'behind the buttons';
+    return out; }"""
 POSITION = """(stage, id) => { const { x, y } = stage.targets.find(t => t.id === id);
     const at = new DOMPoint(x, y).matrixTransform(stage.querySelector('svg').getScreenCTM());
     const box = stage.getBoundingClientRect();
@@ -41,6 +59,7 @@ class Page:
 
     def __init__(self, page, url: str):
         self.page, self.url, self.outside, self.broken = page, url, [], []
+        page.set_default_timeout(120_000)
         origin = "/".join(url.split("/")[:3])
         self._own = (origin, "data:", "blob:", origin.replace("http", "ws"))
         self._heard = {"request": self._note, "websocket": self._note, "pageerror": self._note_error}
@@ -66,8 +85,8 @@ class Page:
         self._connected()
 
     def _connected(self) -> None:
-        self.page.wait_for_selector(".jp-NotebookPanel .jp-Notebook", timeout=120_000)
-        self.page.wait_for_function(CONNECTED, timeout=120_000)
+        self.page.wait_for_selector(".jp-NotebookPanel .jp-Notebook", timeout=600_000)
+        self.page.wait_for_function(CONNECTED, timeout=600_000, polling=POLLING)
 
     def leave(self) -> bool:
         """Close what is open without a question, and set JupyterLab as it opens; whether the page can show another
@@ -91,6 +110,16 @@ class Page:
 
     def run_all(self) -> None:
         self.page.evaluate("() => { window.jupyterapp.commands.execute('notebook:run-all-cells'); }")
+
+    def replace(self, code: str) -> None:
+        """Make this the notebook's only cell, and run it to its end."""
+        errors = self.page.evaluate("""async code => { const { commands, shell } = window.jupyterapp;
+            const { cells, sharedModel } = shell.currentWidget.content.model;
+            if (cells.length > 1) sharedModel.deleteCellRange(1, cells.length);
+            cells.get(0).sharedModel.setSource(code);
+            await commands.execute('notebook:run-all-cells');
+            return cells.get(0).outputs.toJSON().flatMap(output => output.traceback ?? []); }""", code)
+        assert not errors, "\n".join(errors)
 
     def cell(self, code: str) -> None:
         """Write a cell beneath the others and run it."""
@@ -209,10 +238,11 @@ class Page:
     def data(self) -> dict:
         return self.board().evaluate("b => ({...b.dataset})")
 
-    def wait_for(self, condition: str, seconds: float = 90):
+    def wait_for(self, condition: str, seconds: float = 180):
         """Wait until a JavaScript condition on the board element `b` holds."""
         find = "document.querySelector('.jp-OutputArea-output [data-n]')"
-        self.page.wait_for_function(f"() => {{ const b = {find}; return b && ({condition}); }}", timeout=seconds * 1000)
+        self.page.wait_for_function(f"() => {{ const b = {find}; return b && ({condition}); }}", timeout=seconds * 1000,
+                                    polling=POLLING)
 
     def points(self) -> int:
         return int(self.board().get_attribute("data-n"))

@@ -50,7 +50,7 @@ def serving(home: Path, command: list[str], ready: str = "/api/status", environm
                                    cwd=root)
     address = f"http://127.0.0.1:{port}"
     try:
-        for _ in range(300):
+        for _ in range(1500):
             with contextlib.suppress(OSError):
                 urllib.request.urlopen(address + ready, timeout=1)
                 break
@@ -79,4 +79,5 @@ def jupyterlab(home: Path, python: str = sys.executable, **how):
     (settings / "overrides.json").write_text(json.dumps(QUIET))
     no_build = "--ServerApp.tornado_settings={{'page_config_data': {{'buildCheck': False}}}}"
     return serving(home, [python, "-m", "jupyterlab", *OPEN, no_build, "--LabApp.expose_app_in_browser=True",
-                          f"--LabApp.app_settings_dir={settings}"], **how)
+                          "--LabApp.extension_manager=readonly",   # the default one asks PyPI for updates
+                          "--LanguageServerManager.autodetect=False", f"--LabApp.app_settings_dir={settings}"], **how)

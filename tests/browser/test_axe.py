@@ -5,10 +5,12 @@ import re
 
 import pytest
 
+from ..grids import slow_except
+
 axe_playwright = pytest.importorskip("axe_playwright_python.sync_playwright",
                                      reason="axe-playwright-python is not installed")
 pytestmark = [pytest.mark.browser]
-CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(out='runs-axe')\nlab"]
+CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=3), out='runs-axe')\nlab"]
 PAGES = {"Clients": "32,561", "Last run": "The model did not change.",   # what each says once it is there
          "Privacy": "What the last run sent", "Runs": "1 run", "Sweep": "Run sweep", "Audit": "",
          "Export": "We used the UCI Adult census data"}
@@ -40,8 +42,8 @@ def page(shared_notebook):
     shown.wait_for("b.dataset.state === 'done'", 180)
     shown.button("All settings").click()
     shown.page.locator(".fl-form .fl-section").first.wait_for()
-    for section in shown.page.locator(".fl-form .fl-section").all():
-        section.click()
+    shown.page.locator(".fl-form .fl-section").evaluate_all("all => all.forEach(section => section.click())")
+    shown.page.wait_for_function("!document.querySelector('.fl-form .fl-section[aria-expanded=false]')")
     shown.page.get_by_role("spinbutton", name="seed").wait_for()
     return shown
 
@@ -68,7 +70,7 @@ def serious(page, where: str) -> list[str]:
             for v in found if v["impact"] in ("serious", "critical")]
 
 
-@pytest.mark.parametrize("name", ["JupyterLab Dark", "JupyterLab Light"])
+@pytest.mark.parametrize("name", slow_except(["JupyterLab Dark", "JupyterLab Light"], ["JupyterLab Light"]))
 def test_axe_finds_nothing_serious(page, name):
     theme(page, name)
     try:
@@ -85,10 +87,11 @@ def test_axe_finds_nothing_serious(page, name):
 
 def test_every_control_has_a_name(page):
     found = {"lab": NAMELESS.findall(page.page.locator(".fedlab-lab").aria_snapshot())}
-    found |= {name: NAMELESS.findall(page.page.locator(".fl-pages").aria_snapshot()) for name in pages(page)}
+    found |= {name: NAMELESS.findall(page.page.locator(".fl-pages").aria_snapshot()) + page.page.evaluate(MISNAMED)
+              for name in pages(page)}
     assert {where: what for where, what in found.items() if what} == {}
     assert page.page.get_by_role("progressbar", name="Progress of the run").get_attribute("aria-valuetext") == (
-        "Round 30 of 30")
+        "Round 3 of 3")
 
 
 def test_words_that_have_something_to_say_can_be_opened(page):
@@ -112,10 +115,10 @@ def test_a_word_is_opened_by_keyboard_and_is_called_what_it_says(page):
     assert serious(page, ".fl-note") == []
     page.page.keyboard.press("Escape")
     assert note.count() == 0 and word.evaluate("w => w === document.activeElement")
-    assert {word for _ in pages(page) for word in page.page.evaluate(MISNAMED)} == set()
 
 
-@pytest.mark.parametrize(("width", "sidebar"), [(1920, True), (480, True), (480, False), (320, False)])
+@pytest.mark.parametrize(("width", "sidebar"), [
+    pytest.param(1920, True, marks=pytest.mark.slow), pytest.param(480, True, marks=pytest.mark.slow), (320, False)])
 def test_nothing_is_cut_off(page, width, sidebar):
     """480 px with the sidebar leaves about 110 px for the lab. Once folded away it stays so: that case comes last."""
     if not sidebar:

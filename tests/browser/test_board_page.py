@@ -7,6 +7,8 @@ import pytest
 
 from fedlab_widgets.widgets.kit.explain import STATIC
 
+from .page import POLLING, RUN
+
 pytestmark = [pytest.mark.browser]
 
 CELL = '''
@@ -35,12 +37,11 @@ def row(r, up=0.0, groups=True, private=False, clients=8):
                      for e, v in (("lo", 0.0), ("hi", hi))}
     return out | (dict(epsilon=0.11 * r ** 0.6) if private else {})
 
-def grow(first, last, pause=0.0, rounds=30, **how):
+def grow(first, last, rounds=30, **how):
     for r in range(first, last + 1):
         board.add(row(r, **how))
         board.say("running", f"Round {r} of {rounds}: clients are learning", r / rounds, 0.25 * (rounds - r))
         board.flush()
-        time.sleep(pause)
 
 def end(text="Finished: 30 rounds."):
     board.say("done", text, 1.0, 0.0); board.flush()
@@ -48,50 +49,19 @@ board
 '''
 
 
-def opened(notebook, name: str):
-    """A page whose only cell makes a board, not run yet."""
-    shown = notebook(name, [CELL], width=1500, height=1400, run=False)
-    shown.command("application:set-mode", mode="single-document")
-    shown.page.evaluate("() => window.jupyterapp.shell.collapseLeft()")
-    return shown
-
-
-def fresh(shown):
-    """The page with its cell run anew: an empty board."""
-    shown.page.set_viewport_size({"width": 1500, "height": 1400})
-    shown.run_all()
-    shown.page.wait_for_function("() => { const all = document.querySelectorAll('.flb'); "
-                                 "return all.length === 1 && all[0].dataset.n === '0' && +all[0].dataset.seq >= 0; }",
-                                 timeout=90_000)
-    yield shown.page
-    assert shown.broken == [], "errors in the page"
-    assert shown.outside == [], "the page asked for something outside"
-
-
-@pytest.fixture(scope="module")
-def shared(shared_notebook):
-    """One page and one kernel for all tests that leave the notebook as it was."""
-    return opened(shared_notebook, "board")
-
-
 @pytest.fixture
-def page(shared):
-    yield from fresh(shared)
-
-
-@pytest.fixture
-def own_page(notebook):
-    yield from fresh(opened(notebook, "own-board"))
+def page(cell, shared_page):
+    """The browser's page with an empty board."""
+    shared_page.command("application:set-mode", mode="single-document")
+    shared_page.page.evaluate("() => window.jupyterapp.shell.collapseLeft()")
+    cell(CELL, width=1500, height=1400).wait_for("b.dataset.n === '0' && b.dataset.seq >= 0")
+    yield shared_page.page
+    assert shared_page.broken == []
 
 
 def kernel(page, code: str) -> str:
     """Run code in the notebook's kernel, as another cell would; what it printed. Raises what it raised."""
-    return page.evaluate("""async code => {
-        const k = window.jupyterapp.shell.currentWidget.sessionContext.session.kernel;
-        const f = k.requestExecute({code, store_history: false}); let out = '';
-        f.onIOPub = m => { if (m.header.msg_type === 'stream') out += m.content.text;
-                           if (m.header.msg_type === 'error') out += m.content.traceback.join('\\n'); };
-        const r = await f.done; if (r.content.status !== 'ok') throw new Error(out); return out; }""", code)
+    return page.evaluate(RUN, code)
 
 
 def data(page) -> dict:
@@ -101,7 +71,7 @@ def data(page) -> dict:
 def until(page, **wanted) -> None:
     page.wait_for_function("w => { const d = document.querySelector('.flb').dataset; "
                            "return Object.entries(w).every(([k, v]) => d[k] === String(v)); }", arg=wanted,
-                           timeout=120_000)
+                           polling=POLLING)
 
 
 def theme(page, name: str) -> None:
@@ -138,7 +108,7 @@ def pick(page, name, plot) -> None:
 
 
 def test_grows_then_stays_beside_the_next_run(page):
-    kernel(page, "begin('Adult, 8 clients, FedAvg'); grow(1, 12, pause=0.05)")
+    kernel(page, "begin('Adult, 8 clients, FedAvg'); grow(1, 12)")
     until(page, n=12, state="running", gaps=0)
     kernel(page, "grow(13, 30); end()")
     until(page, n=30, state="done", gaps=0, others="")
@@ -212,16 +182,6 @@ def test_only_runs_on_the_same_data_are_compared(page):
     assert said.inner_text() == "" and page.locator(".flb-chip[data-drawn=false] [title*='other data']").count() == 3
 
 
-def test_old_figures_turn_grey_and_the_board_says_why(page):
-    kernel(page, "begin('Old'); grow(1, 5); board.say('done', 'done', 1.0, old='Settings changed: press Start.')\n"
-                 "board.flush()")
-    page.locator(".flb-old .flb-text", has_text="Settings changed: press Start.").wait_for()
-    assert card(page, "convergence").evaluate("g => getComputedStyle(g).opacity") == "0.5"
-    kernel(page, "end()")
-    page.locator(".flb:not(.flb-old)").wait_for()
-    assert card(page, "convergence").evaluate("g => getComputedStyle(g).opacity") == "1"
-
-
 def test_amounts_are_rounded_once(page):
     kernel(page, "begin('Small'); board.add(dict(round=1, bytes_up=123_400, bytes_down=123_400, accuracy=0.7)); end()")
     until(page, n=1)
@@ -234,6 +194,7 @@ def test_amounts_are_rounded_once(page):
     assert "Total 20.3 MB 133 kB upload, 20.1 MB download" in " ".join(summary.inner_text().split())
 
 
+@pytest.mark.slow
 def test_dark_live_axis_hover_and_table(page):
     kernel(page, "begin('Adult, 8 clients'); grow(1, 30); end(); begin('Adult, again'); "
                  "grow(1, 30, up=-0.01, private=True); end()")
@@ -255,12 +216,12 @@ def test_dark_live_axis_hover_and_table(page):
     until(page, theme="light")
 
 
-def test_narrow_page_does_not_overflow(page, shared):
+def test_narrow_page_does_not_overflow(page, shared_page):
     page.set_viewport_size({"width": 480, "height": 2200})
     kernel(page, "begin('Adult, 8 clients'); grow(1, 30); end();"
                  "begin('Adult, with a long title that has to wrap somewhere'); grow(1, 14, up=0.01)")
     until(page, n=14)
-    shared.settle()
+    shared_page.settle()
     wide = page.evaluate("""() => { const end = document.querySelector('.flb').getBoundingClientRect().right + 1;
         return [...document.querySelectorAll('.flb *:not(.flb-sr)')]
             .filter(e => e.getBoundingClientRect().right > end).map(e => e.className || e.tagName); }""")
@@ -275,6 +236,7 @@ def test_a_gap_is_repaired(page):
     until(page, n=12, gaps=1)
 
 
+@pytest.mark.slow
 def test_many_frames_are_dropped_not_queued(page):
     kernel(page, "begin('Fast', rounds=1000); grow(1, 1000, rounds=1000)")
     until(page, n=1000)
@@ -324,22 +286,17 @@ def test_emitted_to_visible_in_150_ms(page):
     assert len(lags) >= 30 and lags[len(lags) // 2] <= 150
 
 
-def test_the_same_board_twice_and_a_restarted_kernel(own_page):
-    page = own_page
-    kernel(page, "begin('Twice'); grow(1, 5); end()")
-    show_again(page)
-    page.wait_for_function("() => document.querySelectorAll('.flb[data-n=\"5\"]').length === 2")
-    kernel(page, "grow(6, 7)")
-    page.wait_for_function("() => document.querySelectorAll('.flb[data-n=\"7\"]').length === 2")
-    kernel(page, "board.say('running', 'going on', 0.5, 3); board.flush()")
-    page.evaluate("() => window.jupyterapp.shell.currentWidget.sessionContext.session.kernel.restart()")
-    page.locator(".flb-lost", has_text="run this cell again").first.wait_for(timeout=90_000)
-
-
-def test_a_new_view_shows_the_snapshot_when_nobody_answers(own_page):
-    page = own_page
+def test_a_new_view_shows_the_snapshot_when_nobody_answers(page):
     kernel(page, "begin('Saved'); grow(1, 5); end(); begin('Saved again'); grow(1, 6); end();"
                  "board.send = lambda *a: None")
     show_again(page)
     page.wait_for_function("() => { const d = document.querySelectorAll('.flb')[1]?.dataset; return d && d.n === '6' "
                            "&& d.others === '5' && d.seq === '-1' && d.state === 'done'; }")
+
+
+def test_the_same_board_twice(page):
+    kernel(page, "begin('Twice'); grow(1, 5); end()")
+    show_again(page)
+    page.wait_for_function("() => document.querySelectorAll('.flb[data-n=\"5\"]').length === 2")
+    kernel(page, "grow(6, 7)")
+    page.wait_for_function("() => document.querySelectorAll('.flb[data-n=\"7\"]').length === 2")

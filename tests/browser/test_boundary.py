@@ -2,6 +2,8 @@
 
 import pytest
 
+from ..grids import slow_except
+
 pytestmark = pytest.mark.browser
 CELL = """import fedlab_widgets as fl
 from fedlab_widgets.widgets.lab.boundary import Boundary
@@ -12,7 +14,8 @@ for event in fl.stream(fl.Experiment(task=fl.Points(), partition=fl.ByFeature(cl
 panel"""
 
 
-def test_a_client_is_seen_large_and_a_reload_keeps_it(notebook):
+@pytest.mark.parametrize("reload", slow_except([False, True], [False]))
+def test_a_client_is_seen_large_and_a_reload_keeps_it(notebook, reload):
     shown = notebook("border", [CELL], width=1000)
     page = shown.page
     title, client = page.locator(".flb-plane h4").first, page.get_by_role("button", name="client 0: in round 3")
@@ -22,9 +25,10 @@ def test_a_client_is_seen_large_and_a_reload_keeps_it(notebook):
     page.keyboard.press("Enter")
     page.get_by_role("img", name="client 0, before aggregation").wait_for()
     assert client.get_attribute("aria-pressed") == "true"
-    shown.save()
-    shown.ready()
-    page.get_by_role("img", name="client 0, before aggregation").wait_for()
+    if reload:
+        shown.save()
+        shown.ready()
+        page.get_by_role("img", name="client 0, before aggregation").wait_for()
     client.click()
     page.get_by_role("img", name="Global model, round 3").wait_for()
     assert title.inner_text() == "Global model, round 3"

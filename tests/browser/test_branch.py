@@ -43,6 +43,7 @@ def test_step_then_branch_while_paused_and_after_a_rewind(notebook):
     assert changes(page) == "[(3, 'attack'), (5, 'aggregate')]"
 
 
+@pytest.mark.slow
 def test_other_clients_need_a_fresh_start(notebook):
     page = opened(notebook, "fresh")
     page.button("Step").click()

@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = pytest.mark.browser
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
 
 SHOWN = "menu => [...menu.options].filter((option) => !option.hidden).map((option) => option.textContent)"
 FITS = "() => document.querySelector('.flb-grid').getBoundingClientRect().bottom <= innerHeight"
@@ -44,7 +44,6 @@ def test_more_marks_a_way_out_and_a_scenario(lab):
     assert lab.page.locator(".fedlab-point p").count() == 1 and not lab.broken
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("key, name", [("method", "Method"), ("aggregate", "Aggregator"), ("fairness", "Fairness"),
                                        ("privatise", "Privacy"), ("attack", "Attack"), ("encode", "Compression")])
 def test_every_scenario_runs_from_its_button(lab, key, name):

@@ -19,17 +19,11 @@ table"""
 
 
 def kernel(page, code: str) -> str:
-    """Run code in the notebook's kernel; what it printed."""
-    return page.page.evaluate("""async (code) => {
-        const k = window.jupyterapp.shell.currentWidget.sessionContext.session.kernel;
-        let out = ''; const f = k.requestExecute({code});
-        f.onIOPub = (m) => { if (m.header.msg_type === 'stream') out += m.content.text;
-                             if (m.header.msg_type === 'error') out += m.content.traceback.join('\\n'); };
-        await f.done; return out; }""", code).strip()
+    return page.kernel(code).strip()
 
 
-def opened(notebook, name, **how):
-    page = notebook(name, [CELL], **how)
+def opened(cell, **how):
+    page = cell(CELL, **how)
     page.page.locator(".flc tbody tr").first.wait_for(timeout=120_000)
     return page
 
@@ -38,8 +32,8 @@ def box(page, name):
     return page.page.get_by_role("checkbox", name=name, exact=True)
 
 
-def test_ticks_reach_the_kernel_and_come_back(notebook):
-    page = opened(notebook, "clients")
+def test_ticks_reach_the_kernel_and_come_back(cell):
+    page = opened(cell)
     assert page.page.locator(".flc tbody tr").count() == 10
     mix = page.page.locator(".flc-mix").first
     sizes, labels = (kernel(page, f"print(*Preview.of(form.experiment).{what}[0].tolist())").split()
@@ -62,8 +56,8 @@ def test_ticks_reach_the_kernel_and_come_back(notebook):
     assert kernel(page, "print(form.experiment.schedule.clients, form.experiment.attack)") == "None None"
 
 
-def test_the_last_one_stays_in_and_its_box_says_so(notebook):
-    page = opened(notebook, "last")
+def test_the_last_one_stays_in_and_its_box_says_so(cell):
+    page = opened(cell)
     kernel(page, "form.show(form.experiment.changed(**{'schedule.clients': (4,)}))")
     page.page.get_by_text("1 of 10 included").wait_for()
     box(page, "client 4 is included").click()
@@ -71,8 +65,8 @@ def test_the_last_one_stays_in_and_its_box_says_so(notebook):
     assert box(page, "client 4 is included").is_checked()
 
 
-def test_keys(notebook):
-    page = opened(notebook, "keys-clients")
+def test_keys(cell):
+    page = opened(cell)
     cells = page.page.locator(".jp-Cell").count()
     box(page, "client 0 is included").focus()
     for key in ("ArrowDown", "ArrowDown", "Space", "b", "d", "d"):
@@ -87,8 +81,8 @@ def test_keys(notebook):
     assert page.page.get_by_role("dialog").count() == 0 and word.evaluate("w => w === document.activeElement")
 
 
-def test_sorting_and_many_clients(notebook):
-    page = opened(notebook, "many")
+def test_sorting_and_many_clients(cell):
+    page = opened(cell)
     kernel(page, "form.show(fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet(clients=300, alpha=0.1)))")
     page.page.get_by_text("200 of 300 clients are shown, the first in this order.").wait_for()
     page.page.get_by_role("button", name="Samples", exact=True).click()
@@ -100,8 +94,9 @@ def test_sorting_and_many_clients(notebook):
     assert sizes[0] == int(kernel(page, "print(int(Preview.of(form.experiment).sizes.max()))"))
 
 
-def test_the_rows_in_view_are_drawn_first_and_the_others_follow(notebook):
-    page = opened(notebook, "in-view")
+@pytest.mark.slow
+def test_the_rows_in_view_are_drawn_first_and_the_others_follow(cell):
+    page = opened(cell)
     kernel(page, "form.show(fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=150)))")
     page.page.wait_for_function("() => document.querySelectorAll('.flc tbody tr').length === 150 && "
                                 "document.querySelector('.flc tbody[aria-busy=false]')")
@@ -121,9 +116,9 @@ def test_the_rows_in_view_are_drawn_first_and_the_others_follow(notebook):
     assert first[20:40] == want[20:40]
 
 
-def test_nothing_overflows_in_a_narrow_window(notebook):
-    page = opened(notebook, "narrow", width=480)
-    page.page.evaluate("() => window.jupyterapp.commands.execute('application:toggle-left-area')")
+def test_nothing_overflows_in_a_narrow_window(cell):
+    page = opened(cell, width=480)
+    page.page.evaluate("() => window.jupyterapp.shell.collapseLeft()")
     kernel(page, "form.show(form.experiment.changed(**{'attack': fl.SignFlip()}));"
                  "follow(accuracy=[0.8 + i / 100 for i in range(10)])")
     page.page.locator(".flc tbody td", has_text="84.0%").wait_for()
@@ -141,8 +136,8 @@ def too_wide(page) -> list[str]:
             .filter((e) => e.getBoundingClientRect().right > end).map((e) => e.className || e.tagName); }""")
 
 
-def test_a_partition_that_cannot_be_is_a_sentence_and_no_table(notebook):
-    page = opened(notebook, "refused")
+def test_a_partition_that_cannot_be_is_a_sentence_and_no_table(cell):
+    page = opened(cell)
     kernel(page, "table.refuse('There are more clients than rows.')")
     page.page.get_by_text("There are more clients than rows.").wait_for()
     region = page.page.get_by_role("region", name="Clients", exact=True)
@@ -152,8 +147,8 @@ def test_a_partition_that_cannot_be_is_a_sentence_and_no_table(notebook):
     assert page.page.locator(".flc tbody tr").count() == 10
 
 
-def test_a_click_shows_who_is_alike_and_sets_up_ifca(notebook):
-    page = notebook("alike", [CELL.replace("fl.Experiment()", "fl.recipe('fedbn')")])
+def test_a_click_shows_who_is_alike_and_sets_up_ifca(cell):
+    page = cell(CELL.replace("fl.Experiment()", "fl.recipe('fedbn')"))
     page.page.get_by_role("button", name="client 1", exact=True).click(timeout=120_000)
     page.page.get_by_text("Most similar to client 1").wait_for()
     assert page.page.locator(".flc-alike li button").first.inner_text() == "client 5"

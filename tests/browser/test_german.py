@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.browser]
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
 CELL = """import os, fedlab_widgets as fl
 os.environ["FEDLAB_LANGUAGE"] = "de"
 lab = fl.Lab(fl.Experiment(rounds=3), out="runs-german")

@@ -6,54 +6,35 @@ import time
 import pytest
 
 pytestmark = [pytest.mark.browser]
-CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(out='runs')\nlab"]
 
 
-def opened(notebook, name, **how):
-    page = notebook(name, [*CELLS, *how.pop("more", ())], **how)
-    page.button("Start").wait_for(timeout=120_000)
+def opened(cell, rounds=30, **how):
+    page = cell(f"import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds={rounds}), out='runs')\nlab", **how)
     page.wait_for("b.dataset.seq >= 0")
     return page
 
 
-def test_start_draws_and_another_cell_answers_meanwhile(notebook):
-    page = opened(notebook, "start")
+def test_another_cell_answers_during_a_run_pause_holds_and_stop_ends(cell):
+    page = opened(cell, rounds=10_000)
     page.button("Start").click()
-    began = time.monotonic()
-    page.wait_for("+b.dataset.n >= 1")
-    first = time.monotonic() - began
-    before = page.points()
-    answer = page.page.evaluate("""async () => {
-        const kernel = window.jupyterapp.shell.currentWidget.sessionContext.session.kernel;
-        const began = performance.now();
-        await kernel.requestExecute({code: '1 + 1'}).done;
-        return performance.now() - began; }""")
-    page.wait_for(f"+b.dataset.n > {before}")
-    page.wait_for("b.dataset.state === 'done'", 180)
-    assert page.points() == 30 and page.board().get_attribute("data-gaps") == "0"
-    assert answer < 8000, f"another cell took {answer:.0f} ms: it waited for the run"
-    print(f"first point after {first * 1000:.0f} ms, another cell in {answer:.0f} ms")
-
-
-def test_pause_holds_and_stop_ends(notebook):
-    page = opened(notebook, "pause")
-    page.takes(30)   # a slow machine must not find it done before it stops it
-    page.button("Start").click()
+    page.until_in_kernel("lab.busy")
+    page.kernel("lab.runner.seconds_a_round = 0.5")
     page.wait_for("+b.dataset.n >= 2")
     page.button("Pause").click()
-    page.wait_for("b.dataset.state === 'paused'", 30)
+    page.wait_for("b.dataset.state === 'paused'")
     held = page.points()
-    time.sleep(1.5)   # longer than a round, in which nothing is to happen
+    time.sleep(1)   # longer than a round, in which nothing is to happen
     assert page.points() == held
     page.button("Resume").click()
     page.wait_for(f"+b.dataset.n > {held}")
     page.button("Stop").click()
-    page.wait_for("b.dataset.state === 'stopped'", 30)
-    assert page.points() < 30
+    page.wait_for("b.dataset.state === 'stopped'")
+    assert page.points() < 10_000 and page.data()["gaps"] == "0"
 
 
-def test_an_example_runs_after_its_baseline_and_says_what_to_look_at(notebook):
-    page = opened(notebook, "quick", width=1366, height=768)
+@pytest.mark.slow
+def test_an_example_runs_after_its_baseline_and_says_what_to_look_at(cell):
+    page = opened(cell, width=1366, height=768)
     page.takes(0)
     page.example("Watch it learn")
     page.page.get_by_role("img", name=re.compile("model, round 30")).wait_for()
@@ -69,8 +50,9 @@ def test_an_example_runs_after_its_baseline_and_says_what_to_look_at(notebook):
     page.page.locator(".fl-side").wait_for(state="detached")
 
 
-def test_keys_do_no_harm(notebook):
-    page = opened(notebook, "keys")
+@pytest.mark.slow
+def test_keys_do_no_harm(cell):
+    page = opened(cell)
     page.button("All settings").click()
     cells = page.page.locator(".jp-Cell").count()
     for target in (page.button("Examples.*"), page.button("All settings"), page.button("Step"), page.button("Export"),
@@ -83,17 +65,9 @@ def test_keys_do_no_harm(notebook):
         assert page.page.locator(".jp-Cell").count() == cells and page.page.locator(".fedlab-lab").count() == 1
 
 
-def test_nothing_overflows_in_a_narrow_window(notebook):
-    page = opened(notebook, "narrow", width=480)
-    wide = page.page.evaluate("""() => { const o = document.querySelector('.fedlab-lab');
-        return o.scrollWidth - o.clientWidth; }""")
-    assert wide <= 2, f"{wide} px too wide"
-
-
-def test_what_if_moves_the_parts_and_nothing_else(notebook):
-    page = opened(notebook, "what-if", height=3200)
-    page.button("All settings").click()
-    page.page.get_by_role("combobox", name="Speed").select_option(label="full speed")
+def test_what_if_moves_the_parts_and_nothing_else(cell):
+    page = opened(cell, rounds=3, height=2000)
+    page.takes(0)
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done'", 180)
     page.open_page("Fairness")

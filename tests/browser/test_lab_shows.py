@@ -26,29 +26,12 @@ CONTRAST = """() => {
 }"""
 
 
-def opened(notebook, name, *more, experiment=SMALL, **how):
-    page = notebook(name, [CELL.format(experiment), *more], **how)
+def opened(cell, experiment=SMALL, **how):
+    page = cell(CELL.format(experiment), **how)
     page.button("Start").wait_for(timeout=120_000)
     page.wait_for("b.dataset.seq >= 0")
     page.takes(0)
     return page
-
-
-def test_words_on_the_canvas_can_be_read_in_both_themes(notebook):
-    page = opened(notebook, "themes", experiment="fl.Experiment(rounds=6)", scale=3)   # whole pixels of ink
-    page.button("Start").click()
-    page.wait_for("b.dataset.state === 'done'", 120)
-    seen = {}
-    for theme in ("JupyterLab Dark", "JupyterLab Light"):
-        page.command("apputils:change-theme", theme=theme)
-        page.wait_for(f"b.dataset.theme === '{theme.split()[1].lower()}'", 30)
-        page.settle()
-        seen[theme] = page.page.evaluate(CONTRAST)
-    print(seen)
-    assert len(seen["JupyterLab Dark"]) == len(seen["JupyterLab Light"]) >= 3
-    assert all(max(c["ground"]) < 80 for c in seen["JupyterLab Dark"])
-    assert all(min(c["ground"]) > 200 for c in seen["JupyterLab Light"])
-    assert all(c["contrast"] >= 4.5 for theme in seen.values() for c in theme)
 
 
 PARTS = '''import torch
@@ -68,8 +51,9 @@ class Loudest(fl.Aggregate):
         return fl.Mean().fold(total, rows, weights)'''
 
 
-def test_parts_of_a_cell_are_in_the_menus_at_once_and_run(notebook):
-    page = opened(notebook, "own-part", height=2400)
+@pytest.mark.slow
+def test_parts_of_a_cell_are_in_the_menus_at_once_and_run(cell):
+    page = opened(cell)
     page.page.locator(".fls option", has_text=re.compile("^Median$")).wait_for(state="attached")
     assert not page.page.locator("option[value=odd_even], option[value=loudest]").count()
     page.kernel(PARTS)
@@ -82,6 +66,76 @@ def test_parts_of_a_cell_are_in_the_menus_at_once_and_run(notebook):
     assert ran.split() == ["OddEven", "Loudest"] and page.points() == 6
 
 
+def test_the_run_before_stays_in_the_plots_and_the_difference_is_said(cell):
+    page = opened(cell)
+    page.button("Start").click()
+    page.wait_for("b.dataset.state === 'done' && b.dataset.n === '6' && b.dataset.others === ''", 120)
+    first = float(page.kernel("print(lab.run.history.accuracy.iloc[-1])"))
+    page.kernel("lab.form.show(lab.experiment.changed(**{'local.lr': 0.0005}))")
+    page.page.locator(".flb-old .flb-text", has_text="Settings changed").wait_for()
+    assert page.page.locator("[data-card=convergence]").evaluate("card => getComputedStyle(card).opacity") == "0.5"
+    page.button("Start").click()
+    page.wait_for("b.dataset.state === 'done' && b.dataset.run === '2' && b.dataset.n === '6'", 120)
+    assert page.data()["others"] == "6" and not page.page.locator(".flb-old").count()
+    second = float(page.kernel("print(lab.run.history.accuracy.iloc[-1])"))
+    sign, points = "+−"[second < first], f"{abs(100 * (second - first)):.1f}"
+    assert points != "0.0"
+    said = page.page.locator(".flb-against").inner_text()
+    print(f"accuracy {first:.4f}, then {second:.4f}; the lab says: {said!r}")
+    name = page.page.locator(".flb-name").first.inner_text()
+    assert said == f"Accuracy {sign}{points} points against “{name}” in round 6. Learning rate: 0.1 → 0.0005."
+    assert name in page.page.locator("[data-card=convergence] .flb-legend").inner_text()
+
+
+@pytest.mark.slow
+def test_a_run_that_fails_says_why_in_words(cell):
+    page = opened(cell, experiment=SMALL.replace("rounds=6", "rounds=6, local=fl.SGD(lr=1, "
+                                                              "weight_decay=10, steps=200)"))
+    page.button("Start").click()
+    alert = page.page.locator(".jp-OutputArea-output [role=alert]", has_text="local.lr")
+    alert.wait_for(timeout=60_000)
+    page.wait_for("b.dataset.state === 'failed'", 30)
+    assert re.search("no longer finite|diverged", alert.inner_text()) and "Traceback" not in alert.inner_text()
+    page.button("Start").wait_for()
+    assert not page.button("Stop").count()
+
+
+def test_a_broken_part_is_said_and_its_details_are_there_on_request(cell):
+    broken = PARTS.replace("return fl.Mean().finish(total, weights, expected)", "return total['no such row']")
+    broken = broken.replace("Loudest", "Broken").replace("OddEven", "Unused")   # the kernel is shared
+    page = opened(cell)
+    page.kernel(broken + "\nlab.form.show(lab.experiment.changed(aggregate='broken'))")
+    page.button("Start").click()
+    alert = page.page.locator(".jp-OutputArea-output [role=alert]", has_text="Error").first
+    alert.wait_for(timeout=60_000)
+    assert not page.page.get_by_text("Traceback (most recent call last)").first.is_visible()
+    page.page.locator("summary", has_text=re.compile("details", re.I)).first.click()
+    trace = page.page.get_by_text("Traceback (most recent call last)").first
+    trace.wait_for()
+    assert "no such row" in trace.inner_text()
+
+
+@pytest.mark.slow
+def test_words_on_the_canvas_can_be_read_in_both_themes(notebook):
+    page = notebook("themes", [CELL.format("fl.Experiment(rounds=6)")], scale=3)   # whole pixels of ink
+    page.wait_for("b.dataset.seq >= 0")
+    page.takes(0)
+    page.button("Start").click()
+    page.wait_for("b.dataset.state === 'done'", 120)
+    seen = {}
+    for theme in ("JupyterLab Dark", "JupyterLab Light"):
+        page.command("apputils:change-theme", theme=theme)
+        page.wait_for(f"b.dataset.theme === '{theme.split()[1].lower()}'", 30)
+        page.settle()
+        seen[theme] = page.page.evaluate(CONTRAST)
+    print(seen)
+    assert len(seen["JupyterLab Dark"]) == len(seen["JupyterLab Light"]) >= 3
+    assert all(max(c["ground"]) < 80 for c in seen["JupyterLab Dark"])
+    assert all(min(c["ground"]) > 200 for c in seen["JupyterLab Light"])
+    assert all(c["contrast"] >= 4.5 for theme in seen.values() for c in theme)
+
+
+@pytest.mark.slow
 def test_on_a_projector_all_is_larger(notebook):
     """Not the plots alone: the question, Start and the settings are read from the last row, too."""
     heights = {}
@@ -94,58 +148,3 @@ lab"""], width=1366, height=768)
             ".fedlab-question", ".flb-buttons button", ".fl-section", ".fl-form select", ".flb-plots h4")}
         heights[big] = {name: piece.bounding_box()["height"] for name, piece in pieces.items()}
     assert all(heights[True][name] >= 1.15 * height for name, height in heights[False].items()), heights
-
-
-def test_the_run_before_stays_in_the_plots_and_the_difference_is_said(notebook):
-    page = opened(notebook, "previous")
-    page.button("Start").click()
-    page.wait_for("b.dataset.state === 'done' && b.dataset.n === '6' && b.dataset.others === ''", 120)
-    first = float(page.kernel("print(lab.run.history.accuracy.iloc[-1])"))
-    page.kernel("lab.form.show(lab.experiment.changed(**{'local.lr': 0.0005}))")
-    page.button("Start").click()
-    page.wait_for("b.dataset.state === 'done' && b.dataset.run === '2' && b.dataset.n === '6'", 120)
-    assert page.data()["others"] == "6"
-    second = float(page.kernel("print(lab.run.history.accuracy.iloc[-1])"))
-    sign, points = "+−"[second < first], f"{abs(100 * (second - first)):.1f}"
-    assert points != "0.0"
-    said = page.page.locator(".flb-against").inner_text()
-    print(f"accuracy {first:.4f}, then {second:.4f}; the lab says: {said!r}")
-    name = page.page.locator(".flb-name").first.inner_text()
-    assert said == f"Accuracy {sign}{points} points against “{name}” in round 6. Learning rate: 0.1 → 0.0005."
-    assert name in page.page.locator("[data-card=convergence] .flb-legend").inner_text()
-
-
-def test_another_setting_makes_the_figures_old(notebook):
-    page = opened(notebook, "old-figures")
-    page.button("Start").click()
-    page.wait_for("b.dataset.state === 'done' && b.dataset.n === '6'", 120)
-    page.set("Rounds", 5)
-    page.page.locator(".flb-old .flb-text", has_text="Settings changed: press Start.").wait_for()
-    page.set("Rounds", 6)
-    page.page.locator(".flb:not(.flb-old)").wait_for()
-
-
-def test_a_run_that_fails_says_why_in_words(notebook):
-    page = opened(notebook, "fails", experiment=SMALL.replace("rounds=6", "rounds=6, local=fl.SGD(lr=1, "
-                                                              "weight_decay=10, steps=200)"))
-    page.button("Start").click()
-    alert = page.page.locator(".jp-OutputArea-output [role=alert]", has_text="local.lr")
-    alert.wait_for(timeout=60_000)
-    page.wait_for("b.dataset.state === 'failed'", 30)
-    assert re.search("no longer finite|diverged", alert.inner_text()) and "Traceback" not in alert.inner_text()
-    page.button("Start").wait_for()
-    assert not page.button("Stop").count()
-
-
-def test_a_broken_part_is_said_and_its_details_are_there_on_request(notebook):
-    broken = PARTS.replace("return fl.Mean().finish(total, weights, expected)", "return total['no such row']")
-    page = opened(notebook, "broken")
-    page.kernel(broken + "\nlab.form.show(lab.experiment.changed(aggregate='loudest'))")
-    page.button("Start").click()
-    alert = page.page.locator(".jp-OutputArea-output [role=alert]", has_text="Error").first
-    alert.wait_for(timeout=60_000)
-    assert not page.page.get_by_text("Traceback (most recent call last)").first.is_visible()
-    page.page.locator("summary", has_text=re.compile("details", re.I)).first.click()
-    trace = page.page.get_by_text("Traceback (most recent call last)").first
-    trace.wait_for(timeout=5000)
-    assert "no such row" in trace.inner_text()

@@ -10,8 +10,9 @@ OPTIONS = """s => [...s.options].map(o => ({text: o.textContent, off: o.disabled
     group: o.parentElement.label || ''}))"""
 
 
-def test_menus_have_groups_and_say_what_cannot_be_chosen(notebook):
-    shown = notebook("settings-menus", [CELL], height=2400)
+@pytest.mark.slow
+def test_menus_have_groups_and_say_what_cannot_be_chosen(cell):
+    shown = cell(CELL, height=2400)
     page = shown.page
     shown.button("All settings").click()
     page.locator(".fl-section", has_text=re.compile("^Aggregation")).click()
@@ -55,8 +56,8 @@ def test_menus_have_groups_and_say_what_cannot_be_chosen(notebook):
     assert box["width"] > 120 and box["x"] + box["width"] <= lab["x"] + lab["width"] + 1
 
 
-def test_the_search_sets_a_method_and_finds_a_field(notebook):
-    shown = notebook("search", [CELL.replace("dp-fedavg", "fedavg")], height=1400)
+def test_the_search_sets_a_method_and_finds_a_field(cell):
+    shown = cell(CELL.replace("dp-fedavg", "fedavg"), height=1400)
     page, search = shown.page, shown.page.get_by_label("Search or ask")
     shown.more()
     search.press_sequentially("scaffold", timeout=120_000)

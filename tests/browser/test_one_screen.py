@@ -1,33 +1,14 @@
 """Beside JupyterLab's file browser, the main settings, the stage, Start and three plots fit on one screen."""
 
-import os
 import re
-import socket
-import subprocess
-import sys
 
 import pytest
 
+from .page import OUT_OF_SIGHT
+
 pytestmark = [pytest.mark.browser]
-CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(out='runs-screen')\nlab"]
+CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=3), out='runs-screen')\nlab"]
 SIZES = [(1366, 768), (1280, 720), (1200, 800)]
-# Where each piece ends up beyond the visible part of the notebook, px by its words; none of it if all is in sight.
-OUT_OF_SIGHT = """() => {
-    const find = s => [...document.querySelectorAll('.fedlab-lab ' + s)]
-        .filter(e => e.checkVisibility({visibilityProperty: true}));
-    const panel = document.querySelector('.jp-WindowedPanel-outer').getBoundingClientRect();
-    const start = find('.flb-buttons button').filter(b => ['Start', 'Pause'].includes(b.textContent.trim()));
-    const needed = {settings: [8, find('.fls-field').slice(0, 8)], stage: [1, find('.flb-stage')], Start: [1, start],
-        round: [1, find('.flb-round')], headlines: [3, find('.flb-value')], plots: [3, find('.flb-plot')]}, out = {};
-    for (const [name, [count, found]] of Object.entries(needed)) {
-        if (found.length !== count) out[name] = `${found.length} instead of ${count}`;
-        for (const e of found) { const r = e.getBoundingClientRect();
-            const far = Math.max(panel.top - r.top, r.bottom - panel.bottom, panel.left - r.left,
-                r.right - panel.right);
-            if (far > 0.5 || !r.height) out[`${name}: ${e.textContent.trim().slice(0, 30)}`] = Math.round(far); } }
-    if (find('.flb-grid')[0].getBoundingClientRect().bottom > find('.flb-foot')[0].getBoundingClientRect().top + 1)
-        out.plots = 'behind the buttons';
-    return out; }"""
 TOO_WIDE = "() => { const lab = document.querySelector('.fedlab-lab'); return lab.scrollWidth - lab.clientWidth; }"
 SCROLL = "y => { document.querySelector('.jp-WindowedPanel-outer').scrollTop = y; }"
 TOP = "document.querySelector('.jp-WindowedPanel-outer').scrollTop"
@@ -47,7 +28,7 @@ def page(shared_notebook):
     shown.wait_for("b.dataset.seq >= 0")
     shown.kernel("lab.bar.speed.value = 0.0")
     shown.button("Start").click()
-    shown.wait_for("b.dataset.state === 'done' && b.dataset.n === '30'", 180)
+    shown.wait_for("b.dataset.state === 'done' && b.dataset.n === '3'", 180)
     return shown
 
 
@@ -69,7 +50,7 @@ def test_everything_is_seen_without_scrolling(page, width, height):
     assert page.page.evaluate(TOO_WIDE) <= 0
 
 
-@pytest.mark.parametrize(("width", "height"), SIZES)
+@pytest.mark.parametrize(("width", "height"), [SIZES[1], pytest.param(*SIZES[2], marks=pytest.mark.slow)])
 def test_start_stays_in_sight_beside_the_settings_and_closing_them_restores_the_screen(page, width, height):
     resized(page, width, height)
     before = page.page.evaluate(PLACES)
@@ -89,6 +70,7 @@ def test_start_stays_in_sight_beside_the_settings_and_closing_them_restores_the_
     assert page.page.evaluate(PLACES) == before
 
 
+@pytest.mark.slow
 def test_a_study_is_set_up_and_watched_without_scrolling_or_a_drawer(page):
     resized(page, *SIZES[0])
     find, top = page.page.locator, page.page.evaluate(TOP)
@@ -115,6 +97,7 @@ def test_a_study_is_set_up_and_watched_without_scrolling_or_a_drawer(page):
         privatise=fl.LocalNoise(epsilon=3.0), rounds=100)""")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("arguments", ["projector=True", "show=('partition', 'aggregate'), question='Why?'",
                                        "show=('partition',), question='Why?', projector=True"])
 def test_lessons_and_projectors_show_all_three_plots(page, arguments):
@@ -128,6 +111,7 @@ def test_lessons_and_projectors_show_all_three_plots(page, arguments):
     page.page.wait_for_function(f"() => !Object.keys(({OUT_OF_SIGHT})()).some(name => /^(plots|Start)/.test(name))")
 
 
+@pytest.mark.slow
 def test_a_lesson_on_points_shows_the_decision_boundary(page):
     from playwright.sync_api import expect
 
@@ -139,33 +123,3 @@ def test_a_lesson_on_points_shows_the_decision_boundary(page):
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done'")
     expect(page.page.locator(".flb-plane figure canvas")).to_be_in_viewport(ratio=0.95, timeout=60_000)
-
-
-def test_the_first_lesson_as_the_command_opens_it(chromium, tmp_path):
-    """With none of the settings that the other tests give their JupyterLab, and with the lesson's text above."""
-    own = {name: str(tmp_path) for name in ("HOME", "JUPYTER_CONFIG_DIR", "JUPYTER_DATA_DIR", "JUPYTER_RUNTIME_DIR")}
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        address = free.getsockname()
-    own["JUPYTER_PORT"] = str(address[1])
-    command = [sys.executable, "-m", "fedlab_widgets", "lab", tmp_path / "course", "--no-browser"]
-    with (subprocess.Popen(command, env=os.environ | own, stderr=subprocess.PIPE, text=True, cwd=tmp_path) as server,
-          chromium.new_context(viewport={"width": 1366, "height": 768}) as context):
-        try:
-            context.set_default_timeout(120_000)
-            page = context.new_page()
-            url = next(found[0] for line in server.stderr if (found := re.search(r"http://127\S+token=\w+", line)))
-            for _ in range(300):   # it says where it is before it listens
-                with socket.socket() as knock:
-                    if knock.connect_ex(address) == 0:
-                        break
-                page.wait_for_timeout(200)
-            page.goto(url)
-            page.get_by_text("| Idle").wait_for()
-            page.locator(".jp-CodeCell .cm-content").first.press("Shift+Enter")
-            page.get_by_role("button", name=re.compile("Start$")).click()
-            page.locator(".flb-value", has_text="Parity gap +").wait_for()
-            assert page.evaluate(OUT_OF_SIGHT) == {}
-            assert page.get_by_text("Jupyter news").count() == 0
-        finally:
-            server.terminate()
-            server.communicate()

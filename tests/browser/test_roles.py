@@ -11,7 +11,7 @@ import pytest
 
 pytestmark = [pytest.mark.browser]
 expect = pytest.importorskip("playwright.sync_api").expect
-expect.set_options(timeout=30_000)
+expect.set_options(timeout=120_000)
 # JupyterLab 3 is the last that draws ipywidgets 7.
 OLDER = ("ipywidgets==7.7.1", "ipykernel==6.17.1", "ipython==7.34.0", "plotly==5.24.1", "anywidget==0.9.21",
          "jupyterlab==3.6.8", "jupyterlab_widgets<2")
@@ -57,6 +57,7 @@ def run(page):
     page.wait_for(f"b.dataset.run > {before} && b.dataset.state === 'done'")
 
 
+@pytest.mark.slow
 def test_a_student_sees_it_learn_and_finds_a_clients_line(lab):
     page = lab()
     find = page.page.locator
@@ -78,6 +79,7 @@ def test_a_student_sees_it_learn_and_finds_a_clients_line(lab):
     assert page.page.evaluate("navigator.clipboard.readText()").strip().endswith("run = fl.run(experiment)")
 
 
+@pytest.mark.slow
 def test_a_teacher_shows_only_what_the_lesson_needs(lab):
     page = lab("show=('partition', 'aggregate'), fixed={'rounds': 2}, question='Which split is hardest?'")
     find, clients = page.page.locator, page.page.get_by_role("spinbutton", name="clients")

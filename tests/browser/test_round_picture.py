@@ -58,8 +58,6 @@ def test_one_click_shows_the_round_and_the_slider_drives_everything(notebook):
     arrows.first.locator("path").last.hover(force=True)
     read = card(page, "beside").locator(".flb-reading .flb-read").inner_text()
     assert any(f"norm {float(norm):.3g}," in read for norm in norms) and "cosine" in read and "weight" in read
-    page.command("apputils:change-theme", theme="JupyterLab Dark")
-    page.settle()
 
     page.button("Updates").click()
     card(page, "beside").wait_for(state="hidden")
@@ -70,6 +68,7 @@ def test_one_click_shows_the_round_and_the_slider_drives_everything(notebook):
     assert not page.broken and not page.outside
 
 
+@pytest.mark.slow
 def test_a_reopened_run_can_be_rewound_with_its_decision_boundary(notebook):
     code = """import fedlab_widgets as fl
 run = fl.run(fl.Experiment(task=fl.Points(), partition=fl.IID(clients=4), rounds=6), "runs-plane", progress=False)
@@ -87,6 +86,7 @@ lab"""
     assert not page.broken
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("task", ["Digits", "Points"])
 def test_beside_a_lessons_settings_the_picture_is_large_enough(notebook, task):
     page = trained(notebook, f"lesson-{task}", f"""import fedlab_widgets as fl

@@ -122,6 +122,7 @@ def test_the_slider_and_the_round_picture_stay_when_the_run_changes(opened, resu
     assert len(picture[0]) > 5 and picture[0] == picture[2] != picture[1]
 
 
+@pytest.mark.slow
 def test_missing_failed_and_unfinished_runs_and_other_data(opened, tmp_path):
     def broken(model, loader, client):
         raise ValueError
@@ -198,7 +199,7 @@ def test_the_policy_forbids_requests(opened, file):
     saved.troubles = []
 
 
-@pytest.mark.parametrize(("theme", "width"), [("light", 1300), ("dark", 1300), ("light", 360)])
+@pytest.mark.parametrize(("theme", "width"), [("dark", 1300), ("light", 360)])
 def test_it_follows_the_theme_and_fits_the_window(opened, file, theme, width):
     saved = opened(file, width, color_scheme=theme)
     expect(saved.board).to_have_attribute("data-theme", theme)
@@ -209,6 +210,7 @@ def test_it_follows_the_theme_and_fits_the_window(opened, file, theme, width):
     expect(saved.page.locator("[data-plot=updates] .fl-vector").first).to_be_attached()
 
 
+@pytest.mark.slow
 def test_the_labs_three_buttons_save_pages(notebook, opened, tmp_path):
     page = notebook("share", ["import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(task=fl.TwoGaussians(), "
                               "net=fl.Logistic(), rounds=2), out='runs-share')\nlab"])

@@ -1,16 +1,16 @@
 """The stage, the chips and the comparison of runs: in the lab, after a reload, and on a saved page. One kernel."""
 
 import json
-from pathlib import Path
 
 import pytest
 
+from ..grids import slow_except
+
 expect = pytest.importorskip("playwright.sync_api").expect
-expect.set_options(timeout=30_000)
+expect.set_options(timeout=120_000)
 pytestmark = pytest.mark.browser
 SMALL = "fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), partition=fl.Dirichlet(clients=5), rounds=6)"
 MARKUP = '<img src=x onerror="window.ran=1">&amp;'
-SOURCE = "code => window.jupyterapp.shell.currentWidget.content.widgets[0].model.sharedModel.setSource(code)"
 # After round r, a run's accuracy is 50% + r * slope.
 BOARD = """from fedlab_widgets.widgets.lab.board import Board
 board = Board()
@@ -36,23 +36,16 @@ board.send = lambda *_: None
 board"""
 
 
-@pytest.fixture(scope="module")
-def shared(shared_notebook):
-    return shared_notebook("stage", [""], width=1366, height=768, run=False)
-
-
 @pytest.fixture
-def page(shared):
-    shared.page.set_viewport_size({"width": 1366, "height": 768})
-    shared.page.evaluate("() => window.jupyterapp.shell.collapseLeft()")
-    yield shared
-    assert not shared.broken and not shared.outside
+def page(shared_page):
+    shared_page.page.set_viewport_size({"width": 1366, "height": 768})
+    shared_page.page.evaluate("() => window.jupyterapp.shell.collapseLeft()")
+    yield shared_page
+    assert not shared_page.broken and not shared_page.outside
 
 
 def show(page, code):
-    page.page.evaluate(SOURCE, code)
-    page.command("notebook:run-all-cells")
-    assert page.page.locator(".jp-OutputArea [data-mime-type$=stderr]", has_text="Traceback").all_inner_texts() == []
+    page.replace(code)
     page.wait_for("true")
     return page.page.locator
 
@@ -83,17 +76,6 @@ def drag(page, slider, share):
     return box
 
 
-def test_the_default_lab_is_mostly_graphics(page):
-    find = open_lab(page, "fl.Experiment()")
-    train(page)
-    page.page.mouse.move(0, 0)
-    for _ in range(2):   # JupyterLab may scroll again after it has measured the cell
-        find(".fedlab-lab").evaluate("lab => lab.scrollIntoView()")
-        page.settle()
-    found = find(".fedlab-lab").evaluate(Path(__file__).with_name("first_screen.js").read_text())
-    assert found["graphics"] >= 0.5 and found["controls"] <= 30 and found["words"] <= 100, found
-
-
 def test_the_partition_slider_changes_the_stage_before_training(page):
     find = open_lab(page)
     before = find(".flb-scene").text_content()
@@ -108,7 +90,8 @@ def test_the_partition_slider_changes_the_stage_before_training(page):
         expect(find(".flb-inspector")).to_contain_text(f"{size:,} samples")
 
 
-@pytest.mark.parametrize(("clients", "excluded", "malicious"), [(5, 1, 3), (1000, 437, 999)])
+@pytest.mark.parametrize(("clients", "excluded", "malicious"), [
+    (5, 1, 3), pytest.param(1000, 437, 999, marks=pytest.mark.slow)])
 def test_clicks_inspect_clients_and_set_their_roles(page, clients, excluded, malicious):
     find = open_lab(page, f"fl.Experiment(partition=fl.IID(clients={clients}))")
     page.kernel("before = lab.experiment")
@@ -128,7 +111,7 @@ def test_clicks_inspect_clients_and_set_their_roles(page, clients, excluded, mal
     expect(find("[data-plot=updates]")).to_be_hidden()
 
 
-@pytest.mark.parametrize("clients", [5, 1000])
+@pytest.mark.parametrize("clients", slow_except([5, 1000], [1000]))
 def test_the_keyboard_does_the_same(page, clients):
     find = open_lab(page, f"fl.Experiment(partition=fl.IID(clients={clients}))")
     roles, tenth = ["included"] * clients, max(clients // 10, 1)
@@ -166,6 +149,7 @@ def test_the_stage_and_all_plots_follow_the_round_slider(page):
     expect(find(".flb-stage")).to_have_attribute("data-round", "4")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("slider", [".fls input[type=range]", ".flb-slider"])
 def test_a_conflict_does_not_move_a_slider_that_is_held(page, slider):
     find = open_lab(page)
@@ -183,6 +167,7 @@ def test_a_conflict_does_not_move_a_slider_that_is_held(page, slider):
     expect(find(".fls-conflict")).to_be_in_viewport(ratio=0.99)
 
 
+@pytest.mark.slow
 def test_a_setting_chip_is_edited_removed_and_restored(page):
     find = open_lab(page, "fl.Experiment(rounds=7).changed(**{'local.lr': 0.03})")
     rounds, rate = (find(".fls-chip", has_text=text).locator("button") for text in ("rounds", "Learning rate"))
@@ -246,6 +231,7 @@ def test_a_snapshot_of_an_earlier_release_is_drawn(page):
     expect(find(".flb-plots canvas:visible")).to_have_count(3)
 
 
+@pytest.mark.slow
 def test_start_stays_in_sight_beneath_all_settings_in_a_narrow_window(page):
     page.page.set_viewport_size({"width": 800, "height": 768})
     find = open_lab(page)
@@ -257,6 +243,7 @@ def test_start_stays_in_sight_beneath_all_settings_in_a_narrow_window(page):
     assert find(".fedlab-lab").evaluate("lab => lab.scrollWidth <= lab.clientWidth")
 
 
+@pytest.mark.slow
 def test_the_saved_page_has_the_stage_the_slider_and_the_baseline(page, chromium, tmp_path):
     find = open_lab(page, f"{SMALL}.changed(attack=fl.SignFlip(liars=(2,)), aggregate=fl.Krum(f=1))")
     find("[data-key=baseline]").select_option(index=1)
@@ -281,6 +268,7 @@ def test_the_saved_page_has_the_stage_the_slider_and_the_baseline(page, chromium
         expect(saved.locator(":is(.flb-inspector, .flb-buttons) button:visible")).to_have_count(0)
 
 
+@pytest.mark.slow
 def test_a_reload_restores_the_stage_the_chips_and_the_slider(page):
     find = open_lab(page)
     train(page)

@@ -11,6 +11,7 @@ lab"""
 LONG = 120_000
 
 
+@pytest.mark.slow
 def test_three_methods_across_alpha_become_a_table_and_a_figure(notebook):
     expect = pytest.importorskip("playwright.sync_api").expect
     page = notebook("sweep", [CELL], width=1366, height=900)

@@ -101,10 +101,8 @@ def test_questions_in_a_notebook(notebook, questions):
     page.page.get_by_text("Correct. Only weights travel.").wait_for()
     assert field.input_value() == "5" and page.broken == []
 
-
-def test_code_in_a_notebook(notebook, questions):
-    page = notebook("ask-code", ["import fedlab_widgets as fl", """def weighted_mean(rows, values):
-    return sum(values) / len(rows)""", "fl.ask('code', weighted_mean, texts='own/texts')"], width=1366, height=768)
+    page.replace("def weighted_mean(rows, values):\n    return sum(values) / len(rows)\n"
+                 "fl.ask('code', weighted_mean, texts='own/texts')")
     page.page.get_by_text("With rows [1, 3] and values [2, 6] it gives 4").wait_for(timeout=60_000)
     page.button("Show me").click()
     page.page.locator(".fl-ask pre").wait_for()

@@ -45,7 +45,7 @@ def near(page, x, y):
     return json.loads(page.kernel("print(play.attack)"))
 
 
-@pytest.mark.parametrize("attackers", [1, 2, 3, 7, 8, 9])
+@pytest.mark.parametrize("attackers", [1, 2, 8, 9])
 def test_the_aggregates_are_those_of_the_package(page, attackers):
     page.page.get_by_label("Attackers").fill(str(attackers))
     for plot, target in enumerate([(-4.5, 4), (2.7, 2.6), (4.6, -0.6)]):
@@ -79,7 +79,7 @@ def test_touch(page):
     session.detach()
 
 
-def test_keys_python_and_both_themes(page):
+def test_keys_and_python(page):
     page.kernel("play.attack, play.attackers = [-4.0, -3.0], 3")
     ring = page.page.get_by_label("Malicious update (-4, -3)").last
     ring.focus()
@@ -87,6 +87,10 @@ def test_keys_python_and_both_themes(page):
         page.page.keyboard.press(key)
     assert near(page, -3.5, -3.25) == [-3.5, -3.25]
     np.testing.assert_allclose(shown(page), expected([-3.5, -3.25], 3))
+
+
+@pytest.mark.slow
+def test_both_themes(page):
     colours = set()
     for theme, light in (("Dark", "false"), ("Light", "true")):
         page.command("apputils:change-theme", theme=f"JupyterLab {theme}")

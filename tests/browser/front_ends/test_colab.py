@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.browser]
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
 LONG = 100_000
 IMITATION = """import sys, threading, types
 from ipykernel.comm import Comm
@@ -64,7 +64,6 @@ def follows_a_run_a_sweep_and_tuning(page):
     page.page.evaluate("fedlabPolling.length = 0")   # the next test gets this page
 
 
-@pytest.mark.slow
 def test_the_lab_follows_its_threads(notebook):
     follows_a_run_a_sweep_and_tuning(notebook("colab-lab", [IMITATION, LAB]))
 

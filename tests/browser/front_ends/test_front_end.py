@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.browser]
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
 CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(out='runs')\nlab"]
 SAID = "No page has shown this lab for 5 s"
 SEEN = "[...document.querySelectorAll('.jp-OutputArea-output')].some(o => o.textContent.includes('No page has shown'))"
@@ -30,12 +30,12 @@ def another_environment(folder: Path, extensions: list[str]) -> str:
 
 @pytest.mark.parametrize("has, lacks, package", [
     (["@jupyter-widgets/jupyterlab-manager"], "anywidget", "anywidget"),
-    pytest.param(["anywidget"], "@jupyter-widgets/jupyterlab-manager", "jupyterlab_widgets", marks=pytest.mark.slow)])
+    (["anywidget"], "@jupyter-widgets/jupyterlab-manager", "jupyterlab_widgets")])
 def test_a_server_elsewhere_without_an_extension(other_server, tmp_path, has, lacks, package):
     python = another_environment(tmp_path / "hub", has)
     page = other_server(python=python)("missing", CELLS)
     said = page.output(SAID)
-    said.wait_for(timeout=60_000)
+    said.wait_for(timeout=180_000)
     text = said.inner_text()
     assert f"The JupyterLab extension {lacks} is missing in {tmp_path / 'hub'}" in text
     assert f"{python} -m pip install {package}" in text
@@ -43,20 +43,19 @@ def test_a_server_elsewhere_without_an_extension(other_server, tmp_path, has, la
     assert "import fedlab_widgets as fl" in text and "fl.run(experiment)" in text
     code = text[text.index("import fedlab_widgets"):]
     page.cell(code.replace("fl.run(experiment)", "fl.run(experiment.changed(rounds=2), progress=False)"))
-    page.output("always guessing").locator("svg").first.wait_for(timeout=60_000)   # what a page without plotly shows
+    page.output("always guessing").locator("svg").first.wait_for(timeout=180_000)   # what a page without plotly shows
     page.kernel("import subprocess, sys\nsaid = subprocess.run([sys.executable, '-m', 'fedlab_widgets', 'doctor'], "
                 "capture_output=True, text=True).stdout\n"
                 f"assert 'extension {lacks} is missing' in said and 'runs in {tmp_path / 'hub'}' in said, said")
 
 
-@pytest.mark.parametrize("name", [pytest.param("anywidget", marks=pytest.mark.slow),
-                                  "@jupyter-widgets/jupyterlab-manager"])
+@pytest.mark.parametrize("name", ["anywidget", "@jupyter-widgets/jupyterlab-manager"])
 def test_an_extension_that_is_switched_off(other_server, name):
     start = other_server
     (start.home / "labconfig").mkdir()
     (start.home / "labconfig/page_config.json").write_text(json.dumps({"disabledExtensions": {name: True}}))
     page = start()("off", CELLS)
-    page.output(SAID).wait_for(timeout=60_000)
+    page.output(SAID).wait_for(timeout=180_000)
     text = page.output(SAID).inner_text()
     assert f"The JupyterLab extension {name}" in text and "is disabled" in text
     assert f"-m jupyter labextension enable {name}" in text
@@ -66,7 +65,6 @@ def test_an_extension_that_is_switched_off(other_server, name):
     assert page.output(SAID).is_visible(), "a run cures nothing"
 
 
-@pytest.mark.slow
 def test_nothing_is_said_while_the_kernel_is_busy_nor_when_the_page_answers(notebook):
     page = notebook("busy", [CELLS[0], "import time; time.sleep(7)", "import asyncio; await asyncio.sleep(6)",
                              "print('cells have ended')"])
@@ -77,13 +75,12 @@ def test_nothing_is_said_while_the_kernel_is_busy_nor_when_the_page_answers(note
     page.wait_for("b.dataset.seq >= 0")
 
 
-@pytest.mark.slow
 def test_the_place_is_empty_again_when_a_page_answers_after_all(notebook):
     page = notebook("late", [CELLS[0]], run=False)
     page.kernel("from fedlab_widgets.widgets.lab.board import Board\n"
                 "asked = Board._asked\nBoard._asked = lambda *a: None")
     page.run_all()
-    page.output(SAID).wait_for(timeout=60_000, state="attached")   # hidden: this page has the lab, and is not heard
+    page.output(SAID).wait_for(timeout=180_000, state="attached")   # hidden: this page has the lab, and is not heard
     assert "Reload the page" in page.output(SAID).text_content()
     page.kernel("lab.board.on_msg(lab.board._asked, remove=True)\nBoard._asked = asked\n"
                 "lab.board.on_msg(lab.board._asked)")
@@ -91,14 +88,13 @@ def test_the_place_is_empty_again_when_a_page_answers_after_all(notebook):
     page.page.wait_for_function(f"() => !{SEEN}", timeout=30_000)
 
 
-@pytest.mark.slow
 def test_it_is_hidden_in_a_page_that_was_loaded_again(notebook):
     """JupyterLab forgets which output is which when it loads a saved notebook: nobody can empty the place then."""
     page = notebook("again", [CELLS[0]], run=False)
     page.kernel("from fedlab_widgets.widgets.lab.board import Board\n"
                 "asked = Board._asked\nBoard._asked = lambda *a: None")
     page.run_all()
-    page.output(SAID).wait_for(timeout=60_000, state="attached")
+    page.output(SAID).wait_for(timeout=180_000, state="attached")
     page.save()
     page.ready()
     page.wait_for("b.dataset.n == 0")

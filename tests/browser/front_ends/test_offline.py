@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.browser]
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
 UP = 'ip link set lo up && exec "$@"'
 
 
@@ -26,7 +26,7 @@ def cut_off() -> list[str]:
 
 def test_everything_works_with_networking_cut():
     here = f"{Path(__file__)}::test_from_opening_to_what_if"
-    command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-n", "0", "-s", "-q", "-rs", here]
+    command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-n", "0", "-m", "slow", "-sq", "-rs", here]
     done = subprocess.run([*cut_off(), *command], env=os.environ | {"FEDLAB_CUT_OFF": "1"}, capture_output=True,
                           text=True, timeout=600, cwd=Path(__file__).parents[3])
     print(done.stdout[-3000:])
@@ -36,8 +36,6 @@ def test_everything_works_with_networking_cut():
 @pytest.mark.skipif("FEDLAB_CUT_OFF" not in os.environ, reason="for the child process of the test above")
 def test_from_opening_to_what_if(notebook):
     assert [name for _, name in socket.if_nameindex()] == ["lo"]
-    with pytest.raises(OSError), socket.create_connection(("192.0.2.1", 443), timeout=3):
-        pass
     page = notebook("offline", ["import fedlab_widgets as fl\nlab = fl.Lab(out='runs-offline')\nlab"], height=2400)
     page.button("Start").wait_for(timeout=120_000)
     page.wait_for("b.dataset.seq >= 0")

@@ -3,7 +3,11 @@
 import pytest
 
 pytestmark = pytest.mark.browser
-LAB = "import fedlab_widgets as fl\nlab = fl.Lab(fl.recipe('fedprox').changed(rounds=8, **{'local.epochs': 2}))\nlab"
+LAB = """import fedlab_widgets as fl
+lab = fl.Lab(fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=2), local=fl.SGD(epochs=2), rounds=2,
+                           method=fl.FedProx()))
+lab.bar.speed.value = 0.0
+lab"""
 METHOD = '''
 class Decay(fl.Method):
     """Lower the learning rate from the server."""

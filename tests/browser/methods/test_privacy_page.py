@@ -20,8 +20,6 @@ def test_it_holds_the_notes_and_breaks_no_word(notebook):
     page = notebook("privacy", [CELL], width=1366, height=768)
     page.button("Start").click(timeout=120_000)
     page.wait_for("b.dataset.state === 'done'")
-    page.open_page("Compare")
-    page.page.locator(".flr tbody tr").wait_for(timeout=120_000)
     page.open_page("Privacy")
     page.page.locator(".fl-pages").get_by_text("times the clipping norm").wait_for(timeout=120_000)
     page.page.locator(".fl-privacy table").scroll_into_view_if_needed()

@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.browser]
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
 CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=8), out='runs-remedy')\nlab"]
 
 

@@ -27,7 +27,7 @@ def test_columns_need_the_vertical_method_and_each_method_has_its_headline(noteb
     train(1, "label leak AUC")
     for page in ("Clients", "Fairness"):
         lab.open_page(page)
-        lab.page.wait_for_timeout(3000)
+        lab.settle()
     choose("Method", "splitfed")
     lab.page.locator(".fls-conflict").get_by_role("button", name="Use Dirichlet").click()
     lab.until_in_kernel("lab.experiment.local.name == 'splitfed' and not lab.experiment.partition.splits_columns")
