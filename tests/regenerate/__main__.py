@@ -3,11 +3,11 @@
 import argparse
 from importlib import import_module
 
-# Each is a module with `NAMES` and `write(names, options)`. They run in this order, so that the reference does not
-# list classes that a page or a notebook has defined.
+# Each is a module with `NAMES` and `write(names, options)`. They run in this order, because the reference pages
+# need the recipes' measurements.
 TARGETS = {
     "recipes": "missing measurements of the recipes, then the catalogue and its figures (*)",
-    "reference": "the editors' stub, generated tables, reference pages and lists of references (default)",
+    "reference": "the index of parts, the editors' stub, reference pages and lists of references (default)",
     "results": "the figures of results.md, from measurements.toml (*)",
     "manual": "what the Python blocks of the manual and the README print and draw (*)",
     "screenshots": "the lab's screenshots and the README's animation (*)",
