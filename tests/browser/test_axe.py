@@ -5,11 +5,9 @@ import re
 
 import pytest
 
-from ..grids import slow_except
-
 axe_playwright = pytest.importorskip("axe_playwright_python.sync_playwright",
                                      reason="axe-playwright-python is not installed")
-pytestmark = [pytest.mark.browser]
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
 CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=3), out='runs-axe')\nlab"]
 PAGES = {"Clients": "32,561", "Last run": "The model did not change.",   # what each says once it is there
          "Privacy": "What the last run sent", "Runs": "1 run", "Sweep": "Run sweep", "Audit": "",
@@ -70,7 +68,7 @@ def serious(page, where: str) -> list[str]:
             for v in found if v["impact"] in ("serious", "critical")]
 
 
-@pytest.mark.parametrize("name", slow_except(["JupyterLab Dark", "JupyterLab Light"], ["JupyterLab Light"]))
+@pytest.mark.parametrize("name", ["JupyterLab Dark", "JupyterLab Light"])
 def test_axe_finds_nothing_serious(page, name):
     theme(page, name)
     try:
@@ -117,8 +115,7 @@ def test_a_word_is_opened_by_keyboard_and_is_called_what_it_says(page):
     assert note.count() == 0 and word.evaluate("w => w === document.activeElement")
 
 
-@pytest.mark.parametrize(("width", "sidebar"), [
-    pytest.param(1920, True, marks=pytest.mark.slow), pytest.param(480, True, marks=pytest.mark.slow), (320, False)])
+@pytest.mark.parametrize(("width", "sidebar"), [(1920, True), (480, True), (480, False), (320, False)])
 def test_nothing_is_cut_off(page, width, sidebar):
     """480 px with the sidebar leaves about 110 px for the lab. Once folded away it stays so: that case comes last."""
     if not sidebar:

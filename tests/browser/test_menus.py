@@ -4,13 +4,12 @@ import re
 
 import pytest
 
-pytestmark = pytest.mark.browser
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
 CELL = "import fedlab_widgets as fl\nlab = fl.Lab(fl.recipe('dp-fedavg'))\nlab"
 OPTIONS = """s => [...s.options].map(o => ({text: o.textContent, off: o.disabled, why: o.title,
     group: o.parentElement.label || ''}))"""
 
 
-@pytest.mark.slow
 def test_menus_have_groups_and_say_what_cannot_be_chosen(cell):
     shown = cell(CELL, height=2400)
     page = shown.page

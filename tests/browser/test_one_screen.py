@@ -5,6 +5,7 @@ import re
 import pytest
 
 from .page import OUT_OF_SIGHT
+from .test_axe import NAMELESS, serious
 
 pytestmark = [pytest.mark.browser]
 CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=3), out='runs-screen')\nlab"]
@@ -50,7 +51,13 @@ def test_everything_is_seen_without_scrolling(page, width, height):
     assert page.page.evaluate(TOO_WIDE) <= 0
 
 
-@pytest.mark.parametrize(("width", "height"), [SIZES[1], pytest.param(*SIZES[2], marks=pytest.mark.slow)])
+def test_the_first_screen_is_accessible(page):
+    assert serious(page, ".fedlab-lab") == []
+    assert NAMELESS.findall(page.page.locator(".fedlab-lab").aria_snapshot()) == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("width", "height"), SIZES)
 def test_start_stays_in_sight_beside_the_settings_and_closing_them_restores_the_screen(page, width, height):
     resized(page, width, height)
     before = page.page.evaluate(PLACES)

@@ -2,11 +2,17 @@
 
 import pytest
 
+from ..grids import slow_except
 from .examples import PAGES, missing_requirement, stale_results
+
+# The other pages train for longer, and run before a release.
+EVERY_COMMIT = [page for page in PAGES if page.stem in (
+    "README", "architecture", "coming-from-flower", "compression", "contributing", "fairness", "getting-started",
+    "predict-and-export", "privacy", "runs", "teaching", "upgrading", "writing-a-part")]
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+@pytest.mark.parametrize("page", slow_except(PAGES, EVERY_COMMIT), ids=lambda page: page.name)
 def test_outputs_are_current(page, tmp_path, monkeypatch):
     if reason := missing_requirement(page):
         pytest.skip(reason)
