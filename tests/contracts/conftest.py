@@ -3,7 +3,7 @@
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.contracts import ORDER, ContractBroken
+from fedlab_widgets.contracts import ORDER, ContractBroken, contracts_of
 
 
 @pytest.fixture
@@ -11,8 +11,9 @@ def broken_by():
     """broken_by(cls, contract) -> what check_part saw; it names this contract, as the first, and this part."""
 
     def check(cls, contract, only=None):
+        names = [*contracts_of(cls.slot)]
         with pytest.raises(ContractBroken) as refusal:
-            fl.check_part(fl.part(cls), only=only)
+            fl.check_part(fl.part(cls), only=only or names[:names.index(contract) + 1])
         assert refusal.value.contract == contract, str(refusal.value)
         assert refusal.value.part == cls.__name__ in str(refusal.value)
         return refusal.value.seen

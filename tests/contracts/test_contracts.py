@@ -1,5 +1,4 @@
-"""Every part of the catalogue through every contract (the longest shelves in a file of their own), and good parts of
-one's own."""
+"""Every part of the catalogue through every contract, and good parts of one's own."""
 
 from typing import Literal
 
@@ -18,7 +17,7 @@ from fedlab_widgets.parts.schedule import Lockstep
 from .wrapped import MADE
 
 SUBJECTS = [(slot, name, MADE.get(name, cls)) for slot, shelf in fl.catalogue().items() for name, cls in shelf.items()
-            if slot not in ("aggregate", "attack", "encode", "partition")
+            if not name.startswith("flower_")   # see tests/flower
             and name != "site_tables"   # it has no samples; see tests/sites
             and name not in ("hugging_face", "texts", "text_files", "text_metrics")]   # they need a model's folder
 # What takes seconds with its defaults runs with fewer steps, where a contract runs them.
@@ -39,26 +38,36 @@ SHORT |= {"flow_net": fl.FlowNet(hidden=(6,), rows=8, steps=1), "flow_matching":
 SHORT |= {"feddf": fl.catalogue("local")["feddf"](server_steps=4), "few_shot": fl.FewShot(steps=3),
           "fedbabu": fl.catalogue("local")["fedbabu"](tune_epochs=2)}
 DECLARED = {"defaults", "fields", "wording", "json", "ranges"}
-# Still long: they hold another net or task; and one by one is the slow way for all.
-SLOW = {*SHORT, "shared_weights", "lin_ucb", "limited_domain", "token_vote", "text_prompt", "notes", "char_transformer"}
-SLOW -= {"genetic_search", "adapter_pool", "synthetic_table"}
+# The contracts of running train some forty rounds. Every commit runs them for one part of each slot and for the privacy
+# mechanisms, and a release for all parts.
+REPRESENTATIVES = {
+    "aggregate": ["centred_clipping"], "attack": ["label_flip"], "correct": ["control_variate"],
+    "distribute": ["keep_layers"], "encode": ["top_k", "secure_sum"], "evaluate": ["gaps"],
+    "fairness": ["fair_weights"], "local": ["private_sgd"], "net": ["mlp"], "network": ["access_lines"],
+    "oracle": ["grr"], "partition": ["dirichlet"], "personalise": ["own_model"], "privatise": fl.catalogue("privatise"),
+    "probe": ["label_inference"], "sampler": ["poisson"], "schedule": ["buffer"], "server": ["adaptive"],
+    "task": ["digits"], "topology": ["ring"]}
 
 
-@pytest.mark.cases(6)
-@pytest.mark.parametrize("name, subject", [
-    pytest.param(name, subject, id=f"{slot}-{name}", marks=[pytest.mark.long] * (name in SLOW))
-    for slot, name, subject in SUBJECTS])
-def test_every_part_keeps_every_contract(keeps, name, subject):
-    contracts = {*contracts_of(subject.slot)} - {"stacked"}
-    keeps(subject, contracts & DECLARED)
-    keeps(SHORT.get(name, subject), contracts - DECLARED)
+def promises(slot):
+    """The cheap contracts on what a part states, such as a codec's size and an aggregator's sensitivity."""
+    return set() if slot in ("net", "task", "local") else {"wire", "terms"} & {*contracts_of(slot)}
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("name, subject", [pytest.param(name, subject, id=f"{slot}-{name}")
-                                           for slot, name, subject in SUBJECTS if "stacked" in contracts_of(slot)])
-def test_clients_side_by_side_end_as_one_by_one(keeps, name, subject):
-    keeps(SHORT.get(name, subject), ["stacked"])
+                                           for slot, name, subject in SUBJECTS])
+def test_every_part_keeps_what_it_declares(keeps, name, subject):
+    keeps(subject, DECLARED)
+    if promised := promises(subject.slot):
+        keeps(SHORT.get(name, subject), promised)
+
+
+@pytest.mark.cases(1)
+@pytest.mark.parametrize("subject", [
+    pytest.param(SHORT.get(name, subject), id=f"{slot}-{name}",
+                 marks=() if name in REPRESENTATIVES[slot] else pytest.mark.slow) for slot, name, subject in SUBJECTS])
+def test_every_part_keeps_the_contracts_of_running(keeps, subject):
+    keeps(subject, {*contracts_of(subject.slot)} - DECLARED - promises(subject.slot))
 
 
 # The contracts of defaults leave the other settings of a part to these: at work, in chunks, resumed, on tiny cohorts.
@@ -90,7 +99,7 @@ SETTINGS = [
 ]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("subject", SETTINGS, ids=lambda p: repr(p)[:60])
 def test_other_settings_keep_the_contracts_of_running(keeps, subject):
     running = {"json", "rounds", "stacked", "chunk", "resume", "bytes", "cohorts", "terms"}
@@ -102,14 +111,6 @@ def test_some_rounds_of_the_empty_cohorts_are_empty():
     sizes = [e["cohort"] for e in run(Case(fl.Apply()).plan(rounds=6, schedule=Lockstep(dropout=0.95)), 6)[1]
              if e["event"] == "RoundEnded"]
     assert [] in sizes and any(sizes)
-
-
-@pytest.mark.long
-def test_the_report_names_what_ran_and_what_did_not():
-    report = fl.check_part(fl.Median)
-    assert set(report.kept) | set(report.skipped) == set(contracts_of("aggregate"))
-    assert str(report).startswith("Median passed ") and "✓ permuted" in str(report)
-    assert fl.check_part(fl.TopK(fraction=0.5), only="wire").part == "TopK(fraction=0.5, feedback=True)"
 
 
 class Pull(Correct):
@@ -154,6 +155,12 @@ class Trimmed(Aggregate):
 def test_good_parts_of_ones_own_pass(cls):
     report = fl.check_part(fl.part(cls))
     assert set(report.skipped) <= {"cuda", "cuda rounds"} and len(report.kept) >= 15
+    assert {*report.kept, *report.skipped} == {*contracts_of(cls.slot)}
+    assert all(name in str(report) for name in (cls.__name__, *contracts_of(cls.slot)))
+
+
+def test_the_report_names_the_parts_fields():
+    assert fl.check_part(fl.TopK(fraction=0.5), only="wire").part == "TopK(fraction=0.5, feedback=True)"
 
 
 def test_parts_of_a_test_leave_no_trace():

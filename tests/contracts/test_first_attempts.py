@@ -11,6 +11,8 @@ from torch.nn.utils import parameters_to_vector
 import fedlab_widgets as fl
 from fedlab_widgets.core.user_code.fingerprint import code_fingerprint
 
+from ..grids import slow_except
+
 pytestmark = pytest.mark.long
 SMALL = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.Quantity(clients=4, power=2), rounds=2,
                       local=fl.SGD(steps=2))
@@ -110,7 +112,7 @@ def test_a_subclass_is_not_mistaken_for_its_parent():
     assert type(fl.Experiment.from_json(experiment.to_json()).aggregate) is cls
 
 
-@pytest.mark.parametrize("base", [fl.Aggregate, fl.Median])
+@pytest.mark.parametrize("base", slow_except([fl.Aggregate, fl.Median], [fl.Median]))
 def test_an_undecorated_class_in_a_sweep_and_the_lab(base, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     calls = tmp_path / "calls"

@@ -108,7 +108,7 @@ print(HELD, grown, now("RssAnon") - own, float(table.gather(torch.tensor([99]))[
 """
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="/proc is Linux")
 def test_memory_is_bounded_and_a_snapshot_does_not_double_it(python):
     held, grown, more, last = map(float, python(MEMORY).split())

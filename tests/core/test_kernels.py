@@ -113,6 +113,7 @@ def test_a_changed_transformer_is_left_to_autograd(change):
     assert FusedDecoder.of(net, Layout.of(net), fl.Austen()) is None
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("width", [1, 7, 64, 1001])
 def test_the_largest_entries_are_those_of_a_stable_sort(called, width):
     rows = torch.randn(60, width + 2)[:, 1:-1]
@@ -135,6 +136,7 @@ def test_without_kernels_draws_are_the_same_and_a_run_nearly(called, monkeypatch
     assert not called and torch.equal(draws, again) and near(model, other, 1e-5)
 
 
+@pytest.mark.long
 def test_what_was_compiled_is_kept_and_needs_no_compiler(monkeypatch, tmp_path):
     def made(compiler, folder):
         monkeypatch.setenv("CC", compiler)

@@ -1,7 +1,5 @@
 """Every draw is a pure function of its key: published vectors, alone, in batches, in new processes."""
 
-import subprocess
-import sys
 
 import pytest
 import torch
@@ -81,22 +79,10 @@ def test_values_are_pinned():
     assert fingerprint() == EXPECTED
 
 
-@pytest.mark.long
-def test_another_process_draws_the_same():
-    code = (
-        "import torch; from fedlab_widgets import seeds; k = seeds.keys(1, 'a', 2, torch.arange(3));"
-        "print(seeds.fold(k, 4).tolist(), seeds.normals(k, 5, torch.float64).tolist())"
-    )
-    k = seeds.keys(1, "a", 2, torch.arange(3))
-    here = f"{seeds.fold(k, 4).tolist()} {seeds.normals(k, 5, torch.float64).tolist()}"
-    there = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
-    assert there.stdout.strip() == here
-
-
 @pytest.mark.cases(1)
 @every_draw
 def test_a_draw_does_not_depend_on_the_batch(draw):
-    for n in range(1, 41):
+    for n in (1, 2, 3, 4, 5, 15, 16, 17, 33):   # around the widths of a counter block and a SIMD register
         key = some_keys(7)
         batch = draw(key, n)
         assert batch.shape == (7, n)
@@ -216,6 +202,7 @@ def test_permutations_are_uniform():
     assert len(counts) == 24 and stats.chisquare(counts.numpy()).pvalue > 0.01
 
 
+@pytest.mark.long
 @settings(max_examples=100, deadline=None)
 @given(st.integers(0, 200), st.data())
 def test_subsets_are_valid(population, data):

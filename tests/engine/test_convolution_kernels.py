@@ -62,7 +62,7 @@ def check(monkeypatch):
     return compare
 
 
-@pytest.mark.cases(1)
+@pytest.mark.long
 @pytest.mark.parametrize("name", MODELS)
 def test_models(check, name):
     check(name, SGD)

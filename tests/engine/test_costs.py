@@ -15,6 +15,8 @@ from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.evaluation import measure, readings
 from fedlab_widgets.engine.plan import begin, prepare
 
+from ..grids import slow_except
+
 LOOKUPS = tuple(f"aten.{name}." for name in (
     "index index_put_ searchsorted select slice view expand alias detach unsqueeze unbind _unsafe_view t transpose "
     "_local_scalar_dense as_strided squeeze split_with_sizes permute squeeze_ _reshape_alias lift_fresh").split())
@@ -77,14 +79,14 @@ LARGE = {
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("fields", LARGE.values(), ids=LARGE.keys())
-def test_a_round_costs_the_same_for_a_thousand_clients_and_for_two_hundred_thousand(many_rows, fields):
+@pytest.mark.parametrize("name", slow_except(LARGE, ["scaffold-topk", "kept-median-liars"]))
+def test_a_round_costs_the_same_for_a_thousand_clients_and_for_two_hundred_thousand(many_rows, name):
     """Ten clients with one step each: counted are tensor operations, their largest tensor and Python calls."""
     seen = []
     for N in (1_000, 200_000):
         e = fl.Experiment(**{"task": many_rows, "net": fl.Logistic(), "partition": fl.IID(clients=N), "rounds": 5,
                              "schedule": fl.Lockstep(sampler=fl.Fixed(m=10)),
-                             "local": fl.SGD(steps=1, batch=1)} | fields)
+                             "local": fl.SGD(steps=1, batch=1)} | LARGE[name])
         with one_thread():
             plan = prepare(e, world_of(e, torch.device("cpu")))
             assert plan.world.clients == N

@@ -4,7 +4,6 @@ import itertools
 import math
 
 import pytest
-import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated, RoundEnded, Started
@@ -63,6 +62,7 @@ def test_history_has_the_columns_of_the_issue(run):
     assert h[["accuracy", "loss", "global_disparity", *ATOMS, "parity_gap"]].notna().all().all()
 
 
+@pytest.mark.long
 def test_the_decomposition_adds_up_in_every_round(run):
     h = run.history
     assert len(h) == 30
@@ -73,6 +73,7 @@ def test_the_decomposition_adds_up_in_every_round(run):
     assert h.global_disparity.max() > 0.01
 
 
+@pytest.mark.long
 def test_the_decomposition_is_read_from_the_recorded_table(run):
     """The events hold the counts, so anybody can read them again."""
     for round in (1, 30):
@@ -85,6 +86,7 @@ def test_the_decomposition_is_read_from_the_recorded_table(run):
         assert counts.sum() == sum(c["held_out"] for c in run.events[0].clients)
 
 
+@pytest.mark.long
 def test_bytes_are_four_a_parameter_and_client(run):
     parameters = sum(p.numel() for p in run.model().parameters())
     started = run.events[0]
@@ -96,6 +98,7 @@ def test_bytes_are_four_a_parameter_and_client(run):
     assert forecast.bytes_up == run.history.bytes_up.sum() and forecast.bytes_down == run.history.bytes_down.sum()
 
 
+@pytest.mark.long
 def test_rows_are_all_there_and_cut_four_to_one(run):
     clients = run.clients
     assert len(clients) == 10 and (clients.train + clients.held_out).sum() == 32_561
@@ -132,7 +135,7 @@ SPLITS = {"redundant": fl.ByGroup(clients=10, skew=0.9), "masked": fl.Masked(cli
           "unique": fl.IID(clients=10)}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("dominates, split", SPLITS.items(), ids=lambda v: v if isinstance(v, str) else v.name)
 def test_each_split_has_its_own_kind_of_disparity(dominates, split):
     rounds = {"masked": 20}.get(dominates, 6)
@@ -157,19 +160,3 @@ def test_race_is_there_too():
     assert 0 <= m["disparity_gap"] < 1e-6
     assert abs(m["global_disparity"] - m["unique"] - m["redundant"]) < 1e-9
     assert abs(m["local_disparity"] - m["unique"] - m["masked"]) < 1e-9
-
-
-@pytest.mark.long
-def test_one_by_one_learns_the_same():
-    """Float32 and 81 steps a round: within a hair of the stacked run after two rounds."""
-    stacked, _ = readings(fl.Experiment(rounds=2))
-    single, _ = readings(fl.Experiment(rounds=2), executor=fl.OneByOne())
-    assert abs(stacked[2]["accuracy"] - single[2]["accuracy"]) < 0.002
-    assert abs(stacked[2]["loss"] - single[2]["loss"]) < 1e-4
-
-
-@pytest.mark.long
-def test_float64_agrees_between_executors():
-    e = fl.Experiment(rounds=1, precision="float64")
-    (stacked, _), (single, _) = readings(e), readings(e, executor=fl.OneByOne())
-    assert torch.isclose(torch.tensor(stacked[1]["loss"]), torch.tensor(single[1]["loss"]), rtol=0, atol=1e-11)

@@ -29,6 +29,8 @@ from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.row_blocks import blocks
 from fedlab_widgets.engine.server_side import combine
 
+from ..grids import all_pairs, each_value, slow_except
+
 PLACE_MATTERS = "MKL_CBWR" not in os.environ     # after fedlab_widgets was imported, which may set it
 A_ROUND = {"float32": 1e-6, "float64": 1e-12}    # tolerance where bits may differ
 
@@ -64,9 +66,7 @@ class Stubborn(fl.Net):
 
 NETS = {"logistic": fl.Logistic(), "mlp": fl.MLP(hidden=(64,)), "odd-mlp": fl.MLP(hidden=(33, 17)),
         "cnn": fl.CNN(channels=4, hidden=16), "stubborn": Stubborn()}
-nets = pytest.mark.parametrize("net", NETS.values(), ids=NETS.keys())
 precisions = pytest.mark.parametrize("precision", ["float32", "float64"])
-batch_sizes = pytest.mark.parametrize("batch", [16, None])
 METHODS = {
     "scaffold": {"local": fl.SGD(batch=16, correct=(fl.ControlVariate(),)), "aggregate": fl.Mean(weights="uniform")},
     "prox-topk-median": {"local": fl.SGD(batch=16, correct=(fl.Proximal(mu=0.1),)), "encode": fl.TopK(fraction=0.2),
@@ -79,25 +79,23 @@ METHODS = {
 }
 
 
-@nets
-@precisions
-@batch_sizes
-def test_the_chunk_changes_no_bit(some, outcome, net, precision, batch):
-    e = some(net=net, precision=precision, local=fl.SGD(batch=batch, momentum=0.5, lr=0.05))
+@all_pairs(name=NETS, precision=A_ROUND, batch=[16, None])
+def test_the_chunk_changes_no_bit(some, outcome, name, precision, batch):
+    e = some(net=NETS[name], precision=precision, local=fl.SGD(batch=batch, momentum=0.5, lr=0.05))
     model, events = outcome(e, fl.Stacked(8))
     for chunk in (2, 3, 5, None):
         other, said = outcome(e, fl.Stacked(chunk))
-        if net == NETS["cnn"] or net == NETS["odd-mlp"] and PLACE_MATTERS and chunk is not None:
+        if name == "cnn" or name == "odd-mlp" and PLACE_MATTERS and chunk is not None:
             assert float((other - model).abs().max()) <= A_ROUND[precision] * e.rounds
         else:
             assert torch.equal(other, model), f"chunk {chunk}: {float((other - model).abs().max())}"
             assert said == events, f"chunk {chunk}"
 
 
-@pytest.mark.parametrize("method", METHODS.values(), ids=METHODS.keys())
-@precisions
+@pytest.mark.cases(1)
+@each_value(method=METHODS, precision=A_ROUND)
 def test_the_chunk_changes_no_bit_of_any_method(some, outcome, method, precision):
-    e = some(**method, precision=precision, rounds=3)
+    e = some(**METHODS[method], precision=precision, rounds=3)
     model, events = outcome(e, fl.Stacked(8))
     for chunk in (2, 3, 5):
         other, said = outcome(e, fl.Stacked(chunk))
@@ -105,20 +103,18 @@ def test_the_chunk_changes_no_bit_of_any_method(some, outcome, method, precision
 
 
 @pytest.mark.long
-@nets
-@precisions
-@batch_sizes
-def test_one_by_one_is_within_tolerance_of_every_other_way(some, outcome, net, precision, batch):
-    e = some(net=net, precision=precision, local=fl.SGD(batch=batch, lr=0.05))
+@all_pairs(name=NETS, precision=A_ROUND, batch=[16, None])
+def test_one_by_one_is_within_tolerance_of_every_other_way(some, outcome, name, precision, batch):
+    e = some(net=NETS[name], precision=precision, local=fl.SGD(batch=batch, lr=0.05))
     alone, _ = outcome(e, fl.OneByOne())
     for other in (fl.Stacked(1), fl.Stacked(8), fl.Stacked(1, way="vmap"), fl.Stacked(8, way="vmap")):
         assert float((alone - outcome(e, other)[0]).abs().max()) <= A_ROUND[precision] * e.rounds, other
 
 
 @pytest.mark.long
-@nets
-def test_threads_change_no_bits(some, outcome, net):
-    e = some(net=net, local=fl.SGD(lr=0.05))
+@pytest.mark.parametrize("name", slow_except(NETS, ["odd-mlp", "cnn"]))
+def test_threads_change_no_bits(some, outcome, name):
+    e = some(net=NETS[name], local=fl.SGD(lr=0.05))
     for alone, pool in ((fl.OneByOne(), fl.OneByOne(3)), (fl.Stacked(3), fl.Stacked(3, workers=3)),
                         (fl.Stacked(3, way="vmap"), fl.Stacked(3, way="vmap", workers=2))):
         one, said = outcome(e, alone)
@@ -167,6 +163,7 @@ def test_the_fold_of_given_rows_is_the_same_in_any_chunk(some, played, aggregate
     assert torch.allclose(combined[0].double(), by_hand.double(), rtol=0, atol=1e-5)
 
 
+@pytest.mark.long
 @precisions
 def test_runs_of_33_clients(some, outcome, precision):
     e = some(partition=fl.IID(clients=33), schedule=fl.Lockstep(), precision=precision)
@@ -193,6 +190,7 @@ class Renamed(fl.Partition):
         return torch.tensor(self.order)[fl.Dirichlet(clients=len(self.order), alpha=0.4).assign(data, key)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["fedavg", "scaffold"])
 def test_permuted_clients(some, played, method):
     """With full batches the order of the rows plays no part: only the folds see the clients in another order."""

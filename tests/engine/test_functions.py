@@ -107,6 +107,7 @@ def test_an_overridden_hook_is_called_without_a_flag(base, hooks, path, name):
     assert called == set(hooks)
 
 
+@pytest.mark.long
 def test_moon_finds_the_last_layer_of_any_module(tmp_path):
     layers, e = mlp(), experiment("mlp").changed(**{"local.correct": [fl.Contrastive(mu=5)]})
     as_class = Model(lambda m, x: m.head(m.body(x).tanh()), head=layers[2], body=layers[0])

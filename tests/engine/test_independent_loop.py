@@ -17,6 +17,8 @@ from fedlab_widgets.engine import round as engine
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 
+from ..grids import all_pairs
+
 ROUNDS = 3
 X, Y = load_digits(return_X_y=True)
 DIGITS = fl.from_arrays(X[:500].reshape(-1, 1, 8, 8) / 8 - 1, Y[:500], name="some digits")   # 400 rows to learn from
@@ -142,19 +144,11 @@ def test_methods_and_nets(net, method):
     assert world.shards.train.unique().numel() > 4, "the clients should differ in size"
 
 
-@METHODS
-@pytest.mark.parametrize("how", [{"steps": 3}, {"steps": 15}, {"epochs": 3}, {"epochs": 2, "batch": None},
-                                 {"steps": 4, "batch": None}, {"epochs": 1, "batch": 1000}, {"epochs": 1, "batch": 7}],
-                         ids=lambda how: "-".join(f"{k}={v}" for k, v in how.items()))
-def test_epochs_steps_and_batches(method, how):
-    e = experiment(method=method, **how)
-    compare(e, MLP[1](), fl.Stacked(2), method, mu=mu_of(method), **how)
-
-
-@pytest.mark.parametrize("executor", [fl.OneByOne(), fl.Stacked(1), fl.Stacked(3), fl.Stacked(100)], ids=repr)
-@METHODS
-def test_executors(executor, method):
-    compare(experiment(method=method), MLP[1](), executor, method, mu=mu_of(method))
+@all_pairs(method=["fedavg", "fedprox", "scaffold"], executor=[fl.OneByOne(), fl.Stacked(3), fl.Stacked(100)],
+           how=[{"steps": 3}, {"steps": 15}, {"epochs": 3}, {"epochs": 2, "batch": None}, {"steps": 4, "batch": None},
+                {"epochs": 1, "batch": 1000}, {"epochs": 1, "batch": 7}])
+def test_executors_epochs_steps_and_batches(method, executor, how):
+    compare(experiment(method=method, **how), MLP[1](), executor, method, mu=mu_of(method), **how)
 
 
 @NETS
@@ -240,6 +234,7 @@ class Norms(fl.Net):
         return NormModule()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("net", [(Tied(), TiedModule), (Norms(), NormModule)], ids=["tied", "norms"])
 @METHODS
 def test_nets_of_a_user(net, method):

@@ -114,6 +114,7 @@ OPTIMISERS = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["mlp", "batch norm 1d"])
 @pytest.mark.parametrize("local, reference", OPTIMISERS.values(), ids=OPTIMISERS)
 def test_optimisers_match_torch(name, local, reference, tmp_path):
@@ -190,6 +191,7 @@ def test_running_statistics_bypass_optimisers_and_codecs(changes, tmp_path):
                                plain_fedavg("batch norm 1d", e)[0]["1.running_var"])
 
 
+@pytest.mark.long
 def test_running_statistics_are_updated_by_any_local_method(tmp_path):
     e = experiment("batch norm 1d").changed(rounds=1)
     runs = [fl.run(e.changed(local=kind(steps=3, weight_decay=1, eps=1e-3, **more)), tmp_path / kind.name)
@@ -233,7 +235,7 @@ def test_a_last_batch_of_one_sample_is_skipped_only_if_it_would_fail(tmp_path, r
     refused(lambda: fl.stream(experiment("batch norm 1d").changed(**{"local.batch": 1})), "local.batch = 1")
 
 
-@pytest.mark.cases(1)
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore")
 @pytest.mark.parametrize("net", [
     lambda: mlp(nn.BatchNorm1d(8), nn.Dropout()).eval(), lambda: nn.Sequential(nn.LazyLinear(3), nn.LazyBatchNorm1d()),
@@ -257,7 +259,7 @@ def test_menu_models_have_their_usual_size(net, inputs, outputs, count):
     assert sum(p.numel() for p in model.parameters()) == count
 
 
-@pytest.mark.cases(1)
+@pytest.mark.long
 @pytest.mark.parametrize("wrapper", [fl.Lora, fl.SoftMask, fl.SharedWeights, fl.Xavier])
 def test_wrappers_pass_dict_inputs_on_and_leave_the_module_alone(wrapper, tmp_path):
     model = build("dict in and out")

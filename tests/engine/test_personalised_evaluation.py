@@ -17,6 +17,7 @@ from fedlab_widgets.engine import plan as plans
 from fedlab_widgets.engine.evaluation import measure, readings
 
 from ..gpu.stand_in import Card
+from ..grids import slow_except
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 X = torch.randn(400, 5, generator=torch.Generator().manual_seed(0))
@@ -98,13 +99,15 @@ SETTINGS = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", SETTINGS)
 def test_neighbouring_settings(name):
     check(toy.plan_of(setting(personalise=fl.OwnModel(), **SETTINGS[name]())))
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", ["batch norm", "random model", "random test set", "attack"])
+@pytest.mark.parametrize("name", slow_except(["batch norm", "random model", "random test set", "attack"],
+                                             ["random model"]))
 def test_on_a_gpu(name):
     e = setting(personalise=fl.OwnModel(), **SETTINGS[name]() | {"schedule.unseen": 0.3})
     with Card():
@@ -127,6 +130,7 @@ def test_other_data_are_scored_again():
     assert metrics(flipped, state)["accuracy"] == pytest.approx(1 - metrics(plan, state)["accuracy"])
 
 
+@pytest.mark.long
 def test_modules_are_compared_by_all_that_they_depend_on(passes, monkeypatch):
     class Scales(fl.Method):
         def personal(self, model, loader, client):

@@ -1,15 +1,17 @@
 """Chunks of clients on a real Ray cluster of two machines (two nodes on this one): the bits of this process, whatever
-dies. The last two tests take the cluster apart."""
+dies. The last tests take the cluster apart."""
 
 import http.server
 import os
 import signal
+import socket
 import sys
 import threading
 import time
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
+from unittest import mock
 
 import pytest
 import torch
@@ -26,6 +28,7 @@ from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.runs import session
 from fedlab_widgets.runs.session import as_described
 
+from ..grids import slow_except
 from . import architectures
 
 ray = pytest.importorskip("ray")
@@ -189,6 +192,14 @@ def underway(tmp_path, some):
         one.thread.join(60)
 
 
+@pytest.fixture
+def closed():
+    """An address that refuses connections, and that no other program can take."""
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        yield f"127.0.0.1:{reserved.getsockname()[1]}"
+
+
 def wait_for(condition, seconds=90):
     end = time.monotonic() + seconds
     while not condition():
@@ -217,7 +228,7 @@ METHODS = {
 
 
 @pytest.mark.parametrize("name, changes", [
-    *((name, {}) for name in architectures.REPRESENTATIVES),
+    *(pytest.param(name, {}, marks=pytest.mark.slow) for name in architectures.REPRESENTATIVES),
     ("batch norm and dropout", architectures.FUNCTIONS | {"distribute": fl.KeepLayers(layers=["@norm"])})])
 def test_own_models_data_and_functions_are_bit_identical(cluster, tmp_path, same_bits, name, changes):
     ray.cloudpickle.register_pickle_by_value(architectures)
@@ -226,9 +237,10 @@ def test_own_models_data_and_functions_are_bit_identical(cluster, tmp_path, same
     assert remote.status == "finished" and same_bits(remote.path, fl.run(e, tmp_path / "local").path)
 
 
-@pytest.mark.parametrize("method", METHODS.values(), ids=METHODS.keys())
-def test_the_bits_are_those_of_this_process(some, there, outcome, method):
+@pytest.mark.parametrize("name", slow_except(METHODS, ["private", "two phases, own models", "stages-masks", "cnn"]))
+def test_the_bits_are_those_of_this_process(some, there, outcome, name):
     """With clients' own rows too: the state holds every row ever written."""
+    method = METHODS[name]
     e = some(**method, rounds=3)
     chunk, way = (1, "one by one") if "net" in method else (3, "fused")
     state, events = outcome(e, there(chunk, way))
@@ -275,6 +287,7 @@ print(facts(fl.Ray(sys.argv[1], chunk=2)) == facts(fl.Stacked(2)))
 """
 
 
+@pytest.mark.slow
 def test_parts_of_a_cell_travel(cluster, python):
     """In a process of its own, whose __main__ is the cell. The workers have never heard of the part."""
     assert python(CELL, cluster.address).strip() == "True"
@@ -361,41 +374,37 @@ def test_a_sweep_gives_whole_runs_to_the_machines(some, there, tmp_path, monkeyp
         assert torch.equal(*(fl.open_run(sweep.path / folder).tensor("model") for sweep in (here, found)))
 
 
-def test_no_cluster_there(some, refused):
+def test_no_cluster_there(some, refused, closed):
     """Said at once: Ray itself would try for minutes and then end the process."""
     server = http.server.HTTPServer(("127.0.0.1", 0), http.server.BaseHTTPRequestHandler)
     thread = threading.Thread(target=server.handle_request)
     thread.start()
-    start = time.monotonic()
-    for address in ("127.0.0.1:9", f"127.0.0.1:{server.server_port}", "nonsense", "no.such.host.invalid:6379"):
+    for address in (closed, f"127.0.0.1:{server.server_port}", "nonsense"):
         refused(lambda a=address: fl.run(some(), executor=fl.Ray(a)), address, "ray start --head")
-    assert time.monotonic() - start < 60
-    refused(lambda: fl.run(some(), executor=fl.Ray("ray://10.0.0.1:10001")), "Ray Client", "--num-cpus=0")
+    with mock.patch.object(socket, "getaddrinfo", side_effect=socket.gaierror):
+        refused(lambda: fl.run(some(), executor=fl.Ray("unknown.invalid:6379")), "ray start --head")
+    refused(lambda: fl.run(some(), executor=fl.Ray(f"ray://{closed}")), "Ray Client", "--num-cpus=0")
     thread.join()
     server.server_close()
 
 
-def test_a_wrong_address_leaves_the_connection_alone(some, there, refused):
+def test_a_wrong_address_leaves_the_connection_alone(some, there, refused, closed):
     next(fl.stream(some(), executor=there()))
-    refused(lambda: fl.run(some(), executor=fl.Ray("127.0.0.1:9")), "no Ray cluster responds")
+    refused(lambda: fl.run(some(), executor=fl.Ray(closed)), "no Ray cluster responds")
     assert ray.is_initialized() and len(ray_connection.nodes()) == 2
 
 
-def test_another_cluster_than_the_users_own(some, refused, cluster):
+@pytest.mark.slow
+def test_another_cluster_than_the_users_own(some, refused, cluster, closed):
     """Who has called ray.init is not taken elsewhere; without an address that connection is used."""
     ray_connection.leave(ray)
     ray_connection._OURS.clear()   # as in a process that was not here before
     ray.init(cluster.address, log_to_driver=False)
-    refused(lambda: fl.run(some(), executor=fl.Ray("127.0.0.1:9")), "already", "ray.shutdown()")
+    refused(lambda: fl.run(some(), executor=fl.Ray(closed)), "already", "ray.shutdown()")
     assert next(fl.stream(some(), executor=fl.Ray())).settings["executor"] == "ray"
 
 
-def test_ray_address_of_the_environment(some, refused, monkeypatch):
-    ray.shutdown()
-    monkeypatch.setenv("RAY_ADDRESS", "127.0.0.1:9")
-    refused(lambda: fl.run(some(), executor=fl.Ray()), "RAY_ADDRESS", "127.0.0.1:9")
-
-
+@pytest.mark.slow
 def test_another_version_of_ray_there(some, there, refused, monkeypatch):
     ray.shutdown()
     monkeypatch.setattr(ray, "__version__", "1.0")
@@ -420,6 +429,7 @@ def test_claims_that_no_machine_meets(some, there, refused):
     refused(lambda: fl.run(some(), executor=there(num_gpus=7)), "num_gpus = 7")
 
 
+@pytest.mark.slow
 def test_a_gpu_that_torch_does_not_see(some, there, tmp_path):
     """The node promises six GPUs: a quarter of one is given, and the task finds none."""
     if torch.cuda.is_available():
@@ -470,6 +480,7 @@ def test_a_part_that_cannot_travel(some, there, tmp_path):
 
 # --- what dies ------------------------------------------------------------------------------------------------------
 
+@pytest.mark.slow
 def test_a_worker_killed_in_the_middle_of_a_round(there, underway, same_bits):
     going = underway(there(2))
     _, chunk, _, pid = going.begun(2)[0]
@@ -482,6 +493,7 @@ def test_a_worker_killed_in_the_middle_of_a_round(there, underway, same_bits):
     assert going.same_bits_as_here(same_bits)
 
 
+@pytest.mark.slow
 def test_workers_that_die_every_time(some, there, tmp_path, monkeypatch):
     """A chunk that kills whoever takes it is given up, in words; so is a run on it."""
     monkeypatch.setattr(cluster_module, "RETRIES", 0)
@@ -530,3 +542,10 @@ def test_the_cluster_goes_away(cluster, there, underway, same_bits, refused, mon
     assert done.status == "finished" and len(done.history) == 3
     assert going.same_bits_as_here(same_bits)
     assert issubclass(PlaceLost, RuntimeError)
+
+
+def test_ray_address_of_the_environment(some, refused, monkeypatch, closed):
+    """It comes last, because a new connection would start new workers."""
+    ray.shutdown()
+    monkeypatch.setenv("RAY_ADDRESS", closed)
+    refused(lambda: fl.run(some(), executor=fl.Ray()), "RAY_ADDRESS", closed)

@@ -32,13 +32,14 @@ def peak(name):
     return json.loads(subprocess.run(command, capture_output=True, text=True, check=True).stdout)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_million_registered_clients_take_no_more_memory():
     few, many = peak("W4s-1e3"), peak("W4s-1e6")
     assert few["steps"] == many["steps"] == 300      # 100 clients, 45 rows in batches of 16
     assert many["peak_mb"] - few["peak_mb"] < 64     # 24 bytes each are 24 MB
 
 
+@pytest.mark.long
 def test_the_sweep_is_the_same_work():
     """Only who is asked differs: rows, weights and steps are those of W3."""
     plans = [ready(work(name), None, "cpu")[0] for name in ("W3", "W4s-1e6")]
@@ -79,6 +80,7 @@ def test_privacy_at_a_million(tmp_path):
     assert len(run.clients) == 100 and run.clients.index.max() > 100_000
 
 
+@pytest.mark.long
 def test_what_clients_remember_is_forecast():
     # c [D] is 64 x 16 + 16 + 16 x 10 + 10 = 1 210 numbers, 4 840 bytes. Of 100 clients 5 come, twice: 100 (1 - 0.95^2)
     # = 9.75 of them at least once, 10 at most.

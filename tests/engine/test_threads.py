@@ -1,7 +1,5 @@
 """Several threads of one process may use the same world, and the caller's own torch is as it was afterwards."""
 
-import subprocess
-import sys
 import threading
 
 import pytest
@@ -89,29 +87,27 @@ def test_a_worker_stays_on_one_thread(four):
 
 
 SCRIPT = """
+import sys, threading, time
 import torch
 from fedlab_widgets.core.threads import aside, ending
+
+def late():
+    while threading.main_thread().is_alive():
+        time.sleep(0.01)
+    import concurrent.futures.process
 
 def work():
     while not ending():
         torch.randn(300, 300) @ torch.randn(300, 300)
 
+sys.stderr = sys.stdout
 aside(work)
+aside(late)
 """
 
 
-@pytest.mark.long
-def test_a_process_ends_well_while_torch_computes_beside_it():
-    """Alone on its thread, torch aborts a process that ends meanwhile: status 134."""
-    done = subprocess.run([sys.executable, "-c", SCRIPT], capture_output=True, text=True, timeout=100)
-    assert done.returncode == 0, done.stderr
-
-
-@pytest.mark.long
-def test_work_aside_that_meets_the_end_of_the_process_says_nothing(python):
-    """Some modules cannot be imported once threads are shut down: scikit-learn's, for one."""
-    said = python("import sys, threading, time\nsys.stderr = sys.stdout\n"
-                  "from fedlab_widgets.core.threads import aside\n"
-                  "def late():\n    while threading.main_thread().is_alive(): time.sleep(0.01)\n"
-                  "    import concurrent.futures.process\naside(late)")
-    assert said == ""
+@pytest.mark.slow
+def test_a_process_ends_quietly_while_background_work_computes_or_imports(python):
+    """Alone on its thread, torch aborts a process that ends meanwhile. And some modules, such as scikit-learn's, cannot
+    be imported once threads are shut down."""
+    assert python(SCRIPT) == ""

@@ -113,6 +113,7 @@ def test_without_a_compiler(monkeypatch):
     assert_equals_plain(experiment("mlp, dropout"), "traced stack")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name, changes", [
     ("mlp, dropout", {}), ("lenet", {}), ("resnet", {}),
     ("opacus, dropout", {"sizes": (200,), "local": fl.PrivateSGD(batch=170, steps=2)})])

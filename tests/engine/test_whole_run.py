@@ -78,6 +78,7 @@ def assert_equals_plain(e):
     torch.testing.assert_close(trained(e), trained(e, fl.OneByOne(plain=True)), rtol=0, atol=1e-10)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", FEATURES)
 def test_functions_of_the_batch(name):
     assert_equals_plain(experiment(lambda: Around(FEATURES[name]), local=fl.SGD(lr=0.1, batch=16, epochs=5)))

@@ -31,6 +31,8 @@ from fedlab_widgets.engine.workers.payload import pack, unpack
 from fedlab_widgets.engine.workers.shipment import StaysHere, checksum, pack_code
 from fedlab_widgets.runs import parallel
 
+from ..grids import slow_except
+
 pytestmark = pytest.mark.long
 SEEN = []
 SETTINGS = {"lr": 0.1}
@@ -228,10 +230,9 @@ def test_displays_stay_here():
 # --- clients --------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("fields", [{}, {"attack": fl.LabelFlip(liars=(1,)), "encode": fl.TopK()}])
 @pytest.mark.filterwarnings("ignore:running statistics")
-def test_workers_give_the_same_run_and_resume_with_any_number(tmp_path, fields):
-    e = experiment(**fields)
+def test_workers_give_the_same_run_and_resume_with_any_number(tmp_path):
+    e = experiment(attack=fl.LabelFlip(liars=(1,)), encode=fl.TopK())
     alone = fl.run(e, tmp_path / "alone", workers=1)
     together, notices = with_notices(fl.run, e, tmp_path / "together", workers=2)
     assert_same(alone, together)
@@ -307,12 +308,16 @@ class Caching(Noisy):
         return super().__getitem__(i)
 
 
-@pytest.mark.parametrize("make", [lambda: appends, lambda: appends_late, in_closure, in_default, Counting, locked])
-def test_code_with_side_effects_keeps_them(tmp_path, make):
+SIDE_EFFECTS = {"global": lambda: appends, "global, late": lambda: appends_late, "closure": in_closure,
+                "default": in_default, "attribute": Counting, "lock": locked}
+
+
+@pytest.mark.parametrize("name", slow_except(SIDE_EFFECTS, ["global, late", "closure", "lock"]))
+def test_code_with_side_effects_keeps_them(tmp_path, name):
     found = []
     for workers in (1, 2):
         SEEN.clear()
-        run, notices = with_notices(fl.run, experiment(make()), tmp_path / f"{workers}", workers=workers)
+        run, notices = with_notices(fl.run, experiment(SIDE_EFFECTS[name]()), tmp_path / f"{workers}", workers=workers)
         found.append((run, [*SEEN]))
         assert notices == workers - 1 and away(run)[-1] == 0
     assert_same(found[0][0], found[1][0])
@@ -431,6 +436,7 @@ def test_the_hash_seed_of_a_worker_changes_no_result(tmp_path, names, since, sha
         assert away(together)[0] == shares[0] and away(together)[-1] == shares[-1]
 
 
+@pytest.mark.slow
 def test_seeds_that_hash_strings_have_the_values_of_this_process(tmp_path):
     e = experiment(perturbing(lambda client: [str(hash("a"))], 2))
     together = with_notices(fl.run, e, tmp_path / "together", seeds=2, workers=2)[0]

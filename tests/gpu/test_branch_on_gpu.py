@@ -7,11 +7,18 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import Started
 from fedlab_widgets.engine import round as engine
 
+pytestmark = pytest.mark.long
 
-def test_a_branch_continues_on_the_gpu_or_on_the_cpu(gpu, tmp_path, six_rounds):
+
+@pytest.fixture
+def three_rounds(six_rounds):
+    return six_rounds.changed(rounds=3, **{"local.batch": 200})
+
+
+def test_a_branch_continues_on_the_gpu_or_on_the_cpu(gpu, tmp_path, three_rounds):
     changes = {"attack": fl.SignFlip(liars=(3,)), "personalise": fl.recipe("ditto").personalise}
     with gpu():
-        parent = fl.run(six_rounds, tmp_path / "parent", device="cuda")
+        parent = fl.run(three_rounds, tmp_path / "parent", device="cuda")
         branches = [parent.branch(2, out=tmp_path / "gpu", **changes)]
     branches.append(parent.branch(2, out=tmp_path / "cpu", device="cpu", **changes))
     assert all(branch.status == "finished" and branch.rows[:2] == parent.rows[:2] for branch in branches)
@@ -27,14 +34,13 @@ def failing_chunks(monkeypatch, error, when):
     monkeypatch.setattr(engine, "train_chunk", train_chunk)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
-def test_recomputed_rounds_fall_back_to_plain_pytorch(gpu, tmp_path, monkeypatch, six_rounds):
+def test_recomputed_rounds_fall_back_to_plain_pytorch(gpu, tmp_path, monkeypatch, three_rounds):
     """The parent ran on an optimised path that fails where it is branched."""
-    e = six_rounds.changed(rounds=3)
     with gpu():
-        parent = fl.run(e, tmp_path / "parent", device="cuda")
-        plain = fl.run(e, tmp_path / "plain", fl.OneByOne(plain=True), "cuda")
+        parent = fl.run(three_rounds, tmp_path / "parent", device="cuda")
+        plain = fl.run(three_rounds, tmp_path / "plain", fl.OneByOne(plain=True), "cuda")
         failing_chunks(monkeypatch, RuntimeError("no kernel"), lambda plan, _: not plan.world.unoptimised)
         branch = parent.branch(2, out=tmp_path / "branch")
     assert branch.status == "finished" and branch.rows[:2] == parent.rows[:2]
@@ -43,21 +49,19 @@ def test_recomputed_rounds_fall_back_to_plain_pytorch(gpu, tmp_path, monkeypatch
     assert torch.equal(branch.tensor("model"), plain.tensor("model"))
 
 
-@pytest.mark.long
 @pytest.mark.filterwarnings("ignore::UserWarning")
-def test_recomputed_rounds_are_retried_with_smaller_chunks(gpu, tmp_path, monkeypatch, six_rounds):
+def test_recomputed_rounds_are_retried_with_smaller_chunks(gpu, tmp_path, monkeypatch, three_rounds):
     with gpu():
-        parent = fl.run(six_rounds.changed(rounds=3), tmp_path / "parent", fl.Stacked(4), "cuda")
+        parent = fl.run(three_rounds, tmp_path / "parent", fl.Stacked(4), "cuda")
         failing_chunks(monkeypatch, torch.OutOfMemoryError("CUDA out of memory"), lambda _, cohort: len(cohort) > 2)
         branch = parent.branch(2, out=tmp_path / "branch")
     assert branch.status == "finished"
     torch.testing.assert_close(branch.tensor("model"), parent.tensor("model"))
 
 
-@pytest.mark.long
-def test_an_error_of_plain_pytorch_too_leaves_no_branch(gpu, tmp_path, monkeypatch, six_rounds):
+def test_an_error_of_plain_pytorch_too_leaves_no_branch(gpu, tmp_path, monkeypatch, three_rounds):
     with gpu():
-        parent = fl.run(six_rounds.changed(rounds=3), tmp_path / "parent", device="cuda")
+        parent = fl.run(three_rounds, tmp_path / "parent", device="cuda")
         failing_chunks(monkeypatch, RuntimeError("no kernel"), lambda *_: True)
         with pytest.raises(RuntimeError, match="no kernel"):
             parent.branch(2, out=tmp_path / "branch")

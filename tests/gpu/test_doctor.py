@@ -40,6 +40,7 @@ def test_a_sound_gpu_passes(gpu, one_workload):
         assert report() == (True, ["ok"] * 7)
 
 
+@pytest.mark.slow
 def test_a_gpu_with_erratic_products_fails_and_timing_ends_at_the_deadline(gpu, one_workload, monkeypatch):
     calls = iter(range(10**9))
     monkeypatch.setattr(gpu_check, "SECONDS", 0)

@@ -171,6 +171,7 @@ def test_one_copy_of_tokens_during_a_run(gpu):
         assert tokens.nbytes < card.used < 1.1 * tokens.nbytes
 
 
+@pytest.mark.slow
 def test_one_copy_of_the_data_in_a_sweep(gpu, tmp_path):
     with gpu() as card:
         fl.sweep(large(), {"partition.clients": [2, 3]}, out=tmp_path / "sweep", progress=False)

@@ -9,7 +9,7 @@ from fedlab_widgets.runs import session
 BASE = fl.Experiment(task="digits", partition=fl.IID(clients=2), net="logistic")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_constant_tensor_is_read_a_fixed_number_of_times(gpu, tmp_path, monkeypatch):
     monkeypatch.setattr(session, "KEEP_EVERY", 1e9)   # on a slow machine, a timed checkpoint would add waits
 

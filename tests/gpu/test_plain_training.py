@@ -146,6 +146,7 @@ def test_batches_are_uploaded_in_the_runs_type(gpu, kind):
         assert (x.device.type, x.dtype, x.tolist()) == (kind, torch.float32, [[3, 3], [1, 1]])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("local", [train, fl.SGD(momentum=0.9)], ids=["function", "sgd"])
 def test_waits_do_not_grow_with_the_clients(gpu, local):
     def waits(clients):

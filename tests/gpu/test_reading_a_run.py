@@ -99,6 +99,7 @@ def test_the_export_loads_without_a_gpu(gpu, tmp_path, gpu_present):
     torch.testing.assert_close(program.module()(X), by_hand(run.model()) + torch.tensor([0.0, 5.0 * gpu_present]))
 
 
+@pytest.mark.slow
 def test_tokens_and_a_hidden_state_on_the_gpu_with_local_layers(gpu, tmp_path):
     tokens = (X.abs() * 4).long() % 9
     with gpu():
@@ -109,6 +110,7 @@ def test_tokens_and_a_hidden_state_on_the_gpu_with_local_layers(gpu, tmp_path):
         assert run.slices(["client"]) is not None
 
 
+@pytest.mark.slow
 def test_a_character_model_writes(gpu, tmp_path):
     class Writer(nn.Module):
         def __init__(self, _shape, outputs):

@@ -69,6 +69,7 @@ def test_two_gpus_share_the_clients(gpu, pretended_workers, some, tmp_path, fiel
     assert torch.equal(alone.tensor("model"), together.tensor("model"))
 
 
+@pytest.mark.slow
 def test_two_gpus_share_the_runs(gpu, pretended_workers, some, tmp_path):
     with gpu(count=2):
         alone, together = (fl.sweep(some(local=train), {"rounds": [1]}, 2, tmp_path / f"{workers}", device="cuda",

@@ -231,6 +231,7 @@ def counts(card, e, executor=None):
     return card.counts - before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("net, local", [
     (cnn, fl.SGD(batch=4, steps=4)), (dropout_only, fl.PrivateSGD(batch=4, steps=4)),
     (lambda: nn.Sequential(nn.Conv2d(1, 2, 3), nn.Flatten(), nn.Linear(8, 3)), fl.PrivateSGD(batch=4, steps=4))],

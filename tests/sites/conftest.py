@@ -67,11 +67,13 @@ def direct(tmp_path, files, schema, monkeypatch):
     return lambda files=files, schema=schema, **options: Direct(tmp_path, files, schema, **options)
 
 
-@pytest.fixture
+@pytest.fixture(scope="session")
 def equals_simulation(files, schema, tmp_path_factory):
+    task = fl.Sites.simulated(files, schema)
+
     def check(real, since=1, **changes):
         assert real.status == "finished", real.reason
-        e = real.experiment.changed(task=fl.Sites.simulated(files, schema), **changes)
+        e = real.experiment.changed(task=task, **changes)
         simulated = fl.run(e, tmp_path_factory.mktemp("simulated") / "run", fl.Stacked(chunk=1), progress=False)
         assert torch.equal(real.tensor("model"), simulated.tensor("model"))
         assert (real.counts() == simulated.counts()).all()

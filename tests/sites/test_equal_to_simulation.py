@@ -15,20 +15,24 @@ PLAIN = {"local": "adam adam_w fedala fedbabu fedlc fedntd fedrod gce lg_fedavg 
          "local.correct": ["l1_penalty"], "personalise": ["fine_tune"], "net": ["logistic"],
          "fairness": sorted(ALLOWED["fairness"]), "encode": sorted(ALLOWED["encode"] - {"one_branch"}),
          "aggregate": sorted(ALLOWED["aggregate"] - {"by_branch", *TOLERATED})}
-CASES = [{"method": fl.Scaffold(), "encode": fl.TopK(fraction=0.2)},
-         *({"method": getattr(fl, name)()} for name in METHODS),
-         *({path: name} for path, names in PLAIN.items() for name in names),
-         *({"aggregate": {"part": name, "f": f}} for name, f in TOLERATED.items()),
-         *({"method": "scaffold", "schedule.sampler": sampler} for sampler in
-           (fl.Fixed(m=2), fl.Poisson(q=0.4), fl.InTurn(size=1))), {"schedule.sampler": fl.BySize(m=2)},
-         {"method": "ditto", "schedule.dropout": 0.5}, {"method": "fedper", "schedule.clients": (0, 2)},
-         {"fairness": (fl.Reweigh(scope="global"), "qffl")}, {"precision": "float64", "seed": 7},
-         {"precision": "bf16-mixed"}, {"evaluate.every": 2, "local.batch": None},
-         {"local": fl.SGD(momentum=0.9, keep_momentum=True, epochs=3, stragglers=0.5, schedule="cosine")},
-         {"local.correct": fl.ControlVariate(weighted=True)}, {"method": fl.FedLC(), "encode": "low_rank"}]
+# These differ in what a site stores or exchanges, so every commit runs them.
+PROTOCOLS = [{"method": fl.Scaffold(), "encode": fl.TopK(fraction=0.2)},
+             {"method": "scaffold", "schedule.sampler": fl.Poisson(q=0.4)},
+             {"method": "ditto", "schedule.dropout": 0.5}, {"method": "fedper", "schedule.clients": (0, 2)},
+             {"fairness": (fl.Reweigh(scope="global"), "qffl")}, {"evaluate.every": 2, "local.batch": None},
+             {"method": fl.FedLC(), "encode": "low_rank"}, {"method": "fedproto"}]
+OTHERS = [*({"method": getattr(fl, name)()} for name in METHODS),
+          *({path: name} for path, names in PLAIN.items() for name in names),
+          *({"aggregate": {"part": name, "f": f}} for name, f in TOLERATED.items()),
+          *({"method": "scaffold", "schedule.sampler": sampler} for sampler in (fl.Fixed(m=2), fl.InTurn(size=1))),
+          {"schedule.sampler": fl.BySize(m=2)}, {"precision": "float64", "seed": 7}, {"precision": "bf16-mixed"},
+          {"local": fl.SGD(momentum=0.9, keep_momentum=True, epochs=3, stragglers=0.5, schedule="cosine")},
+          {"local.correct": fl.ControlVariate(weighted=True)}]
 
 
-@pytest.mark.parametrize("changes", CASES, ids=lambda changes: f"{changes!s:.60}")
+@pytest.mark.cases(1)
+@pytest.mark.parametrize("changes", [*PROTOCOLS, *(pytest.param(case, marks=pytest.mark.slow) for case in OTHERS)],
+                         ids=lambda changes: f"{changes!s:.60}")
 def test_a_run_equals_the_simulation(changes, direct, equals_simulation):
     sites = direct()
     e = fl.Experiment(task=sites.task, rounds=3).changed(**changes)
@@ -39,15 +43,17 @@ def test_a_run_equals_the_simulation(changes, direct, equals_simulation):
     torch.testing.assert_close(load_file(own), dict(simulated.model("va").state_dict()))
 
 
+@pytest.mark.long
 def test_the_cases_cover_the_list(direct):
     e = fl.Experiment(task=direct().task)
-    used = {(part.slot, part.name) for changes in CASES for part in parts_in(e.changed(**changes))}
+    used = {(part.slot, part.name) for changes in PROTOCOLS + OTHERS for part in parts_in(e.changed(**changes))}
     assert {(slot, name) for slot, names in ALLOWED.items() for name in names} - used == {("local", "private_sgd")}
 
 
-@pytest.mark.parametrize(("method", "trips"), [("scaffold", 5), ("fairfed", 9)])
+@pytest.mark.long
+@pytest.mark.parametrize(("method", "trips"), [("scaffold", 3), ("fairfed", 5)])
 def test_a_round_is_one_trip_and_a_fairness_query_another(method, trips, direct):
     sites = direct()
     sites.sent.clear()
-    fl.run(fl.Experiment(task=sites.task, method=method, rounds=4), executor=sites.executor(), progress=False)
+    fl.run(fl.Experiment(task=sites.task, method=method, rounds=2), executor=sites.executor(), progress=False)
     assert len(sites.sent) == 3 * trips

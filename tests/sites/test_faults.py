@@ -11,6 +11,8 @@ from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.sites import roster
 from fedlab_widgets.sites.messages import pack
 
+from ..grids import each_value, slow_except
+
 pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.long]
 
 
@@ -50,14 +52,16 @@ def with_dropouts(run):
     return Recorded()
 
 
-@pytest.mark.parametrize("instead", [b"", b"not a reply", pack({"refused": "error"}), pack({"refused": [1]}),
-                                     pack({}, {"train/loss": torch.zeros(7)})], ids=range(5))
-@pytest.mark.parametrize("changes", [{}, {"fairness": "fair_weights", "method": "fedavg"}], ids=["scaffold", "query"])
-def test_an_update_that_never_arrives_leaves_the_sites_state_as_it_was(instead, changes, direct, equals_simulation):
-    sites = direct()
+FAULTS = {"silence": b"", "garbage": b"not a reply", "error": pack({"refused": "error"}),
+          "unknown refusal": pack({"refused": [1]}), "wrong shape": pack({}, {"train/loss": torch.zeros(7)})}
+
+
+@each_value(fault=FAULTS, changes=[{}, {"fairness": "fair_weights", "method": "fedavg"}])
+def test_an_update_that_never_arrives_leaves_the_sites_state_as_it_was(fault, changes, direct, equals_simulation):
+    sites, instead = direct(), FAULTS[fault]
     sites.fault = lambda site, ask: instead if (site, ask["round"], ask["steps"][-1]) == ("va", 1, "train") else None
-    run = fl.run(stateful(sites, **changes), executor=sites.executor(minimum=2), progress=False)
-    assert cohorts(run) == [[0, 1, 2], [0, 1], *[[0, 1, 2]] * 3]
+    run = fl.run(stateful(sites, rounds=3, **changes), executor=sites.executor(minimum=2), progress=False)
+    assert cohorts(run) == [[0, 1, 2], [0, 1], [0, 1, 2]]
     equals_simulation(run, schedule=with_dropouts(run))
 
 
@@ -78,11 +82,11 @@ def test_a_late_site_is_awaited_once_and_returns_when_it_replies(direct, equals_
     equals_simulation(run, schedule=with_dropouts(run))
 
 
-@pytest.mark.parametrize("lost", [0, 3, 11])
+@pytest.mark.parametrize("lost", slow_except([0, 3, 11], [3]))
 def test_too_few_sites_end_the_run_and_it_resumes_after_all_have_restarted(lost, direct, equals_simulation, refused):
     sites = direct()
     sites.fault = lambda site, ask: b"" if site == "va" and ask["round"] >= lost else None
-    run = fl.run(stateful(sites, rounds=12), "run", sites.executor(deadline=3), progress=False)
+    run = fl.run(stateful(sites, rounds=lost + 1), "run", sites.executor(deadline=3), progress=False)
     assert run.status == "failed" and "va" in run.reason and len(run.rows) == max(0, lost - 1)
     assert not lost or run._folder.checkpoint_round() == len(run.rows)
     refused(fl.open_run("run").resume, "executor")
@@ -91,7 +95,7 @@ def test_too_few_sites_end_the_run_and_it_resumes_after_all_have_restarted(lost,
     equals_simulation(fl.open_run("run").resume(executor=sites.executor(), progress=False))
 
 
-@pytest.mark.parametrize("last", [2, 10])
+@pytest.mark.parametrize("last", slow_except([2, 10], [2]))
 def test_an_interrupted_server_keeps_a_round_that_a_site_missed(last, direct, equals_simulation):
     def interrupt(result):
         if result.round == last:
@@ -100,7 +104,7 @@ def test_an_interrupted_server_keeps_a_round_that_a_site_missed(last, direct, eq
     sites = direct()
     sites.fault = lambda site, ask: b"" if (site, ask["round"]) == ("va", last - 1) else None
     with pytest.raises(KeyboardInterrupt):
-        fl.run(stateful(sites, rounds=11), "run", sites.executor(3, 2), progress=False, on_round=interrupt)
+        fl.run(stateful(sites, rounds=last + 1), "run", sites.executor(3, 2), progress=False, on_round=interrupt)
     sites.fault = lambda *_: None
     run = fl.open_run("run").resume(executor=sites.executor(), progress=False)
     assert cohorts(run)[last - 1] == [0, 1]
@@ -129,7 +133,8 @@ def test_operators_may_take_longer_than_the_deadline(direct, clock, equals_simul
 
     sites = direct(approve_all=False)
     sites.fault = operate
-    equals_simulation(fl.run(stateful(sites), executor=sites.executor(5, 1, approval=30), progress=False))
+    e = stateful(sites, rounds=2)
+    equals_simulation(fl.run(e, executor=sites.executor(5, 1, approval=30), progress=False))
 
 
 def test_an_absent_site_is_reported_and_decides_no_best_round(direct):
@@ -145,7 +150,7 @@ def test_an_absent_site_is_reported_and_decides_no_best_round(direct):
 def test_sites_that_were_not_sampled_count_as_available(size, direct):
     sites = direct()
     sites.online.remove("va")
-    e = stateful(sites, **{"schedule.sampler": fl.InTurn(size=size)})
+    e = stateful(sites, rounds=3, **{"schedule.sampler": fl.InTurn(size=size)})
     assert fl.run(e, executor=sites.executor(3, 2), progress=False).status == "finished"
 
 

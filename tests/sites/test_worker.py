@@ -59,6 +59,7 @@ def test_only_listed_parts_in_json_and_safetensors_are_accepted(direct):
     assert len(update(ask(sites, e))) == 22
 
 
+@pytest.mark.long
 def test_nothing_leaves_without_approval_and_an_approval_runs_out(direct, monkeypatch, capsys):
     def decide(answer, *words):
         monkeypatch.setattr("typer.confirm", lambda text, _: print(text) or answer)
@@ -79,6 +80,7 @@ def test_nothing_leaves_without_approval_and_an_approval_runs_out(direct, monkey
     assert ask(sites, e, run="one more") == pending
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["fedavg", "fedproto", "fairfed", "qfedavg", "fedfb", "ifca", "ditto", "heterofl"])
 def test_the_operator_saw_every_message_of_a_run(method, direct):
     sites = direct()

@@ -55,6 +55,7 @@ def test_a_run_stays_near_the_one_in_float32(half, changes):
     assert float((weights[0] - weights[1]).norm() / weights[0].norm()) < 0.02 and abs(right - also) < 0.02
 
 
+@pytest.mark.long
 def test_the_chunk_changes_no_bit():
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=6), rounds=2, net=NETS["mlp"], precision="bf16-mixed")
     models = [torch.cat([t.flatten() for t in fl.run(e, executor=fl.Stacked(chunk), progress=False).model()
