@@ -99,6 +99,11 @@ def _net(net: Part) -> dict:
     raise reason
 
 
+def _oracle(oracle: Part) -> dict:
+    """An oracle runs only inside the search for heavy hitters."""
+    return {"local": lookup("local", "fl.prefix_extension").model_validate({"shared": 2, "k": 3, "oracle": oracle})}
+
+
 def beside(part: Part) -> dict:
     """The settings of a part's `example`, as parts."""
     settings = type(part).example(part)
@@ -112,7 +117,7 @@ PLACES: dict[str, tuple[str, Callable[[Any], dict]]] = {
     "net": ("net", _net),
     "partition": ("partition", lambda p: {"partition": p, "task": images()}),   # some turn them
     "topology": ("aggregate.topology", lambda p: {"aggregate": Gossip(topology=p)}),
-    "oracle": ("local.oracle", lambda p: {"local": lookup("local", "fl.prefix_extension")(shared=2, k=3, oracle=p)}),
+    "oracle": ("local.oracle", _oracle),
     "sampler": ("schedule.sampler", lambda p: {"schedule": Lockstep(sampler=p)}),
     "schedule": ("schedule", lambda p: {"schedule": p}),
     "distribute": ("distribute", lambda p: {"distribute": p}),

@@ -1,5 +1,7 @@
 """The synthetic data of a run."""
 
+from typing import cast
+
 import pandas as pd
 
 from ...core.errors import BadInput
@@ -7,7 +9,7 @@ from ...engine.build_world import rows_of
 from ...runs.run import Run
 from ...runs.store.run_folder import RunFolder
 from .as_frame import as_frame
-from .synthetic_table import SyntheticTable
+from .synthetic_table import SyntheticTable, Table
 
 
 def synthetic(run: Run) -> pd.DataFrame:
@@ -16,4 +18,4 @@ def synthetic(run: Run) -> pd.DataFrame:
         raise BadInput(f"this run has net = {run.experiment.net.name}, which is not a synthetic table; run the "
                        "recipe 'private-gsd' for synthetic data")
     data = rows_of(run.experiment.task)
-    return as_frame(run.model(), data, RunFolder(run.path).columns())
+    return as_frame(cast(Table, run.model()), data, RunFolder(run.path).columns())

@@ -21,7 +21,7 @@ import numpy as np
 HERE = Path(__file__).parent
 BATCH_VALUES = 2**20   # input values in one batch
 # The modules that are exported beside this file, and where they are in FedLab Widgets.
-IN_PACKAGE = {"label_scores": "...parts.prompts.label_scores",
+IN_PACKAGE = {"label_scores": "...contrib.prompts.label_scores",
               "table_reader.table_schema": "...readers.tables.table_schema",
               "table_reader.party_tables": "...readers.tables.party_tables",
               "table_reader.identifiers": "...core.identifiers"}

@@ -100,8 +100,9 @@ class PrivacyReport:
                     Cell(tag("b", entry.covered), f": {entry.detail}" if entry.detail else ""),
                     Cell("" if entry.bytes is None else size(entry.bytes), class_="fl-bytes")]
 
-        table = html_table(["Item", "Content", "Seen by", "Covered by ε", Cell("Size", class_="fl-bytes")], *(
-            [[Cell(title, scope="rowgroup", colspan=5)], *map(row, entries)] for title, entries in self._sections()))
+        sections: list[list[list[str | Cell]]] = [
+            [[Cell(title, scope="rowgroup", colspan=5)], *map(row, entries)] for title, entries in self._sections()]
+        table = html_table(["Item", "Content", "Seen by", "Covered by ε", Cell("Size", class_="fl-bytes")], *sections)
         said = [*(f"<p><b>Warning:</b> {escape(text)}</p>" for text in self.warnings),
                 *(f"<p>{escape(line)}</p>" for line in self._summary())]
         return f"<style>{STYLE}</style><div class=fl-privacy>{''.join(said)}{table}</div>"

@@ -52,7 +52,7 @@ def _lay_out(path: str, value: Any, found: dict[str, Any]) -> None:
         if value.get("part") in OWN_SETTINGS:   # the user's object: its name, its settings, and a short version
             found[path] = value.get("title", value["part"])
             found |= {f"{path}.{name}": value[name] for name in OWN_SETTINGS[value["part"]] if value.get(name)}
-            if issubclass(cls := find_part(path, value["part"]) or object, UserFunction):
+            if (cls := find_part(path, value["part"])) and issubclass(cls, UserFunction):
                 for name in sorted(value.keys() - {"part", *cls.model_fields}):
                     _lay_out(f"{path}.{name}", value[name], found)
             if path != "task":
