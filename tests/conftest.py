@@ -2,12 +2,14 @@
 
 import gc
 import math
+import multiprocessing
 import os
 import shutil
 import socket
 import subprocess
 import sys
 import tempfile
+from functools import cache, lru_cache, partial
 from pathlib import Path
 
 import hypothesis
@@ -24,6 +26,7 @@ from fedlab_widgets.core import events
 from fedlab_widgets.core.data.client_data import Data
 from fedlab_widgets.core.spec.part import _CATALOGUE
 from fedlab_widgets.core.threads import one_thread
+from fedlab_widgets.engine import build_world
 from fedlab_widgets.engine import round as engine
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
@@ -53,15 +56,22 @@ fl.catalogue()   # all of it, before a test keeps it and puts it back
 gc.set_threshold(50_000, 10, 10)   # looking for garbage each time that a test had made 700 things took 4 %
 hypothesis.settings.register_profile("seeded", derandomize=True, database=None)
 hypothesis.settings.load_profile("seeded")
+# Hypothesis would spend seconds on parsing all imported modules, and mix their constants into its examples. Not a
+# function of this file: runs use no worker processes beside a library that the user's code has patched.
+providers._get_local_constants = partial(getattr, providers, "_local_constants")
+
+# The engine keeps the samples of its last two tasks, so tests that take turns would parse Adult again and again.
+load_samples = build_world._rows.__wrapped__
+load_samples_once = cache(load_samples)
 
 
-@pytest.fixture(autouse=True)
-def same_examples_everywhere(request):
-    """Hypothesis would mix the constants of whichever modules a worker has imported so far into its examples."""
-    with pytest.MonkeyPatch.context() as patch:
-        if hasattr(request.module, "given"):   # only there: runs use no worker processes beside a patched library
-            patch.setattr(providers, "_get_local_constants", lambda: providers._local_constants)
-        yield
+@lru_cache(maxsize=build_world._rows.cache_info().maxsize)
+def kept_samples(task, code):
+    common = task in (fl.Adult(), fl.Digits())
+    return load_samples_once(task, code) if common else load_samples(task, code)
+
+
+build_world._rows = kept_samples
 
 
 # --- collection -------------------------------------------------------------------------------------------------------
@@ -128,6 +138,10 @@ SHORTER |= dict.fromkeys(("lora", "ffa-lora", "fedex-lora", "adapters", "prompt-
 SHORTER |= dict.fromkeys(("offsite", "crash"),
                          SMALL_LM | {"net.of.layers": 4, "net.kept": 1, "net.distil": 1, "net.rows": 20})
 SHORTER |= dict.fromkeys(("federated-mf", "graphhash", "g-rank"), {"task.min_visits": 15})
+SHORTER |= {"dp-fedavg-adaptive": {"partition.clients": 200}, "dp-sgd-local": {"partition.clients": 5},
+            "distributed-dp": {"partition.clients": 20}, "local-dp": {"partition.clients": 30}}
+SHORTER |= dict.fromkeys(("ditto", "fedlc", "fedntd", "per-fedavg", "pfedme", "fedbabu", "fedrod", "fedala",
+                          "lg-fedavg"), {"partition.clients": 6, "local.epochs": 1, "local.batch": 128})
 SHORTER |= {"fedcac-top-k": {"local.epochs": 1}}   # its masks are discontinuous, so longer runs differ between devices
 
 
@@ -156,13 +170,18 @@ def whole(tmp_path_factory, six_rounds):
     return fl.run(six_rounds, out=tmp_path_factory.mktemp("whole") / "run", progress=False)
 
 
-@pytest.fixture
-def half(tmp_path, six_rounds, stopped):
-    """The same run, stopped after round 3."""
-    return stopped(six_rounds, tmp_path / "half", 3)
+@pytest.fixture(scope="module")
+def original_half(tmp_path_factory, six_rounds, stopped):
+    return stopped(six_rounds, tmp_path_factory.mktemp("half") / "run", 3)
 
 
 @pytest.fixture
+def half(tmp_path, original_half):
+    """The folder of the same run, stopped just now after round 3. Each test has its own copy."""
+    return shutil.copytree(original_half, tmp_path / "half", copy_function=shutil.copy)
+
+
+@pytest.fixture(scope="session")
 def stopped():
     """stopped(experiment, folder, rounds) -> the folder of a run that was stopped after so many rounds."""
 
@@ -204,6 +223,43 @@ def python():
                               capture_output=True, text=True, encoding="utf-8", preexec_fn=before, timeout=120)
         assert done.returncode == status, done.stderr
         return done.stdout
+
+    return run
+
+
+@pytest.fixture(scope="session")
+def warm_processes():
+    """A multiprocessing context whose processes begin with the package imported, but with nothing from the tests."""
+    if "forkserver" not in multiprocessing.get_all_start_methods():
+        return multiprocessing.get_context("spawn")
+    context = multiprocessing.get_context("forkserver")
+    context.set_forkserver_preload(["pytest", "fedlab_widgets", "pandas", "scipy.sparse", "clarabel"])
+    return context
+
+
+RUN_SCRIPT = """
+import os, runpy, sys
+os.chdir(cwd)
+sys.argv, sys.stdout = argv, open(output, "w", encoding="utf-8", buffering=1)
+sys.path.insert(0, cwd)
+runpy.run_path(argv[0], run_name="__main__")
+"""
+
+
+@pytest.fixture(scope="session")
+def warm_python(warm_processes, tmp_path_factory):
+    """Like `python`, seconds sooner. Not for tests of imports, memory, environment variables, hash seeds or exiting."""
+
+    def run(code, *args, cwd=None, status=0):
+        script = tmp_path_factory.mktemp("script") / "script.py"
+        script.write_text(code, "utf-8")
+        names = {"argv": [*map(str, (script, *args))], "cwd": str(cwd or Path.cwd()), "output": f"{script}.out"}
+        process = warm_processes.Process(target=exec, args=(RUN_SCRIPT, names))
+        process.start()
+        process.join(300)
+        process.kill()
+        assert process.exitcode == status
+        return Path(names["output"]).read_text("utf-8")
 
     return run
 

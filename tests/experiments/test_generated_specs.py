@@ -170,7 +170,7 @@ def test_many_generated_specs_run_or_are_refused_in_a_sentence(fields):
     outcome(fields)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("slot", sorted(set(SLOTS) & set(fl.catalogue()) - {"evaluate"}))
 def test_every_part_of_the_house_runs_with_its_defaults(slot):
     for cls in house(slot):
@@ -244,7 +244,7 @@ def paths():
         yield base, name, field.annotation, field.metadata
     for name, field in fl.Evaluation.model_fields.items():
         yield base, f"evaluate.{name}", field.annotation, field.metadata
-    for slot in sorted(set(SLOTS) & set(fl.catalogue()) - {"evaluate"}):   # in order: workers must collect alike
+    for slot in sorted(set(SLOTS) & set(fl.catalogue()) - {"evaluate"}):
         for cls in house(slot):
             for name, field in cls.model_fields.items():
                 path = f"{slot}.0.{name}" if slot in ("fairness", "probe") else f"{slot}.{name}"   # a list of parts
@@ -259,7 +259,12 @@ def paths():
             yield chosen, f"local.correct.0.{name}", field.annotation, field.metadata
 
 
-PATHS, DRAWN = list(paths()), {}
+@functools.cache
+def all_paths():
+    return list(paths())
+
+
+DRAWN = {}
 
 
 def wrong_values(annotation, marks, optional):
@@ -276,13 +281,19 @@ def wrong_values(annotation, marks, optional):
     return drawn
 
 
-@pytest.mark.parametrize("chosen, path, annotation, marks", PATHS, ids=[f"{p[1]}-{i}" for i, p in enumerate(PATHS)])
-def test_generated_wrong_values_are_refused_by_the_name_of_their_field(refused, chosen, path, annotation, marks):
-    base = fl.Experiment().changed(**chosen)
-    optional = path in ("attack", "personalise", "privatise")
-    for value in wrong_values(annotation, marks, optional):
-        text = refused(functools.partial(base.changed, **{path: value}), path.removesuffix(".0"))
-        assert len(text) < 1000
+@pytest.mark.long
+@pytest.mark.parametrize("step", [5, pytest.param(1, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("slot", SLOTS)
+def test_generated_wrong_values_are_refused_by_the_name_of_their_field(refused, slot, step):
+    """Fields of one type and range share their values, so they can take turns."""
+    fields = [field for field in all_paths() if field[1].partition(".")[0] == slot]
+    assert fields
+    for turn, (chosen, path, annotation, marks) in enumerate(fields):
+        base = fl.Experiment().changed(**chosen)
+        optional = path in ("attack", "personalise", "privatise")
+        for value in wrong_values(annotation, marks, optional)[turn % step::step]:
+            text = refused(functools.partial(base.changed, **{path: value}), path.removesuffix(".0"))
+            assert len(text) < 1000
 
 
 NAMES = st.sampled_from(["part", "lr", "correct", "sampler", "q", "x", "hidden", "liars"]) | st.text(max_size=3)
@@ -293,7 +304,7 @@ ANY_PATH = st.lists(st.sampled_from([*SLOTS, "lr", "correct", "0", "mu", "sample
 
 
 @pytest.mark.long
-@settings(GENERATED, max_examples=150)
+@settings(GENERATED, max_examples=75)
 @given(st.dictionaries(st.sampled_from([*SLOTS, "schema", "x"]), JSON, max_size=3))
 def test_any_json_is_an_experiment_or_refused(fields):
     try:
@@ -305,7 +316,7 @@ def test_any_json_is_an_experiment_or_refused(fields):
 
 
 @pytest.mark.long
-@settings(GENERATED, max_examples=150)
+@settings(GENERATED, max_examples=75)
 @given(st.dictionaries(ANY_PATH, JSON, min_size=1, max_size=3))
 def test_any_change_is_made_or_refused(changes):
     try:

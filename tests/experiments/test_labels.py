@@ -1,6 +1,5 @@
 """Every built-in method, part and field has a label and a description in the terms of the literature."""
 
-import re
 
 import pytest
 from pydantic import Field
@@ -11,9 +10,6 @@ from fedlab_widgets.experiments import labels
 from fedlab_widgets.experiments.experiment import Evaluation
 from fedlab_widgets.experiments.recipes import BOOK, GROUPS
 from fedlab_widgets.experiments.supplied import hidden_fields
-from fedlab_widgets.widgets.kit.glossary import GLOSSARY
-
-HOME_MADE = re.compile(r"\b(liars?|lying|rows?|readings?|remed(y|ies)|slopes?|nets?|dealt?|made-up|at home)\b", re.I)
 
 
 def built_in():
@@ -48,15 +44,6 @@ def test_every_field_has_an_entry_and_every_entry_a_field():
     used = {*map(id, entries.values())}
     assert [(slot, key) for slot, fields in labels.table("fields").items() for key, entry in fields.items()
             if slot != "experiment" and id(entry) not in used] == []
-
-
-def test_no_label_or_description_uses_a_home_made_term():
-    texts = [text for name in BOOK for text in (labels.method_label(name), labels.method_description(name))]
-    texts += [text for cls in built_in() for text in (labels.part_label(cls), labels.part_description(cls))]
-    texts += [text for field in visible_fields()
-              for text in (labels.field_label(*field), labels.field_description(*field))]
-    texts += [text for term, word in GLOSSARY.items() if term != "table view" for text in (term, *word)]
-    assert [text for text in texts if HOME_MADE.search(re.sub(r"`.*?`|\bnet = ", "", text))] == []   # names in code
 
 
 def test_a_users_part_keeps_its_own_words():

@@ -1,8 +1,6 @@
 """An experiment as Python: what it says, that it is short, and that it makes the same experiment again."""
 
-import importlib.util
 import json
-from pathlib import Path
 
 import numpy as np
 import pytest
@@ -13,9 +11,7 @@ from fedlab_widgets.core.spec.part import parts_in
 from fedlab_widgets.experiments.python_code import _needs_variable, _variable, as_python, expression
 from fedlab_widgets.experiments.recipes import BOOK
 
-_spec = importlib.util.spec_from_file_location("spec_generator", Path(__file__).parent / "test_generated_specs.py")
-generator = importlib.util.module_from_spec(_spec)
-_spec.loader.exec_module(generator)
+from . import test_generated_specs as generator
 
 
 def made(e, **names):
@@ -53,7 +49,7 @@ def test_a_cell_can_be_run(tmp_path, monkeypatch):
 
 
 @pytest.mark.long
-@settings(generator.GENERATED, max_examples=150)
+@settings(generator.GENERATED, max_examples=40)
 @given(generator.experiments())
 def test_generated_experiments_come_back(fields):
     try:

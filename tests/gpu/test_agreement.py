@@ -1,7 +1,11 @@
-"""On a GPU every recipe and part gives the CPU's results, and local steps never wait for the device."""
+"""On a GPU every recipe and part gives the CPU's results, and local steps never wait for the device.
+
+Recipes on CUDA are in tests/experiments/recipes/test_every_recipe.py.
+"""
 
 import math
 from tempfile import mkdtemp
+from unittest.mock import patch
 
 import pytest
 import torch
@@ -17,9 +21,9 @@ from fedlab_widgets.experiments.recipes import BOOK
 
 from ..engine import architectures
 from ..tiny_language import tiny_model, tiny_texts
+from .stand_in import Card
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
-QUICK = ("fedavg", "fedrep", "backdoor", "dp-ftrl", "ifca")
 # These take minutes with operators dispatched in Python. Other recipes and the text tasks cover their parts.
 TRANSFORMERS = {"austen", "fedkseed-austen", "lora", "adapters", "prompt-tuning", "mos", "offsite", "crash"}
 # Adam's first steps and top-k masks amplify the rounding errors of float32, so these are compared in float64.
@@ -31,37 +35,37 @@ PARTS = [cls for slot, shelf in fl.catalogue().items() if slot not in ("task", "
          and not issubclass(cls, UserObject) and cls not in (fl.ResNet18, fl.CharLSTM)]   # see test_own_models
 
 
+def run_on(e, device, folder):
+    """A finished run, whose noise is the CPU's on every device."""
+    with patch.object(noise, "SMALL", math.inf):
+        done = fl.run(e, out=f"{mkdtemp(dir=folder)}/run", device=device, progress=False)
+    assert done.status == "finished" and done.events[0].settings["device"].startswith(device)
+    return done
+
+
+def repeat_on_gpu(expected, folder, kind="cuda"):
+    """The stand-in, after it has given the model, metrics and costs of a run on the CPU. Its `places` are those of the
+    rounds, without the trial batches before them."""
+    def traced_round(*args):
+        card.trace = True
+        return run_round(*args)
+
+    e = expected.experiment
+    with patch("fedlab_widgets.engine.round.run_round", traced_round), Card(kind=kind) as card:
+        found = run_on(e, kind, folder)
+    assert card.places
+    assert_same(found, expected)
+    return card
+
+
 @pytest.fixture
-def run(tmp_path, monkeypatch):
-    """run(experiment, device) -> a finished run, whose noise is the CPU's on every device."""
-    monkeypatch.setattr(noise, "SMALL", math.inf)
-
-    def finished(e, device):
-        done = fl.run(e, out=f"{mkdtemp(dir=tmp_path)}/run", device=device, progress=False)
-        assert done.status == "finished" and done.events[0].settings["device"].startswith(device)
-        return done
-
-    return finished
+def run(tmp_path):
+    return lambda e, device: run_on(e, device, tmp_path)
 
 
 @pytest.fixture
-def compare(gpu, run, monkeypatch):
-    """compare(experiment, kind) -> the stand-in, after it has given the CPU's model, metrics and costs. Its `places`
-    are those of the rounds, without the trial batches before them."""
-
-    def check(e, kind="cuda"):
-        def traced_round(*args):
-            card.trace = True
-            return run_round(*args)
-
-        monkeypatch.setattr("fedlab_widgets.engine.round.run_round", traced_round)
-        with gpu(kind=kind) as card:
-            found = run(e, kind)
-        assert card.places
-        assert_same(found, run(e, "cpu"))
-        return card
-
-    return check
+def compare(run, tmp_path):
+    return lambda e, kind="cuda": repeat_on_gpu(run(e, "cpu"), tmp_path, kind)
 
 
 def assert_same(found, expected):
@@ -81,20 +85,6 @@ def of_kind(run, kind):
 
 def waits_in(card, *files):
     return [place for kind, place in card.places if kind == "waits" and any(file in place for file in files)]
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("name", QUICK)
-def test_some_recipes(compare, name, shortened):
-    card = compare(shortened(name))
-    assert not card.unordered
-    assert not any(waits_in(card, file) for file in ("sgd_loop", "flat_loop", "step_loop"))
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", sorted(BOOK.keys() - TRANSFORMERS))
-def test_every_recipe(compare, name, shortened):
-    assert not compare(shortened(name, precision="float64" if name in DISCONTINUOUS else "float32")).unordered
 
 
 @pytest.mark.slow

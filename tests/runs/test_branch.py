@@ -12,7 +12,6 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.errors import BadInput
 from fedlab_widgets.core.events import Warned
 from fedlab_widgets.engine.carry_over import CannotContinue
-from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.runs import branching
 from fedlab_widgets.runs.figures import over_rounds
 from fedlab_widgets.runs.report.remedy_effect import without_remedy
@@ -22,12 +21,16 @@ SMALL = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=6), net=fl.MLP(
 ATTACK = fl.SignFlip(liars=(3,))
 CENTRAL = {"privatise": fl.Gaussian(noise_multiplier=1.0),
            "aggregate": fl.Mean(weights="uniform", denominator="expected")}
-STATEFUL = ("scaffold", "fedadam", "ditto", "fedbuff", "dp-ftrl")
 
 
 @pytest.fixture(autouse=True)
 def in_a_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+
+
+@pytest.fixture(scope="module")
+def two_rounds(tmp_path_factory):
+    return fl.run(SMALL.changed(rounds=2), tmp_path_factory.mktemp("parent") / "run")
 
 
 def tensors(run):
@@ -45,20 +48,6 @@ def after(rounds):
 
 def contents(folder):
     return {path.name: path.read_bytes() for path in folder.iterdir()}
-
-
-@pytest.mark.parametrize("name", [pytest.param(name, marks=() if name in STATEFUL else pytest.mark.slow)
-                                  for name in BOOK])
-def test_a_branch_without_changes_is_bit_identical(name, shortened, facts):
-    e = shortened(name)
-    e = e if e.problems(rounds=3) else e.changed(rounds=3)
-    try:
-        parent = fl.run(e)
-    except BadInput:
-        pytest.skip("the recipe needs a download")
-    branch = parent.branch(round=1)
-    assert facts(branch.path) == facts(parent.path) and same_state(branch, parent)
-    assert branching.NOT_REPEATED not in [event.text for event in branch.events if isinstance(event, Warned)]
 
 
 def test_a_branch_shares_the_first_rounds_and_leaves_its_parent_alone(whole):
@@ -146,10 +135,9 @@ def test_state_is_kept_where_it_fits_and_else_starts_from_the_global_model():
     {"evaluate.validation": 0.5}, {"distribute": fl.KeepLayers(layers=("1.*",))}, CENTRAL, {"local": fl.PrivateSGD()},
     {"schedule": {"part": "buffer", "size": 2}, "distribute": "last_sent"},
     {"encode": fl.SecureSum()}, {"privatise": fl.LocalNoise()}])
-def test_a_change_that_needs_a_new_run_is_refused(changes):
-    parent = fl.run(SMALL.changed(rounds=2), out="parent")
+def test_a_change_that_needs_a_new_run_is_refused(two_rounds, changes):
     with pytest.raises(CannotContinue, match=r"fl\.run"):
-        parent.branch(1, **changes)
+        two_rounds.branch(1, **changes)
     assert not Path("runs").exists()
 
 
@@ -164,7 +152,7 @@ def test_bad_arguments_leave_no_folder(whole, arguments):
 POISSON = {"schedule.sampler": {"part": "poisson", "q": 0.5}}
 TARGET = CENTRAL | {"privatise": fl.Gaussian(epsilon=4.0)}
 DP_SGD = {"local": fl.PrivateSGD()}
-TABLES = {"task": "adult", "local.batch": 4096, "evaluate.readings": (fl.Accuracy(), fl.Decomposition(epsilon=1.0))}
+TABLES = {"task": "two_gaussians", "evaluate.readings": (fl.Accuracy(), fl.Decomposition(epsilon=1.0))}
 FTRL = CENTRAL | {"privatise": fl.CorrelatedNoise(), "schedule.sampler": {"part": "in_turn", "size": 2}}
 
 
@@ -298,7 +286,7 @@ def test_figures_show_the_changes_and_the_parent(x):
 
 @pytest.mark.long
 def test_a_mitigation_is_compared_only_with_a_run_that_had_the_same_history():
-    e = fl.Experiment(rounds=3, partition=fl.IID(clients=3), local=fl.SGD(batch=4096))
+    e = fl.Experiment(task=fl.TwoGaussians(), rounds=2, partition=fl.IID(clients=3))
     parent, reweighing = fl.run(e), ({"part": "reweigh"},)
     fl.run(e.changed(fairness=reweighing)).branch(1, fairness=())
     fl.run(e.changed(server=fl.recipe("fedadam").server)).branch(1, server=e.server)

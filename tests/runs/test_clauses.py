@@ -16,9 +16,12 @@ from fedlab_widgets.core.spec.part import Part, Spec
 from fedlab_widgets.engine.plan import models
 from fedlab_widgets.experiments.recipes import BOOK
 
+from ..grids import slow_except
+
 PARTS = ("partition", "net", "schedule", "distribute", "fairness", "local", "personalise", "encode", "attack",
          "privatise", "aggregate", "server")
 
+RECIPES = [name for name in BOOK if name not in ("offsite", "crash")]   # these take minutes a setting
 NOT_HERE = {("pid-steered", "fairness.0.unique"),   # steered against, and in this split there is none
             ("fedpem", "local.tau"),   # no value that is tried changes which prefixes are kept
             ("fair-thresholds", "fairness.0.strength"),   # it moves thresholds, which are not weights
@@ -116,12 +119,6 @@ def _untrue(e, only=()):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", ["fedbuff-trimmed-mean", "rffl"])
-def test_clauses_of_some_recipes(name, shortened):
-    assert not untrue(name, shortened)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", [name for name in BOOK if name not in ("offsite", "crash")])   # minutes a setting
+@pytest.mark.parametrize("name", slow_except(RECIPES, ["fedbuff-trimmed-mean"]))
 def test_clauses_of_every_recipe(name, shortened):
     assert not untrue(name, shortened)

@@ -14,14 +14,12 @@ from torch import nn
 import fedlab_widgets as fl
 from fedlab_widgets.core.errors import DiskProblem
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.parts.net.torch_module import TorchModule
 from fedlab_widgets.runs.export import save_model
 
 pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
 
-FEWER = {"ditto": {"partition.clients": 3}, "dp-opt": {"task.households": 50, "privatise": None, "rounds": 4}}
-ONE_OF_EACH_KIND = ("fair-thresholds", "ditto", "fedmd", "lora", "diffusion-experts", "dp-opt")
+FEWER = {"dp-opt": {"task.households": 50, "privatise": None, "rounds": 4}}
 
 
 @pytest.fixture
@@ -72,11 +70,8 @@ def check_accuracy(run, tmp_path, column="accuracy", **how):
     return folder
 
 
-@pytest.mark.parametrize("name", [pytest.param(name, marks=() if name in ONE_OF_EACH_KIND else pytest.mark.slow)
-                                  for name in BOOK if BOOK[name].experiment.task.name != "web_visits"   # these rank
-                                  and name != "k-means"])   # it has no accuracy; see test_k_means
-def test_a_recipe_exports_what_it_evaluated(name, tmp_path, shortened):
-    check_accuracy(fl.run(shortened(name), tmp_path / "run"), tmp_path)
+def test_a_learned_prompt(tmp_path, shortened):
+    check_accuracy(fl.run(shortened("dp-opt"), tmp_path / "run"), tmp_path)
 
 
 class Squeezing(nn.Module):

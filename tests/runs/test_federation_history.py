@@ -51,8 +51,8 @@ RECIPES = ("heterofl", "splitfed", "vertical", "fedbuff", "power-of-choice", "fe
 
 @pytest.mark.cases(9)
 @pytest.mark.parametrize("case", [*CASES, *RECIPES])
-def test_the_preview_is_recorded_and_bytes_add_up(case):
-    e = BASE.changed(**CASES[case]) if case in CASES else fl.recipe(case).changed(rounds=2)
+def test_the_preview_is_recorded_and_bytes_add_up(case, shortened):
+    e = BASE.changed(**CASES[case]) if case in CASES else shortened(case)
     events = [*fl.stream(e)]
     history, old = heard(e, events), heard(e, without_record(events))
     assert history.at(0) == (Preview.federation(e), None)

@@ -49,6 +49,8 @@ def test_the_package_knows_no_pickle():
 def pickles(source):
     """Where a module imports or calls something that unpickles."""
     found = []
+    if not any(word in source for word in (*LOADERS, *CALLS)):   # parsing every module takes seconds
+        return found
     for node in ast.walk(ast.parse(source)):
         modules = ([a.name for a in node.names] if isinstance(node, ast.Import) else
                    [node.module or ""] if isinstance(node, ast.ImportFrom) else [])
@@ -198,7 +200,7 @@ def test_out_of_memory(python, tmp_path):
     assert "failed, 2 of 9 rounds" in repr(run)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.skipif(not sys.platform.startswith("linux"), reason="RLIMIT_AS and /proc are Linux")
 def test_out_of_memory_with_all_clients_goes_on_with_fewer(python, tmp_path):
     """What does not fit is done again with half the clients side by side, and the bits stay."""

@@ -1,7 +1,6 @@
 """kill -9 at any moment, then resume: the bits of an undisturbed run, and no recorded round lost or changed."""
 
 import json
-import multiprocessing
 import random
 import signal
 import subprocess
@@ -19,7 +18,7 @@ pytestmark = pytest.mark.skipif(not hasattr(signal, "SIGKILL"), reason="Windows 
 
 SCAFFOLD = fl.recipe("scaffold").changed(**{
     "task": "digits", "partition": {"part": "dirichlet", "clients": 12, "alpha": 0.5}, "net.hidden": (16,),
-    "rounds": 40, "encode": {"part": "top_k", "fraction": 0.1}, "schedule.sampler": {"part": "fixed", "m": 5}})
+    "rounds": 20, "encode": {"part": "top_k", "fraction": 0.1}, "schedule.sampler": {"part": "fixed", "m": 5}})
 RECIPES = {
     "scaffold+top_k": SCAFFOLD,
     "fedadam": fl.recipe("fedadam").changed(**{"net.hidden": (8,), "rounds": 12, "local.steps": 5}),
@@ -78,16 +77,6 @@ def scatter(table, ids, rows, old=Table.scatter, calls=[0]):
 Table.scatter = scatter
 """,
 }
-
-
-@pytest.fixture(scope="module")
-def processes():
-    """Where a fork of a warm process is to be had, a new one costs milliseconds instead of the seconds of an import."""
-    kind = "forkserver" if "forkserver" in multiprocessing.get_all_start_methods() else "spawn"
-    context = multiprocessing.get_context(kind)
-    if kind == "forkserver":
-        context.set_forkserver_preload(["fedlab_widgets", "sklearn.datasets", "scipy.sparse", "clarabel"])
-    return context
 
 
 @pytest.fixture(scope="module")
@@ -167,58 +156,47 @@ def survive(processes, folder, spec, seconds, kills, dice):
         count += 1
 
 
-def test_a_killed_scaffold_run_ends_with_the_same_bits(tmp_path, processes, undisturbed):
-    reference, seconds = undisturbed("scaffold+top_k")
-    survived, dice, attempt = 0, random.Random(), 0
-    while survived < 6:
-        attempt += 1
-        assert attempt < 20, "the runs end before they can be killed"
-        folder = tmp_path / str(attempt)
-        survived += survive(processes, folder, SCAFFOLD, seconds, 6 - survived, dice)
-        assert_same_bits(folder, reference)
-
-
 @pytest.mark.parametrize(("at", "n", "every"), [
     ("before the rename", 1, 0), ("before the rename", 5, 0), ("after the rename", 5, 0),
-    ("half a line", 1, 0), ("half a line", 17, 0), ("half a line", 86, 1e9),
+    ("half a line", 1, 0), ("half a line", 17, 0), ("half a line", 44, 1e9),
     ("client rows half written", 7, 0), ("client rows half written", 8, 0),
     ("before the rename", 2, 0), ("after the rename", 2, 0),
     ("before the rename", 3, 1e9), ("after the rename", 3, 1e9)])
-def test_the_worst_moments(tmp_path, processes, undisturbed, at, n, every):
+def test_the_worst_moments(tmp_path, warm_processes, undisturbed, at, n, every):
     """The first rename is the spec, the second the folder, the others are snapshots. With every = 1e9 there is one
-    snapshot only, at the end, and 86 lines: started, 40 rounds, their readings, 4 slow ones; the last says that the
+    snapshot only, at the end, and 44 lines: started, 20 rounds, their readings, 2 slow ones; the last says that the
     run has finished."""
     reference, _ = undisturbed("scaffold+top_k")
     folder = tmp_path / "run"
-    process = child(processes, folder, SCAFFOLD, every, AT[at].format(n=n))
+    process = child(warm_processes, folder, SCAFFOLD, every, AT[at].format(n=n))
     process.join(60)
     assert process.exitcode == -signal.SIGKILL, "the moment never came"
     if at == "before the rename" and n <= 2:
         with pytest.raises(fl.BadInput, match="contains no run"):
             fl.open_run(folder)
         return
-    again = child(processes, folder, SCAFFOLD)
-    again.join(60)
-    assert again.exitcode == 0
+    before = whole_lines(folder)
+    fl.open_run(folder).resume(progress=False)
+    assert whole_lines(folder).startswith(before), "a recorded line was lost or changed"
     assert_same_bits(folder, reference)
 
 
 @pytest.mark.slow
-def test_a_hundred_kills(tmp_path, processes, undisturbed, capsys):
+def test_a_hundred_kills(tmp_path, warm_processes, undisturbed, capsys):
     dice, survived, runs = random.Random(), dict.fromkeys(RECIPES, 0), 0
     for name, spec in RECIPES.items():
         reference, seconds = undisturbed(name)
         while survived[name] < 25:
             runs += 1
             folder = tmp_path / str(runs)
-            survived[name] += survive(processes, folder, spec, min(seconds, 4), 25 - survived[name], dice)
+            survived[name] += survive(warm_processes, folder, spec, min(seconds, 4), 25 - survived[name], dice)
             assert_same_bits(folder, reference)
     with capsys.disabled():
         print(f"\nkills survived: {json.dumps(survived)} in {runs} runs")
     assert sum(survived.values()) == 100
 
 
-def test_ctrl_c(tmp_path, undisturbed):
+def test_ctrl_c(tmp_path, undisturbed, warm_python):
     """Exit status 130, a last word in the record, and the same bits after a resume: with the command itself."""
     reference, _ = undisturbed("scaffold+top_k")
     (tmp_path / "spec.json").write_text(SCAFFOLD.to_json(), "utf-8")
@@ -243,6 +221,5 @@ def test_ctrl_c(tmp_path, undisturbed):
     run = fl.open_run(tmp_path / "run")
     assert run.status == "interrupted" and 5 <= len(run.history) < SCAFFOLD.rounds
     assert run.events[-1].reason == "interrupted"
-    done = subprocess.run([sys.executable, "-m", "fedlab_widgets", "resume", "run"], cwd=tmp_path, capture_output=True)
-    assert done.returncode == 0, done.stderr
+    warm_python("from fedlab_widgets import cli; cli.main()", "resume", "run", cwd=tmp_path)
     assert_same_bits(tmp_path / "run", reference)

@@ -2,6 +2,7 @@
 
 import math
 import re
+from contextlib import nullcontext
 
 import numpy as np
 import pytest
@@ -9,7 +10,6 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.part import Part
 
-FEW = {"dp-fedavg": {"partition.clients": 200}}
 ADDS = {"pid-iid": "uniformly at random", "pid-sex-skew": "a fraction 0.92 of each group",
         "pid-masked": "if label and group agreed", "fedavg": "weighted by number of training samples",
         "fedprox": "proximal term, mu = 0.01", "scaffold": "control variates",
@@ -18,17 +18,11 @@ ADDS = {"pid-iid": "uniformly at random", "pid-sex-skew": "a fraction 0.92 of ea
 
 
 @pytest.fixture(scope="module", params=ADDS)
-def run(request, tmp_path_factory):
-    """Recipes of every kind for two rounds; tests/recipes holds every recipe to the words of its parts."""
-    e = fl.recipe(request.param).changed(rounds=2, **FEW.get(request.param, {}))
-    with pytest.warns(UserWarning) if request.param == "dp-fedavg" else _quiet():
+def run(request, tmp_path_factory, shortened):
+    """Recipes of every kind for two rounds; test_every_recipe.py holds every recipe to the words of its parts."""
+    e = shortened(request.param)
+    with pytest.warns(UserWarning) if request.param == "dp-fedavg" else nullcontext():
         return fl.run(e, out=tmp_path_factory.mktemp(request.param) / "run", progress=False)
-
-
-def _quiet():
-    from contextlib import nullcontext
-
-    return nullcontext()
 
 
 @pytest.mark.long

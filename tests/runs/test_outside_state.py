@@ -12,7 +12,7 @@ from fedlab_widgets.core.events import Warned
 from fedlab_widgets.core.spec import part
 from fedlab_widgets.core.user_code import state_sample
 
-BASE = fl.Experiment(task="digits", partition=fl.IID(clients=2), net="logistic", rounds=3)
+BASE = fl.Experiment(task=fl.Points(rows=100), partition=fl.IID(clients=2), net="logistic", rounds=3)
 IMPORTS = """import collections, dataclasses, functools, io, logging, math, types, typing
 import numpy as np, torch
 from torch import nn

@@ -1,8 +1,6 @@
 """Runs on users' objects that were killed in another process: history without the objects, resume with them."""
 
 import shutil
-import subprocess
-import sys
 from pathlib import Path
 from weakref import WeakValueDictionary
 
@@ -19,7 +17,7 @@ pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("error::UserWarning")
 CNN = "batch norm and dropout"
 # Each run has a checkpoint after round 1 and a record up to round 2 when the process is killed.
 SCRIPT = f"""
-import sys, psutil, fedlab_widgets as fl
+import os, sys, fedlab_widgets as fl
 from fedlab_widgets.runs import session
 from architectures import *
 running = []
@@ -28,17 +26,14 @@ for name in REPRESENTATIVES:
     session.KEEP_EVERY = 0
     running.append(fl.steps(e, sys.argv[1] + "/" + name))
     next(running[-1]), next(running[-1])
-print("ready", flush=True)
-psutil.Process().kill()
+os._exit(9)   # as abrupt as a kill
 """
 
 
 @pytest.fixture(scope="module")
-def folders(tmp_path_factory):
+def folders(tmp_path_factory, warm_python):
     out = tmp_path_factory.mktemp("killed")
-    done = subprocess.run([sys.executable, "-c", SCRIPT, out], cwd=Path(architectures.__file__).parent, text=True,
-                          capture_output=True)
-    assert done.returncode and "ready" in done.stdout, done.stderr
+    warm_python(SCRIPT, out, cwd=Path(architectures.__file__).parent, status=9)
     return out
 
 

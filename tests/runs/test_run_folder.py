@@ -3,8 +3,6 @@
 import json
 import re
 import shutil
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -260,7 +258,7 @@ def own(tmp_path, six_rounds, stopped):
 
 
 @pytest.mark.long
-def test_small_rows_are_copied_and_a_fresh_process_resumes(facts, same_bits, python, own, tmp_path):
+def test_small_rows_are_copied_and_a_fresh_process_resumes(facts, same_bits, warm_python, own, tmp_path):
     kept, experiment = own
     whole = fl.run(experiment, out=tmp_path / "whole", progress=False)
     assert (kept / "data.safetensors").is_file()
@@ -268,20 +266,20 @@ def test_small_rows_are_copied_and_a_fresh_process_resumes(facts, same_bits, pyt
     rows = tmp_path / "damaged" / "data.safetensors"
     raw = rows.read_bytes()
     rows.write_bytes(raw[:-3] + bytes([raw[-3] ^ 1]) + raw[-2:])
-    assert python(RESUME, kept) == "finished\n"
+    assert warm_python(RESUME, kept) == "finished\n"
     assert facts(kept) == facts(whole.path) and same_bits(kept, whole.path)
     with pytest.raises(fl.BadInput, match=r"data\.safetensors is damaged .its checksum is wrong.; restore it"):
         fl.open_run(tmp_path / "damaged").experiment  # noqa: B018
 
 
 @pytest.mark.long
-def test_large_rows_are_asked_for(stopped, python, own, tmp_path, monkeypatch):
+def test_large_rows_are_asked_for(stopped, warm_python, own, tmp_path, monkeypatch):
     kept, experiment = own
     monkeypatch.setattr(run_folder, "LARGEST_COPY", 100)
     folder = stopped(experiment, tmp_path / "large", 2)
     assert not (folder / "data.safetensors").exists()
     again = "print(resume(sys.argv[1], progress=False).status)"
-    first, second = python(RESUME + ROWS + again, folder).splitlines()
+    first, second = warm_python(RESUME + ROWS + again, folder).splitlines()
     assert re.fullmatch(r"task = 'own': the data with fingerprint \w{12}… are not loaded; call fl.from_arrays with "
                         "the same arrays first", first)
     assert second == "finished"
@@ -309,29 +307,23 @@ class Halved(fl.Aggregate):
 
 
 @pytest.mark.long
-def test_parts_of_a_script(six_rounds, python, tmp_path):
+def test_parts_of_a_script(six_rounds, warm_python, tmp_path):
     """Their source is kept; without them a resume says so, with them it goes on."""
     spec = six_rounds.changed(**{"local.correct": (), "rounds": 3}).to_json()
     (tmp_path / "spec.json").write_text(spec, "utf-8")
-    script, folder = tmp_path / "script.py", tmp_path / "run"
-    script.write_text(PART + """
+    folder = tmp_path / "run"
+    script = PART + """
 experiment = fl.Experiment.from_json(open("spec.json").read()).changed(aggregate=Halved())
 looks = iter(range(10**9))
 if len(sys.argv) == 1:
     print(fl.run(experiment, out="run", progress=False, stop=lambda: next(looks) > 0).status)
 else:
     print(resume("run", progress=False).status)
-""", "utf-8")
-
-    def run_script(*args):
-        return subprocess.run([sys.executable, str(script), *args], cwd=tmp_path, capture_output=True, text=True)
-
-    done = run_script()
-    assert done.stdout == "stopped\n", done.stderr
+"""
+    assert warm_python(script, cwd=tmp_path) == "stopped\n"
     kept = json.loads((folder / "sources.json").read_text("utf-8"))
     assert list(kept) == ["aggregate.halved"] and "class Halved(fl.Aggregate)" in kept["aggregate.halved"]
-    said = python(RESUME, folder)
+    said = warm_python(RESUME, folder)
     assert said.startswith(f"{folder / 'spec.json'}: aggregate ")
     assert f"the source of aggregate.halved is kept in {folder / 'sources.json'}" in said
-    done = run_script("resume")
-    assert done.stdout == "finished\n", done.stderr
+    assert warm_python(script, "resume", cwd=tmp_path) == "finished\n"

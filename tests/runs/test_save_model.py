@@ -76,9 +76,8 @@ def test_thresholds_follow_the_sensitive_column_of_a_file(tmp_path, refused):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("net", ["cnn", "logistic"])
-def test_nets_have_a_graph(net, tmp_path):
-    run = fl.run(fl.Experiment(task="digits", partition=fl.IID(clients=3), net=net, rounds=1, local=fl.SGD(steps=1)),
+def test_a_cnn_has_a_graph(tmp_path):
+    run = fl.run(fl.Experiment(task="digits", partition=fl.IID(clients=3), net="cnn", rounds=1, local=fl.SGD(steps=1)),
                  out=tmp_path / "run", progress=False)
     folder = run.save_model(tmp_path / "model")
     from fedlab_widgets.runs.export.new_rows import predict

@@ -15,7 +15,6 @@ from torch.nn.functional import cross_entropy
 import fedlab_widgets as fl
 from fedlab_widgets.core.errors import BadInput
 from fedlab_widgets.core.text import without_folders
-from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.widgets.share import page
 
 QUICK = fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), partition=fl.IID(clients=4), rounds=2)
@@ -163,13 +162,12 @@ def test_only_folders_are_removed(text, left):
 
 @pytest.mark.parametrize("path", [None, 3, "", "a.pdf", "missing/a.html", "folder.html", "a\0.html",
                                   "a" * 300 + ".html"], ids=lambda path: repr(path)[:20])
-def test_a_bad_path_is_refused_and_leaves_nothing(train, tmp_path, monkeypatch, path):
-    run = train()
+def test_a_bad_path_is_refused_and_leaves_nothing(whole, tmp_path, monkeypatch, path):
     monkeypatch.chdir(tmp_path)
     Path("folder.html").mkdir()
     before = {*tmp_path.iterdir()}
     with pytest.raises(BadInput, match="path = "):
-        run.save_page(path)
+        whole.save_page(path)
     assert {*tmp_path.iterdir()} == before
 
 
@@ -209,13 +207,6 @@ def test_runs_of_the_first_release_save(tmp_path, name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", BOOK)
-def test_every_recipe_saves(train, shortened, tmp_path, name):
-    run = train(shortened(name))
-    assert full(content(run.save_page(tmp_path / "a.html")))[0]["n"] == len(run.rows)
-
-
-@pytest.mark.long
 def test_a_dozen_default_runs_stay_under_3_mb(train, tmp_path):
     path = train(fl.Experiment(), seeds=12, workers=1).save_page(tmp_path / "a.html")
     assert sum("fl-vector" in message for message in content(path)["messages"]) == 12   # once for all criteria

@@ -41,11 +41,16 @@ def test_the_score_is_the_ratio_of_two_normals():
 @pytest.mark.long
 def test_rows_are_found_and_noise_hides_them():
     plain = fl.membership(QUICK, shadows=12)
-    assert plain.auc > 0.53 and plain == fl.membership(QUICK, shadows=12)
+    assert plain.auc > 0.53
     assert 0 <= plain.tpr_01 <= plain.tpr_1 < 0.2 and plain.members > 4 * plain.others - 100 > 500
     noised = fl.membership(QUICK.changed(local=fl.PrivateSGD(noise_multiplier=8)), shadows=12)
     assert noised.auc == pytest.approx(0.5, abs=0.05)
     assert "12 shadow models" in str(plain) and str(plain) in plain._repr_html_()
+
+
+@pytest.mark.long
+def test_the_attack_is_repeatable():
+    assert fl.membership(QUICK.changed(rounds=1), shadows=4) == fl.membership(QUICK.changed(rounds=1), shadows=4)
 
 
 @pytest.mark.parametrize(("change", "words"), [

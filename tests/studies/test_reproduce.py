@@ -31,7 +31,7 @@ def tiny(monkeypatch):
     return shorten(monkeypatch, published=10.0)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_cheapest_setting_is_reproduced(tmp_path, capsys):
     assert _status(["reproduce", "niid-bench-cube", "--seeds", "1", "--out", str(tmp_path)]) == 0
     printed = capsys.readouterr()

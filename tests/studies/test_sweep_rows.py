@@ -1,7 +1,5 @@
 """The user's own methods are rows beside the recipes, under the same conditions and with the right names."""
 
-import subprocess
-import sys
 import warnings
 from functools import partial
 
@@ -183,13 +181,12 @@ def test_an_interrupted_row_resumes(tmp_path):
 
 
 @pytest.mark.long
-def test_workers_give_the_same_results_and_runs_open_without_the_code(tmp_path):
+def test_workers_give_the_same_results_and_runs_open_without_the_code(tmp_path, warm_python):
     methods, tune = ["fedprox", Shrink, smoothed], {"local.lr": [0.01, 0.3, 100]}
     with warnings.catch_warnings(record=True, action="always") as seen:
-        here, apart = (swept(methods, tmp_path / str(n), workers=n, tune=tune) for n in (1, 2))
+        here, apart = (swept(methods, tmp_path / str(n), workers=n, tune=tune, tune_seeds=1) for n in (1, 2))
     assert here.data.loss.equals(apart.data.loss) and not [w for w in seen if "one after" in str(w.message)]
     code = ("import sys, fedlab_widgets as fl; runs = [fl.open_run(p) for p in sys.argv[1:]]; "
             "print(*fl.compare(runs, 'loss').data.query('round == 2')['mean'])")
-    done = subprocess.run([sys.executable, "-c", code, *(apart.path / at for at in apart.data.folder)],
-                          capture_output=True, text=True, check=True)
-    assert [*map(float, done.stdout.split())] == here.data.loss.tolist()
+    printed = warm_python(code, *(apart.path / at for at in apart.data.folder))
+    assert [*map(float, printed.split())] == here.data.loss.tolist()

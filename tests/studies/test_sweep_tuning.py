@@ -145,8 +145,8 @@ def test_a_client_that_takes_no_part_has_no_say(tmp_path, kind):
     def scores(flipped):
         base = excluding_a_client(flipped, kind)
         swept = fl.sweep(base, {"rounds": [1]}, 1, tmp_path / str(flipped), tune={"local.lr": [base.local.lr]},
-                         tune_seeds=2)
-        alone = fl.tune(base, 600, fixed=("net", "local.epochs"), tune_seeds=2)
+                         tune_seeds=1)
+        alone = fl.tune(base, 600, fixed=("net", "local.epochs"), tune_seeds=1)
         found = [swept.trials.validation[0], *(trial.held_out for trial in alone.trials)]
         assert np.isfinite(found).all() and (kind == "few evaluated" or found[0] == pytest.approx(found[1], rel=1e-12))
         return found

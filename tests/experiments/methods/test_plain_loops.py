@@ -165,18 +165,26 @@ def epsilon(rate, noise, steps):
     return dp_accounting.pld.PLDAccountant(value_discretization_interval=0.01).compose(step, steps).get_epsilon(1e-5)
 
 
+def combinations(name):
+    """The fewest combinations in which a method meets every setting that it accepts."""
+    rng = random.Random(name)
+    groups = [[setting for setting in group if setting not in REFUSED.get(name, ())] for _, group in GROUPS]
+    found = [[] for _ in max(groups, key=len)]
+    for group in groups:
+        for settings, setting in zip(rng.sample(found, len(group)), group, strict=True):
+            settings.append(setting)
+    return [*map(tuple, found)]
+
+
 def cases():
-    """Each method on plain SGD, with each setting alone, and with two random combinations that it must accept."""
+    """Each method on plain SGD and with every setting. Most accepted settings run alone only before a release."""
     for name in METHODS:
-        rng, accepted = random.Random(name), SETTINGS.keys() - REFUSED.get(name, set())
-        found = [(), *((setting,) for setting in SETTINGS if setting not in COMBINED_ONLY & accepted)]
-        groups = [[setting for setting in group if setting in accepted] for _, group in GROUPS]
-        found += [(*(rng.choice(group) for group in groups[:-1] if group and rng.random() < 0.8), *model)
-                  for model in ((), groups[-1])]
-        quick = rng.choice(found)
-        for settings in dict.fromkeys(found):
-            yield pytest.param(name, settings, id=f"{name}: {', '.join(settings) or 'sgd'}",
-                               marks=() if settings == quick else pytest.mark.long)
+        alone = REFUSED.get(name, set()) | NO_EFFECT.get(name, set())
+        marks = {(setting,): pytest.mark.long if setting in alone or name == "FedAvg" else pytest.mark.slow
+                 for setting in SETTINGS if setting not in COMBINED_ONLY - alone}
+        marks |= dict.fromkeys(combinations(name), pytest.mark.long) | {(): ()}
+        for settings in sorted(marks, key=len):
+            yield pytest.param(name, settings, id=f"{name}: {', '.join(settings) or 'sgd'}", marks=marks[settings])
 
 
 def test_every_named_method_has_a_plain_loop():
@@ -185,7 +193,7 @@ def test_every_named_method_has_a_plain_loop():
     assert names - OTHER_MODELS - OTHER_SETTINGS == METHODS.keys() - {"FineTune"}
 
 
-@pytest.mark.cases("all")
+@pytest.mark.cases(8)
 @pytest.mark.parametrize("name, settings", [*cases()])
 def test_a_method_equals_its_plain_loop_or_refuses_the_setting(name, settings, tmp_path):
     s = Setting(seed=len(settings) // 2)
@@ -210,7 +218,7 @@ def test_a_method_equals_its_plain_loop_or_refuses_the_setting(name, settings, t
         assert run.history.epsilon.iloc[-1] == pytest.approx(spent, 0.01)
 
     # The comparison can fail: the setting moves the result, and so does the method.
-    if len(settings) == 1:
+    if len(settings) == 1 and settings[0] not in COMBINED_ONLY:
         moved = (expected - on_plain_sgd(name)).abs().max() > 100 * TOLERANCE
         warned = any(isinstance(note, fl.Problem) and {"encode": fl.Update()} in note.changes for note in plan.notes)
         assert warned == (not moved) == (settings[0] in NO_EFFECT.get(name, ()))

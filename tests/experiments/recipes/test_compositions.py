@@ -14,6 +14,8 @@ from fedlab_widgets.engine.executors import Stacked
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 
+pytestmark = pytest.mark.long
+
 
 def trained(name, rounds, /, **changes):
     e = fl.recipe(name).changed(**changes)
@@ -41,7 +43,6 @@ def test_fedfix_with_scaffold_keeps_the_mean_of_the_variates():
     assert old and not torch.allclose(heard[old], mean.expand(len(old), -1), atol=1e-6)
 
 
-@pytest.mark.long
 def test_fedbuff_with_a_trimmed_mean_outlives_liars():
     right = {}
     for name, rule in (("trimmed", fl.TrimmedMean(f=2)), ("mean", fl.Mean(weights="uniform"))):
@@ -52,7 +53,6 @@ def test_fedbuff_with_a_trimmed_mean_outlives_liars():
     assert right["trimmed"] > right["mean"] + 0.03
 
 
-@pytest.mark.long
 def test_frl_with_reputations_shuts_the_liars_out_and_nobody_else():
     plan, state, said = trained("frl-reputation", 6)
     out = state.memory["aggregate"].own["excluded"].gather(torch.arange(plan.world.clients))[:, 0] > 0
@@ -70,7 +70,7 @@ def test_fedcac_with_top_k_sends_masks_whole():
     assert said[0].bytes_down == clients * 4 * width                    # one whole model back
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_fedkseed_with_a_trimmed_mean_of_distances_outlives_liars():
     few = {"local.directions": 64, "local.steps": 150, "local.batch": 8}
     plan, state, said = trained("fedkseed-trimmed-mean", 4, **few)
@@ -86,7 +86,6 @@ def test_fedkseed_with_a_trimmed_mean_of_distances_outlives_liars():
     assert right["trimmed"] > right["start"] > accuracy(plan, state) + 0.05, "the mean goes where the liars push"
 
 
-@pytest.mark.long
 def test_streaming_diloco_with_central_noise_moves_fragments_and_keeps_its_epsilon():
     few = {"partition.clients": 20, "local.steps": 2, "rounds": 5}
     plan, state, said = trained("streaming-diloco-private", 0, **few)
@@ -112,7 +111,7 @@ def test_streaming_diloco_with_central_noise_moves_fragments_and_keeps_its_epsil
         whole.noise_multiplier)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_heavy_hitters_are_found_where_parties_drop_out():
     users = {"task.users": (20_000, 20_000, 20_000), "local.epsilon": 6.0}
     plan, state, said = trained("heavy-hitters-dropped", 8, seed=1, **users)
@@ -130,7 +129,6 @@ def accuracy(plan, state):
     return float(tables.diagonal().sum() / tables.sum())
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("name, change, says", [
     ("fedkseed", {"server": fl.Momentum()}, "set server"),
     ("streaming-diloco", {"schedule": fl.Lockstep(sampler=fl.Fixed(m=2))}, "streaming"),

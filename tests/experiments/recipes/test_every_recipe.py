@@ -1,22 +1,33 @@
-"""Every recipe of the book trains, in seconds, and says what it did."""
+"""Every recipe is trained once, for two short rounds, and all checks read that run or compare with it."""
 
 import math
 import re
-import warnings
+from types import SimpleNamespace
 
 import pytest
+import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.contracts import toy
+from fedlab_widgets.core.events import Warned
 from fedlab_widgets.core.spec.part import Part
 from fedlab_widgets.drawing.svg import svg
 from fedlab_widgets.engine.forecast import expected_bytes
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.experiments.recipes import BOOK
+from fedlab_widgets.runs.branching import NOT_REPEATED
 from fedlab_widgets.runs.figures.model_path import ModelPath
 from fedlab_widgets.runs.figures.round_picture import RoundPictures
 from fedlab_widgets.runs.report.headline_metric import headline_of
 from fedlab_widgets.runs.report.summaries import convergence_summary, disparity_summary
 from fedlab_widgets.runs.session import ready
+
+from ...gpu.test_agreement import DISCONTINUOUS, TRANSFORMERS, repeat_on_gpu, waits_in
+from ...runs.test_branch import same_state
+from ...runs.test_exported_model import check_accuracy
+from ...runs.test_save_page import content, full
+
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 
 # The headline of each recipe that test accuracy would misrepresent: (label, column of the history).
 HEADLINES = {name: headline for headline, names in {
@@ -42,33 +53,69 @@ HEADLINES = {name: headline for headline, names in {
     ("Marginal error", "count_error"): "private-gsd private-gsd-adaptive",
 }.items() for name in names.split()}
 
-FIRST_OF_GROUP = {recipe.tag: name for name, recipe in reversed(BOOK.items())}.values()
+QUICK = ("fedavg", "scaffold", "krum", "ditto", "fedbuff", "gossip")   # in the first lane
+ONE_PER_HEADLINE = {headline: name for name, headline in HEADLINES.items()}.values()
+RANKING = {name for name, recipe in BOOK.items() if recipe.experiment.task.name == "web_visits"}
+
+
+def recipes(every_commit=BOOK, without=()):
+    """Give a test each recipe's run. Recipes outside `every_commit` are checked before a release."""
+    def marks(name):
+        if name in without:
+            return pytest.mark.slow, pytest.mark.skip(reason="the check does not apply to this recipe")
+        if name not in every_commit:
+            return pytest.mark.slow
+        return () if name in QUICK else pytest.mark.long
+
+    assert {*every_commit, *without} <= BOOK.keys()
+    # Every test lists all recipes in one order, so that pytest groups the tests of a recipe and trains it once.
+    return pytest.mark.parametrize("trained", [pytest.param(name, marks=marks(name)) for name in BOOK], indirect=True)
+
+
+@pytest.fixture(scope="module")
+def trained(request, shortened, tmp_path_factory):
+    """A recipe's name, its run, which no test may change, and the weights after its first round."""
+    weights = []
+    run = fl.run(shortened(request.param), tmp_path_factory.mktemp("recipe") / "run", device="cpu", progress=False,
+                 on_round=lambda result: weights.append(result._model.clone()))
+    return SimpleNamespace(name=request.param, run=run, first_weights=weights[0])
+
+
+@pytest.fixture
+def run(trained):
+    return trained.run
 
 
 @pytest.mark.cases("all")
-@pytest.mark.parametrize("name", [pytest.param(name, marks=() if name in FIRST_OF_GROUP else pytest.mark.long)
-                                  for name in BOOK])
-def test_two_rounds_of_it(name, tmp_path, shortened):
-    e = shortened(name)
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore")   # of privacy noise that is reproducible
-        run = fl.run(e, out=tmp_path / "run", progress=False)
+@recipes()
+def test_it_trains_and_sends_the_bytes_of_its_forecast(run):
     assert run.status == "finished" and len(run.history) == 2
     assert all(0 < a <= 1 for a in run.history.accuracy.dropna()) and all(map(math.isfinite, run.history.train_loss))
-    plan = ready(e, None, "cpu")[0]
+    plan = ready(run.experiment, None, "cpu")[0]
     sizes, exact = expected_bytes(plan, begin(plan))
     assert not exact or sum(sizes.values()) == pytest.approx((run.history.bytes_up + run.history.bytes_down).sum())
+
+
+@recipes()
+def test_the_methods_text_describes_its_parts(run):
     text = run.methods_text()
-    for part in _unusual(e.as_it_works()):
+    for part in _unusual(run.experiment.as_it_works()):
         said = part.phrase()
         assert said in text or said.capitalize()[:20] in text or said[1:] in text, (part, said)
-    _check_headlines(run, *HEADLINES.get(name, ("Accuracy", "accuracy")))
-    pictures = RoundPictures(run.events)
-    charts = [*map(pictures.chart, pictures.rounds), *([ModelPath(pictures.rounds).chart()] if pictures.rounds else [])]
-    assert not any(re.search(r"[ ML]-?(nan|inf)\b", svg(chart, "")) for chart in charts)
 
 
-def _check_headlines(run, label, column):
+def _unusual(e):
+    """The parts that the default experiment has not."""
+    usual = fl.Experiment()
+    for slot in ("net", "fairness", "local", "encode", "attack", "privatise", "aggregate"):
+        mine = getattr(e, slot)
+        if mine != getattr(usual, slot):
+            yield from (p for p in (mine if isinstance(mine, tuple) else (mine,)) if isinstance(p, Part))
+
+
+@recipes()
+def test_its_headline_is_the_recorded_metric(trained, run):
+    label, column = HEADLINES.get(trained.name, ("Accuracy", "accuracy"))
     e, value = run.experiment, run.history[column].iloc[-1]
     first, middle = convergence_summary(e, run.events), disparity_summary(e, run.events)
     value = math.exp(value) if label == "Perplexity" else 100 * value if first.value.endswith("%") else value
@@ -79,10 +126,87 @@ def _check_headlines(run, label, column):
     assert not re.search(r"\bnan\b", " ".join(first + middle), re.I)
 
 
-def _unusual(e):
-    """The parts that the default experiment has not."""
-    usual = fl.Experiment()
-    for slot in ("net", "fairness", "local", "encode", "attack", "privatise", "aggregate"):
-        mine = getattr(e, slot)
-        if mine != getattr(usual, slot):
-            yield from (p for p in (mine if isinstance(mine, tuple) else (mine,)) if isinstance(p, Part))
+@recipes()
+def test_its_round_pictures_are_finite(run):
+    pictures = RoundPictures(run.events)
+    charts = [*map(pictures.chart, pictures.rounds), *([ModelPath(pictures.rounds).chart()] if pictures.rounds else [])]
+    assert not any(re.search(r"[ ML]-?(nan|inf)\b", svg(chart, "")) for chart in charts)
+
+
+@pytest.mark.long
+@recipes({*QUICK, *ONE_PER_HEADLINE})
+def test_its_page_has_every_round(run, tmp_path):
+    assert full(content(run.save_page(tmp_path / "run.html")))[0]["n"] == len(run.rows)
+
+
+# Ranking and k-means have no accuracy. DP-OPT needs more rounds to write a prompt: see test_exported_model.py.
+@pytest.mark.long
+@recipes(("fair-thresholds", "ditto", "fedmd", "lora", "diffusion-experts"), without=RANKING | {"k-means", "dp-opt"})
+def test_it_exports_what_it_evaluated(run, tmp_path):
+    check_accuracy(run, tmp_path)
+
+
+# --- a second training, with the shared run as its reference ----------------------------------------------------------
+
+# State of every slot that has any, on the server or per client, and data that change between rounds.
+STATEFUL = (*QUICK, "fedadam", "dp-ftrl", "fedamd", "afl", "powersgd", "mimic", "fedper", "ifca", "rffl", "modest",
+            "hierarchical", "fedmd", "heterofl", "replay")
+
+
+@recipes(STATEFUL)
+def test_a_branch_without_changes_is_bit_identical(run, tmp_path, facts):
+    branch = run.branch(round=1, out=tmp_path / "branch", progress=False)
+    assert facts(branch.path) == facts(run.path) and same_state(branch, run)
+    assert NOT_REPEATED not in [event.text for event in branch.events if isinstance(event, Warned)]
+
+
+def _first_round(e, network):
+    """The weights after one round on this network, and its simulated seconds."""
+    plan, executor = ready(e.changed(network=network), None, "cpu")
+    state, events = toy.run(plan, 1, executor=executor)
+    return state.model, next(event.get("simulated") for event in events if event["event"] == "RoundEnded")
+
+
+def _weights_without_a_network(trained):
+    e = trained.run.experiment
+    return trained.first_weights if e.network == fl.Instant() else _first_round(e, "instant")[0]
+
+
+ON_NETWORKS = (*QUICK, "dp-fedavg", "secure-aggregation", "fedfb", "hierarchical", "modest", "fedmd", "vertical")
+
+
+@recipes(ON_NETWORKS)
+def test_a_network_takes_time_and_changes_no_synchronous_model(trained, run):
+    e = run.experiment
+    if not e.schedule.heeds_network:
+        with pytest.raises(fl.BadInput, match="which the clock of schedule"):
+            e.changed(network="access_lines")
+        return
+    weights, seconds = _first_round(e, "access_lines")
+    assert 0 < seconds < 60
+    assert not e.schedule.in_step or torch.equal(weights, _weights_without_a_network(trained))
+
+
+@recipes(ON_NETWORKS)
+def test_a_tree_of_aggregators_learns_the_same_or_is_refused(trained, run):
+    e = run.experiment
+    tree = fl.AggregatorTree(nodes=40, capacity=max(12, toy.plan_of(e).world.clients // 40 + 1), fan_in=3)
+    if e.aggregate.folds and e.schedule.in_step and not e.per_architecture:
+        found, expected = _first_round(e, tree)[0], _weights_without_a_network(trained)
+        assert float((found - expected).norm()) <= 1e-6 * float(expected.norm())
+    else:
+        with pytest.raises(fl.BadInput, match="network = aggregator_tree"):
+            e.changed(network=tree)
+
+
+ON_A_GPU = ("fedavg", "fedrep", "backdoor", "dp-ftrl", "ifca")
+
+
+@pytest.mark.long
+@recipes(ON_A_GPU, without=TRANSFORMERS)
+def test_a_gpu_gives_the_same_results(trained, run, tmp_path):
+    if trained.name in DISCONTINUOUS:
+        run = fl.run(run.experiment.changed(precision="float64"), tmp_path / "cpu", device="cpu", progress=False)
+    card = repeat_on_gpu(run, tmp_path)
+    assert not card.unordered
+    assert trained.name not in ON_A_GPU or not waits_in(card, "sgd_loop", "flat_loop", "step_loop")

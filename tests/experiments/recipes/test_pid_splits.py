@@ -52,7 +52,7 @@ def test_the_effect_as_the_recipe_stands(name, tmp_path):
         assert r["accuracy"] > 0.84   # always giving the commonest answer scores 0.764
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_synthetic_splits(tmp_path):
     """The label is the group nineteen times in twenty, so that a model as good as this has a large disparity."""
     e = fl.recipe("pid-synthetic")

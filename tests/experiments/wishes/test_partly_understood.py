@@ -11,6 +11,8 @@ from fedlab_widgets.experiments.paths import differences, paths_of, value_at
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.wishes.wish import Conflict
 
+from ...grids import slow_except
+
 DEFAULT = fl.Experiment()
 BOUNDED = {"aggregate.weights": "uniform", "aggregate.denominator": "expected"}
 
@@ -195,7 +197,7 @@ def garbled(r, clause):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", slow_except(range(3), [0]))
 def test_a_garbled_clause_sets_nothing_and_the_others_what_they_mean(seed):
     r = random.Random(seed)
     for _ in range(100):

@@ -7,7 +7,6 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import plan_of, run
 from fedlab_widgets.contrib.hierarchical.leaf_spine import loads
 from fedlab_widgets.core.types import Memory
-from fedlab_widgets.experiments.recipes import BOOK
 
 KEY = torch.tensor(1)
 GB = 1e9
@@ -64,7 +63,7 @@ def test_the_model_is_that_of_one_server(some, encode):
             assert float((models[0] - other).norm() / other.norm()) < 1e-6
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_sixty_clients_take_half_the_time_and_few_bytes_between_nodes():
     e = fl.recipe("hierarchical")
     for seed in (0, 1, 2):
@@ -111,21 +110,6 @@ def test_what_a_tree_cannot_do_is_said_before_the_run(refused, some):
     refused(lambda: fl.recipe("fedbuff").changed(network=tree), "buffer", "'lockstep'")
     small = some(network=fl.AggregatorTree(nodes=2, capacity=3))
     refused(lambda: plan_of(small), "network.nodes = 2", "8 are sampled per round", "to 3 or more")
-
-
-@pytest.mark.slow
-@pytest.mark.filterwarnings("ignore")
-@pytest.mark.parametrize("name", BOOK)
-def test_every_method_learns_the_same_or_is_refused(name, shortened):
-    """Noise, masks and all: what is a sum stays that sum."""
-    e = shortened(name, rounds=1, network="instant")
-    tree = fl.AggregatorTree(nodes=40, capacity=max(12, plan_of(e).world.clients // 40 + 1), fan_in=3)
-    if e.aggregate.folds and e.schedule.in_step and not e.per_architecture:
-        models = [run(plan_of(e.changed(network=network)), 1)[0].model for network in (tree, "instant")]
-        assert float((models[0] - models[1]).norm()) <= 1e-6 * float(models[1].norm())
-    else:
-        with pytest.raises(fl.BadInput, match="network = aggregator_tree"):
-            e.changed(network=tree)
 
 
 def test_a_run_shows_its_tree(tmp_path, some):

@@ -7,13 +7,12 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.contracts.toy import plan_of, run
+from fedlab_widgets.contracts.toy import plan_of
 from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.executors import Stacked
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
-from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.parts.network.shared_line import in_turn, waiting
 from fedlab_widgets.parts.schedule.virtual_clock import durations
 
@@ -208,22 +207,6 @@ def test_a_schedule_that_does_not_heed_it_is_refused(refused):
     ({"latency": -1}, ("network.latency = -1",)), ({"step": 0}, ("network.step = 0",))])
 def test_a_line_without_a_rate_is_refused(refused, fields, words):
     refused(lambda: fl.Experiment().changed(network={"part": "access_lines", **fields}), *words)
-
-
-@pytest.mark.slow
-@pytest.mark.filterwarnings("ignore")
-@pytest.mark.parametrize("name", BOOK)
-def test_every_method_has_its_seconds(name, shortened):
-    """A round of it; where all wait for each other the model is the one without a network."""
-    e = shortened(name, rounds=1)
-    if not e.schedule.heeds_network:
-        with pytest.raises(fl.BadInput, match="which the clock of schedule"):
-            e.changed(network="access_lines")
-        return
-    (with_, said), (without, _) = (run(plan_of(e.changed(network=n)), 1) for n in ("access_lines", "instant"))
-    took = next(s["simulated"] for s in said if s["event"] == "RoundEnded")
-    assert 0 < took < 60
-    assert not e.schedule.in_step or torch.equal(with_.model, without.model)
 
 
 # --- overlapped communication -----------------------------------------------------------------------------------------

@@ -25,8 +25,8 @@ def run(e, tmp_path):
     ("local-dp", "local DP", "client"), ("heavy-hitters", "local DP", "user"), ("bag-labels", "label DP", "label"),
     ("distributed-dp", "distributed DP", "client"), ("dp-sgd-local", "DP-SGD", "sample"),
     ("private-bandits", "distributed DP", "user"), ("taps", "local DP", "user")])
-def test_private_recipes(name, mechanism, unit):
-    guarantee = privacy_guarantees(fl.recipe(name).changed(rounds=2))[0]
+def test_private_recipes(name, mechanism, unit, shortened):
+    guarantee = privacy_guarantees(shortened(name))[0]
     assert (guarantee.mechanism, guarantee.unit) == (mechanism, unit) and guarantee.delta <= 1e-5
     assert 0 < guarantee.by_round[0] <= guarantee.by_round[1] == guarantee.epsilon < math.inf
 
