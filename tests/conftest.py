@@ -128,13 +128,15 @@ def catalogue_stays_as_it_was(request):
 
 
 SMALL_LM = {"task.stride": 1000, "local.steps": 1}
+ACCURACY = {"evaluate.readings": ("accuracy",)}   # the disparity of several groups and ten classes takes seconds
 SHORTER = {"dp-fedavg": {"partition.clients": 200}, "fedpem": {"local.step": 8},   # else nothing is sent in two rounds
            "diffusion-experts": {"local.steps": 2, "net.rows": 50, "net.steps": 1, "net.router_steps": 4},
-           "fedkseed-austen": SMALL_LM | {"net.steps": 2, "local.steps": 20}, "fedins": {"task": "digits"},
-           "mhr": {"net.of.steps": 5}, "scalearn": {"net.steps": 5}, "streaming-diloco": {"task.stride": 1000}}
+           "fedkseed-austen": SMALL_LM | {"net.steps": 2, "local.steps": 20}, "dp-opt": {"task.households": 400},
+           "fedins": ACCURACY | {"task": "digits", "net.of.steps": 20}, "scalearn": ACCURACY | {"net.steps": 5},
+           "mhr": {"net.of.steps": 5}, "streaming-diloco": {"task.stride": 1000}}
 SHORTER |= dict.fromkeys(("austen", "data-parallel", "diloco"), SMALL_LM)
 SHORTER |= dict.fromkeys(("lora", "ffa-lora", "fedex-lora", "adapters", "prompt-tuning", "mos"),
-                         SMALL_LM | {"net.of.layers": 1, "evaluate.readings.1.length": 2})
+                         SMALL_LM | {"net.of.layers": 1})
 SHORTER |= dict.fromkeys(("offsite", "crash"),
                          SMALL_LM | {"net.of.layers": 4, "net.kept": 1, "net.distil": 1, "net.rows": 20})
 SHORTER |= dict.fromkeys(("federated-mf", "graphhash", "g-rank"), {"task.min_visits": 15})
@@ -152,6 +154,8 @@ def shortened():
     def shorten(name, **changes):
         e, local = fl.recipe(name), dict(fl.recipe(name).local)
         few = {"local.batch": 512} if e.task.name == "adult" and local.get("epochs") and local.get("batch") else {}
+        few |= {f"evaluate.readings.{i}.length": 2 for i, reading in enumerate(e.evaluate.readings)
+                if reading.name == "writing"}
         return e.changed(**{"rounds": 2} | few | SHORTER.get(name, {}) | changes)
 
     return shorten

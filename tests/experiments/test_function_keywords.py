@@ -68,7 +68,7 @@ def test_a_keyword_reaches_any_callable(rule, tmp_path):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("workers", [1, pytest.param(2, marks=pytest.mark.long)])
+@pytest.mark.parametrize("workers", [1, pytest.param(2, marks=pytest.mark.slow)])
 def test_sweep_equals_partial(workers, tmp_path):
     found = fl.sweep(BASE.changed(local=train), {"local.smoothing": [0.0, 0.5]}, seeds=1, out=tmp_path / "sweep",
                      workers=workers)

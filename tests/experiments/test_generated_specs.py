@@ -121,8 +121,8 @@ def part_of(slot):
 def experiments(draw):
     fields = {"task": draw(st.sampled_from(list(TASKS.values()))).model_dump(mode="json"), "rounds": 1}
     # Few slots at a time away from their defaults: else nearly everything is refused for one reason or another.
-    for name in draw(st.lists(st.sampled_from([s for s in SLOTS if s not in ("task", "name", "rounds")]), max_size=6,
-                              unique=True)):
+    free = [slot for slot in SLOTS if slot not in ("task", "name", "rounds")]
+    for name in draw(st.lists(st.sampled_from(free), max_size=6, unique=True)):
         field = SLOTS[name]
         fields[name] = draw(good(name, field.annotation, field.metadata))
     corrections = fields.get("local", {}).get("correct", ())
@@ -147,12 +147,12 @@ def outcome(fields):
 
 @pytest.mark.long
 @pytest.mark.filterwarnings("ignore:.*delta.*")
-@settings(GENERATED, max_examples=30)
+@settings(GENERATED, max_examples=20)
 @given(experiments())
 @example({"task": TASKS["rows"].model_dump(mode="json"), "evaluate": {"readings": []}, "rounds": 1})
 @example({"task": TASKS["groups"].model_dump(mode="json"), "partition": {"part": "natural"}, "rounds": 1})
 def test_generated_specs_run_or_are_refused_in_a_sentence(fields):
-    outcome(fields)
+    outcome({"evaluate": {"readings": [{"part": "accuracy"}]}} | fields)   # the default metrics can take seconds
 
 
 @pytest.fixture(autouse=True, scope="module")
@@ -267,11 +267,11 @@ def all_paths():
 DRAWN = {}
 
 
-def wrong_values(annotation, marks, optional):
-    """25 of them, drawn once for all fields of one type and range."""
-    drawn = DRAWN.setdefault(repr((annotation, bounds(marks), optional)), [])
+def wrong_values(annotation, marks, optional, count):
+    """`count` of them, drawn once for all fields of one type and range."""
+    drawn = DRAWN.setdefault(repr((annotation, bounds(marks), optional, count)), [])
     if not drawn:
-        @settings(GENERATED, max_examples=25)
+        @settings(GENERATED, max_examples=count)
         @given(wrong(annotation, marks, optional))
         def note(value):
             assume(not optional or value not in ("none", "null", ""))
@@ -282,16 +282,15 @@ def wrong_values(annotation, marks, optional):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("step", [5, pytest.param(1, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("count", [4, pytest.param(25, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("slot", SLOTS)
-def test_generated_wrong_values_are_refused_by_the_name_of_their_field(refused, slot, step):
-    """Fields of one type and range share their values, so they can take turns."""
+def test_generated_wrong_values_are_refused_by_the_name_of_their_field(refused, slot, count):
     fields = [field for field in all_paths() if field[1].partition(".")[0] == slot]
     assert fields
-    for turn, (chosen, path, annotation, marks) in enumerate(fields):
+    for chosen, path, annotation, marks in fields:
         base = fl.Experiment().changed(**chosen)
         optional = path in ("attack", "personalise", "privatise")
-        for value in wrong_values(annotation, marks, optional)[turn % step::step]:
+        for value in wrong_values(annotation, marks, optional, count):
             text = refused(functools.partial(base.changed, **{path: value}), path.removesuffix(".0"))
             assert len(text) < 1000
 

@@ -43,9 +43,8 @@ def over_seeds(experiment, column, seeds=SEEDS):
 
 @pytest.mark.long
 @each_entry
-def test_a_scenario_can_run_and_compares_its_entry_on_the_same_data(entry):
+def test_a_scenario_compares_its_entry_on_the_same_data(entry):
     run, baseline = experiments_of(entry)
-    assert run.problems() == baseline.problems() == []
     assert run.name != baseline.name and run != baseline.changed(name=run.name)
     for setting in ("task", "partition", "rounds", "seed"):
         assert getattr(run, setting) == getattr(baseline, setting)
@@ -55,6 +54,13 @@ def test_a_scenario_can_run_and_compares_its_entry_on_the_same_data(entry):
     else:
         assert entry in {type(part) for part in set(parts_in(run)) - set(parts_in(baseline))}
     assert entry.name in [run.encode.name, *(control.value for control in controls(run, None).values())]
+
+
+@pytest.mark.slow
+@each_entry
+def test_a_scenario_fits_its_data(entry):
+    run, baseline = experiments_of(entry)
+    assert run.problems() == baseline.problems() == []
 
 
 def test_an_entry_without_a_scenario_has_no_experiments():

@@ -20,6 +20,7 @@ from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.experiments.recipes import BOOK
 
 from ..engine import architectures
+from ..grids import slow_except
 from ..tiny_language import tiny_model, tiny_texts
 from .stand_in import Card
 
@@ -101,7 +102,7 @@ def test_every_recipe_on_an_apple_gpu(gpu, run, compare, refused, name, shortene
             run(e, "mps")
 
 
-@pytest.mark.parametrize("cls", [pytest.param(cls, marks=pytest.mark.slow if i % 12 else pytest.mark.long)
+@pytest.mark.parametrize("cls", [pytest.param(cls, marks=pytest.mark.slow if i % 24 else pytest.mark.long)
                                  for i, cls in enumerate(PARTS)], ids=lambda cls: f"{cls.slot}-{cls.name}")
 def test_parts(gpu, cls):
     contracts = ["cuda rounds"] if issubclass(cls, fl.Method) else ["cuda", "cuda rounds"]   # its hooks need a round
@@ -131,7 +132,7 @@ def test_a_run_moves_to_the_gpu_and_back(whole, half, gpu, kind):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", architectures.REPRESENTATIVES)
+@pytest.mark.parametrize("name", slow_except(architectures.REPRESENTATIVES, ["batch norm and dropout", "transformer"]))
 def test_own_models(compare, name):
     e = architectures.experiment(name)
     if name == "transformer":   # stacked attention draws other dropout masks than the CPU's kernel
@@ -143,7 +144,8 @@ def test_own_models(compare, name):
 @pytest.mark.long
 @pytest.mark.parametrize("changes", [
     architectures.FUNCTIONS, {"local": fl.AdamW(epochs=1, correct=[fl.Proximal()]), "fairness": fl.TERM()},
-    {"distribute": fl.KeepLayers(layers=["@norm"])}, {"net": fl.ResNet18(width=2), "rounds": 1}],
+    {"distribute": fl.KeepLayers(layers=["@norm"])},
+    pytest.param({"net": fl.ResNet18(width=2), "rounds": 1}, marks=pytest.mark.slow)],
     ids=["functions", "adam", "fedbn", "resnet"])
 def test_methods_on_a_batch_norm_model(compare, changes):
     compare(architectures.experiment("batch norm and dropout").changed(precision="float64", **changes))

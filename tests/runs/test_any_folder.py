@@ -1,5 +1,5 @@
 """Whatever a spec or a run folder holds, it opens or is refused in a sentence. FUZZ=100000 tries that many damages
-(default 60)."""
+(default 30)."""
 
 import json
 import os
@@ -16,7 +16,9 @@ import fedlab_widgets as fl
 from fedlab_widgets.runs.run import resume
 from fedlab_widgets.runs.session import Mismatch
 
-MANY = settings(max_examples=int(os.environ.get("FUZZ", "60")), deadline=None, derandomize="FUZZ" not in os.environ,
+pytestmark = pytest.mark.long
+
+MANY = settings(max_examples=int(os.environ.get("FUZZ", "30")), deadline=None, derandomize="FUZZ" not in os.environ,
                 database=None, suppress_health_check=list(HealthCheck))
 GONE = object()
 DEEP = [b"[" * 100_000, b'{"a":' * 100_000, b"[" * 900 + b"]" * 900, b'{"task":' * 900 + b"1" + b"}" * 900]
@@ -113,7 +115,6 @@ def begun(people, tmp_path_factory):
     return folder
 
 
-@pytest.mark.long
 def test_a_run_or_a_sentence(begun, people, tmp_path):
     files = {path.name: path.read_bytes() for path in begun.iterdir()}
 

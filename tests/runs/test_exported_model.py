@@ -15,7 +15,10 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.errors import DiskProblem
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.parts.net.torch_module import TorchModule
+from fedlab_widgets.readers.text.byte_texts import as_texts
 from fedlab_widgets.runs.export import save_model
+
+from ..grids import slow_except
 
 pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
 
@@ -62,7 +65,7 @@ def check_accuracy(run, tmp_path, column="accuracy", **how):
     folder = run.save_model(tmp_path / f"model of {column}", client, **how)
     x, expected = data.test_x, np.array(data.labels)[predict(data.test_x, data.test_group, client)]
     if isinstance(e.net, fl.TextPrompt):
-        x = fl.parts.prompts.notes.as_texts(x)
+        x = as_texts(x)
         assert (np.array(data.labels)[run.predict(x)] == expected).all()
     assert (exported(folder)(x, group=np.array(data.groups)[data.test_group.numpy()]) == expected).all()
     if not isinstance(e.net, TorchModule):
@@ -112,7 +115,8 @@ COMBINATIONS = {
 }
 
 
-@pytest.mark.parametrize("name", COMBINATIONS)
+@pytest.mark.parametrize("name", slow_except(COMBINATIONS, [
+    "a model that calls len", "thresholds on one logit", "local batch norm"]))
 def test_combinations_that_no_recipe_has(name, base, tmp_path):
     run = fl.run(base.changed(**COMBINATIONS[name]), tmp_path / "run")
     folder = check_accuracy(run, tmp_path)

@@ -14,6 +14,8 @@ from fedlab_widgets.runs.report.federation_history import FederationHistory
 from fedlab_widgets.runs.session import once
 from fedlab_widgets.widgets.form.partition_preview import Preview
 
+pytestmark = pytest.mark.long
+
 BASE = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=8), net=fl.MLP(hidden=(16,)), rounds=2,
                      evaluate=fl.Evaluation(clients=3, readings=()))
 MODEL = 4 * 1210
@@ -49,7 +51,6 @@ CASES = {
 RECIPES = ("heterofl", "splitfed", "vertical", "fedbuff", "power-of-choice", "fedamd", "ferret", "learned-links")
 
 
-@pytest.mark.cases(9)
 @pytest.mark.parametrize("case", [*CASES, *RECIPES])
 def test_the_preview_is_recorded_and_bytes_add_up(case, shortened):
     e = BASE.changed(**CASES[case]) if case in CASES else shortened(case)
@@ -101,7 +102,6 @@ def test_more_clients_than_are_described():
     assert exchange.up == dict.fromkeys(federation.ids, MODEL)
 
 
-@pytest.mark.cases(3)
 @pytest.mark.parametrize("clients,kept,hidden", [(100, 1, 16), (8, 5, 400), (100, 70, 400), (1000, 1, 64),
                                                  (100, 70, 16), (1000, 700, 64)])
 def test_rejections_of_a_users_aggregator(clients, kept, hidden):
@@ -135,7 +135,6 @@ def test_unknown_rejections_are_not_guessed(changes):
     assert heard(BASE.changed(rounds=1, **changes)).at(1)[1].rejected is None
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("changes,noise", [
     ({"privatise": "gaussian", "aggregate": PRIVATE}, {"server"}),
     ({"privatise": fl.Gaussian(noise_multiplier=0), "aggregate": PRIVATE}, set()),

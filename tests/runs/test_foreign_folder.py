@@ -19,6 +19,8 @@ from fedlab_widgets.runs.store.run_folder import FILES, RunFolder
 
 from ..grids import slow_except
 
+pytestmark = pytest.mark.long
+
 NAMES = [*FILES, *(f"{name}.part" for name in FILES), WRITER, ABOUT_WRITER]
 
 
@@ -35,7 +37,6 @@ def rewrite(folder, change):
     (folder / "events.jsonl").write_text("".join(json.dumps(event) + "\n" for event in events), "utf-8")
 
 
-@pytest.mark.long
 @pytest.mark.skipif(os.name != "posix", reason="links need privileges on Windows")
 @pytest.mark.parametrize("seed", slow_except(range(12), range(4)))
 def test_nothing_is_written_through_a_link(seed, half, whole, tmp_path, facts):
@@ -125,7 +126,6 @@ def test_no_text_of_a_spec_becomes_code(grouped):
     assert checked >= 20
 
 
-@pytest.mark.long
 def test_no_text_of_a_record_becomes_markup(grouped, tmp_path):
     run = fl.run(grouped, tmp_path / "run")
     events, shown = [json.loads(line) for line in (run.path / "events.jsonl").read_text("utf-8").splitlines()], 0

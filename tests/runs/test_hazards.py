@@ -20,6 +20,8 @@ from fedlab_widgets.runs import session
 from fedlab_widgets.runs.run import resume
 from fedlab_widgets.runs.store import run_folder
 
+pytestmark = pytest.mark.long
+
 PACKAGE = Path(fl.__file__).parent
 
 # --- no pickle ------------------------------------------------------------------------------------------------------
@@ -28,7 +30,6 @@ LOADERS = {"pickle", "cPickle", "_pickle", "cloudpickle", "dill", "joblib", "she
 CALLS = {"torch.load", "np.load", "numpy.load", "pd.read_pickle", "pandas.read_pickle"}
 
 
-@pytest.mark.long
 def test_the_package_knows_no_pickle():
     assert pickles("import pickle") and pickles("from joblib import load") and pickles("x = torch.load(path)")
     assert pickles("np.load(f, allow_pickle=True)") and not pickles("'no pickle'; safetensors.torch.load(raw)")
@@ -106,7 +107,7 @@ def tiny_disk(tmp_path):
         libc.umount2(str(place).encode(), 2)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize(("every", "room"), [(0.0, 300), (1e9, 100)], ids=["at a snapshot", "at an event"])
 def test_a_full_disk(six_rounds, facts, same_bits, tmp_path, tiny_disk, monkeypatch, every, room):
     disk, size = tiny_disk
@@ -188,7 +189,7 @@ print(run.status, len(run.history), run.reason, sep="|")
 """
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.skipif(not sys.platform.startswith("linux"), reason="RLIMIT_AS and /proc are Linux")
 def test_out_of_memory(python, tmp_path):
     """The system itself refuses the memory, even for one client: a remedy, and the rounds before are kept."""

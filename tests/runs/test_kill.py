@@ -3,8 +3,6 @@
 import json
 import random
 import signal
-import subprocess
-import sys
 import time
 import warnings
 
@@ -157,11 +155,11 @@ def survive(processes, folder, spec, seconds, kills, dice):
 
 
 @pytest.mark.parametrize(("at", "n", "every"), [
-    ("before the rename", 1, 0), ("before the rename", 5, 0), ("after the rename", 5, 0),
-    ("half a line", 1, 0), ("half a line", 17, 0), ("half a line", 44, 1e9),
-    ("client rows half written", 7, 0), ("client rows half written", 8, 0),
-    ("before the rename", 2, 0), ("after the rename", 2, 0),
-    ("before the rename", 3, 1e9), ("after the rename", 3, 1e9)])
+    ("before the rename", 2, 0), ("after the rename", 2, 0), ("before the rename", 5, 0), ("half a line", 44, 1e9),
+    ("client rows half written", 7, 0),
+    *(pytest.param(*moment, marks=pytest.mark.slow) for moment in [
+        ("before the rename", 1, 0), ("after the rename", 5, 0), ("half a line", 1, 0), ("half a line", 17, 0),
+        ("client rows half written", 8, 0), ("before the rename", 3, 1e9), ("after the rename", 3, 1e9)])])
 def test_the_worst_moments(tmp_path, warm_processes, undisturbed, at, n, every):
     """The first rename is the spec, the second the folder, the others are snapshots. With every = 1e9 there is one
     snapshot only, at the end, and 44 lines: started, 20 rounds, their readings, 2 slow ones; the last says that the
@@ -196,26 +194,26 @@ def test_a_hundred_kills(tmp_path, warm_processes, undisturbed, capsys):
     assert sum(survived.values()) == 100
 
 
+# A shell starts what runs in its background deaf to Ctrl-C, and children inherit that: so the handler is set here.
+INTERRUPTED = """
+import signal, sys
+from fedlab_widgets import cli
+from fedlab_widgets.runs import session
+signal.signal(signal.SIGINT, signal.default_int_handler)
+def record(folder, event, old=session.RunFolder.record):
+    old(folder, event)
+    if type(event).__name__ == "RoundEnded" and event.round == 6:
+        signal.raise_signal(signal.SIGINT)
+session.RunFolder.record, sys.stderr = record, sys.stdout
+cli.main()
+"""
+
+
 def test_ctrl_c(tmp_path, undisturbed, warm_python):
     """Exit status 130, a last word in the record, and the same bits after a resume: with the command itself."""
     reference, _ = undisturbed("scaffold+top_k")
     (tmp_path / "spec.json").write_text(SCAFFOLD.to_json(), "utf-8")
-    # A shell starts what runs in its background deaf to Ctrl-C, and children inherit that: so the handler is set here.
-    command = [sys.executable, "-c", "import signal, time\nfrom fedlab_widgets import cli\n"
-               "from fedlab_widgets.runs import session\n"
-               "signal.signal(signal.SIGINT, signal.default_int_handler)\n"
-               "def slow(self, event, old=session.RunFolder.record):\n    old(self, event)\n"
-               "    time.sleep(0.5 if event.round > 6 else 0.02)\n"   # there is time to interrupt it on a busy machine
-               "session.RunFolder.record = slow\ncli.main()", "run", "spec.json", "--out", "run"]
-    process = subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-    try:
-        while process.poll() is None and whole_lines(tmp_path / "run").count(b"RoundEnded") < 5:
-            time.sleep(0.01)
-        process.send_signal(signal.SIGINT)
-        _, errors = process.communicate(timeout=60)
-    finally:
-        process.kill()
-    assert process.returncode == 130, errors
+    errors = warm_python(INTERRUPTED, "run", "spec.json", "--out", "run", cwd=tmp_path, status=130)
     assert "fedlab: interrupted: completed rounds are saved; continue with fedlab resume run" in errors
     assert "Traceback" not in errors
     run = fl.open_run(tmp_path / "run")

@@ -10,6 +10,10 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.part import Part
 
+from ..grids import slow_except
+
+pytestmark = pytest.mark.long
+
 ADDS = {"pid-iid": "uniformly at random", "pid-sex-skew": "a fraction 0.92 of each group",
         "pid-masked": "if label and group agreed", "fedavg": "weighted by number of training samples",
         "fedprox": "proximal term, mu = 0.01", "scaffold": "control variates",
@@ -17,7 +21,7 @@ ADDS = {"pid-iid": "uniformly at random", "pid-sex-skew": "a fraction 0.92 of ea
         "centralised": "A single client held all other data"}
 
 
-@pytest.fixture(scope="module", params=ADDS)
+@pytest.fixture(scope="module", params=slow_except(ADDS, ["fedavg", "dp-fedavg", "local-only", "centralised"]))
 def run(request, tmp_path_factory, shortened):
     """Recipes of every kind for two rounds; test_every_recipe.py holds every recipe to the words of its parts."""
     e = shortened(request.param)
@@ -25,7 +29,6 @@ def run(request, tmp_path_factory, shortened):
         return fl.run(e, out=tmp_path_factory.mktemp(request.param) / "run", progress=False)
 
 
-@pytest.mark.long
 def test_every_recipe_is_told(run):
     text, e, last = run.methods_text(), run.experiment, run.history.iloc[-1]
     assert "nan" not in text.lower() and "None" not in text and "  " not in text and ".." not in text
@@ -65,7 +68,6 @@ def test_the_gap_is_of_the_counts(run):
     assert f"(n = {counts[0].sum():,})" in text and f"(n = {counts[1].sum():,})" in text
 
 
-@pytest.mark.long
 def test_privacy_is_told_with_its_assumptions(tmp_path):
     e = fl.recipe("dp-fedavg").changed(rounds=3)
     run = fl.run(e, out=tmp_path / "run", progress=False)
@@ -75,7 +77,6 @@ def test_privacy_is_told_with_its_assumptions(tmp_path):
     assert "1,000 clients" in text and "evaluation subset of 100" in text and "clipped to norm 0.5" in text
 
 
-@pytest.mark.long
 def test_seeds_are_a_mean_and_a_deviation(tmp_path):
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=2), net=fl.Logistic(), rounds=2, seed=4)
     run = fl.run(e, out=tmp_path / "runs", seeds=3, progress=False)

@@ -19,6 +19,8 @@ from fedlab_widgets.runs.store.run_list import find
 
 from ..grids import slow_except
 
+pytestmark = pytest.mark.long
+
 BUSY = "is being written by another process or cell"
 HOLDER = """
 import sys, filelock
@@ -105,7 +107,6 @@ def test_an_open_iterator_is_a_writer(six_rounds, tmp_path, refused):
     assert fl.open_run(tmp_path / "run").resume(progress=False).status == "finished"
 
 
-@pytest.mark.long
 def test_a_killed_process_releases_the_lock(half, refused):
     log = half / "events.jsonl"
     log.write_bytes(b"".join(log.read_bytes().splitlines(keepends=True)[:-1]))

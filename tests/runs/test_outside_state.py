@@ -130,6 +130,7 @@ def test_a_late_change_is_found_at_the_end(cell, tmp_path):
     assert len(recorded(run.events)) == 2
 
 
+@pytest.mark.long
 def test_changes_between_rounds_are_the_callers(cell, tmp_path):
     e = cell(FUNCTION.format("CONFIG, LR, A = {'lr': 1}, 1, []", "CONFIG, LR, client.round == 3 and A.append(1)"))
     names = vars(sys.modules["cells"])
@@ -149,13 +150,15 @@ def test_a_name_that_another_cell_assigns_during_a_round(cell, tmp_path):
     assert run.history.train_loss.nunique() == 3 and not recorded(run.events)
 
 
-@pytest.mark.parametrize("workers", [1, pytest.param(2, marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("workers", [1, pytest.param(2, marks=pytest.mark.slow)])
 def test_sweeps_show_it(workers, cell, tmp_path):
     e = cell(CHANGING["dict"])
     found, texts = shown(lambda: fl.sweep(e, {"rounds": [1]}, seeds=2, out=tmp_path, workers=workers))
     assert texts and all(len(recorded(fl.open_run(tmp_path / at).events)) == 1 for at in found.data.folder)
 
 
+@pytest.mark.long
 def test_the_lab_records_it(cell, tmp_path):
     lab = fl.Lab(cell(CHANGING["list"]), tmp_path, name=str(tmp_path))
     try:

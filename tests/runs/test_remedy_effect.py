@@ -21,6 +21,8 @@ from fedlab_widgets.runs.report.remedy_effect import (
     without_remedy,
 )
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(scope="module")
 def rows():

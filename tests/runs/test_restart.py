@@ -83,6 +83,7 @@ def test_other_code_or_data_is_refused(killed, refused):
     refused(lambda: run.resume(**objects), "initial.safetensors is damaged")
 
 
+@pytest.mark.slow
 def test_a_run_that_is_being_stepped_gets_its_checkpoint_at_exit(python, tmp_path):
     python("import sys, fedlab_widgets as fl; rounds = fl.steps(fl.Experiment(task='two_gaussians'), sys.argv[1]); "
            "next(rounds)", tmp_path / "run")

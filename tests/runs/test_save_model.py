@@ -1,5 +1,6 @@
 """A model taken out of the lab: it predicts the same where FedLab Widgets is not installed."""
 
+import runpy
 import subprocess
 import sys
 import warnings
@@ -48,7 +49,7 @@ def test_new_people_are_predicted_alike_without_the_package(run, tmp_path):
 
 
 @pytest.mark.long
-def test_thresholds_follow_the_sensitive_column_of_a_file(tmp_path, refused):
+def test_thresholds_follow_the_sensitive_column_of_a_file(tmp_path, refused, monkeypatch, capsys):
     """Groups whose codes differ only as text, in a German export; the column is withheld from the features."""
     draw = np.random.default_rng(0)
     second = draw.random(1500) < 0.5
@@ -68,10 +69,10 @@ def test_thresholds_follow_the_sensitive_column_of_a_file(tmp_path, refused):
     assert gaps[0] < 0.05 and gaps[1] > 0.4
     refused(lambda: run.predict(frame.drop(columns="code")), "threshold for each group", "sensitive column")
     refused(lambda: run.predict(frame.assign(code=frame.code.mask(frame.index == 4))), "not one of the task's", "row 5")
-    done = subprocess.run([sys.executable, "-c", WITHOUT, run.save_model(tmp_path / "model") / "new_rows.py", file],
-                          capture_output=True, encoding="utf-8", timeout=120)
-    assert done.returncode == 0, done.stderr
-    found = pd.read_csv(StringIO(done.stdout), dtype=str)
+    monkeypatch.setattr(sys, "argv", [str(run.save_model(tmp_path / "model") / "new_rows.py"), str(file)])
+    capsys.readouterr()
+    runpy.run_path(sys.argv[0], run_name="__main__")
+    found = pd.read_csv(StringIO(capsys.readouterr().out), dtype=str)
     assert found.prediction.tolist() == predicted.tolist() and found.id.tolist() == frame.id.tolist()
 
 

@@ -17,6 +17,8 @@ from fedlab_widgets.core.errors import BadInput
 from fedlab_widgets.core.text import without_folders
 from fedlab_widgets.widgets.share import page
 
+pytestmark = pytest.mark.long
+
 QUICK = fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), partition=fl.IID(clients=4), rounds=2)
 
 
@@ -70,7 +72,6 @@ def test_a_resumed_run_has_all_its_rounds(train, tmp_path):
     assert [*full(content(run.save_page(tmp_path / "run.html")))[1]["round"]] == [1, 2, 3, 4]
 
 
-@pytest.mark.long
 def test_a_few_runs_are_chips_with_distinct_names(train, tmp_path):
     seeds, parent = train(seeds=2), train()
     runs = [seeds, parent, parent.branch(round=1, aggregate="median", progress=False)]
@@ -78,7 +79,6 @@ def test_a_few_runs_are_chips_with_distinct_names(train, tmp_path):
     assert (found["menus"], len({*found["names"]}), found["selected"]) == ([], 4, 2)
 
 
-@pytest.mark.long
 def test_each_setting_that_varies_has_one_menu(train, tmp_path, many):
     changes = [{}, {"aggregate": fl.Krum(f=0)}, {"attack": fl.SignFlip(liars=(0,)), "local.lr": 0.5}]
     runs = [train(QUICK.changed(**each)) for each in changes]
@@ -87,7 +87,6 @@ def test_each_setting_that_varies_has_one_menu(train, tmp_path, many):
     assert found["aggregate"] == ["Mean", "Krum", "Mean"] and found["local.lr"][2] == "0.5"
 
 
-@pytest.mark.long
 def test_names_seeds_and_repetitions_tell_runs_apart(train, tmp_path, many):
     seeds, again = train(seeds=2), train()
     assert menus(seeds.save_page(tmp_path / "a.html")) == {"seed": ["0", "1"]}
@@ -96,7 +95,6 @@ def test_names_seeds_and_repetitions_tell_runs_apart(train, tmp_path, many):
     assert len(set(menus(fl.compare([again, train()]).save_page(tmp_path / "a.html"))["run"])) == 2
 
 
-@pytest.mark.long
 def test_branches_differ_by_their_round(train, tmp_path, many):
     parent = train(QUICK.changed(rounds=3))
     runs = [parent, *(parent.branch(round=at, aggregate="median", progress=False) for at in (1, 2))]
@@ -106,7 +104,6 @@ def test_branches_differ_by_their_round(train, tmp_path, many):
     assert [[at for at, _ in each] for each in marks] == [[], [1], [2]]
 
 
-@pytest.mark.long
 def test_a_sweep_has_its_axes_and_the_users_methods(tmp_path):
     class Ours(fl.Method):
         def train(self, model, loader, client):

@@ -14,7 +14,7 @@ from fedlab_widgets.disparity.slices import SampleErrors, discover
 from fedlab_widgets.readers import shipped as readers
 from fedlab_widgets.readers.tables.original_columns import original_columns
 
-pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
 UNTUNED = (101, 102, 103)
 
 
@@ -34,7 +34,6 @@ def patients(n=2000):
     return frame.assign(ill=(frame.age > 50) ^ ((frame.site == "Kiel") & (frame.sex == "f")))
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("partition", [fl.Natural(), fl.Noisy(of=fl.IID(clients=3))], ids=["natural", "noisy"])
 def test_samples_have_the_values_of_the_users_frame(run, partition):
     frame = patients()
@@ -47,7 +46,6 @@ def test_samples_have_the_values_of_the_users_frame(run, partition):
         assert str(found[0]) == "sex = f and client = Kiel" and "no ε" in str(found)
 
 
-@pytest.mark.long
 def test_built_in_tables_are_in_their_original_units():
     fields = readers._adult_fields("adult/adult.data.gz")
     data = fl.Adult().load()
@@ -60,7 +58,6 @@ def test_built_in_tables_are_in_their_original_units():
         assert first in original_columns(data, data.x, torch.arange(len(data.x)))[name].values
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("fields", [
     {}, {"personalise": fl.FineTune()}, {"distribute": fl.KeepLayers()}, {"fairness": fl.FairThresholds()},
     {"net": nn.Sequential(nn.Linear(14, 4), nn.BatchNorm1d(4), nn.Dropout(), nn.Linear(4, 2))},
@@ -72,7 +69,6 @@ def test_errors_equal_the_recorded_counts_of_each_client(run, fields):
     assert wrong[trained.clients.name].tolist() == (counts.sum((1, 2, 3)) - np.einsum("kgll->k", counts)).tolist()
 
 
-@pytest.mark.long
 def test_regression_errors_are_in_the_targets_units(run):
     frame = patients().drop(columns="ill")
     frame["cost"] = 100 * frame.age + np.random.default_rng(1).normal(size=len(frame)) * np.where(
@@ -105,7 +101,6 @@ def test_other_tasks_are_sliced_by_their_loss(run):
         trained.slices(on="validation")
 
 
-@pytest.mark.long
 def test_shared_samples_count_once_and_the_test_set_needs_one_model(run):
     shared = run(task=fl.HeartDisease(), partition=fl.Reuse(clients=12, of=fl.IID(clients=3)))
     assert shared.slices().samples.index.is_unique

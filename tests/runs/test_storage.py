@@ -19,6 +19,8 @@ from fedlab_widgets.core.errors import DiskProblem
 from fedlab_widgets.core.user_code.client_state import BytesTable, decode, encode
 from fedlab_widgets.runs.store.run_folder import DATA, INITIAL, SNAPSHOT, RunFolder
 
+pytestmark = pytest.mark.long
+
 X = np.random.default_rng(0).normal(size=(120, 4)).astype("float32")
 
 
@@ -157,7 +159,6 @@ def test_seeds_and_branches_share_files_and_stay_complete(tmp_path):
     assert load_file(moved / DATA) and len(fl.open_run(moved).resume(rounds=4, progress=False).history) == 4
 
 
-@pytest.mark.long
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_a_tuned_sweep_stores_its_arrays_once(tmp_path):
     fl.sweep(experiment(rounds=1), {"local.batch": [8, 16]}, tune={"local.lr": [0.1, 0.3]}, seeds=2,
@@ -173,7 +174,6 @@ def test_simultaneous_writers_keep_one_copy_of_each_dataset(tmp_path):
     assert all((folder.path / DATA).samefile(folders[i % 2].path / DATA) for i, folder in enumerate(folders))
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("obstacle", ["no links", "damaged", "symbolic link"])
 def test_a_file_that_cannot_be_shared_is_copied(obstacle, tmp_path, monkeypatch):
     first = RunFolder.create(tmp_path / "first", experiment()).path / DATA

@@ -121,6 +121,7 @@ def selectable(store, tmp_path, monkeypatch):
     return mlflow, experiments
 
 
+@pytest.mark.slow
 def test_mlflow_prefers_the_named_experiment_then_the_parents_then_the_selected(tmp_path, selectable, monkeypatch):
     mlflow, experiments = selectable
 

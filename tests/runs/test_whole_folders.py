@@ -18,6 +18,8 @@ from fedlab_widgets.runs.store import folder_lock, run_folder
 from fedlab_widgets.runs.store.folder_lock import new_folder
 from fedlab_widgets.runs.store.run_list import find
 
+pytestmark = pytest.mark.long
+
 X = np.random.default_rng(0).normal(size=(40, 3)).astype("float32")
 
 
@@ -59,7 +61,6 @@ def results(run):
     return [(len(each.branch_points), each.history.loss.tolist()) for each in (run, *run.replicates)]
 
 
-@pytest.mark.long
 @pytest.mark.skipif(sys.platform == "win32", reason="a held lock cannot be copied")
 @pytest.mark.parametrize("start", STARTS.values(), ids=STARTS)
 def test_after_a_kill_the_folder_is_absent_or_resumes(start, parent, tmp_path, monkeypatch):
@@ -84,7 +85,6 @@ def test_a_draft_in_use_is_not_cleaned_up(tmp_path):
         "a", "a/file", "b", "b/file"]
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("out", ["empty", ".", "..", "link", "dangling", "/"])
 def test_nothing_is_replaced_but_anything_may_be_the_parent(out, tmp_path, monkeypatch):
     (here := tmp_path / "here").mkdir()

@@ -10,6 +10,8 @@ from fedlab_widgets import cli
 from fedlab_widgets.widgets.form.partition_preview import Preview
 from fedlab_widgets.widgets.lab.client_table import ClientTable
 
+pytestmark = pytest.mark.long
+
 TURNED = fl.Experiment(task=fl.Digits(), partition=fl.Rotated(turns=2, of=fl.IID(clients=6)), net=fl.Logistic(),
                        local=fl.SGD(lr=0.2), rounds=1)
 
@@ -44,7 +46,6 @@ def test_what_a_signature_gives_away():
     assert private.neighbours(0)[["low", "high"]].to_numpy().tolist() == [[0, 1]]
 
 
-@pytest.mark.long
 def test_ifca_begins_with_the_clusters_and_then_goes_by_the_loss(explorer, tmp_path):
     e = explorer.ifca()
     assert (e.net.of, e.local.lr, e.local.clusters) == (fl.Logistic(), 0.2, (0, 1) * 3)

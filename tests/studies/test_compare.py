@@ -13,6 +13,8 @@ from fedlab_widgets.studies.sweep_methods import changed
 from fedlab_widgets.widgets.runs.comparison import comparison
 from fedlab_widgets.widgets.runs.runs_table import RunsTable
 
+pytestmark = pytest.mark.long
+
 GAP = "parity_gap(b - a)"
 DP = {"privatise": fl.Gaussian(noise_multiplier=2.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
 
@@ -50,7 +52,6 @@ def test_a_gap_that_reverses_changes_its_sign(runs):
     assert [row["gap"] for row in RunsTable(folder).table["rows"]][1:] == [f"−{second:.1f}", f"+{first:.1f}"]
 
 
-@pytest.mark.long
 def test_more_groups_are_each_held_against_the_first(tmp_path):
     values = final_values(fl.run(experiment("c", "abc"), tmp_path / "run", progress=False))
     rates = [0, values[GAP], values["parity_gap(c - a)"]]
@@ -103,7 +104,6 @@ def test_a_sweep_records_epsilon_communication_and_signed_gaps(runs, tmp_path):
 
 # --- methods as an axis ---------------------------------------------------------------------------------------------
 
-@pytest.mark.long
 def test_a_cell_is_the_run_that_one_would_set_up_by_hand(tmp_path):
     base = experiment("a", partition=fl.Dirichlet(clients=3), **{"local.lr": 0.05})
     found = fl.sweep(base, {"method": ["fedavg", "SCAFFOLD"], "partition.alpha": [0.3]}, 1, tmp_path / "sweep")

@@ -9,6 +9,8 @@ from fedlab_widgets.contracts.toy import plan_of
 from fedlab_widgets.engine.build_world import rows_of
 from fedlab_widgets.studies.membership import _numbers, _ratio, _run
 
+pytestmark = pytest.mark.long
+
 QUICK = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), rounds=10, local=fl.SGD(epochs=5, lr=0.3))
 
 
@@ -38,7 +40,6 @@ def test_the_score_is_the_ratio_of_two_normals():
     assert float(found[0]) == pytest.approx(norm.logpdf(2.5, 2, joint) - norm.logpdf(2.5, 1, 2**0.5))
 
 
-@pytest.mark.long
 def test_rows_are_found_and_noise_hides_them():
     plain = fl.membership(QUICK, shadows=12)
     assert plain.auc > 0.53
@@ -48,7 +49,6 @@ def test_rows_are_found_and_noise_hides_them():
     assert "12 shadow models" in str(plain) and str(plain) in plain._repr_html_()
 
 
-@pytest.mark.long
 def test_the_attack_is_repeatable():
     assert fl.membership(QUICK.changed(rounds=1), shadows=4) == fl.membership(QUICK.changed(rounds=1), shadows=4)
 

@@ -11,6 +11,8 @@ from fedlab_widgets.experiments.published import ROUNDS, SETTINGS, TARGET, Contr
 from fedlab_widgets.experiments.published_titles import TITLES
 from fedlab_widgets.studies.reproduce import Outcome
 
+pytestmark = pytest.mark.long
+
 UNTESTED = "consistent, but does not test the method"
 UNFINISHED = "consistent, but the control has not finished"
 SHORT = {"rounds": 4, "local.epochs": 1}
@@ -57,7 +59,6 @@ def test_every_case_has_a_control_that_changes_only_what_it_tests(entry):
         assert changed and changed <= {"partition", "schedule", "local", "aggregate", "server"}, case.name
 
 
-@pytest.mark.long
 def test_the_verdict_follows_the_runs_of_the_case_and_its_control(tiny, tmp_path, monkeypatch):
     first = fl.reproduce(tiny, 2, out=tmp_path, progress=False).outcomes[0]
     alone = fl.run(SETTINGS[tiny].controls[0].experiment, tmp_path / "direct", seeds=2, progress=False)
@@ -75,7 +76,6 @@ def test_the_verdict_follows_the_runs_of_the_case_and_its_control(tiny, tmp_path
             assert f"Matches: {int(result == 'match')} of 1" in report
 
 
-@pytest.mark.long
 def test_a_folder_without_controls_is_no_match_until_they_have_finished(tiny, tmp_path, monkeypatch, capsys):
     experiment, folder = SETTINGS[tiny].experiments["fedavg"], tmp_path / tiny / "fedavg"
     runs = [fl.run(experiment.changed(seed=seed), folder / f"seed-{seed}", progress=False) for seed in (0, 1)]
@@ -121,7 +121,6 @@ def test_a_control_that_ends_before_its_target_misses_only_if_it_outlasted_the_t
     assert math.isnan(rounds) and Outcome(entry, case, (3,), (), (rounds,), (control,)).result == result
 
 
-@pytest.mark.long
 def test_it_resumes_adds_seeds_and_reports_a_miss(tiny, tmp_path, capsys):
     events = tmp_path / "a" / tiny / "fedavg" / "seed-0" / "events.jsonl"
     polls = iter(range(10**6))

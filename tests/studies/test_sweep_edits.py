@@ -146,6 +146,15 @@ def swept(cell, out, **more):
 
 @pytest.mark.parametrize("kind, user", [*((kind, "method") for kind in EDITS), *(
     (kind, user) for kind in ("dict", "data frame", "import in a function") for user in [*USERS][1:])])
+def test_an_edit_gets_another_folder_and_undoing_it_the_first(define, tmp_path, kind, user):
+    swept(define(*EDITS[kind], 1.0, user), tmp_path)
+    for value, folder in ((0.5, "1@2"), (1.0, "1")):
+        grid = Grid.of(define(*EDITS[kind], value, user).E, {"rounds": [1]}, 1, tmp_path / "sweep")
+        assert grid.folder(*grid.runs[0]).parent.name == folder
+
+
+@pytest.mark.parametrize("kind, user", [*(pytest.param(kind, "method", marks=pytest.mark.slow) for kind in EDITS
+                                          if kind != "dict"), *(("dict", user) for user in USERS)])
 def test_an_edit_trains_again_and_undoing_it_finds_the_first_runs(define, tmp_path, kind, user):
     first, edited, undone = (swept(define(*EDITS[kind], value, user), tmp_path) for value in (1.0, 0.5, 1.0))
     assert first == undone == ("1/seed-0", first[1], [])
@@ -169,8 +178,9 @@ def test_what_the_code_does_not_use_may_change(define, tmp_path):
     assert swept(cell, tmp_path) == first
 
 
-@pytest.mark.parametrize("kind, user", [*((kind, "method") for kind in LOGS), ("list", "function"),
-                                        ("counter", "function")])
+@pytest.mark.parametrize("kind, user", [
+    ("beside the setting", "method"), ("list", "function"), ("counter", "function"),
+    *(pytest.param(kind, "method", marks=pytest.mark.slow) for kind in LOGS if kind != "beside the setting")])
 def test_a_log_is_no_edit_and_hides_none(define, tmp_path, kind, user):
     code = f"S = {{'w': VALUE}}\n{LOGS[kind][0]}", f"({LOGS[kind][1]}) or S['w']"
     cell = define(*code, user=user)
@@ -248,6 +258,7 @@ def test_a_cell_that_runs_while_a_panel_trains_is_not_taken_for_training(define,
     assert found[0] == f"{folder}/seed-0" and len(found[2]) == doubts
 
 
+@pytest.mark.slow
 def test_a_new_process_reuses_the_runs(tmp_path):
     (tmp_path / "script.py").write_text(source(
         "S = {'w': VALUE, 'names': {'a', 'b', 'c'}, 'frame': pd.DataFrame({'a': ['x']}), 'net': layer(1.0)}\nLOG = []",

@@ -12,7 +12,7 @@ from fedlab_widgets.studies.sweep_marks import shared_setting
 BASE = fl.Experiment(task=fl.Digits(), net=fl.MLP(hidden=(8,)), partition=fl.IID(clients=6), rounds=1,
                      local=fl.SGD(lr=0.3, batch=128), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
 PRIVATE = BASE.changed(local=fl.PrivateSGD(lr=0.3, batch=128))
-pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
 
 
 class Empty(fl.Method):
@@ -81,7 +81,6 @@ def test_a_recipe_that_is_base_and_row_keeps_what_defines_it_to_itself():
     assert [*grid.found([]).marks] == ["FedAvg"] and not marks(base, ["fedavg", "fedprox"])
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("order", [1, -1])
 def test_marks_from_before_and_during_training_reach_every_output(tmp_path, order):
     axes = [("method", [fl.FedAvg(), fl.FedRep(), OwnLoop()]), ("partition.clients", [2])][::order]
@@ -97,7 +96,6 @@ def test_marks_from_before_and_during_training_reach_every_output(tmp_path, orde
     assert "0.3" in found.shared and found.shared in found.summary().caption
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("changes, shown", [
     ({"precision": "float64"}, "float64"), ({"evaluate.patience": 17}, "17"), ({"evaluate.validation": 0.45}, "0.45"),
     ({"schedule.sampler": fl.Poisson(q=0.65)}, "0.65"), ({"local": fl.PrivateSGD(epsilon=7.5)}, "7.5")])

@@ -11,6 +11,8 @@ from fedlab_widgets.experiments.methods.recipes import is_method
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.studies.sweep import Grid
 
+pytestmark = pytest.mark.long
+
 BASE = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.Dirichlet(clients=3, alpha=0.5), rounds=2,
                      local=fl.SGD(lr=0.3, epochs=2, batch=128), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
 DP = {"privatise": fl.Gaussian(), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
@@ -94,7 +96,6 @@ def test_a_recipe_that_is_a_method_passes_its_hyperparameters_on():
     assert not found.found([]).notes
 
 
-@pytest.mark.long
 def test_methods_are_compared_where_fedavg_cannot_run():
     base = fl.recipe("vertical")
     mine = base.changed(**{"local.lr": 0.05})
@@ -138,7 +139,6 @@ def test_an_experiment_may_differ_in_what_an_axis_sets(monkeypatch):
     assert grid([mine], **{"partition.alpha": [1]}).cells["Median", "1"].partition.alpha == 1
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("base", [BASE, BASE.changed(local=Shrink(lr=0.3, epochs=2, batch=128))])
 @pytest.mark.filterwarnings("ignore:each row")
 def test_an_axis_applies_to_the_methods_that_have_it(base):
@@ -180,7 +180,7 @@ def test_an_interrupted_row_resumes(tmp_path):
     assert swept([Shrink], tmp_path / "cut").data[["loss", "folder"]].equals(whole.data[["loss", "folder"]])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_workers_give_the_same_results_and_runs_open_without_the_code(tmp_path, warm_python):
     methods, tune = ["fedprox", Shrink, smoothed], {"local.lr": [0.01, 0.3, 100]}
     with warnings.catch_warnings(record=True, action="always") as seen:

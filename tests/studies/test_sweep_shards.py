@@ -21,7 +21,7 @@ BASE = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clien
                      local=fl.SGD(batch=512), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
 AXES, TUNE = {"method": [fl.FedAvg(), fl.FedProx()]}, {"tune": {"local.lr": [0.01, 1]}, "tune_seeds": 1}
 OLD, SCALE = Path(__file__).parents[1] / "runs", {"by": 1}
-pytestmark = pytest.mark.filterwarnings("ignore:the best value", "ignore:Incomplete")
+pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore:the best value", "ignore:Incomplete")]
 
 
 def sweep(out, **changes):

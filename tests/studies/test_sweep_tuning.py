@@ -12,6 +12,8 @@ import fedlab_widgets as fl
 from fedlab_widgets.studies.sweep_tuning import evenly
 from fedlab_widgets.studies.tune import NOT_COVERED
 
+from ..grids import slow_except
+
 BASE = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.Dirichlet(clients=3), rounds=2,
                      local=fl.SGD(batch=128), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
 RATES = [0.001, 1, 100]
@@ -140,7 +142,8 @@ def excluding_a_client(flipped, kind):
 
 @pytest.mark.long
 @pytest.mark.filterwarnings("ignore:test has labels")
-@pytest.mark.parametrize("kind", ["classes", "many classes", "regression", "personalised", "few evaluated"])
+@pytest.mark.parametrize("kind", slow_except(["classes", "many classes", "regression", "personalised", "few evaluated"],
+                                             ["classes", "regression"]))
 def test_a_client_that_takes_no_part_has_no_say(tmp_path, kind):
     def scores(flipped):
         base = excluding_a_client(flipped, kind)

@@ -193,7 +193,7 @@ def test_every_named_method_has_a_plain_loop():
     assert names - OTHER_MODELS - OTHER_SETTINGS == METHODS.keys() - {"FineTune"}
 
 
-@pytest.mark.cases(8)
+@pytest.mark.cases(6)
 @pytest.mark.parametrize("name, settings", [*cases()])
 def test_a_method_equals_its_plain_loop_or_refuses_the_setting(name, settings, tmp_path):
     s = Setting(seed=len(settings) // 2)

@@ -14,6 +14,8 @@ from fedlab_widgets.experiments.methods.recipes import recipe_changes
 from fedlab_widgets.experiments.methods.swap import separate
 from fedlab_widgets.experiments.recipes import BOOK
 
+from ...grids import slow_except
+
 BASE = fl.Experiment(name="trial", task=fl.Digits(), partition=fl.Dirichlet(clients=20), rounds=10)
 BOUNDED = fl.Mean(weights="uniform", denominator="expected")
 SETTINGS = {
@@ -47,6 +49,7 @@ def refusal(make):
     return caught.value.problems
 
 
+@pytest.mark.long
 def test_every_recipe_is_its_method_on_its_setting():
     for name, entry in BOOK.items():
         e = entry.experiment
@@ -74,7 +77,7 @@ def test_every_argument_reaches_a_part_and_is_read_back(cls):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("title", SETTINGS)
+@pytest.mark.parametrize("title", slow_except(SETTINGS, ["DP-SGD", "central DP", "secure aggregation"]))
 def test_no_recipes_method_changes_a_setting_in_silence(title):
     setting, fitted = SETTINGS[title], set()
     for name, entry in BOOK.items():

@@ -43,6 +43,7 @@ def test_fedfix_with_scaffold_keeps_the_mean_of_the_variates():
     assert old and not torch.allclose(heard[old], mean.expand(len(old), -1), atol=1e-6)
 
 
+@pytest.mark.slow
 def test_fedbuff_with_a_trimmed_mean_outlives_liars():
     right = {}
     for name, rule in (("trimmed", fl.TrimmedMean(f=2)), ("mean", fl.Mean(weights="uniform"))):
@@ -53,6 +54,7 @@ def test_fedbuff_with_a_trimmed_mean_outlives_liars():
     assert right["trimmed"] > right["mean"] + 0.03
 
 
+@pytest.mark.slow
 def test_frl_with_reputations_shuts_the_liars_out_and_nobody_else():
     plan, state, said = trained("frl-reputation", 6)
     out = state.memory["aggregate"].own["excluded"].gather(torch.arange(plan.world.clients))[:, 0] > 0

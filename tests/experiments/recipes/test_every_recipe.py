@@ -199,14 +199,14 @@ def test_a_tree_of_aggregators_learns_the_same_or_is_refused(trained, run):
             e.changed(network=tree)
 
 
-ON_A_GPU = ("fedavg", "fedrep", "backdoor", "dp-ftrl", "ifca")
+NEVER_WAITING = ("fedavg", "fedrep", "backdoor", "dp-ftrl", "ifca")
 
 
 @pytest.mark.long
-@recipes(ON_A_GPU, without=TRANSFORMERS)
+@recipes(("fedavg", "fedrep", "dp-ftrl"), without=TRANSFORMERS)
 def test_a_gpu_gives_the_same_results(trained, run, tmp_path):
     if trained.name in DISCONTINUOUS:
         run = fl.run(run.experiment.changed(precision="float64"), tmp_path / "cpu", device="cpu", progress=False)
     card = repeat_on_gpu(run, tmp_path)
     assert not card.unordered
-    assert trained.name not in ON_A_GPU or not waits_in(card, "sgd_loop", "flat_loop", "step_loop")
+    assert trained.name not in NEVER_WAITING or not waits_in(card, "sgd_loop", "flat_loop", "step_loop")

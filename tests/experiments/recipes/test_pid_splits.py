@@ -9,6 +9,8 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.parts.task.benchmarks.synthetic import TwoGaussians
 
+from ...grids import slow_except
+
 SEEDS = range(3)
 
 
@@ -38,7 +40,7 @@ ON_ADULT = ("pid-iid", "pid-sex-skew", "pid-masked")
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", EFFECT)
+@pytest.mark.parametrize("name", slow_except(EFFECT, ["pid-masked"]))
 def test_a_few_rounds_show_the_effect(name, tmp_path):
     EFFECT[name](last(fl.recipe(name).changed(rounds=8), tmp_path / "run"))
 

@@ -4,6 +4,8 @@ import pytest
 
 import fedlab_widgets as fl
 
+pytestmark = pytest.mark.long
+
 DEFAULT = fl.Experiment()
 
 

@@ -13,6 +13,8 @@ from fedlab_widgets.experiments.wishes import local_model
 from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.search import Search
 
+pytestmark = pytest.mark.long
+
 WISH = "5 rounds, a score of kiosks, coffee"
 
 

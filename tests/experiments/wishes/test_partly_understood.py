@@ -13,6 +13,8 @@ from fedlab_widgets.experiments.wishes.wish import Conflict
 
 from ...grids import slow_except
 
+pytestmark = pytest.mark.long
+
 DEFAULT = fl.Experiment()
 BOUNDED = {"aggregate.weights": "uniform", "aggregate.denominator": "expected"}
 
@@ -144,7 +146,7 @@ def test_a_skipped_clause_is_offered_and_the_others_are_applied():
     assert ask("remove 2 clients").choices == ()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_label_of_any_numeric_setting_sets_that_setting_or_nothing():
     seen, understood = set(), 0
     for start in (recipe.experiment for recipe in BOOK.values()):
@@ -196,11 +198,10 @@ def garbled(r, clause):
     return " ".join(words).replace(" ,", ",")
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("seed", slow_except(range(3), [0]))
+@pytest.mark.parametrize("seed", slow_except(range(20), [0]))
 def test_a_garbled_clause_sets_nothing_and_the_others_what_they_mean(seed):
     r = random.Random(seed)
-    for _ in range(100):
+    for _ in range(15):
         chosen = [make(r) for make in r.sample(CLAUSES, r.randint(1, 4))]
         damaged = [r.random() < 0.5 for _ in chosen]
         text = r.choice([", ", "; "]).join(

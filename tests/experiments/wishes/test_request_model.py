@@ -9,7 +9,7 @@ from fedlab_widgets.experiments.wishes.request_model import PROMPT, TOKENS
 from tests.tiny_language import tiny_model
 
 START, REQUEST = fl.Experiment(), "twenty-five dairies, 30% of them snoozing, 0 goats"
-pytestmark = pytest.mark.filterwarnings("ignore:Check the result")
+pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore:Check the result")]
 
 
 class Scripted(fl.RequestModel):
@@ -48,7 +48,6 @@ def test_weaker_privacy_is_pointed_out():
     assert weaker.experiment == private and {*weaker.notes} > {*stronger.notes}
 
 
-@pytest.mark.long
 def test_only_answers_are_learned_and_the_saved_adapter_decodes_as_the_runs_model(tmp_path):
     transformers = pytest.importorskip("transformers")
     base = tiny_model(tmp_path / "base", "llama", layers=1, positions=256)

@@ -16,6 +16,8 @@ from fedlab_widgets.experiments.wishes import language_model
 from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.search import Search
 
+pytestmark = pytest.mark.long
+
 
 def train(model, loader, client):
     """A training function of the user's."""
@@ -67,7 +69,7 @@ def ask(text, start="plain"):
     return fl.wish(text, starts()[start], model="")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize(("file", "right"), [
     ("tricky_requests.txt", 56), ("later_requests.txt", 17), ("unseen_requests.txt", 30),
     *((f"grammar_requests_{i}.txt", right) for i, right in enumerate((41, 45, 40, 43, 36), 1))])
@@ -75,6 +77,13 @@ def test_no_request_is_misread(file, right):
     found = {case[:2]: outcome(*case) for case in cases(file)}
     assert {text for (_, text), result in found.items() if result == "misread"} <= KNOWN
     assert [*found.values()].count("right") >= right
+
+
+@pytest.mark.parametrize("start", ["private", "dpsgd", "secure"])
+def test_no_request_about_a_private_run_is_misread(start):
+    found = [case for file in sorted(Path(__file__).parent.glob("*_requests*.txt")) for case in cases(file.name)
+             if case[0] == start]
+    assert found and [case for case in found if outcome(*case) == "misread"] == []
 
 
 @pytest.mark.parametrize(("start", "text", "means"), [
@@ -161,7 +170,6 @@ def test_neither_a_language_model_nor_another_choice_replaces_the_data(monkeypat
     assert {choice.wish.experiment for choice in conflict.value.choices} == {own}
 
 
-@pytest.mark.long
 def test_the_labs_box_asks_before_it_replaces_the_data():
     own = starts()["own"].changed(partition=fl.IID(clients=3))
     box = Search(Form(own))
@@ -174,7 +182,6 @@ def test_the_labs_box_asks_before_it_replaces_the_data():
     assert box.form.experiment == own
 
 
-@pytest.mark.long
 def test_the_command_line_confirms_a_choice(tmp_path):
     (start := tmp_path / "start.json").write_text(starts()["private"].to_json())
     out = tmp_path / "out.json"

@@ -54,7 +54,6 @@ def test_a_method_does_not_take_the_privacy_away():
         fl.wish("fedrep", private)
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize(("text", "means"), {
     "clients 0, 2 and 7 are dishonest": {"attack": fl.SignFlip(liars=(0, 2, 7))},
     "sign flipping attack with scale 10 by three clients": {"attack": fl.SignFlip(liars=0.3, scale=10)},
@@ -95,12 +94,12 @@ def test_numbers(words, value):
     assert number(words.split())[1] == value
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_every_recipe_by_its_name():
     assert [name for name in BOOK if fl.wish(f"the {name} recipe").experiment != fl.recipe(name)] == []
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_every_part_of_a_recipe_by_its_slot_and_name():
     used = {type(part) for book in BOOK.values() for part in parts_in(book.experiment) if part.slot != "evaluate"}
     assert [cls for cls in used

@@ -97,6 +97,7 @@ class Promising(fl.SGD):
         yield fl.Guarantee("my DP", "sample", delta=1e-6, spent=lambda round: 0.25 * round)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("local", [Promising, fl.PrivateSGD(epsilon=2), fl.BagSGD(bag=2, epsilon=1.0)])
 def test_history_forecast_callbacks_and_report_show_the_same_epsilon(local, tmp_path):
     e = DIGITS.changed(local=fl.part(local)(steps=1) if local is Promising else local)
