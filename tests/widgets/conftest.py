@@ -4,6 +4,7 @@ import ipywidgets as w
 import pytest
 
 from fedlab_widgets.core.user_code import user_objects
+from fedlab_widgets.disparity import pid
 from fedlab_widgets.experiments.experiment import Experiment
 
 
@@ -11,6 +12,12 @@ from fedlab_widgets.experiments.experiment import Experiment
 def no_listed_objects(monkeypatch):
     """Menus list every module and function that the process has wrapped, including those of earlier tests."""
     monkeypatch.setattr(user_objects, "_LISTED", {})
+
+
+@pytest.fixture(autouse=True)
+def few_permutations(monkeypatch):
+    """A null range of three or more groups solves a cone programme per permutation, so draw the minimum of 20."""
+    monkeypatch.setattr(pid, "CONE_CELLS", 0)
 
 
 @pytest.fixture

@@ -9,6 +9,8 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.audit.audit_tab import AuditTab, example
 
+pytestmark = pytest.mark.long
+
 # Two sites of 40: f are granted 10 of 20 at a and 5 of 20 at b, m 15 of 20 at both. 25 of 80 f and m … by hand below.
 ROWS = [(site, sex, i % 2, "yes" if i < good else "no") for site, sex, good in
         (("a", "f", 10), ("a", "m", 15), ("b", "f", 5), ("b", "m", 15)) for i in range(20)]
@@ -128,7 +130,6 @@ def test_answers_that_are_numbers_or_booleans(tab):
     assert tab.panel.frozen.labels == ("False", "True") and tab.panel.frozen.favourable == 1
 
 
-@pytest.mark.long
 def test_the_example_is_made_here_and_says_so(tab):
     tab.example.click()
     tab.chooser.status.thread.join(60)

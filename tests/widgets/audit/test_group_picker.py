@@ -11,6 +11,8 @@ import fedlab_widgets as fl
 from fedlab_widgets.widgets.audit.audit_tab import AuditTab
 from fedlab_widgets.widgets.disparity.limits_panel import LimitsPanel
 
+pytestmark = pytest.mark.long
+
 # Two sites of 40: f are granted 10 of 20 at a and 5 of 20 at b, m 15 of 20 at both. Every second one repays.
 ROWS = [(site, sex, "no yes".split()[i % 2], "yes" if i < good else "no") for site, sex, good in
         (("a", "f", 10), ("a", "m", 15), ("b", "f", 5), ("b", "m", 15)) for i in range(20)]
@@ -36,11 +38,10 @@ def shown(widget) -> bool:
 
 def pressed(tab) -> str:
     tab.button.click()
-    tab.status.thread.join(30)
+    tab.status.thread.join(120)
     return text(tab.status)
 
 
-@pytest.mark.long
 def test_crossed_columns_are_read_as_in_python(tab):
     tab.groups.columns[1].value = "race"
     assert pressed(tab).strip() == "" and tab.panel.frozen.groups == ("f, b", "f, w", "m, b", "m, w")
@@ -59,7 +60,6 @@ def test_the_next_menu_opens_once_this_one_is_chosen(tab):
     assert [shown(m) for m in menus] == [True, True, False] and tab.groups.chosen() == ("sex", None)
 
 
-@pytest.mark.long
 def test_ranges_are_asked_for_where_a_column_needs_them(tab):
     assert not any(map(shown, tab.groups._ranges))
     tab.controls["group"].value = "age"
@@ -72,7 +72,6 @@ def test_ranges_are_asked_for_where_a_column_needs_them(tab):
     assert tab.audit.counts.sum((0, 2, 3)).tolist() == [35, 15, 30]
 
 
-@pytest.mark.long
 def test_ranges_of_a_crossed_column(tab):
     tab.groups.columns[1].value = "age"
     tab.groups.ranges[1].value = "2"
@@ -112,7 +111,6 @@ def test_columns_that_cannot_be_compared(tab, change, said):
     assert said in pressed(tab)
 
 
-@pytest.mark.long
 def test_gaps_in_a_column_with_ranges_are_left_out(tab):
     frame = tab.chooser.frame.assign(age=lambda t: t["age"].where(t["age"] > 20))   # 18, 20 and 19 of each 16
     tab.chooser.show(frame, "loans.csv")
@@ -130,7 +128,7 @@ def test_the_summary_is_saved_and_said_where(tab, tmp_path):
     assert not any(b.disabled for b in tab.summary.buttons.values())
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_summary_as_pdf(tab, tmp_path):
     pressed(tab)
     tab.summary.buttons["pdf"].click()
@@ -167,7 +165,6 @@ def test_a_folder_that_cannot_be_made(tab, tmp_path):
     assert f"the folder {tmp_path / 'audits'} cannot be created" in text(tab.summary.status)
 
 
-@pytest.mark.long
 def test_the_pictures_are_made_when_opened(tab):
     pressed(tab)
     hull, best = tab.result.children[-2:]

@@ -10,6 +10,8 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.runs.store.run_folder import RunFolder
 
+pytestmark = pytest.mark.long
+
 
 def zipped(folder, name):
     """A folder as a zip file in memory, under a name."""

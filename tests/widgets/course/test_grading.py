@@ -12,6 +12,7 @@ from fedlab_widgets.core.language import speaking
 from fedlab_widgets.course.grading import collect
 from fedlab_widgets.course.questions import TEXTS, find, names
 
+pytestmark = pytest.mark.long
 QUESTIONS = [name for lesson in sorted(TEXTS.glob("*.toml")) for name in names(lesson)]
 
 
@@ -31,7 +32,6 @@ def stored(question, right):
     return question.mark(list(question.right) if right else wrong[:1]).answer
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("seed", range(3))
 def test_only_the_first_answer_decides(tmp_path, monkeypatch, seed):
     rng, sheet, deserved = random.Random(seed), {}, {}
@@ -68,7 +68,6 @@ def test_code_earns_its_point_only_if_it_passes_now(tmp_path, monkeypatch, capsy
     assert not point("weighted-mean", "show me") and not point("weighted-mean", weighted_mean)
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("name, answers, points", [
     ("sent", ["b"], 1), ("sent", ["a", "b"], 0), ("sent", ["b", "b", "a"], 1), ("sent", ["z", "hint", "b"], 1),
     ("stays", ["a, b"], 1), ("stays", ["a, b, c", "a, b"], 0), ("stays", ["a", "a, b"], 0),
@@ -99,7 +98,6 @@ def test_each_rule_is_shown_before_the_answer(ask):
     assert len({one.rule.value for one in asked}) == 3 and all(one.rule in one.children for one in asked)
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("other", ["answers (1).json", "de/answers.json"])
 @pytest.mark.parametrize("hour, points", [(10, 0), (12, 1)])
 def test_the_earliest_attempt_in_a_students_sheets_counts(texts, tmp_path, other, hour, points):
@@ -110,7 +108,7 @@ def test_the_earliest_attempt_in_a_students_sheets_counts(texts, tmp_path, other
     assert collect(tmp_path / "class", texts=texts).points.values.tolist() == [["Ada", points, points]]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_what_guessing_earns_in_the_course(texts):
     """With -s, this prints the points of each strategy. Retries earn nothing, so a strategy is its first answer."""
     questions = [find(name) for name in QUESTIONS]

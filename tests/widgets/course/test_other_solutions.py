@@ -14,11 +14,14 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.course.questions import find
 
+from ...grids import slow_except
 from .test_exercises_1_to_8 import starter_code
 
 pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("error:my data")]   # students would see a check's warnings
 NAMES = [name for path in sorted(Path(fl.__file__).with_name("course").glob("texts/*.toml"))
          for name, fields in tomllib.loads(path.read_text(encoding="utf-8")).items() if "check" in fields]
+# These checks train a model for every answer. `test_questions.py` runs their model solutions on every commit.
+TRAINING = {"implement-round", "implement-fedavg", "implement-baselines", "implement-scaffold", "implement-ditto"}
 MEAN = "sum(n * update for n, update in zip(weights, updates)) / sum(weights)"
 LOAD = "model.load_state_dict(mean)"
 NOISE = "noise_multiplier * clip * torch.randn_like(total)"
@@ -124,7 +127,7 @@ def converted(value, convert):
     return convert(np.array(value.tolist() if hasattr(value, "tolist") else value, dtype=float))
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", slow_except(NAMES, {*NAMES} - TRAINING))
 def test_other_solutions(name):
     for right, changes in (True, CORRECT[name]), (False, WRONG.get(name, ())):
         for change in changes:
@@ -135,9 +138,12 @@ def test_other_solutions(name):
     assert mark.right is None and "`return`" in mark.said, mark.said
 
 
-@pytest.mark.parametrize("name", [name for name in NAMES if find(name).wanted.islower()
-                                  and not ("implement" in name and "return model" in find(name).solution)
-                                  and name != "implement-parity-penalty"])   # those that return plain numbers
+RETURN_NUMBERS = [name for name in NAMES if find(name).wanted.islower() and name != "implement-parity-penalty"
+                  and not ("implement" in name and "return model" in find(name).solution)]
+
+
+@pytest.mark.parametrize("name", slow_except(
+    RETURN_NUMBERS, [name for name in RETURN_NUMBERS if not name.startswith("implement")]))
 def test_the_values_of_a_result_decide_and_not_its_type(name):
     solution = define(name)
 

@@ -33,9 +33,10 @@ def test_no_name_is_given_twice():
     assert not twice, f"each question has a name of its own in all lessons: {twice}"
 
 
-@pytest.mark.parametrize("language", ["en", *sorted(p.name for p in TEXTS.iterdir() if p.is_dir())]
-                         if TEXTS.is_dir() else [])
-@pytest.mark.parametrize("lesson", LESSONS, ids=lambda path: path.stem)
+@pytest.mark.parametrize("lesson, language", [
+    *(pytest.param(lesson, "en", id=lesson.stem) for lesson in LESSONS),
+    *(pytest.param(TEXTS / path.name, path.parent.name, id=f"{path.stem}-{path.parent.name}")
+      for path in sorted(TEXTS.glob("*/*.toml")))])
 def test_every_text_of_the_package_is_whole(lesson, language, monkeypatch):
     monkeypatch.setenv("FEDLAB_LANGUAGE", language)
     space = defined_in(NOTEBOOKS / f"{lesson.stem}.ipynb")

@@ -15,6 +15,8 @@ from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.quick_starts import STARTS
 from fedlab_widgets.widgets.kit.controls import NOTHING
 
+pytestmark = pytest.mark.long
+
 # 60 people: ids, ages, two sexes (40 and 20), three hospitals (30, 20 and 10), yes for every other one.
 PEOPLE = pd.DataFrame({"patient_id": range(100, 160), "age": [30 + i % 40 for i in range(60)],
                        "sex": ["f"] * 40 + ["m"] * 20, "hospital": ["A"] * 30 + ["B"] * 20 + ["C"] * 10,
@@ -167,7 +169,6 @@ def choose(form, label):
     control.set_state({"index": next(i for i, option in enumerate(control.options) if label in option)})
 
 
-@pytest.mark.long
 def test_the_form_offers_your_file_and_opens_the_panel(form):
     field = form.field("task")
     offered = [name for name, _ in field.control.options]
@@ -208,7 +209,6 @@ def test_a_partition_that_the_rows_cannot_have_becomes_one_that_they_can(form):
     assert "these data have no client column, so the partition is now by group." in text(field.says).lower()
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("name, partition", [("adult", fl.ByGroup()), ("digits", fl.Dirichlet())])   # 2 groups, and 1
 def test_another_data_set_takes_a_partition_that_it_can_have(form, name, partition):
     field, said = form.field("task"), f"no client column, so the partition is now {partition.name.replace('_', ' ')}."

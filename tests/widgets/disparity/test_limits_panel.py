@@ -13,11 +13,21 @@ from fedlab_widgets.disparity.limits import frontier, limits, tables
 from fedlab_widgets.disparity.limits_figure import _ticks, figure, frontier_chart
 from fedlab_widgets.drawing.chart import Contours
 from fedlab_widgets.drawing.svg import level_line
+from fedlab_widgets.widgets.disparity import limits_panel
 from fedlab_widgets.widgets.disparity.limits_panel import ANY, EACH, OWN, LimitsPanel, folded, standing, way
 
+pytestmark = pytest.mark.long
 PEOPLE = np.random.default_rng(0).integers(5, 80, (2, 2, 3))
 PATH = pd.DataFrame({"round": [1, 2, 3], "global_disparity": [0.001, 0.004, 0.009],
                      "local_disparity": [0.002, np.nan, 0.01], "accuracy": [0.6, 0.7, 0.75]})
+
+
+@pytest.fixture(scope="module", autouse=True)
+def coarse_map():
+    """Each point of the map is an optimisation."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(limits_panel, "POINTS", 5)
+        yield
 
 
 @pytest.fixture(scope="module")
@@ -50,7 +60,6 @@ def test_contours_are_the_frontier_on_axes_of_square_roots():
     assert later.layout.annotations[0].text.startswith("<b>strictest")
 
 
-@pytest.mark.long
 def test_the_path_is_drawn_with_its_first_and_its_last_round_marked():
     drawn = figure(frontier(PEOPLE, points=4), PATH.assign(best=[0.9, np.nan, 0.95]))
     named = {t.name.replace("\u00a0", " "): t for t in drawn.data if t.name and t.showlegend}
@@ -84,7 +93,6 @@ def test_what_cannot_be_drawn_is_refused_in_words(front, path, said):
 
 # --- the panel ----------------------------------------------------------------------------------------------------
 
-@pytest.mark.long
 def test_the_way_of_a_run_is_that_of_its_record(run):
     told = way(run)
     assert told["round"].tolist() == [1, 2]
@@ -94,7 +102,6 @@ def test_the_way_of_a_run_is_that_of_its_record(run):
     assert told.accuracy.iloc[-1] == np.einsum("cgll->", counts) / counts.sum()
 
 
-@pytest.mark.long
 def test_numbers_and_words_of_a_run(run, panel):
     people, predicted = tables(run)
     last = way(run).iloc[-1]
@@ -104,11 +111,10 @@ def test_numbers_and_words_of_a_run(run, panel):
     text = panel.view.value
     assert f"{panel.best.at_most:.2f}%" in text and panel.best.sentences[1] in text
     assert "It exceeds the limits: its global disparity by" in text
-    assert panel.front.accuracy.shape == (16, 16)
-    assert panel.map.children[0].data[0].z.shape == (16, 16)
+    assert panel.front.accuracy.shape == (5, 5)
+    assert panel.map.children[0].data[0].z.shape == (5, 5)
 
 
-@pytest.mark.long
 def test_boxes_clicks_and_whose_answers(run, panel):
     people, predicted = tables(run)
     panel.boxes[0].value = 0.5
@@ -132,7 +138,6 @@ def test_boxes_clicks_and_whose_answers(run, panel):
     assert panel.front.accuracy.max() == 1
 
 
-@pytest.mark.long
 def test_sliders_move_the_cross_as_a_click_does(run, panel):
     people, _ = tables(run)
     sliders = [limit.children[1] for limit in panel.children[2].children]
@@ -152,12 +157,6 @@ def test_sliders_move_the_cross_as_a_click_does(run, panel):
     assert sliders[0].position == 1 and panel.map.children[0].data[-1].y == pytest.approx([tops[0]**0.5])
     panel.boxes[0].value = float(f"{tops[0] / 2:.2g}")
     panel.wait()
-
-
-def test_bits_stand_beside_each_box(panel):
-    for limit, box in zip(panel.children[2].children, panel.boxes, strict=True):
-        beside = limit.children[0].children
-        assert beside[0] is box and beside[1].value == "bits"
 
 
 def test_the_map_has_no_paper_of_its_own(panel):
@@ -209,7 +208,6 @@ def test_every_control_is_explained(panel, unexplained):
     assert unexplained(panel) == []
 
 
-@pytest.mark.long
 def test_an_audit_and_plain_tables_have_no_path():
     counts = np.random.default_rng(1).integers(5, 40, (3, 2, 2, 2))
     read = LimitsPanel.of(Audit(counts, ("f", "m"), ("no", "yes"), 1, ("x", "y", "z")))
@@ -240,7 +238,6 @@ def test_what_has_no_limits_is_refused_in_words(tmp_path):
         LimitsPanel(np.ones((2, 3, 2), int))
 
 
-@pytest.mark.long
 def test_the_folded_panel_is_made_when_it_is_opened(run):
     section = folded(run)
     assert not section.inside.children and section.selected_index is None

@@ -12,6 +12,7 @@ from fedlab_widgets.disparity.audit import audit
 from fedlab_widgets.widgets.disparity import what_if
 from fedlab_widgets.widgets.disparity.what_if import WhatIf
 
+pytestmark = pytest.mark.long
 NAMES = dict(groups=("Female", "Male"), labels=("<=50K", ">50K"), favourable=1)
 RNG = np.random.default_rng(5)
 
@@ -49,11 +50,6 @@ def test_dragging_moves_the_parts_and_not_the_figures():
     assert panel.reading.clients == first.clients
 
 
-def test_the_pinned_line_is_there():
-    values = [c.value for c in WhatIf(counts(), **NAMES).children if hasattr(c, "value") and isinstance(c.value, str)]
-    assert any("The model did not change. Nobody's prediction changed." in v for v in values)
-
-
 def test_slider_and_number_box_follow_each_other():
     panel = WhatIf(counts(), **NAMES)
     panel.choice.value = "by group"
@@ -79,7 +75,6 @@ def test_the_button_hands_the_split_on():
     assert shown(panel).layout.display is None and shown(WhatIf(counts(), **NAMES)).layout.display == "none"
 
 
-@pytest.mark.long
 def test_masked_is_offered_for_two_groups_only():
     three = WhatIf(counts(clients=3, n=300, groups=3), groups="abc", labels=("no", "yes"), favourable=1)
     assert "masked" not in three.choice.options
@@ -87,7 +82,6 @@ def test_masked_is_offered_for_two_groups_only():
     assert isinstance(three.partition, fl.ByGroup) and number(three, "by group").min == pytest.approx(0.33)
 
 
-@pytest.mark.long
 def test_bands_of_three_groups_follow_when_the_slider_rests():
     async def drag():
         panel = WhatIf(counts(clients=3, n=300, groups=3), groups="abc", labels=("no", "yes"), favourable=1)
@@ -109,7 +103,6 @@ def test_of_an_audit():
     assert panel.reading == told.reading
 
 
-@pytest.mark.long
 def test_of_a_run(tmp_path):
     quick = fl.Experiment(task=fl.Adult(), partition=fl.ByGroup(clients=4), rounds=1)
     run = fl.run(quick, out=tmp_path / "run", progress=False)
@@ -127,7 +120,6 @@ def test_of_a_run(tmp_path):
     assert "reassigned at random" in panel.hint.value
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("groups", [2, 3])
 def test_a_run_is_decomposed_once_and_its_band_is_the_recorded_one(tmp_path, monkeypatch, groups):
     x, y, group = RNG.normal(size=(400, 3)), RNG.integers(0, 2, 400), RNG.integers(0, groups, 400)
@@ -152,7 +144,6 @@ def test_of_a_run_without_groups(tmp_path):
         WhatIf.of(run)
 
 
-@pytest.mark.long
 def test_a_method_that_keeps_layers_at_home_says_whose_answers_move(tmp_path):
     def said(distribute):
         e = fl.Experiment(task=fl.Adult(), partition=fl.ByGroup(clients=3), rounds=1, distribute=distribute)

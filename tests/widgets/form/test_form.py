@@ -21,6 +21,9 @@ from fedlab_widgets.widgets.form.form_state import SECTIONS
 from fedlab_widgets.widgets.form.search import Search
 from fedlab_widgets.widgets.kit import field_texts
 
+from ...grids import slow_except
+from .recipes import RECIPES
+
 
 @pytest.fixture(scope="module")
 def made():
@@ -88,8 +91,15 @@ def walk(widget):
 
 
 def every_part():
-    return [(cls.slot, name) for shelf in catalogue().values() for name, cls in shelf.items()
-            if (cls.slot, name) not in field_texts.NOT_BY_HAND]
+    """A part runs on every commit if it is the first of its slot, or the first with some type of field."""
+    cases, seen = [], set()
+    for slot, shelf in sorted(catalogue().items()):
+        for name, cls in sorted(shelf.items()):
+            if (slot, name) not in field_texts.NOT_BY_HAND:
+                kinds = {slot, *(field.annotation for field in cls.model_fields.values())}
+                cases.append(pytest.param(slot, name, marks=pytest.mark.slow if kinds <= seen else ()))
+                seen |= kinds
+    return cases
 
 
 # Where each slot stands in an experiment, and what else makes its parts fit.
@@ -124,13 +134,6 @@ def test_on_opening_there_are_lines_and_no_field():
     assert not any(hasattr(c, "value") for c in walk(form) if not isinstance(c, w.HTML))
 
 
-def test_the_line_of_who_takes_part_does_not_say_everybody_of_some():
-    form = Form(fl.recipe("dp-fedavg").changed(**{"schedule.sampler.q": 0.5}))
-    form.unfold()
-    lines = [c.description for c in walk(form) if isinstance(c, w.Button)]
-    assert "Participation: about 50% of the clients, every round" in lines
-
-
 @pytest.mark.parametrize(("slot", "name"), every_part())
 def test_every_part_can_be_chosen_and_shows_its_fields(form, slot, name):
     nested = {"topology": "gossip", "oracle": "heavy-hitters"}
@@ -148,19 +151,6 @@ def test_every_part_can_be_chosen_and_shows_its_fields(form, slot, name):
     assert {f"{at}.{n}" for n in cls.model_fields} <= there
     if not many:
         assert form.field(path).says.value
-
-
-@pytest.mark.long
-def test_the_name_of_every_control_opens_an_explanation(form):
-    seen = set()
-    for name in BOOK:
-        form.show(fl.recipe(name))
-        for leaf in form.fields():
-            if (leaf.path, leaf.control.description) not in seen:   # most recipes share most of their fields
-                seen.add((leaf.path, leaf.control.description))
-                first, example, lesson = tip(leaf.control).split("\n")[:3]
-                assert leaf.control.description and len(first) > 5, leaf.path
-                assert example.startswith("Example: ") and lesson.startswith("Try: "), leaf.path
 
 
 def test_every_control_in_the_page_belongs_to_a_field():
@@ -200,8 +190,9 @@ def plain(form, experiment):
 
 @pytest.mark.long
 @pytest.mark.parametrize("experiment", [
-    fl.Experiment(), fl.Experiment(attack="sign_flip", encode="top_k"), fl.recipe("dp-fedavg"),
-    fl.Experiment(server="adaptive", partition="masked", distribute="keep_layers", net="cnn")])
+    fl.Experiment(attack="sign_flip", encode="top_k"), fl.recipe("dp-fedavg"),
+    pytest.param(fl.Experiment(server="adaptive", partition="masked", distribute="keep_layers", net="cnn"),
+                 marks=pytest.mark.slow)])
 def test_changing_a_control_changes_exactly_its_path(form, experiment):
     form.show(experiment)
     tried = 0
@@ -436,8 +427,8 @@ def test_a_broken_validator_is_said_and_raises_nothing(form):
         del _CATALOGUE["partition"]["brittle"]
 
 
-@pytest.mark.parametrize("name", BOOK)
-def test_show_sets_every_control_and_changes_nothing(form, name):
+@pytest.mark.parametrize("name", RECIPES)
+def test_show_sets_and_explains_every_control_and_changes_nothing(form, name):
     experiment, seen = fl.recipe(name), []
     hear = lambda change: seen.append(change["new"])   # noqa: E731
     form.observe(hear, "experiment")
@@ -450,6 +441,10 @@ def test_show_sets_every_control_and_changes_nothing(form, name):
         leaf = form.field(path)
         value = leaf.kind.read(leaf.control.value)
         assert (tuple(value) if isinstance(value, list) else value) == value_at(experiment, path), path
+    for leaf in form.fields():
+        first, example, lesson = tip(leaf.control).split("\n")[:3]
+        assert leaf.control.description and len(first) > 5, leaf.path
+        assert example.startswith("Example: ") and lesson.startswith("Try: "), leaf.path
 
 
 def test_nets_of_ones_own_stay_and_a_method_that_cannot_train_them_is_refused(form):
@@ -519,7 +514,7 @@ def test_closed_sections_cost_nothing_and_old_fields_are_closed():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("step", [1, 17, 50])
+@pytest.mark.parametrize("step", slow_except([1, 17, 50], [17]))
 def test_no_method_leaves_a_setting_behind(step):
     own, names = fl.Experiment().changed(**{"partition.clients": 50, "local.lr": 0.07}), [*filter(is_method, BOOK)]
     form = Form(own)

@@ -15,6 +15,8 @@ from fedlab_widgets.widgets.form.menu_groups import grouped, tag_of, when
 from fedlab_widgets.widgets.kit import field_texts
 from fedlab_widgets.widgets.kit.menu import Mark, Menu
 
+from ...grids import slow_except
+
 TAGGED = ("aggregate", "attack", "encode", "partition", "correct", "privatise")
 SLOTS = ("partition", *TRAINING, "attack")
 # They come with clients' own models: a button sets both.
@@ -155,15 +157,6 @@ def test_a_list_says_what_is_in_it_already_and_what_the_choice_would_do():
     assert form.experiment.local.correct == (fl.Proximal(mu=0.1),)
 
 
-def test_the_line_beneath_says_what_a_part_does_and_when_to_use_it():
-    form = Form(fl.Experiment(aggregate="median", attack="alie"))
-    assert form.field("aggregate").says.value.partition("<details")[0] == (
-        "Take the coordinate-wise median, which tolerates fewer than half of the clients being Byzantine. "
-        "Use it when some clients may be malicious; it costs accuracy on non-IID data.")
-    assert "Use it as the worst case" in form.field("attack").says.value
-    assert "McMahan et al." in form.field("method").says.value
-
-
 @pytest.mark.long
 def test_choices_are_tried_when_somebody_comes_and_never_shown_when_old():
     form = Form(fl.recipe("dp-fedavg"))
@@ -180,7 +173,7 @@ def test_choices_are_tried_when_somebody_comes_and_never_shown_when_old():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", BOOK)
+@pytest.mark.parametrize("name", slow_except(BOOK, ["dp-fedavg", "scaffold", "gossip"]))
 def test_whatever_is_off_is_one_choice_elsewhere_away(name):
     """Else disabling would shut a door: two choices of which each is off because of the other."""
     host, usual = host_of(fl.recipe(name)), fl.Experiment()

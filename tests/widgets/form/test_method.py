@@ -14,6 +14,8 @@ from fedlab_widgets.studies.sweep_methods import changed
 from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.quick_starts import STARTS
 
+from .recipes import RECIPES
+
 DEFENCES = [name for name, entry in BOOK.items() if entry.tag == "robust to liars"]
 ONE_ATTACKER = next(quick.experiment for quick in STARTS if quick.experiment.attack)
 
@@ -80,13 +82,12 @@ def test_privacy_goes_with_the_entry_that_brought_it_unless_it_was_edited():
     form.close()
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("start", ["fedavg", "my name"])
-def test_no_method_discards_own_data_or_model(own, start):
-    for name in BOOK:
+@pytest.mark.parametrize("name", RECIPES)
+def test_no_method_discards_own_data_or_model(own, name):
+    for start in ("fedavg", "my name"):
         found = picked(own.changed(name=start), name)
-        assert (found.task, supplied_in(found.net)) == (own.task, own.net), name
-        assert found.partition == own.partition or found.partition.clients == 1, name
+        assert (found.task, supplied_in(found.net)) == (own.task, own.net), start
+        assert found.partition == own.partition or found.partition.clients == 1, start
 
 
 def test_the_users_functions_are_a_method_that_another_replaces(own):

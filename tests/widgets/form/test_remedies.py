@@ -8,6 +8,8 @@ from fedlab_widgets.core.spec.part import _CATALOGUE, WATCHERS
 from fedlab_widgets.experiments.remedies import remedies, taken_out
 from fedlab_widgets.widgets.form.form import Form
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(scope="module")
 def evener():
@@ -54,7 +56,6 @@ def test_first_between_whom_then_the_remedies_that_fit(form):
     assert form.experiment == fl.Experiment() and line(form).startswith("Fairness: no mitigation")
 
 
-@pytest.mark.long
 def test_an_aggregator_as_remedy_goes_as_it_came(form, evener):
     form.show(fl.Experiment(aggregate="median", rounds=7))
     typed(form, "fairness|between", "clients")

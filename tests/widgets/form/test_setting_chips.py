@@ -17,10 +17,15 @@ from fedlab_widgets.widgets.form.main_controls import controls
 from fedlab_widgets.widgets.form.quick_starts import STARTS
 from fedlab_widgets.widgets.form.setting_chips import chips, without
 
+from .recipes import VARIED
+
 SHOWN = ("task", "clients", "partition", "parameter", "method", "aggregate", "fairness", "privatise", "epsilon")
 SCENARIOS = [experiments_of(entry) for entry in featured()]
 EVERY = [*(e for pair in SCENARIOS for e in pair), *(each.experiment for each in (*STARTS, *BOOK.values()))]
 PLAIN = fl.Experiment()
+some_or_all = pytest.mark.parametrize("experiments", [
+    pytest.param([*SCENARIOS[0], *(each.experiment for each in STARTS), *map(fl.recipe, VARIED)], id="some"),
+    pytest.param(EVERY, id="all", marks=pytest.mark.slow)])
 
 
 def screen(e):
@@ -76,9 +81,10 @@ def test_a_method_from_the_menu_has_no_chips(form):
 
 
 @pytest.mark.long
-def test_different_experiments_look_different_and_every_chip_can_go():
+@some_or_all
+def test_different_experiments_look_different_and_every_chip_can_go(experiments):
     seen = {}
-    for e in EVERY:
+    for e in experiments:
         for _ in range(40):
             for each in (e, e.changed(name="fedavg")):
                 assert seen.setdefault(screen(each), each) == each
@@ -97,8 +103,9 @@ def test_different_experiments_look_different_and_every_chip_can_go():
 
 
 @pytest.mark.long
-def test_every_number_and_switch_of_every_part_changes_the_screen():
-    places = {(path, type(part)): (e, part) for e in EVERY for path, part in paths_of(e)}
+@some_or_all
+def test_every_number_and_switch_of_every_part_changes_the_screen(experiments):
+    places = {(path, type(part)): (e, part) for e in experiments for path, part in paths_of(e)}
     for (path, _), (e, part) in places.items():
         before = screen(e)
         for name, value in part:
@@ -112,8 +119,9 @@ def test_every_number_and_switch_of_every_part_changes_the_screen():
 
 
 @pytest.mark.long
-def test_fedavg_after_any_scenario_or_recipe_is_fedavg_or_waits(form):
-    for e in EVERY:
+@some_or_all
+def test_fedavg_after_any_scenario_or_recipe_is_fedavg_or_waits(form, experiments):
+    for e in experiments:
         form.show(e)
         form.choose_method("fedavg")
         assert form.problem or form.experiment.method == fl.FedAvg(), e.name
@@ -148,7 +156,8 @@ def test_a_method_removes_the_schedule_that_a_mitigation_brought(form):
 
 
 @pytest.mark.long
-def test_the_code_of_every_scenario_names_no_other_recipe_and_reproduces_it():
-    for e in EVERY:
+@some_or_all
+def test_the_code_of_every_scenario_names_no_other_recipe_and_reproduces_it(experiments):
+    for e in experiments:
         exec(code := e.to_python(), names := {})
         assert names["experiment"] == e and {*re.findall(r'fl\.recipe\("(.*?)"', code)} <= {e.name}

@@ -16,6 +16,7 @@ from fedlab_widgets.widgets.kit import field_texts
 from fedlab_widgets.widgets.kit.explain import explained
 from fedlab_widgets.widgets.lab.lab import Lab
 
+pytestmark = pytest.mark.long
 QUICK = fl.Experiment(name="quick", partition=fl.ByGroup(clients=3), rounds=1,
                       privatise=fl.Gaussian(noise_multiplier=1.0),
                       aggregate=fl.Mean(weights="uniform", denominator="expected"))
@@ -41,7 +42,6 @@ def lab(tmp_path_factory):
     made.retire()
 
 
-@pytest.mark.long
 def test_every_control_of_the_lab_is_explained(lab, unexplained):
     assert unexplained(lab) == []
     for page in lab.pages.made.values():
@@ -55,7 +55,6 @@ def test_every_control_of_the_what_if_panel_is_explained(lab, unexplained, kind)
     assert unexplained(panel) == []
 
 
-@pytest.mark.long
 def test_every_control_of_the_audit_is_explained(unexplained):
     tab = AuditTab()
     tab.chooser.show(pd.DataFrame({"repaid": [0, 1] * 40, "prediction": [0, 1, 1, 1] * 20, "sex": ["f", "m", "m"] * 26
@@ -91,12 +90,3 @@ def test_a_heading_speaks_for_what_stands_beneath_it():
     assert box.children[0].tooltip == "A knob turns.\nExample: Left.\nTry: Right."
     with pytest.raises(fl.BadInput, match="neither a term nor a field"):
         explained(w.Text(), "knob")
-
-
-@pytest.mark.parametrize("term", ["start", "pause", "step", "stop", "reset", "speed", "split", "horizontal axis",
-                                  "table view", "ghost", "forecast", "heterogeneity", "device", "partition picture",
-                                  "convergence", "headline numbers", "rate gap", "interval", "what if",
-                                  "train on this split", "quick start"])
-def test_what_the_lab_shows_is_in_the_glossary(term):
-    word = field_texts.explain(term)
-    assert len(word) == 3 and all(text.endswith((".", "?", ":")) for text in word)

@@ -7,10 +7,12 @@ from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.scenarios import experiments_of, featured
 from fedlab_widgets.widgets.form import verdict
 
+from ...grids import slow_except
+
+pytestmark = pytest.mark.long
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(), rounds=2)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("aggregator", ["krum", "trimmed_mean", "mean_around_median", "nearest_neighbour_mixing"])
 def test_f_follows_the_attackers_both_ways(screen, aggregator):
     s = screen(DIGITS)
@@ -20,7 +22,6 @@ def test_f_follows_the_attackers_both_ways(screen, aggregator):
     assert s.set(malicious=0).aggregate.f == 2 and s.lab.experiment.problems() == []
 
 
-@pytest.mark.long
 def test_f_follows_clicks_a_recipe_and_a_defence_chosen_later(screen):
     s = screen(DIGITS.changed(aggregate="trimmed_mean"))
     for client in (0, 1, 2):
@@ -36,7 +37,6 @@ def test_f_is_as_large_as_the_clients_allow_and_the_rest_is_a_warning(screen):
     assert s.set(aggregate="krum", attack="", clients=5).aggregate.f == 1 and s.set(clients=10).aggregate.f == 2
 
 
-@pytest.mark.long
 def test_an_explicit_f_stays_and_the_run_takes_place(screen):
     s = screen(DIGITS.changed(aggregate=fl.Krum(f=1)))
     assert s.set(malicious=30).aggregate.f == 1 and s.start().status == "finished"
@@ -53,7 +53,6 @@ def test_an_explicit_f_stays_and_the_run_takes_place(screen):
     ({"partition": "natural"}, "Use Heart disease", {"task": "heart_disease"}),
     ({"task": "adult", "partition": "rotated"}, "Use Digits (8×8)", {"task": "digits"}),
     ({"privatise": "correlated_noise", "participation": 30}, "Remove Central DP (DP-FTRL)", {"privatise": ""})])
-@pytest.mark.long
 def test_a_conflict_blocks_start_and_its_way_out_keeps_the_choice(screen, choices, way, then):
     s = screen(DIGITS)
     s.set(**choices)
@@ -65,7 +64,6 @@ def test_a_conflict_blocks_start_and_its_way_out_keeps_the_choice(screen, choice
     assert s.shows(key) == value and all(s.shows(other) == shown for other, shown in then.items())
 
 
-@pytest.mark.long
 def test_cancel_returns_to_what_ran_and_other_routes_are_checked_too(screen):
     s = screen(DIGITS)
     s.set(fairness="fair_weights", epochs=3)
@@ -75,7 +73,6 @@ def test_cancel_returns_to_what_ran_and_other_routes_are_checked_too(screen):
     assert screen(DIGITS.changed(aggregate=fl.Krum(f=5))).notice["actions"][-1] != "Cancel"   # nothing ran before
 
 
-@pytest.mark.long
 def test_a_users_model_is_checked_after_a_choice_and_not_before(screen):
     import torch
 
@@ -91,8 +88,8 @@ def test_a_users_model_is_checked_after_a_choice_and_not_before(screen):
     assert len(built) == before and s.set(fairness="fair_weights") and s.notice["kind"] == "conflict"
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("key", ["partition", "aggregate", "fairness", "privatise", "attack", "encode"])
+@pytest.mark.parametrize("key", slow_except(
+    ["partition", "aggregate", "fairness", "privatise", "attack", "encode"], ["encode"]))
 def test_exactly_the_marked_entries_conflict(screen, key):
     start = DIGITS.changed(aggregate=fl.Median(), partition=fl.IID(clients=4))
     s = screen(start)
@@ -111,21 +108,18 @@ def test_the_quick_check_does_not_calibrate_noise_but_an_extreme_target_is_check
     assert not verdict.verdict_of(private).problems
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("task", ["digits", "points", "mnist"])
+@pytest.mark.parametrize("task", slow_except(["digits", "points", "mnist"], ["digits", "points"]))
 def test_data_without_groups_get_a_partition_with_an_effect(screen, task):
     s = screen(fl.Experiment(partition=fl.ByGroup(clients=8)))
     assert s.set(task=task).partition == fl.Dirichlet(clients=8) and s.notice["actions"] == ["Undo"]
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("mechanism", ["gaussian", "laplace"])
 def test_secure_aggregation_makes_room_for_local_noise(screen, mechanism):
     s = screen(DIGITS.changed(privatise=fl.LocalNoise(epsilon=0.2, mechanism=mechanism), encode="secure_sum"))
     assert s.set(clients=100).encode.fraction < 20 and s.start().status == "finished"
 
 
-@pytest.mark.long
 def test_secure_aggregation_makes_room_for_attackers(screen):
     s = screen(DIGITS.changed(encode="secure_sum", partition=fl.IID(clients=300)))
     assert s.set(malicious=30).encode.fraction == 16 and s.set(malicious=0).encode.fraction is None
@@ -144,7 +138,6 @@ def test_epochs_and_compression(screen):
     assert s.set(privatise="secure_sum", encode="sign").encode.name == "secure_sum"   # read-only meanwhile
 
 
-@pytest.mark.long
 def test_menus_open_with_few_entries_and_the_users_own(screen):
     @fl.part
     class Mine(fl.Median):
@@ -158,7 +151,6 @@ def test_menus_open_with_few_entries_and_the_users_own(screen):
     assert s.set(method="heavy-hitters") and s.lab.setup.state["controls"]["aggregate"]["text"]
 
 
-@pytest.mark.long
 def test_one_click_trains_a_scenario_beside_its_baseline(screen):
     import asyncio
 
@@ -171,7 +163,7 @@ def test_one_click_trains_a_scenario_beside_its_baseline(screen):
     assert s.press("Undo") == fl.recipe("scaffold") and not s.lab._point.value
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_every_scenario_is_offered_when_its_entry_is_chosen(screen, monkeypatch):
     s, started = screen(), []
     monkeypatch.setattr(s.lab.setup, "_demonstrate", lambda example: started.append(example.title))
@@ -184,7 +176,6 @@ def test_every_scenario_is_offered_when_its_entry_is_chosen(screen, monkeypatch)
     assert set(started) == {entry.name for entry in featured() if entry.scenario.featured}
 
 
-@pytest.mark.long
 def test_a_users_invalid_scenario_is_reported_on_the_click(screen):
     @fl.part
     class Mine(fl.Median):

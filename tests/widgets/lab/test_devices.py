@@ -1,6 +1,7 @@
 """Where a run can be: the dropdown of devices and its figures, and the cluster behind an address."""
 
 import asyncio
+import socket
 import sys
 import threading
 import time
@@ -129,8 +130,10 @@ def test_the_address_is_asked_for_with_the_cluster_only(bar):
 @pytest.mark.long
 def test_what_is_wrong_with_an_address_is_said_beneath_it(bar):
     bar.devices.value = "cluster"
-    bar.cluster.address.value = "127.0.0.1:9"   # as the page sends it, on Enter
-    wait_for(lambda: "Connecting" not in bar.cluster.said.value)
+    with socket.socket() as unanswered:
+        unanswered.bind(("127.0.0.1", 0))
+        bar.cluster.address.value = f"127.0.0.1:{unanswered.getsockname()[1]}"   # as the page sends it, on Enter
+        wait_for(lambda: "Connecting" not in bar.cluster.said.value)
     assert "no Ray cluster responds there" in bar.cluster.said.value and 'role="alert"' in bar.cluster.said.value
     assert not bar.cluster.machines.value
 
@@ -165,7 +168,7 @@ def test_machines_and_their_load_in_a_table():
     assert cluster_field.table([]) == ""
 
 
-@pytest.mark.long   # a cluster
+@pytest.mark.slow
 def test_a_lab_runs_on_a_cluster_and_shows_what_it_does(cluster, tmp_path):
     import ray
 
@@ -191,7 +194,7 @@ def test_a_lab_runs_on_a_cluster_and_shows_what_it_does(cluster, tmp_path):
     lab.retire()
 
 
-@pytest.mark.long   # a cluster
+@pytest.mark.slow
 def test_a_cluster_that_goes_away_is_said(cluster, bar, monkeypatch):
     """The last of this file: it ends the cluster."""
     bar.devices.value = "cluster"

@@ -10,6 +10,9 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.spec import part
 from fedlab_widgets.widgets.lab import board_feed
 
+from ...grids import slow_except
+
+pytestmark = pytest.mark.long
 BASE = fl.Experiment(task="digits", partition=fl.IID(clients=2), net="logistic", rounds=1)
 RULE = "def mine(updates, weights): return {} * weights @ updates"
 MODULE = """class Net(nn.Linear):
@@ -57,7 +60,7 @@ def started(lab):
     return asyncio.run(lab.wait(120))
 
 
-@pytest.mark.parametrize("edit", EDITS)
+@pytest.mark.parametrize("edit", slow_except(EDITS, ["helper", "module", "class"]))
 def test_a_sweep_retrains_edited_code_and_reuses_the_rest(cell, tmp_path, edit):
     slot, code = EDITS[edit]
     first, edited, reverted = (
@@ -67,7 +70,6 @@ def test_a_sweep_retrains_edited_code_and_reuses_the_rest(cell, tmp_path, edit):
     assert reverted.folder == first.folder and first[slot] in ("mine", "Net", "arrays")
 
 
-@pytest.mark.long
 def test_a_sweep_panel_notices_an_edit_between_two_starts(cell, tmp_path):
     rule = cell("FACTOR = 1\n" + RULE.format("FACTOR"))
     panel = fl.SweepPanel(BASE, {"aggregate": [rule, "mean"], "rounds": [1]}, seeds=1, out=tmp_path)
@@ -78,7 +80,6 @@ def test_a_sweep_panel_notices_an_edit_between_two_starts(cell, tmp_path):
     assert (panel.wait(120).data.loss == before).tolist() == [False, True]
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("edit", [RULE.format(2), "@fl.part\n" + RULE.format(2), "FACTOR = 2"])
 def test_start_runs_the_current_definition(cell, lab, edit):
     lab.form.submit({"aggregate": cell("FACTOR = 1\n" + RULE.format("FACTOR"))})
@@ -134,7 +135,6 @@ def test_an_error_shows_the_users_frames_with_client_and_round(lab):
     assert "engine" not in visible
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("decorator", ["", "@fl.part\n"])
 def test_a_redefined_function_keeps_the_keywords_that_it_still_has(decorator, cell, lab):
     rule = decorator + "def mine(updates, weights, {}): return scale * weights @ updates"

@@ -110,7 +110,7 @@ def test_a_busy_kernel_is_no_alarm_and_an_idle_one_is(said):
     assert "No page has shown this lab" in alarm and "experiment = fl.Experiment()" in alarm
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_an_answer_empties_the_place_and_a_closed_lab_says_nothing(said):
     assert said(WATCHED, IDLE, "Board.answered.set()\nawait asyncio.sleep(1.5)") == [""]
     assert said(WATCHED, "Board.answered.set()", IDLE) == [""]

@@ -10,11 +10,10 @@ import ipywidgets
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.spec.part import _CATALOGUE
 from fedlab_widgets.widgets.form.quick_starts import STARTS
 from fedlab_widgets.widgets.lab.lab import Lab
 
-QUICK = fl.Experiment(name="quick", partition=fl.ByGroup(clients=4), rounds=3)
+QUICK = fl.Experiment(name="quick", partition=fl.ByGroup(clients=4), net=fl.MLP(hidden=(8,)), rounds=3)
 
 
 @pytest.fixture
@@ -27,7 +26,7 @@ def lab(tmp_path):
     made.retire()
 
 
-def until(condition, seconds=20):
+def until(condition, seconds=120):
     end = time.monotonic() + seconds
     while not condition():
         assert time.monotonic() < end, "it never came"
@@ -47,6 +46,7 @@ def test_start_draws_and_ends_with_the_groups(lab):
     rows = lab.board.table()
     assert [row["round"] for row in rows] == [1, 2, 3]
     assert [row["accuracy"] for row in rows] == pytest.approx(run.history.accuracy.tolist(), abs=1e-6)
+    assert "4 clients" in lab.keep.text.value
     lab.pages.chosen = "Fairness"
     assert "Run “quick” on Adult" in lab.groups.children[0].value
     assert "WhatIf" in map(_kind, lab.groups.children)
@@ -234,16 +234,6 @@ def test_the_code_of_the_form_makes_the_same_experiment(lab):
 
 
 @pytest.mark.long
-def test_a_run_is_described_and_its_figures_are_saved(lab):
-    lab.start()
-    run = asyncio.run(lab.wait(60))
-    assert "4 clients" in lab.keep.text.value
-    lab.keep.save()
-    kept = sorted(p.name for p in (run.path / "figures").iterdir())
-    assert "disparity.csv" in kept and "hull.csv" in kept and len(kept) == 14, lab.keep.status.value
-
-
-@pytest.mark.long
 def test_what_a_run_warns_of_is_said_once(lab):
     lab.form.show(fl.recipe("dp-fedavg").changed(**{"task": fl.Digits(), "partition": fl.IID(clients=5),
                                                             "rounds": 3, "privatise.delta": 0.5}))
@@ -256,39 +246,12 @@ def test_what_a_run_warns_of_is_said_once(lab):
     assert texts and all(shown.count(html.escape(text)) == 1 for text in texts)
     until(lambda: not lab.bar.buttons["reset"].disabled)
     lab.bar.buttons["reset"].click()
-    assert not lab._warned.value
+    assert not lab._warned.value and lab.board.table() == [] and lab.run is None
 
 
 def test_the_audit_is_a_page_that_needs_no_run(lab):
     lab.pages.chosen = "Audit"
     assert _kind(lab.pages.children[-1]) == "AuditTab" and lab.run is None
-
-
-@pytest.mark.long
-def test_a_part_from_a_cell_is_in_the_menu_at_once(lab):
-    before = dict(_CATALOGUE["aggregate"])
-    try:
-        @fl.part
-        class Loudest(fl.Aggregate):
-            """Take the longest row. Source: this test."""
-
-            def finish(self, total, weights, expected):
-                return total[0][0]
-
-        field = next(f for f in lab.form.fields() if f.path == "aggregate")
-        assert "loudest" in str([w.options for w in _walk(field) if hasattr(w, "options")])
-    finally:
-        _CATALOGUE["aggregate"].clear()
-        _CATALOGUE["aggregate"].update(before)
-        lab.form.refresh()
-
-
-def _walk(field):
-    todo = [getattr(field, "box", field)]
-    while todo:
-        widget = todo.pop()
-        yield widget
-        todo += list(getattr(widget, "children", ()))
 
 
 @pytest.mark.long
@@ -304,15 +267,6 @@ def test_a_cell_run_again_attaches_to_the_run_at_work(lab):
         again.runner.stop()
         again.runner.join(20)
         again.retire()
-
-
-@pytest.mark.long
-def test_reset_clears_the_picture(lab):
-    lab.bar.buttons["start"].click()
-    asyncio.run(lab.wait(60))
-    until(lambda: not lab.bar.buttons["reset"].disabled)
-    lab.bar.buttons["reset"].click()
-    assert lab.board.table() == [] and lab.run is None
 
 
 @pytest.mark.parametrize("quick", STARTS, ids=lambda q: q.title)

@@ -18,6 +18,7 @@ from fedlab_widgets.widgets.kit.explain import STATIC  # noqa: E402
 from fedlab_widgets.widgets.lab.saved_picture import still  # noqa: E402
 from fedlab_widgets.widgets.runs.take_home import Keep  # noqa: E402
 
+pytestmark = pytest.mark.long
 PANEL = """import fedlab_widgets as fl
 panel = fl.WhatIf.of(fl.open_run({path!r}))
 panel"""
@@ -114,7 +115,6 @@ def test_its_colours_are_those_of_the_board():
             assert f"--flb-{name}: {shades[name]};" in block, name
 
 
-@pytest.mark.long
 def test_saving_says_which_figure_is_drawn_and_holds_its_button(adult):
     keep, heard = Keep(), []
     keep.show(adult)
@@ -124,7 +124,7 @@ def test_saving_says_which_figure_is_drawn_and_holds_its_button(adult):
     said = [(text, held) for text, held in heard if " of " in text]
     assert "Drawing 2 of 7: disparity …" in said[1][0] and all(held for _, held in said)
     assert "Saved in" in heard[-1][0] and not keep.button.disabled
-    assert len(list((adult.path / "figures").glob("*.csv"))) == 7
+    assert len(list((adult.path / "figures").glob("*.csv"))) == 7 and len([*(adult.path / "figures").iterdir()]) == 14
 
 
 @pytest.fixture
@@ -133,20 +133,10 @@ def saved(executed):
     return lambda run, *more: executed(PANEL.format(path=str(run.path)), *more)
 
 
-@pytest.mark.long
-def test_a_panel_alone_leaves_a_picture(adult, saved):
-    panel, picture = saved(adult)
-    assert "application/vnd.jupyter.widget-view+json" in panel
-    text = picture["text/html"]
-    for piece in ("partition: Original", "men − women", "No client trained on these samples",
-                  "Nobody's prediction changed", "masked", "” by client"):
-        assert piece in text, piece
-    assert not re.search(r"<script|<img|https?:", text) and len(text) < 50_000
-
-
-@pytest.mark.long
 def test_the_picture_of_a_panel_follows_when_the_slider_rests(adult, saved):
-    _, picture = saved(adult, DRAG)
+    widget, picture = saved(adult, DRAG)
+    assert "application/vnd.jupyter.widget-view+json" in widget
+    assert not re.search(r"<script|<img|https?:", picture["text/html"]) and len(picture["text/html"]) < 50_000
     panel = fl.WhatIf.of(adult)
     panel.choice.value = "by group"
     panel._strengths["by group"].box.value = 0.6

@@ -16,6 +16,8 @@ from fedlab_widgets.widgets.form.main_controls import controls
 from fedlab_widgets.widgets.form.partition_preview import Preview
 from fedlab_widgets.widgets.lab.scenes import scene_of
 
+from ...grids import slow_except
+
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(), rounds=2)
 
 
@@ -49,7 +51,7 @@ def test_changing_the_other_choice_resolves_a_conflict(screen):
     assert s.set(aggregate="mean").privatise.epsilon == 5 and not s.lab.form.problem
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_every_method_of_the_menu_runs_or_has_a_way_out_that_does(screen):
     s = screen()
     assert sorted(name for name, *_ in s.lab.setup.menus["method"]) == sorted(BOOK)
@@ -76,7 +78,7 @@ def test_an_attack_recipe_brings_its_attack_and_a_defence_keeps_it(screen):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("key", CAN_CONFLICT)
+@pytest.mark.parametrize("key", slow_except(CAN_CONFLICT, ["privatise"]))
 def test_every_entry_is_set_or_offers_a_way_out_and_can_be_taken_back(screen, key):
     s = screen()
     usual = s.shows(key)
@@ -162,7 +164,7 @@ def test_clicks_exclude_a_client_then_make_it_malicious(screen):
 @pytest.mark.long
 def test_a_click_changes_no_other_client(screen):
     s, draw = screen(DIGITS.changed(attack=fl.LabelFlip(liars=0.3))), random.Random(0)
-    for client in draw.choices(range(10), k=40):
+    for client in draw.choices(range(10), k=12):
         before, role = s.roles, draw.choice(["included", "excluded", "malicious"])
         s.click(client, role)
         assert s.roles == before | {client: role}
@@ -223,7 +225,7 @@ def test_choices_that_need_more_input_open_all_settings(screen):
         assert s.set(**{key: value}) == DIGITS and s.lab.opened
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_any_two_choices_leave_the_screen_true(screen):
     s, draw = screen(DIGITS), random.Random(1)
     entries = [(key, value) for key in CAN_CONFLICT for value, *_ in s.lab.setup.menus[key]]

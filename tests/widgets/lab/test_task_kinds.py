@@ -23,6 +23,8 @@ from fedlab_widgets.widgets.lab.saved_picture import still
 from fedlab_widgets.widgets.runs.comparison import comparison
 from fedlab_widgets.widgets.runs.take_home import figures_of
 
+from ...grids import slow_except
+
 X = torch.randn(240, 4, generator=torch.Generator().manual_seed(0))
 GROUP, CLASS, NUMBER = np.array(["a", "<b>"] * 120), (X[:, 0] > 0).long(), X[:, 0] / 2
 IMAGES = X.view(-1, 1, 2, 2)
@@ -65,7 +67,7 @@ def run_in(lab, e):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("case", CASES)
+@pytest.mark.parametrize("case", slow_except(CASES, ["regression", "no validation"]))
 def test_every_view_shows_the_primary_metric(lab, tmp_path, case):
     run = run_in(lab, experiment(case))
     lab._ended(run)

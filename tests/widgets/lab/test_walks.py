@@ -7,6 +7,8 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.form.main_controls import entry_of
 
+from ...grids import slow_except
+
 NUMBERS = {"clients": (1, 2, 3, 5, 20, 50, 200), "participation": (10, 30, 50, 100), "epsilon": (0.5, 3, 8),
            "malicious": (0, 10, 30, 50, 70), "epochs": (1, 2), "rounds": (1, 2, 3)}
 STEPS = 6
@@ -44,8 +46,8 @@ def resolve(s, draw, walked):
         assert len(walked) < 4 * STEPS, walked
 
 
-@pytest.mark.parametrize("seed", [pytest.param(seed, marks=pytest.mark.long if seed < 12 else pytest.mark.slow)
-                                  for seed in range(300)])
+@pytest.mark.long
+@pytest.mark.parametrize("seed", slow_except(range(300), range(2)))
 def test_a_walk_ends_in_a_run(screen, seed):
     s, draw, walked = screen(fl.Experiment(rounds=1)), random.Random(seed), []
     for _ in range(STEPS):

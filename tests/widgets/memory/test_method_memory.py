@@ -263,7 +263,7 @@ def test_a_run_in_the_lab_is_shown_and_the_next_one_without_views_hides_it(tmp_p
         lab.retire()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_board_and_pictures_take_turns(tmp_path, telling, monkeypatch):
     """One message a flush: both only where the runner came to another phase."""
     lab = Lab(fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), rounds=25, aggregate=telling()),

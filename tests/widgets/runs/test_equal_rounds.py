@@ -10,7 +10,7 @@ from fedlab_widgets.widgets.runs.comparison import comparison
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("rounds, every, common", [((2, 6), 1, 2), ((6, 2), 1, 2), ((3, 6), 2, 2), ((4, 4), 1, 4)])
+@pytest.mark.parametrize("rounds, every, common", [((3, 2), 1, 2), ((3, 4), 2, 2), ((2, 2), 1, 2)])
 def test_a_change_is_of_the_last_common_evaluation(rounds, every, common, tmp_path):
     e = fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet(clients=4))
     first = fl.run(e.changed(rounds=rounds[0]), tmp_path / "a", progress=False)

@@ -11,6 +11,8 @@ from fedlab_widgets.runs.store.run_folder import RunFolder
 from fedlab_widgets.widgets.runs.comparison import MOST
 from fedlab_widgets.widgets.runs.runs_table import PAGE, RunsTable
 
+pytestmark = pytest.mark.long
+
 
 class Page:
     """A table, and a page that talks to it."""
@@ -158,7 +160,6 @@ def test_a_folder_that_is_not_there_yet(tmp_path, six_rounds):
     assert page.column("name") == ["quick"]
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("message", [None, [], "x", {}, {"op": "drop"}, {"op": "sort", "by": "name"}, {"op": "tick"}])
 def test_other_messages_do_nothing(folder, message):
     page = Page(folder)

@@ -15,6 +15,7 @@ from fedlab_widgets.widgets.sweep.sweep_grid import table_html
 from fedlab_widgets.widgets.sweep.sweep_panel import TICK, SweepPanel
 from fedlab_widgets.widgets.sweep.sweep_runner import SweepRunner
 
+pytestmark = pytest.mark.long
 BASE = fl.Experiment(name="swept", task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=4), rounds=2,
                      evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
 CHANGES = {"attack": {"none": None, "sign flip": fl.SignFlip(liars=(0,), scale=8)},
@@ -60,7 +61,6 @@ def test_a_table_of_nothing_yet_whose_names_are_no_markup():
 
 # --- the panel ------------------------------------------------------------------------------------------------------
 
-@pytest.mark.long
 def test_the_map_holds_what_the_runs_came_to(panel):
     table = panel.sweep.table().set_index(["attack", "aggregate"])
     for at, names in (("0,0", ("none", "mean")), ("1,0", ("sign flip", "mean")), ("1,1", ("sign flip", "median"))):
@@ -76,7 +76,6 @@ def test_beneath_the_map_stands_what_all_runs_share(panel):
     assert re.search(r"Digits.*Logistic regression.*IID \(clients 4\).*Sign flipping \(.* 8\)\.", panel.picture())
 
 
-@pytest.mark.long
 def test_export_writes_the_table_the_figure_and_the_runs(panel):
     assert not panel.export.button.disabled and "the negated update" in panel.export.methods.value
     panel.export.save()
@@ -97,7 +96,6 @@ def test_a_chosen_cell_tells_its_runs_and_its_code_opens_one(panel):
     assert run.experiment.attack.name == "sign_flip" and run.experiment.aggregate.name == "mean"
 
 
-@pytest.mark.long
 def test_every_metric_can_be_shown_in_every_plot(panel):
     before, offered = panel.table.html, dict(panel.metric.options)
     assert {"Test loss", "Worst client accuracy", "Communication (MB)"} <= offered.keys()
@@ -120,7 +118,6 @@ def test_the_picture_needs_no_kernel(panel):
     assert panel.table.html in panel.picture() and panel.plot.value in panel.picture()
 
 
-@pytest.mark.long
 def test_the_same_folder_again_shows_what_is_there_and_trains_nothing(panel):
     made = {p: p.stat().st_mtime_ns for p in panel.grid.path.rglob("*")}
     again = SweepPanel(BASE, CHANGES, seeds=2, out=panel.grid.path)
@@ -132,10 +129,9 @@ def test_the_same_folder_again_shows_what_is_there_and_trains_nothing(panel):
     assert "8 of 12 runs" in wider.bar.value and wider.buttons["start"].description == "Resume"
 
 
-@pytest.mark.long
 def test_stop_keeps_what_is_done_and_go_on_ends_in_the_same_bits(tmp_path):
     slow = BASE.changed(**{"rounds": 30, "evaluate.every": 30})
-    made = SweepPanel(slow, CHANGES, seeds=2, out=tmp_path / "cut")
+    made = SweepPanel(slow, CHANGES, seeds=1, out=tmp_path / "cut")
     made.start()
     while not (made.runner.now and made.runner.now[1] >= 3 and made.runner.rows):
         assert made.runner.thread.is_alive()
@@ -144,7 +140,7 @@ def test_stop_keeps_what_is_done_and_go_on_ends_in_the_same_bits(tmp_path):
     made.stop()
     done = dict(made.runner.rows)
     made.runner.join(30)
-    assert made.runner.phase is Phase.STOPPED and len(done) <= len(made.runner.rows) < 8
+    assert made.runner.phase is Phase.STOPPED and len(done) <= len(made.runner.rows) < 4
     half = next(made.grid.folder(*job) for job in made.grid.runs if job not in made.runner.rows)
     assert fl.open_run(half).status == "stopped" and len(fl.open_run(half).history) < 30
     deadline = time.monotonic() + 10
@@ -152,7 +148,7 @@ def test_stop_keeps_what_is_done_and_go_on_ends_in_the_same_bits(tmp_path):
         assert time.monotonic() < deadline
         time.sleep(0.01)
     assert made.buttons["start"].description == "Resume" and not made.buttons["start"].disabled
-    later = SweepPanel(slow, CHANGES, seeds=2, out=tmp_path / "cut")   # the cell, run again
+    later = SweepPanel(slow, CHANGES, seeds=1, out=tmp_path / "cut")   # the cell, run again
     later.start()
     later.wait(60)
     e = fl.open_run(half).experiment
@@ -160,7 +156,6 @@ def test_stop_keeps_what_is_done_and_go_on_ends_in_the_same_bits(tmp_path):
         "accuracy"].iloc[-1]
 
 
-@pytest.mark.long
 def test_a_second_panel_of_the_folder_stops_the_first_and_waits_for_it(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     slow = BASE.changed(rounds=500)
@@ -176,7 +171,7 @@ def test_a_second_panel_of_the_folder_stops_the_first_and_waits_for_it(tmp_path,
     assert other.grid.path != first.grid.path
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_at_most_ten_messages_a_second(tmp_path):
     made = SweepPanel(BASE.changed(rounds=8), CHANGES, seeds=4, out=tmp_path / "told")
     made.table.chosen, sent = "1,1", []
@@ -188,7 +183,6 @@ def test_at_most_ten_messages_a_second(tmp_path):
     assert sent and max(last) <= 10 and TICK >= 0.4
 
 
-@pytest.mark.long
 def test_a_failed_run_is_told_in_words_and_the_others_go_on(tmp_path):
     # A step of 100 with a decay of 10 makes weights 999 times as long: beyond float32 after 13 steps.
     made = SweepPanel(BASE.changed(**{"local.weight_decay": 10.0}), {"local.lr": [0.1, 100.0],
@@ -203,7 +197,6 @@ def test_a_failed_run_is_told_in_words_and_the_others_go_on(tmp_path):
     assert "Traceback" not in made.told.value
 
 
-@pytest.mark.long
 def test_a_part_that_raises_fails_its_own_runs_only(tmp_path):
     @fl.part
     class Breaks(fl.Aggregate):
@@ -232,7 +225,6 @@ def test_what_stops_the_sweep_is_said(tmp_path):
     assert "contains a different experiment" in made.status.value and "Traceback" not in made.status.value
 
 
-@pytest.mark.long
 def test_a_backdoor_brings_its_reading(tmp_path):
     made = SweepPanel(BASE, {"attack": {"none": None, "door": fl.Backdoor(target=7, liars=(0,))},
                              "aggregate": [fl.Mean()]}, seeds=1, out=tmp_path / "door")
