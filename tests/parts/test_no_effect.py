@@ -1,5 +1,7 @@
 """A part that changes nothing says so before the run, and is silent where it has an effect."""
 
+from functools import cache
+
 import pytest
 
 import fedlab_widgets as fl
@@ -54,8 +56,13 @@ def remarks(experiment, kind):
             for remark in part.remarks(plan)]
 
 
+@cache
+def events_of(experiment):
+    return [*fl.stream(experiment)]
+
+
 def losses(experiment):
-    evaluations = [event.metrics for event in fl.stream(experiment) if isinstance(event, Evaluated)]
+    evaluations = [event.metrics for event in events_of(experiment) if isinstance(event, Evaluated)]
     found = [metrics["loss"] for metrics in evaluations if "loss" in metrics]
     assert len(found) == experiment.rounds
     return found
@@ -67,7 +74,7 @@ def test_a_part_without_effect_warns_and_its_fix_helps(path, part, settings):
     inert = plain.changed(**{path: part})
     assert losses(inert) == pytest.approx(losses(plain), rel=1e-9)
     (remark,) = remarks(inert, type(part))
-    assert remark in [event.text for event in fl.stream(inert) if isinstance(event, Warned)]
+    assert remark in [event.text for event in events_of(inert) if isinstance(event, Warned)]
     for changes in remark.changes:
         fixed = inert.changed(**changes)
         assert remarks(fixed, type(part)) == []
@@ -94,7 +101,7 @@ def test_a_part_with_an_effect_does_not_warn(path, part, settings):
 @pytest.mark.parametrize("fraction", [0.4, 0.7])
 def test_top_k_warns_once_its_indices_cost_more_than_it_saves(fraction):
     sparse = BASE.changed(encode=fl.TopK(fraction=fraction))
-    sent, plain = (sum(event.bytes_up for event in fl.stream(e) if isinstance(event, RoundEnded))
+    sent, plain = (sum(event.bytes_up for event in events_of(e) if isinstance(event, RoundEnded))
                    for e in (sparse, BASE))
     assert bool(remarks(sparse, fl.TopK)) == (sent >= plain) == (fraction == 0.7)
 

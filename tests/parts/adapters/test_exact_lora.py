@@ -9,6 +9,7 @@ from fedlab_widgets.contracts import toy
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.parts.adapters.exact_lora import RESIDUAL, append
 
+pytestmark = pytest.mark.long
 LR, STEPS, SCALE = 0.5, 3, 2.0
 
 
@@ -49,7 +50,6 @@ def ended(said):
     return [event for event in said if event["event"] == "RoundEnded"]
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("changes", [
     {}, {"clients": 1}, {"clients": 18, "rounds": 2}, {"clients": 5, "schedule.sampler": fl.Fixed(m=2)},
     {"clients": 4, "rounds": 6, "schedule.sampler": fl.Poisson(q=0.3)}], ids=str)
@@ -93,7 +93,6 @@ def test_a_full_residual_keeps_its_largest_directions():
     assert squares.tolist() == pytest.approx([1, 14])
 
 
-@pytest.mark.long
 def test_truncation_is_announced_and_measured(tmp_path):
     with pytest.warns(UserWarning, match="exact for about 2 of 3 rounds.*set it to 6"):
         run = fl.run(experiment(residual_rank=4), out=tmp_path / "run", progress=False)

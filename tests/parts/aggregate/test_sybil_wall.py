@@ -198,7 +198,7 @@ def test_twenty_names_fool_foolsgold_and_not_sybilwall_and_forty_help_no_more():
         assert many["SybilWall"][1] <= min(0.1, few["SybilWall"][1] + 0.05)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_trust_that_is_scaled_before_the_cut_costs_half_of_the_accuracy(monkeypatch):
     """Without an attacker, seeds 0, 1, 2: 0.88, 0.88, 0.89, and 0.44, 0.48, 0.50 with the order turned round."""
     right = against(0, 0, RULES["SybilWall"])[0]
@@ -243,7 +243,7 @@ def test_put_back_variances_do_not_let_the_attacker_in():
     assert metrics["accuracy"] > 0.75 and metrics["attack_score"] < 0.1
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_same_attacker_meets_a_server():
     """Fifteen names beside fifteen clients, 20 rounds: the mean takes every 0 for a 1 and the other way round (attack
     score 1), FoolsGold none (0)."""

@@ -67,7 +67,7 @@ def test_feddyn_sends_no_more_than_fedavg(line):
     assert (ended.bytes_up, ended.bytes_down) == (16, 16)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_feddyn_comes_to_the_common_minimum_and_fedavg_does_not(line):
     """The mean loss ((w - 1)^2 + 4 w^2)/4 + (w - 2)^2/2 over both clients is least where (5 w - 1)/2 + w - 2 = 0, at
     w = 2.5/3.5 = 5/7. Many steps a round lead FedAvg to the mean of the clients' own minima, (0.2 + 2)/2 = 1.1."""

@@ -131,7 +131,7 @@ def test_what_it_says_before_a_run():
     assert any("5000 values for an update of 4810" in note for note in many.notes)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_it_learns_as_fedavg_does_for_an_eighteenth_of_the_bytes(tmp_path):
     e = fl.recipe("ferret").changed(rounds=6, **{"evaluate.every": 6, "evaluate.readings": (fl.Accuracy(),)})
     mine = fl.run(e, tmp_path / "ferret", progress=False)

@@ -85,7 +85,7 @@ def test_pruning_runs_on_a_gpu(tmp_path):
     assert on_gpu.history.candidates.dropna().tolist() == on_cpu.history.candidates.dropna().tolist()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_without_noise_the_most_frequent_words_of_the_novels_are_found():
     text = " ".join(chapter for chapters in read_austen().values() for chapter in chapters).lower()
     expected = [word for word, _ in Counter(re.findall(r"(?<![a-z])[a-z]{2,3}(?![a-z])", text)).most_common(5)]

@@ -68,7 +68,7 @@ def test_the_forecast_knows_who_downloads_the_mean_slope(played):
     assert e.forecast().bytes_down == 70 * model and e.forecast().bytes_up == 50 * model
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("local", [TWO_STEPS, AnchorSampling(lr=0.1, steps=2, batch=None, anchors=0.5)])
 def test_with_clients_that_drop_out_it_comes_to_the_common_minimum(line, local):
     """The mean loss is least at 5/7 (see test_drift). Half of the reports are lost; without a miner nothing moves."""

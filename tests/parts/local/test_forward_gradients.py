@@ -22,6 +22,8 @@ from fedlab_widgets.parts.local import ForwardGradients
 from fedlab_widgets.parts.schedule import ComeAndGo, Lockstep
 from fedlab_widgets.parts.server import Momentum
 
+from ...grids import slow_except
+
 
 def plan_of(e, **changes):
     e = e.changed(**changes)
@@ -184,7 +186,7 @@ CHANGES = {"one byte": ("one-byte", {"schedule": Lockstep(sampler=ComeAndGo(peri
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", CHANGES)
+@pytest.mark.parametrize("name", slow_except(CHANGES, ["one byte", "projections"]))
 def test_replicas_end_at_the_same_bits(name):
     """One hears every round as it is; one joins after the last and replays all messages, in their order."""
     recipe, changes = CHANGES[name]
@@ -205,7 +207,7 @@ def test_replicas_end_at_the_same_bits(name):
 
 # --- it learns ------------------------------------------------------------------------------------------------------
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_byte_is_as_good_as_four(tmp_path):
     """30 rounds of 4 slopes from 4 machines: 480 bytes, or 1920; losses are within 2 %, and lower than at the start."""
     e = fl.recipe("one-byte").changed(rounds=30, **{"evaluate.every": 30})

@@ -1,5 +1,7 @@
 """FedKSeed, one-byte, Ferret and Streaming DiLoCo on the loss of a language model, against plain `transformers`."""
 
+from importlib.util import find_spec
+
 import pytest
 import torch
 from torch import nn
@@ -14,9 +16,10 @@ from fedlab_widgets.engine.plan import begin, prepare
 from tests.gpu.stand_in import Card
 from tests.tiny_language import tiny_model, tiny_texts
 
-hf = pytest.importorskip("transformers")
+from ...grids import slow_except
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore")]
+pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore"),
+              pytest.mark.skipif(not find_spec("transformers"), reason="needs the extra llm")]
 SETTINGS = {
     "fedkseed": {"local.steps": 12, "local.lr": 1e-3},
     "one-byte": {"local.count": 12, "local.lr": 0.012},
@@ -49,13 +52,15 @@ def plan_of(e, device="cpu"):
 
 def test_the_finite_difference_is_the_directional_derivative_of_the_transformers_loss(path):
     """Texts differ in length, so a mean over samples would differ from the mean over tokens. The last is padding."""
+    from transformers import AutoModelForCausalLM
+
     world = plan_of(experiment("fedkseed", path, precision="float64")).world
     w, z = world.layout.flatten(world.net, world.dtype, world.device), normals(torch.tensor(1), world.sent, world.dtype)
     x, y = world.shards.gather(torch.arange(5)[None])
     share = torch.tensor([[0.25, 0.25, 0.25, 0.25, 0.0]], dtype=torch.float64)
     slope, loss = two_point(world, w[None], z[None], 1e-6, x, y, share)
 
-    model = hf.AutoModelForCausalLM.from_pretrained(path, dtype=torch.float64).eval()
+    model = AutoModelForCausalLM.from_pretrained(path, dtype=torch.float64).eval()
     assert len((y[0, :4] >= 0).sum(1).unique()) > 1
     expected = model(nn.functional.pad(x[0, :4], (0, 1)), labels=nn.functional.pad(y[0, :4], (1, 0), value=-100)).loss
     expected.backward()
@@ -65,7 +70,7 @@ def test_the_finite_difference_is_the_directional_derivative_of_the_transformers
     assert float(slope) == pytest.approx(float(derivative), rel=1e-4)
 
 
-@pytest.mark.parametrize("method", SETTINGS)
+@pytest.mark.parametrize("method", slow_except(SETTINGS, ["ferret"]))
 def test_perplexity_falls(method, path, tmp_path):
     run = fl.run(experiment(method, path), out=tmp_path / "run", progress=False, workers=1)
     assert run.status == "finished" and run.history.perplexity.iloc[-1] < 0.97 * run.events[0].baseline

@@ -238,7 +238,7 @@ def test_the_numbers_rebuild_the_model_and_it_learns():
     assert 0.5 < views["directions used"]["values"][0] < 1   # 1 500 steps on 1 024 directions
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_trimming_numbers_keeps_a_liar_out():
     """All 20 clients walk along each of 16 directions about 6 times; a tenth lie. What is trimmed is 16 numbers."""
     few = {"local.directions": 16, "schedule": fl.Lockstep(), "partition": fl.IID(clients=20)}

@@ -1,4 +1,4 @@
-"""Every optimiser, with every change to its steps, equals a plain PyTorch loop on every path.
+"""Optimisers, changes to their steps and paths, in all pairs, equal a plain PyTorch loop.
 
 Each step takes all of a client's samples, so the loop here needs none of the package's random streams.
 """
@@ -18,6 +18,7 @@ from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.runs.session import ready
 
 from ...gpu.stand_in import Card
+from ...grids import all_pairs
 
 pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
 SIZES, STEPS, ROUNDS, LR, MU, L1, CLIP, DECAY = (5, 8, 3), 2, 2, 0.05, 0.7, 0.02, 0.4, 0.5
@@ -78,7 +79,6 @@ OPTIMISERS = {
     "adamw": (fl.AdamW, ADAM, lambda weights: torch.optim.AdamW(weights, LR, eps=1e-3, weight_decay=0.1)),
     "private": (fl.PrivateSGD, {"noise_multiplier": 0, "clip": CLIP}, lambda weights: torch.optim.SGD(weights, LR))}
 CHANGES = ["weights proximal", "penalty", "proximal clip schedule", "weights penalty proximal l1 clip schedule"]
-CASES = [(path, changes) for path in PATHS for changes in CHANGES if path != "gpu" or "clip" in changes]
 
 
 def experiment(net, local, **fields):
@@ -156,9 +156,7 @@ def optimiser(name, **settings):
     return cls(**{"lr": LR, "epochs": None, "steps": STEPS} | own | settings)
 
 
-@pytest.mark.parametrize("name", OPTIMISERS)
-@pytest.mark.parametrize("path, changes", CASES)
-def test_it_equals_a_plain_loop(path, name, changes):
+def compare_with_a_plain_loop(path, name, changes):
     def chosen(**parts):
         return [part for change, part in parts.items() if change in changes]
 
@@ -174,6 +172,17 @@ def test_it_equals_a_plain_loop(path, name, changes):
     assert PATHS[path][1](world)
     assert bool(world.stacking) == (path == "gpu" and not e.fairness)   # otherwise stacking steps aside
     torch.testing.assert_close(found, by_hand(net, name, changes), rtol=0, atol=1e-10)
+
+
+@all_pairs(path=[path for path in PATHS if path != "gpu"], name=OPTIMISERS, changes=CHANGES)
+def test_it_equals_a_plain_loop(path, name, changes):
+    compare_with_a_plain_loop(path, name, changes)
+
+
+@pytest.mark.parametrize("name", OPTIMISERS)
+@pytest.mark.parametrize("changes", [changes for changes in CHANGES if "clip" in changes])
+def test_it_equals_a_plain_loop_on_a_gpu(name, changes):
+    compare_with_a_plain_loop("gpu", name, changes)
 
 
 @pytest.mark.parametrize("change, correct", [("scaffold", fl.ControlVariate()),

@@ -13,6 +13,7 @@ from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.runs.report.summaries import convergence_summary
 
 from ...gpu.stand_in import Card
+from ...grids import slow_except
 
 RANDOM = np.random.default_rng(0)
 X = RANDOM.normal(size=(700, 5)).astype(np.float32)
@@ -133,7 +134,7 @@ def test_bins_are_fixed_or_from_declared_public_samples(go):
 
 @pytest.mark.long
 @pytest.mark.filterwarnings("ignore::UserWarning")
-@pytest.mark.parametrize("binning", ["grid", "quantiles"])
+@pytest.mark.parametrize("binning", slow_except(["grid", "quantiles"], ["quantiles"]))
 def test_the_histograms_pass_through_the_other_slots(go, binning):
     go = partial(go, **{"net.binning": binning})
     clean = go()

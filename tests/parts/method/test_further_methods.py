@@ -15,7 +15,10 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.engine.build_world import set_aside
 
+from ...grids import slow_except
 from .test_method import CLIENTS, SIZE, UNIFORM, digits, failure, go, kinds, net, same, warned  # noqa: F401
+
+pytestmark = pytest.mark.long
 
 
 def flat(model):
@@ -158,7 +161,6 @@ def with_weights(weights):
 FULL, SAMPLED = {"batch": None, "epochs": 2}, {"schedule": fl.Lockstep(sampler=fl.Fixed(m=3))}
 
 
-@pytest.mark.long
 def test_feddyn_equals_the_built_in(go, methods):
     ours = go(methods.FedDyn(), aggregate=UNIFORM, **SAMPLED)
     built_in = go(fl.SGD(correct=fl.DynamicRegulariser(alpha=0.1)), aggregate=UNIFORM, **SAMPLED)
@@ -166,7 +168,6 @@ def test_feddyn_equals_the_built_in(go, methods):
     assert kinds(ours) == kinds(built_in)
 
 
-@pytest.mark.long
 def test_fedamp_equals_a_plain_loop_and_its_messages_are_counted(go, methods):
     run, models = go(methods.FedAMP(**FULL), **SAMPLED), [net() for _ in CLIENTS]
     for cohort in sampled(run):
@@ -181,7 +182,6 @@ def test_fedamp_equals_a_plain_loop_and_its_messages_are_counted(go, methods):
     assert run.privacy_report()["client message: weights"].bytes == 9 * SIZE
 
 
-@pytest.mark.long
 def test_oort_equals_a_plain_loop(go, methods):
     run, model, utility, last = go(methods.Oort(**FULL), rounds=6), net(), torch.full((4,), math.inf), torch.ones(4)
     for round, cohort in enumerate(sampled(run), 1):
@@ -197,7 +197,6 @@ def test_oort_equals_a_plain_loop(go, methods):
     assert kinds(run) == {"up": {"update": 2 * SIZE, "client message: utility": 16}, "down": {"model": 2 * SIZE}}
 
 
-@pytest.mark.long
 def test_fedlaw_equals_a_plain_loop(go, methods):
     run, model, (x, y) = go(methods.FedLAW(**FULL), **SAMPLED), net(), digits()
     public, clients = public_split(run)
@@ -221,8 +220,7 @@ def public_split(run):
     return public, [[i for i in own if i not in public] for own in CLIENTS]
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("name", ["FedDyn", "FedAMP", "Oort", "FedLAW"])
+@pytest.mark.parametrize("name", slow_except(["FedDyn", "FedAMP", "Oort", "FedLAW"], ["FedAMP"]))
 def test_each_resumes_bit_for_bit_with_batch_norm(go, methods, name):
     whole, half = (go(getattr(methods, name)(), net=net(norm=True), rounds=rounds, **SAMPLED) for rounds in (4, 2))
     same(whole.model(client=1), half.resume(rounds=4, progress=False).model(client=1), 0)
@@ -231,7 +229,6 @@ def test_each_resumes_bit_for_bit_with_batch_norm(go, methods, name):
 # --- what went wrong while they were written ------------------------------------------------------------------------
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("how", ["nothing transmitted", "all layers local"])
 @pytest.mark.parametrize("norm", [False, True])
 def test_messages_are_counted_in_a_round_without_an_update(go, how, norm):

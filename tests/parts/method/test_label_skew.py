@@ -18,6 +18,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated, RoundEnded
 
 from ...gpu.stand_in import Card
+from ...grids import slow_except
 from .test_further_methods import FULL, SAMPLED, public_split, sampled, with_weights
 from .test_method import (  # noqa: F401
     CENTRAL,
@@ -36,8 +37,11 @@ from .test_method import (  # noqa: F401
     warned,
 )
 
+pytestmark = pytest.mark.long
 METHODS = [fl.FedLC(), fl.FedNTD(), fl.FedDF(public_samples=21, server_steps=3, server_batch=10),
            fl.PowerOfChoice(candidates=3)]
+# FedDF has public samples and trains on the server.
+some_methods = pytest.mark.parametrize("method", slow_except(METHODS, [METHODS[2]]), ids=lambda method: method.name)
 each_method = pytest.mark.parametrize("method", METHODS, ids=lambda method: method.name)
 
 
@@ -63,7 +67,6 @@ def averaged(models, sizes):
     return with_weights(sum(n * flat(model) for model, n in zip(models, sizes, strict=True)) / sum(sizes))
 
 
-@pytest.mark.long
 def test_fedlc_equals_a_plain_loop(go):
     def loss(logits, x, y):
         counts = Counter(y.tolist())   # a missing class has an infinite margin, and drops out
@@ -116,7 +119,6 @@ def test_feddf_without_steps_is_fedavg_on_the_remaining_samples(go):
     same(run, go(fl.SGD(**FULL), partition=public_split(run)[1]))
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("batch", [None, 16])
 def test_power_of_choice_equals_a_plain_loop_and_counts_the_polling(go, batch):
     asked = []
@@ -141,7 +143,7 @@ def test_power_of_choice_equals_a_plain_loop_and_counts_the_polling(go, batch):
                           "down": {"model": 2 * SIZE, "server message: model": SIZE}}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:power_of_choice has no effect")
 def test_candidates_are_drawn_in_proportion_to_their_samples():
     e = experiment(fl.PowerOfChoice(candidates=1, selected=1, batch=None), rounds=150, partition=CLIENTS[::3],
@@ -150,7 +152,6 @@ def test_candidates_are_drawn_in_proportion_to_their_samples():
     assert np.mean(large) == pytest.approx(64 / 84, abs=0.1)   # three standard deviations
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("schedule", [fl.Lockstep(sampler=fl.Fixed(m=1)), fl.Lockstep(clients=(1, 3)),
                                       fl.Lockstep(dropout=0.7)], ids=["one sampled", "two eligible", "dropouts"])
 def test_power_of_choice_makes_do_with_fewer_clients(go, schedule):
@@ -175,8 +176,7 @@ def foreign():
     return {"task": fl.from_datasets(samples[:160], test=samples[160:]), "net": Foreign}
 
 
-@pytest.mark.long
-@each_method
+@some_methods
 @pytest.mark.filterwarnings("error:a buffer")
 def test_it_resumes_bit_for_bit_on_a_users_model(go, method):
     settings = foreign() | SAMPLED
@@ -185,7 +185,6 @@ def test_it_resumes_bit_for_bit_on_a_users_model(go, method):
     same(whole, half.resume(rounds=3, progress=False), 0)
 
 
-@pytest.mark.cases(1)
 @each_method
 def test_one_logit_trains_as_two(go, method):
     class Two(nn.Linear):
@@ -200,8 +199,7 @@ def test_one_logit_trains_as_two(go, method):
     assert any("two classes" in text for text in warned(runs[1])) == (method.name == "fedntd")
 
 
-@pytest.mark.long
-@each_method
+@some_methods
 def test_on_a_gpu_it_gives_the_same_model(tmp_path, method):
     e = experiment(method, rounds=2)
     with Card():
@@ -210,7 +208,6 @@ def test_on_a_gpu_it_gives_the_same_model(tmp_path, method):
     same(run, fl.run(e, out=tmp_path / "cpu", progress=False), 1e-8)
 
 
-@pytest.mark.long
 def test_what_cannot_work_is_refused_and_the_rest_runs(go, refused):
     lc, ntd, df, power = METHODS
     for method, changes in ((df, CENTRAL), (df, SECURE), (power, CENTRAL), (power, LOCAL)):
@@ -222,7 +219,6 @@ def test_what_cannot_work_is_refused_and_the_rest_runs(go, refused):
         assert go(method, rounds=1, **changes).status == "finished"
 
 
-@pytest.mark.long
 def test_settings_that_defeat_a_method_give_a_warning(go):
     x, y = digits()
     smoothed = fl.from_arrays(x, y, loss=nn.CrossEntropyLoss(label_smoothing=0.1))

@@ -25,11 +25,10 @@ def test_a_mark_is_stored_only_if_there_is_one():
         assert from_json(event.to_json()) == event
 
 
-@pytest.mark.cases(1)
-@pytest.mark.parametrize("changes, bypassed", [
-    ({}, 0), ({"encode": fl.TopK(fraction=0.1)}, 1), ({"attack": fl.SignFlip(liars=(0,))}, 1),
-    ({"encode": fl.TopK(fraction=0.1), "attack": fl.SignFlip(liars=(0,))}, 2)])
-@pytest.mark.parametrize("by", ["send", "ask"])
+@pytest.mark.long
+@pytest.mark.parametrize("changes, bypassed, by", [
+    ({}, 0, "send"), ({"encode": fl.TopK(fraction=0.1)}, 1, "ask"), ({"attack": fl.SignFlip(liars=(0,))}, 1, "ask"),
+    ({"encode": fl.TopK(fraction=0.1), "attack": fl.SignFlip(liars=(0,))}, 2, "send")])
 def test_late_messages_outside_a_codec_or_attack_are_marked_once_with_their_share(go, changes, bypassed, by):
     class Late(fl.Method):
         def train(self, model, loader, client):

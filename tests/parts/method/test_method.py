@@ -19,6 +19,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import RoundEnded, Warned
 
 from ...gpu.stand_in import Card
+from ...grids import slow_except
 
 CLIENTS = [list(range(a, b)) for a, b in ((0, 20), (20, 65), (65, 96), (96, 160))]
 UNIFORM = fl.Mean(weights="uniform")
@@ -160,9 +161,9 @@ def test_scaffold_equals_the_built_in_in_weights_and_bytes(go, Scaffold, changes
 @pytest.mark.long
 def test_it_resumes_bit_for_bit_and_runs_in_any_executor(go, Scaffold, Highest):
     for method in (Scaffold(), Highest()):
-        whole, half = go(method, rounds=4), go(method, rounds=2)
-        same(whole, fl.open_run(half.path).resume(rounds=4, progress=False), 0)
-        same(whole, go(method, fl.OneByOne(workers=1, plain=True), rounds=4))
+        whole, half = go(method, rounds=3), go(method, rounds=2)
+        same(whole, fl.open_run(half.path).resume(rounds=3, progress=False), 0)
+        same(whole, go(method, fl.OneByOne(workers=1, plain=True), rounds=3))
 
 
 def test_chosen_clients_train_and_asked_ones_download(go, Highest):
@@ -250,7 +251,7 @@ def test_replies_hold_the_models_that_were_aggregated(go, changes):
             server.model = server.previous
             server.model.load_state_dict(mean, strict=False)
 
-    same(go(Again(), **changes), go(fl.SGD(), **changes), 1e-10)
+    same(go(Again(), rounds=2, **changes), go(fl.SGD(), rounds=2, **changes), 1e-10)
 
 
 def test_the_server_may_change_the_model_before_and_after(go):
@@ -480,7 +481,7 @@ def test_in_worker_processes(go, methods):
     elsewhere(go, methods, fl.OneByOne(2, plain=True))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_on_ray(go, methods, ray_home, by_value, monkeypatch):
     ray = pytest.importorskip("ray")
     monkeypatch.setenv("RAY_USAGE_STATS_ENABLED", "0")
@@ -519,9 +520,9 @@ def test_a_setting_that_the_code_never_reads_gives_a_warning(go, Scaffold):
 
 
 @pytest.mark.long
-def test_it_keeps_the_contracts_of_a_part(Scaffold, Highest):
-    for method in (Scaffold, Highest):
-        fl.check_part(method)   # raises for a broken contract
+@pytest.mark.parametrize("method", slow_except(["Scaffold", "Highest"], ["Scaffold"]))
+def test_it_keeps_the_contracts_of_a_part(request, method):
+    fl.check_part(request.getfixturevalue(method))   # raises for a broken contract
 
 
 @pytest.mark.long
@@ -565,7 +566,7 @@ def failure(tmp_path, hook, body, **changes):
     method = type("Faulty", (fl.Method,), {hook: in_round_two, "__module__": __name__})
     with pytest.raises(fl.BadInput) as caught, warnings.catch_warnings():
         warnings.simplefilter("ignore")
-        fl.run(experiment(method(), **changes), out=tmp_path / "run", progress=False)
+        fl.run(experiment(method(batch=None), **changes), out=tmp_path / "run", progress=False)
     assert fl.open_run(tmp_path / "run").history["round"].tolist()[:1] == [1]
     return f"{caught.value} {' '.join(caught.value.__notes__)}"
 

@@ -12,12 +12,13 @@ from torch.utils.data import DataLoader
 import fedlab_widgets as fl
 
 from ...gpu.stand_in import Card
+from ...grids import each_value, slow_except
 from . import test_method
 from .test_marks import marks
 from .test_method import CLIENTS, UNIFORM, Net, digits, experiment, flat, kinds, net, same, warned
 
 go = test_method.go
-pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
 
 PRIVATE = fl.PrivateSGD(lr=0.2, steps=2, batch=4)
 OPTIMISERS = {
@@ -43,8 +44,7 @@ def own_loop(self, model, loader, client, lr=None):
         torch.optim.SGD(model.parameters(), lr or self.lr).step()
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("name", OPTIMISERS)
+@pytest.mark.parametrize("name", slow_except(OPTIMISERS, {*OPTIMISERS} - {"steps", "adam"}))
 def test_an_empty_method_and_the_tasks_loss_are_fedavg(go, name):
     base = OPTIMISERS[name]
     fedavg = go(base, aggregate=UNIFORM)
@@ -60,8 +60,7 @@ def test_an_empty_method_and_the_tasks_loss_are_fedavg(go, name):
         assert base.phrase() in run.methods_text()
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("name", ["momentum", "adamw", "private"])
+@pytest.mark.parametrize("name", slow_except(["momentum", "adamw", "private"], ["private"]))
 def test_on_a_gpu(tmp_path, name):
     for i, members in enumerate(({}, {"train": own_loss})):
         with Card():
@@ -70,9 +69,7 @@ def test_on_a_gpu(tmp_path, name):
         same(*runs, 1e-10)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("part", [fl.FineTune(epochs=2, scale=0.5), fl.Mixture()], ids=repr)
-@pytest.mark.parametrize("name", ["momentum", "adamw"])
+@each_value(part=[fl.FineTune(epochs=2, scale=0.5), fl.Mixture()], name=["momentum", "adamw"])
 def test_personalisation_parts_vary_the_held_optimiser(go, part, name):
     base = OPTIMISERS[name].model_copy(update={"keep_momentum": False} if name == "momentum" else {})
     ours, fedavg = (go(local, personalise=part) for local in (method(train=own_loss)(base_optimiser=base), base))
@@ -117,7 +114,6 @@ def one_epoch(self, model, loader, client, **options):
     self.sgd(model, loader, partial(client.loss, model), epochs=1, **options)
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("train, base, expected", [
     (own_loop, fl.SGD(lr=0.3), []), (own_loop, fl.Adam(), [(1, "the optimiser")]),
     (own_loop, fl.SGD(clip=1), [(1, "the optimiser")]), (own_loop, fl.SGD(epochs=2), [(1, "local.epochs")]),
@@ -171,7 +167,6 @@ def test_built_in_methods_train_with_the_optimiser(go, cls):
     assert 0 < run.history.update_norm.iloc[0] <= 1e-3 and not marks(run)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("cls", KEEP_ALL)
 def test_built_in_methods_that_keep_dp_sgd(go, cls):
     assert go(cls(base_optimiser=PRIVATE), rounds=2).history.epsilon.is_monotonic_increasing
@@ -187,7 +182,6 @@ def test_built_in_methods_refuse_what_they_cannot_keep(cls, base):
 # --- DP-SGD ---------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.long
 def test_privacy_is_that_of_the_held_optimiser(go):
     def train(self, model, loader, client):
         loss = own_loss(self, model, loader, client)
@@ -206,7 +200,6 @@ def test_privacy_is_that_of_the_held_optimiser(go):
     assert (mine.epsilon, mine.own_account) == (theirs.epsilon, theirs.own_account)
 
 
-@pytest.mark.long
 def test_each_samples_gradient_of_the_methods_loss_is_clipped(go):
     def penalised(model, x, y):
         return cross_entropy(model(x), y) + model.body(x).square().mean()
@@ -313,7 +306,7 @@ def test_activations_on_the_model_last_only_for_the_loss(go):
     go(method(train=train)(base_optimiser=PRIVATE), net=Keeps().double(), rounds=1)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("error:workers = 2")   # the warning that the run stayed in this process
 def test_in_worker_processes(go):
     for mine in (method(train=own_loss)(base_optimiser=PRIVATE), method(train=own_loop)(base_optimiser=fl.Adam())):

@@ -19,6 +19,7 @@ from fedlab_widgets.core.random import seeds
 from fedlab_widgets.engine.build_world import world_of
 
 from ...gpu.stand_in import Card
+from ...grids import slow_except
 from .test_method import CLIENTS, digits, experiment, flat, go, kinds, net, same  # noqa: F401
 
 LR, EPOCHS, BATCH = 0.2, 2, 16
@@ -28,6 +29,8 @@ METHODS = [fl.PerFedAvg(alpha=0.05, **SETTINGS), fl.PFedMe(mu=3, inner_steps=2, 
            fl.FedBABU(tune_epochs=3, **SETTINGS), fl.FedRoD(**SETTINGS), fl.FedALA(eta=50, fraction=0.5, **SETTINGS),
            fl.LGFedAvg(**SETTINGS)]
 each_method = pytest.mark.parametrize("method", METHODS, ids=lambda method: method.name)
+# FedRoD keeps a head for each client, and LG-FedAvg a body.
+some_methods = pytest.mark.parametrize("method", slow_except(METHODS, METHODS[3::2]), ids=lambda method: method.name)
 SAMPLED = fl.Lockstep(sampler=fl.Fixed(m=2))
 BY_LABEL = [part.tolist() for part in digits()[1][:160].argsort(stable=True).split([20, 45, 31, 64])]
 
@@ -186,7 +189,7 @@ def unusual():
 
 
 @pytest.mark.long
-@each_method
+@some_methods
 def test_it_resumes_bit_for_bit_on_an_unusual_model(go, method):  # noqa: F811
     whole, half = (go(method, rounds=rounds, schedule=SAMPLED, **unusual()) for rounds in (4, 2))
     resumed = half.resume(rounds=4, progress=False)
@@ -211,7 +214,7 @@ def test_extra_passes_leave_batch_norm_statistics_alone(go, method):  # noqa: F8
 
 
 @pytest.mark.long
-@each_method
+@some_methods
 def test_a_gpu_gives_the_same_models(tmp_path, method):
     e = experiment(method, net=net(norm=True), evaluate=fl.Evaluation(every=3))
     on_cpu = fl.run(e, out=tmp_path / "cpu", device="cpu", progress=False)
@@ -222,7 +225,7 @@ def test_a_gpu_gives_the_same_models(tmp_path, method):
 
 
 @pytest.mark.long
-@each_method
+@some_methods
 @pytest.mark.parametrize("kind", ["one logit", "regression"])
 def test_other_tasks(go, method, kind):  # noqa: F811
     x, y = digits()

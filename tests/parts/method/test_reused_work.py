@@ -13,6 +13,9 @@ from fedlab_widgets.contrib.trees import tree_cache
 from fedlab_widgets.contrib.trees.tree_ensemble import Trees
 from fedlab_widgets.engine.build_world import forget_worlds
 
+from ...grids import slow_except
+
+pytestmark = pytest.mark.long
 X = np.random.default_rng(0).normal(size=(600, 4)).astype("float32")
 Y = np.digitize(X[:, 0] + X[:, 1] * X[:, 2], [-0.5, 0.5])
 
@@ -55,7 +58,7 @@ class PlainSamples:
 
 
 @pytest.mark.filterwarnings("ignore::UserWarning")
-@pytest.mark.parametrize("setting", SETTINGS)
+@pytest.mark.parametrize("setting", slow_except(SETTINGS, ["sampling", "feature drift", "augmented"]))
 def test_the_trees_are_those_without_reuse(setting, tmp_path, monkeypatch):
     e = experiment(precision="float64", **SETTINGS[setting]())
     found = fl.run(e, out=tmp_path / "reused", progress=False)
@@ -78,7 +81,6 @@ def test_workers_grow_the_same_trees(tmp_path, same_bits):
     assert same_bits(*(fl.run(experiment(), out=tmp_path / str(n), workers=n, progress=False).path for n in (1, 2)))
 
 
-@pytest.mark.long
 def test_a_client_evaluates_each_tree_once_and_the_cache_ends_with_the_data(monkeypatch):
     margins, trees = Trees.margins, []
 
@@ -107,7 +109,6 @@ def test_predictions_follow_changes_of_the_model_and_the_batch():
             assert torch.equal(model(x), model.margins(x, model.value.flatten(1).any(1)))
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("dtype", [torch.float32, torch.float64])
 @pytest.mark.parametrize("case", ["plain", "far", "near ties", "ties", "outlier", "tiny", "huge", "nan", "autocast"])
 def test_the_nearest_centre_and_its_distance_are_exact(case, dtype):

@@ -23,6 +23,7 @@ from fedlab_widgets.widgets.kit.controls import kind_of
 
 from ...gpu.stand_in import Card
 
+pytestmark = pytest.mark.long
 CLIENTS = [list(range(a, b)) for a, b in ((0, 20), (20, 65), (65, 96), (96, 160))]
 COLUMNS = [[0, 7, 3], list(range(10, 20)), [29, 1]]
 EXACT = {"rounds": 3, "precision": "float64", "evaluate": fl.Evaluation(validation=0)}
@@ -185,7 +186,6 @@ def test_a_cut_that_is_not_well_defined_is_refused_with_one_that_is(net, cut, fi
     assert not fixed or e.problems(**problem.changes[0]) == []
 
 
-@pytest.mark.long
 @pytest.mark.filterwarnings("ignore:.*aggregator")
 def test_the_client_side_update_passes_through_attack_codec_and_aggregator(go):
     e = split(fl.MLP(), {"rounds": 1})
@@ -241,7 +241,6 @@ def normed(inputs, outputs):
     return nn.Sequential(nn.Linear(inputs[0], 5), nn.BatchNorm1d(5), nn.Tanh(), nn.Linear(5, outputs))
 
 
-@pytest.mark.long
 @pytest.mark.filterwarnings("ignore:.*BATCHES")
 @pytest.mark.parametrize("net", [fl.Joined(embedding=4), fl.Joined(bottom=normed, top=normed),
                                  fl.Joined(bottom=[nn.Linear(3, 2), nn.Identity(), nn.Linear(2, 5)])])
@@ -256,7 +255,6 @@ def test_vertical_training_equals_training_the_joined_model(steps, seen, net):
     torch.testing.assert_close(results[-1].model(x), plain(model.eval(), x))
 
 
-@pytest.mark.long
 def test_only_embeddings_and_gradients_are_sent_and_the_run_predicts_whole_samples(go):
     e, x = vertical(), cancer()[0][160:]
     run, size = go(e), 3 * 160 * 4 * 8
@@ -267,7 +265,6 @@ def test_only_embeddings_and_gradients_are_sent_and_the_run_predicts_whole_sampl
     assert (predicted == cancer()[1][160:].numpy()).mean() == pytest.approx(run.history.accuracy.iloc[-1])
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("schedule", [fl.Lockstep(clients=(0, 2)), fl.Lockstep(sampler=fl.Fixed(m=2)),
                                       fl.Lockstep(dropout=0.6)])
 @pytest.mark.filterwarnings("ignore:.*no client")
@@ -281,7 +278,6 @@ def test_absent_clients_count_as_zeros(go, seen, schedule):
     torch.testing.assert_close(run.model()(x), plain(model, x, {i for _, i in seen["order"]}))
 
 
-@pytest.mark.cases(1)
 @pytest.mark.filterwarnings("ignore:.*BATCHES")
 @pytest.mark.parametrize("noise", [0, 2])
 def test_the_norm_attack_reads_the_gradients_that_clients_received(steps, seen, noise):
@@ -297,7 +293,6 @@ def test_the_norm_attack_reads_the_gradients_that_clients_received(steps, seen, 
         assert results[0].metrics["direction_leak_auc"] == pytest.approx(max(aucs)) and max(aucs) > 0.9
 
 
-@pytest.mark.long
 def test_noise_has_the_stated_norm_hides_labels_and_claims_no_epsilon(go):
     gradients = torch.zeros(4000, 4).index_fill(0, torch.tensor([0]), 1.5)
     torch.manual_seed(0)
@@ -335,7 +330,6 @@ def table():
     return frame.assign(paid=(frame.age > 0) & (frame.town < "z"))
 
 
-@pytest.mark.long
 def test_columns_of_a_table_are_named_and_kept_whole(go):
     e = fl.recipe("vertical").changed(task=fl.from_frame(table(), "paid", sensitive="sex"), rounds=1)
     assert go(e).model().columns == ((0, 1, 2, 3), (4, 5, 6, 7, 8))
@@ -351,7 +345,6 @@ def test_columns_of_a_table_are_named_and_kept_whole(go):
     assert (federation.labels, federation.groups, federation.columns[0]) == (None, None, ["town", "age"])
 
 
-@pytest.mark.long
 def test_images_are_cut_into_strips_and_other_targets_have_no_leak_columns(go):
     e = vertical({"task": task(*digits()), "partition": fl.ByColumns(), "net.bottom": fl.LeNet(), "rounds": 1})
     run = go(e)
@@ -405,14 +398,12 @@ def test_the_methods_use_public_names_only(cls):
     assert not [node.attr for node in nodes if isinstance(node, ast.Attribute) and node.attr.startswith("_")]
 
 
-@pytest.mark.long
 @both
 def test_a_run_resumes_bit_for_bit(go, make):
     whole, part = go(make()), go(make().changed(rounds=1))
     same(whole.model(), part.resume(rounds=3, progress=False).model(), 0)
 
 
-@pytest.mark.long
 @both
 def test_a_gpu_gives_the_same_model(go, make):
     e = make() if make().local.name == "splitfed" else vertical()
@@ -421,7 +412,6 @@ def test_a_gpu_gives_the_same_model(go, make):
         same(go(e, device="cuda").model(), expected, 1e-9)
 
 
-@pytest.mark.long
 @both
 def test_the_headline_states_the_methods_own_metric(go, make):
     run = go(make())

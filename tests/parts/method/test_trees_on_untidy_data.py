@@ -17,7 +17,9 @@ from fedlab_widgets.contrib.trees.quantile_bins import PASSES, PROBES
 from fedlab_widgets.parts.task.arrays import same_data
 from fedlab_widgets.parts.task.frame import Plan
 
-pytestmark = [pytest.mark.filterwarnings("error:.*(one bin|has grown)"),
+from ...grids import slow_except
+
+pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("error:.*(one bin|has grown)"),
               pytest.mark.filterwarnings("ignore:.*unscaled")]
 
 N = 1500
@@ -67,8 +69,7 @@ def pinball(output, y, q=0.9):
     return torch.maximum(q * error, (q - 1) * error).mean()
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("column", COLUMNS)
+@pytest.mark.parametrize("column", slow_except(COLUMNS, ["log-normal", "two codes", "missing"]))
 def test_one_threshold_is_found_in_any_column(go, column):
     frame, task = table(column)
     run = go(task, Z, **{"local.lr": 1})
@@ -85,7 +86,6 @@ def test_bins_are_the_pooled_quantiles_also_under_secure_aggregation(go):
     assert [*map(len, sizes)] == [32, 10, 11, 2, 32, 1] and sizes[0] == pytest.approx(1200 / 32, rel=0.1)
 
 
-@pytest.mark.long
 def test_the_counts_of_every_cohort_place_the_bins(go):
     shards = [shard.tolist() for shard in np.split(np.argsort(Z[~TEST]), 4)]
     run = go(arrays(np.exp(Z)[:, None]), partition=shards, rounds=5, **{"schedule.sampler": fl.Fixed(m=2)})
@@ -104,7 +104,6 @@ def test_counts_probes_and_edges_are_in_the_bytes(go):
         probes, [0, 1, 1, 1, 1, 0], [0, 2, 8, 2, 8, 2], strict=True)]
 
 
-@pytest.mark.long
 def test_the_counts_are_clipped_and_noised_with_the_update(go):
     task, grid = table("log-normal")[1], go(arrays(X[:, :2]), rounds=1, **{"net.binning": "grid"}).model().edges
     with warnings.catch_warnings(action="ignore"):
@@ -114,7 +113,6 @@ def test_the_counts_are_clipped_and_noised_with_the_update(go):
     assert torch.equal(heavy.model().edges, grid)   # counts that noise could have made move no edge
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("changes", [{"net.binning": "grid", "rounds": 1}, {"rounds": 2}], ids=["grid", "short"])
 def test_a_crowded_bin_is_reported_by_name(go, changes):
     with pytest.warns(UserWarning, match="of 'amount' fall into one bin"):
@@ -149,7 +147,6 @@ def sample_weighted(output, y):
 WEIGHTS = torch.tensor([1.0, 9.0], dtype=torch.float64)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("loss", [
     nn.CrossEntropyLoss(weight=WEIGHTS), nn.CrossEntropyLoss(weight=WEIGHTS, reduction="sum"),
     nn.BCEWithLogitsLoss(pos_weight=WEIGHTS[1]), partial(F.cross_entropy, weight=WEIGHTS, reduction="none")],
@@ -175,7 +172,6 @@ def test_the_partition_does_not_matter(go, y, options):
     np.testing.assert_allclose(outputs(go(task, SIGNAL, **changes)), pooled, atol=1e-9)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("loss, y, reference", [
     (nn.MSELoss(), 2000 + SIGNAL + NOISE, {}),
     (nn.L1Loss(), 1e5 * (SIGNAL + NOISE), {"loss": "absolute_error"}),
@@ -194,7 +190,6 @@ def test_a_loss_falls_as_far_as_in_scikit_learn(go, loss, y, reference):
     assert ours < last + 0.1 * (first - last)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("loss", [focal, nn.CrossEntropyLoss(torch.tensor([1 / 600, 1 / 600]))],
                          ids=["focal", "tiny weights"])
 def test_other_losses_classify(go, loss):
@@ -203,7 +198,6 @@ def test_other_losses_classify(go, loss):
     assert go(arrays(y=y, loss=loss), y, rounds=12).history.accuracy.iloc[-1] > pooled.score(X[TEST], y[TEST]) - 0.03
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("y, loss", [
     (RARE, partial(F.cross_entropy, weight=WEIGHTS)), (RARE, nn.NLLLoss()), (RARE, nn.BCELoss()),
     (SIGNAL, lambda output, y: ((output[:, 0] - y)**2).mean().sqrt()),
@@ -214,13 +208,11 @@ def test_a_loss_that_cannot_work_is_refused(y, loss):
     assert any("loss" in problem.lower() for problem in experiment(arrays(y=y, loss=loss)).problems())
 
 
-@pytest.mark.long
 def test_a_growing_loss_is_reported(go):
     with pytest.warns(UserWarning, match=r"has grown.*local\.lr"):
         go(arrays(y=SIGNAL), rounds=4, **{"local.lr": 3})
 
 
-@pytest.mark.long
 def test_a_saved_spec_with_an_unsafe_loss_runs_with_a_warning(go):
     with pytest.warns(UserWarning, match=r"net\.binning"):
         go(arrays(y=SIGNAL, loss=nn.L1Loss()), rounds=1, **{"net.binning": "legacy"})

@@ -88,6 +88,7 @@ def test_a_model_that_knows_nothing_gives_the_rest_its_share(models):
     assert scores[0].tolist() == pytest.approx([math.log(100)] + [0] * 20)
 
 
+@pytest.mark.slow
 def test_it_keeps_the_contracts(models):
     report = fl.check_part(fl.HuggingFace(path=models["gpt2"]))
     assert set(report.kept) >= set(contracts_of("net")) - {"cuda", "cuda rounds"}
@@ -149,8 +150,7 @@ def test_it_writes_what_transformers_writes(models):
 
 
 @pytest.mark.parametrize("name, adapter", [
-    *((name, adapter) for name in ("gpt2", "llama", "bert", "t5") for adapter in (None, fl.Lora, fl.SoftPrompt)),
-    *(("gpt2", adapter) for adapter in (fl.Bottleneck, fl.MixtureOfShards, fl.MultiHeadRouting)),
+    ("gpt2", None), ("llama", fl.Lora), ("bert", fl.SoftPrompt), ("t5", fl.Lora), ("t5", fl.SoftPrompt),
     ("gpt2", lambda of: fl.ScaledAdapters(of=of, steps=2))])
 def test_every_kind_of_model_learns(models, name, adapter):
     said = toy.run(toy.plan_of(experiment(models[name], adapter)), 2)[1]

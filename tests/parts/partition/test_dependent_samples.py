@@ -15,6 +15,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.data.client_data import Shards
 from fedlab_widgets.parts.task.arrays import rows_of
 
+pytestmark = pytest.mark.long
 N = 600
 RNG = np.random.default_rng(0)
 X, Y, WALK = RNG.normal(size=(N, 4)), RNG.integers(0, 2, N), RNG.normal(size=N + 40).cumsum() / 10
@@ -56,7 +57,6 @@ SHUFFLED = SERIES.sample(frac=1, random_state=0)
 PARTS = SHUFFLED.assign(year=SHUFFLED.day.dt.year, month=SHUFFLED.day.dt.month, dom=SHUFFLED.day.dt.day)
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("make", [
     lambda: fl.from_frame(SHUFFLED, "y", client="site", split_by_time="day"),
     lambda: from_csv(SHUFFLED, "y", client="site", split_by_time="day"),
@@ -94,7 +94,6 @@ def test_one_large_period_is_not_taken_for_the_test_set():
     assert [set(years[side]) for side in sides(fl.from_arrays(X, Y, split_by_time=years))] == [{2019}, {2020}, {2021}]
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("make", [
     lambda: fl.from_arrays(X, Y, split_by_id=PEOPLE),
     lambda: fl.from_datasets([{"x": x, "y": y, "p": p} for x, y, p in zip(X, Y, PEOPLE, strict=True)], split_by_id="p"),
@@ -125,7 +124,6 @@ def test_rows_without_a_time_are_left_out():
     assert task.shape[0] == N - 30 and sides(task)[0].min() == 30
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("keys", [
     {"split_by_time": True, "split_by_id": True}, {"split_by_time": "day"}, {"split_by_id": PEOPLE[1:]},
     {"split_by_time": ["May", "June"] * 300}, {"split_by_time": np.zeros(N)}, {"split_by_id": [None, 1] * 300}])
@@ -134,7 +132,6 @@ def test_unusable_times_and_ids_are_refused(keys):
         fl.from_arrays(X, Y, **keys)
 
 
-@pytest.mark.long
 def test_a_run_keeps_its_times():
     task = fl.from_frame(SERIES, "y", client="site", split_by_time="day", keep_rows=True)
     run = fl.run(fl.Experiment(task=task, rounds=1), out="run", progress=False)
@@ -157,7 +154,6 @@ DEPENDENT = [
     (pd.concat([TABLE, TABLE[:90]]), {}, "split_by_id=True")]
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("frame, keys, fix", DEPENDENT)
 def test_a_random_split_of_dependent_rows_names_a_fix_that_works(frame, keys, fix):
     assert fix in warned(lambda: fl.from_frame(frame, "y", **keys))
@@ -181,7 +177,6 @@ def coded(*sizes, rows=3000):
         columns={f"c{len(sizes)}": "y"})
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("frame, keys", [
     (TABLE, {}), (TABLE.sort_values("x0"), {}), (SHUFFLED, {}), (SERIES, {"test": 0, "validation": 0}),
     (TABLE.assign(patient=PEOPLE), {"client": "patient"}), (TABLE.assign(id=range(N), type_id=PEOPLE % 8), {}),

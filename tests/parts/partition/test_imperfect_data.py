@@ -18,6 +18,7 @@ from fedlab_widgets.runs.report.federation_history import FederationHistory
 from ...gpu.stand_in import Card
 from ..method.test_method import CLIENTS, digits, experiment, net, same
 
+pytestmark = pytest.mark.long
 OF, FULL = fl.Indices(indices=CLIENTS), {"batch": None, "lr": 0.5}
 SETTINGS = {
     "noise": (fl.NoisyLabels(of=OF), fl.GCE()),
@@ -26,7 +27,10 @@ SETTINGS = {
     "drift": (fl.Drift(every=1, lag=1, of=OF), fl.DriftReset(threshold=1e-3)),
     "all": (fl.Drift(kind="features", every=2, of=fl.HiddenLabels(labelled=0.5, of=fl.NoisyLabels(of=OF))),
             fl.PseudoLabel(threshold=0.1))}
-each_setting = pytest.mark.parametrize("partition, method", SETTINGS.values(), ids=SETTINGS)
+# "all" nests the noisy, hidden and drifting labels.
+each_setting = pytest.mark.parametrize("partition, method", [
+    pytest.param(*setting, id=name, marks=() if name in ("tasks", "all") else pytest.mark.slow)
+    for name, setting in SETTINGS.items()])
 
 
 @pytest.fixture
@@ -261,7 +265,6 @@ def test_unlabelled_samples_cannot_bypass_dp_sgd():
     assert ["local.base_optimiser" in problem.paths for problem in e.problems()] == [True]
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("settings", [
     {"partition": fl.HiddenLabels()}, {"partition": fl.Noisy(of=fl.HiddenLabels())},
     {"partition": fl.ClassIncremental(tasks=11)}, {"partition": fl.Drift(kind="rotation"), "task": fl.Adult()}])
@@ -271,7 +274,6 @@ def test_a_refusal_has_a_fix_that_works(settings):
     assert not e.changed(**problem.changes[0]).problems()
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("partition, settings", [
     (fl.ClassIncremental(), {"local": fl.PrivateSGD()}), (fl.ClassIncremental(of=fl.Drift()), {}),
     (fl.NoisyLabels(rates=(0.1, 0.2)), {}),

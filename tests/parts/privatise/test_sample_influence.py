@@ -289,6 +289,7 @@ def of_texts(model, kind, added):
                          test=[i < 2 for i in range(len(texts))], **options)
 
 
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore:.*chat template")
 @pytest.mark.parametrize("kind", ["language", "labels", "responses"])
 def test_texts(model, kind):
@@ -330,6 +331,7 @@ def as_earlier(e, path, monkeypatch, rounds=None):
     return path
 
 
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore:.*padded with")
 @pytest.mark.parametrize("name, wrong", [("default padding", True), ("mixing DataLoader", True),
                                          ("class weights", False)])

@@ -10,6 +10,7 @@ import math
 from contextlib import nullcontext
 from dataclasses import replace
 from functools import cache
+from itertools import product
 from unittest.mock import patch
 
 import numpy as np
@@ -24,6 +25,8 @@ from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
 from fedlab_widgets.parts.local import poisson_batches
 from fedlab_widgets.parts.privatise.discrete_gaussian import displaces
+
+from ...grids import covering_pairs
 
 CLIENTS, TARGET, CLIP, ROUNDS = 8, 0, 0.01, 3
 SLACK = 1 + 1e-5
@@ -229,6 +232,9 @@ WEIGHTINGS = {"uniform": {}, "capped": {"aggregate.weights": "capped"}, "samples
               "cohort": {"aggregate.denominator": "cohort"}}
 PARTITIONS = {"default": {}, "quantity": {"partition": fl.Quantity(clients=CLIENTS, min_rows=8)},
               "reuse": {"partition": fl.Reuse(clients=CLIENTS, of=fl.IID(clients=CLIENTS // 2))}}
+AXES = ([{"schedule": fl.Lockstep(**sampler)} for sampler in SAMPLERS.values()], [*WEIGHTINGS.values()],
+        [*PARTITIONS.values()])
+GRID = [*product(*(range(len(axis)) for axis in AXES))]
 
 
 def parts(slot):
@@ -280,13 +286,26 @@ def test_the_neighbours_reach_the_mechanism(mechanism):
     assert 0.2 < moved(mechanism, {}) <= SLACK
 
 
+def crossed(rows):
+    """Settings from indices into `AXES`."""
+    return [AXES[0][sampler] | AXES[1][weighting] | AXES[2][partition] for sampler, weighting, partition in rows]
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("mechanism", EACH)
-def test_samplers_weightings_and_partitions(mechanism):
-    crossed = [{"schedule": fl.Lockstep(**sampler), **weighting, **partition} for sampler in SAMPLERS.values()
-               for weighting in WEIGHTINGS.values() for partition in PARTITIONS.values()]
-    assert violations(mechanism, crossed) == {}
+def test_pairs_of_samplers_weightings_and_partitions(mechanism):
+    """Each value also runs beside the defaults, since a refused value hides those that it is paired with."""
+    alone = {row for row in GRID if row.count(0) == 2}
+    assert violations(mechanism, crossed(sorted(alone.union(covering_pairs([*map(len, AXES)]))))) == {}
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("mechanism", MECHANISMS)
+def test_all_samplers_weightings_and_partitions(mechanism):
+    assert violations(mechanism, crossed(GRID)) == {}
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("mechanism", EACH)
 def test_side_messages(mechanism):
     assert violations(mechanism, SIDE_MESSAGES) == {}
@@ -300,6 +319,7 @@ def test_every_other_part(mechanism):
     assert violations(mechanism, [changes for changes in OTHER_PARTS if not kept & changes.keys()]) == {}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("mechanism, changes", [
     ("gaussian", {"attack": "alie"}), ("synthetic", PARTITIONS["reuse"]),
     ("gaussian, secure", {"schedule": fl.Lockstep(**SAMPLERS["dropout"])})])

@@ -11,6 +11,7 @@ from fedlab_widgets.contracts import contracts_of, toy
 from fedlab_widgets.core.types import Cohort, Seen
 from fedlab_widgets.parts.probe.truth import own_rows
 
+pytestmark = pytest.mark.long
 ALL = 1_000_000   # rows in a batch: whatever a client has
 NEW = (fl.Imprint(), fl.LabelInference(), fl.PropertyInference(of="label"), fl.MembershipInference())
 FEW_LABELS = fl.Experiment(task=fl.Digits(), partition=fl.Shards(clients=40, shards=3), rounds=3, probe=NEW,
@@ -78,7 +79,6 @@ def test_a_codec_that_cannot_hold_what_imprint_asks_for_ends_no_run():
     assert not fl.Imprint().learn(plan, asked).shared
 
 
-@pytest.mark.long
 def test_imprint_keeps_the_contracts_in_a_world_with_a_hidden_layer(monkeypatch):
     rest = toy._rest
     monkeypatch.setattr(toy, "_rest", lambda: rest() | {"net": fl.MLP(hidden=(6,))})
@@ -102,7 +102,6 @@ def test_labels_are_found_and_hidden_by_a_secure_sum(open_run):
     assert open_run["labels_right_if_all"] < 0.5
 
 
-@pytest.mark.long
 def test_shares_are_those_of_the_mix_that_was_sent():
     plan = toy.plan_of(fl.Experiment(partition=fl.IID(clients=10)))
     data, probe = plan.world.data, fl.PropertyInference()
@@ -122,7 +121,6 @@ def test_shares_are_found_and_hidden_by_a_secure_sum(open_run):
 
 # --- who was in the training data -----------------------------------------------------------------------------------
 
-@pytest.mark.long
 def test_models_that_learn_by_heart_tell_their_rows():
     e = FEW_LABELS.changed(probe="membership_inference", partition=fl.IID(clients=40), local=fl.SGD(epochs=20, batch=8))
     plain, noised, hidden = (scores(some)["membership_auc"] for some in (

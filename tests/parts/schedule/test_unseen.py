@@ -13,7 +13,7 @@ from fedlab_widgets.engine.evaluation import measure, readings
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.studies.tune import _trial
 
-pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
 X, CLIENT = torch.randn(500, 4, generator=torch.Generator().manual_seed(0)), torch.arange(400) // 40
 Y = (X[:, 0] > 0).long()
 UNSEEN = sorted({*range(10)} - {*fl.Lockstep(unseen=0.3).eligible(10)})
@@ -85,7 +85,6 @@ def test_a_client_must_remain():
     assert [problem.paths for problem in problems] == [("schedule.unseen", "schedule.clients")]
 
 
-@pytest.mark.long
 def test_resume(tmp_path):
     e, done = setting(method="ditto", rounds=4, **{"schedule.sampler": fl.Fixed(m=2), "evaluate.adapt_shots": 5}), []
     run = fl.run(e, tmp_path / "stopped", on_round=done.append, stop=lambda: len(done) == 2)
@@ -94,13 +93,11 @@ def test_resume(tmp_path):
     assert fl.open_run(run.path).resume().history[columns].equals(fl.run(e, tmp_path / "whole").history[columns])
 
 
-@pytest.mark.long
 def test_tuning_does_not_see_them():
     one, other = (_trial(setting(x), {"local.lr": 0.3}, 2, None, None, lambda: False, (5, 6)) for x in (X, altered()))
     assert one.held_out == other.held_out > 0
 
 
-@pytest.mark.long
 def test_a_model_without_gradients_is_not_adapted(shortened):
     found = last(shortened("heavy-hitters", **{"schedule.unseen": 0.3, "evaluate.validation": 0.2}))
     assert np.isnan(found["unseen_client"]) and np.isfinite(found["unseen_zero_shot"])

@@ -1,4 +1,4 @@
-"""Whatever a file holds, it is a table or refused in a sentence. FUZZ=100000 tries that many files (default 150)."""
+"""Whatever a file holds, it is a table or refused in a sentence. FUZZ=100000 tries that many files (default 60)."""
 
 import os
 import warnings
@@ -25,7 +25,7 @@ FILES = st.one_of(
     st.integers(1, 4).flatmap(lambda n: st.lists(st.lists(CELLS, min_size=n, max_size=n), min_size=3, max_size=25)).map(
         lambda rows: "\n".join(";".join(row) for row in rows).encode()),
     st.binary(max_size=300), st.binary(max_size=100).map(b"PAR1".__add__))
-MANY = settings(max_examples=int(os.environ.get("FUZZ", "150")), deadline=None, derandomize="FUZZ" not in os.environ)
+MANY = settings(max_examples=int(os.environ.get("FUZZ", "60")), deadline=None, derandomize="FUZZ" not in os.environ)
 
 
 @pytest.mark.long

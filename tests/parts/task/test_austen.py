@@ -21,6 +21,9 @@ from fedlab_widgets.readers import shipped as readers
 from fedlab_widgets.runs.export.write_text import write
 from fedlab_widgets.widgets.memory.method_memory import Inside
 
+from ...grids import slow_except
+
+pytestmark = pytest.mark.long
 CPU = torch.device("cpu")
 SMALL = fl.CharTransformer(width=8, layers=2, heads=2)
 
@@ -188,8 +191,7 @@ def test_clients_train_side_by_side():
     assert world.stacks and isinstance(fitting(world)[0], Stacked)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("contract", ["stacked", "chunk", "pieces", "precision"])
+@pytest.mark.parametrize("contract", slow_except(["stacked", "chunk", "pieces", "precision"], ["stacked"]))
 def test_the_contracts_of_the_net_on_text(monkeypatch, contract):
     monkeypatch.setattr(toy, "table", toy_text)
     assert list(fl.check_part(SMALL, only=contract).kept) == [contract]
@@ -218,7 +220,6 @@ class Parrot(torch.nn.Module):
         return self.score * torch.nn.functional.one_hot((x[:, -1].long() + 1) % self.tokens, self.tokens)
 
 
-@pytest.mark.long
 def test_writing_by_hand():
     assert write(Parrot(1.0), "Emma a", 4, temperature=0) == "Emma abcde"
     assert write(Parrot(50.0), "A", 3, temperature=1.0) == "ABCD"
@@ -258,7 +259,6 @@ def test_what_cannot_be_written(wrong, says):
         write(**({"source": Parrot(1.0)} | wrong))
 
 
-@pytest.mark.long
 def test_the_recipe_learns_and_writes(tmp_path):
     e = fl.recipe("austen").changed(rounds=2, **{"task.context": 16, "task.stride": 160, "net.width": 16,
                                                 "evaluate.every": 1, "evaluate.clients": 5})

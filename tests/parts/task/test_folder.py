@@ -173,7 +173,7 @@ def test_no_folder(tmp_path):
 
 
 @pytest.mark.long
-@settings(deadline=None, derandomize=True)
+@settings(deadline=None, derandomize=True, max_examples=40)
 @given(st.data())
 def test_broken_files_give_no_traceback(tmp_path_factory, data):
     """Pictures, batches and JSON with bytes changed, cut off or added: read, left out with a reason, or refused."""

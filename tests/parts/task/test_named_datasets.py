@@ -21,7 +21,7 @@ from fedlab_widgets.widgets.form.form import Form
 NAMED = [cls for cls in fl.catalogue("task").values() if issubclass(cls, Downloadable)]
 NAMES = ["zebra", "ant", "mole"]   # not in alphabetical order
 ACS = "AGEP COW SCHL MAR OCCP POBP RELP WKHP SEX RAC1P ST PINCP".split()
-pytestmark = pytest.mark.filterwarnings("ignore:A network error", "ignore:Invalid cache")
+pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore:A network error", "ignore:Invalid cache")]
 
 
 @pytest.fixture
@@ -97,7 +97,6 @@ def test_nothing_downloads_unless_asked(hub, publish, cls, tmp_path):
     assert hub.requests == [] and list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("cls", NAMED)
 def test_download_once_then_train_offline(hub, publish, cls, tmp_path):
     publish(cls)

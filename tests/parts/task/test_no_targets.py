@@ -16,6 +16,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.widgets.data.own_data import YourFile
 from fedlab_widgets.widgets.form.task_field import _method_for
 
+pytestmark = pytest.mark.long
 CLUSTER = np.arange(40) % 2
 X = (4 * CLUSTER[:, None] + np.random.default_rng(0).normal(0, 0.3, (40, 2))).astype("float32")
 TENSOR = torch.from_numpy(X)
@@ -80,14 +81,12 @@ READERS = {
     "parquet": (lambda: fl.from_folder(parquet()), SCALED)}
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("reader", READERS)
 def test_a_supervised_method_is_refused(reader):
     with pytest.raises(fl.BadInput, match="no targets"):
         fl.run(fl.Experiment(task=READERS[reader][0](), rounds=1), progress=False)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("reader", READERS)
 def test_k_means_finds_the_clusters(reader):
     make, samples = READERS[reader]

@@ -19,6 +19,8 @@ from fedlab_widgets.parts.task.arrays import rows_of
 from fedlab_widgets.parts.task.frame import schema_of
 from fedlab_widgets.readers.tables import portable_reader, stored_schema
 
+from ...grids import slow_except
+
 DATES = ["%Y-%m-%d", "%Y/%m/%d", "%d.%m.%Y", "%d/%m/%Y", "%m/%d/%Y", "%d %b %Y", "%B %d, %Y", "%d-%b-%y",
          "%m/%d/%Y %I:%M %p"]
 SEEDS = range(40)
@@ -118,7 +120,7 @@ def features(reader, source, schema):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", slow_except(SEEDS, SEEDS[:10]))
 def test_a_row_has_the_same_features_in_training_and_in_the_saved_model(seed, reader, tmp_path):
     rng, frame, path = random.Random(seed), people(seed), tmp_path / "people.csv"
     form = Form.drawn(rng)
