@@ -79,6 +79,7 @@ def test_a_model_that_learns_the_response_scores_one(path, tmp_path, changes):
     assert run.privacy_report()["generated text"].section == "simulation"
 
 
+@pytest.mark.slow
 def test_an_ordinary_sweep_compares_adapters(path, tmp_path):
     found = fl.sweep(experiment(path, PAIRS, 0.2, rounds=1), {"method": ["fedavg", "lora", "prompt-tuning"]}, seeds=1,
                      out=tmp_path / "sweep", progress=False, workers=1)

@@ -97,6 +97,7 @@ def test_streaming_with_torchs_optimiser_gives_the_same_weights(overlap):
     torch.testing.assert_close(toy.run(plain, 5)[0].model, toy.run(stacked, 5)[0].model, rtol=0, atol=1e-10)
 
 
+@pytest.mark.slow
 def test_only_untrained_models_are_said_to_start_from_random_weights(path):
     def warns(**changes):
         return any("random weights" in note for note in plan_of(fl.recipe("fedkseed").changed(**changes)).notes)

@@ -164,13 +164,13 @@ def test_extends_bit_for_bit_within_its_room_and_exports(go, tmp_path):
     assert summary.value == f"{whole.history.accuracy.iloc[-1]:.1%}" and summary.note.endswith(" 3")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("precision", ["float32", "bf16-mixed"])
 def test_other_precisions(go, precision):
     assert (go(precision=precision, **LEARNT).predict(X) == go(**LEARNT).predict(X)).mean() > 0.98
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("bins", [{"net.public_samples": 50}, LEARNT], ids=["public", "learnt"])
 def test_on_a_gpu(go, bins):
     changes = {**bins, "partition": fl.IID(clients=3), "schedule.sampler": fl.Fixed(m=2)}

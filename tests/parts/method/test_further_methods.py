@@ -15,7 +15,6 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.engine.build_world import set_aside
 
-from ...grids import slow_except
 from .test_method import CLIENTS, SIZE, UNIFORM, digits, failure, go, kinds, net, same, warned  # noqa: F401
 
 pytestmark = pytest.mark.long
@@ -220,7 +219,8 @@ def public_split(run):
     return public, [[i for i in own if i not in public] for own in CLIENTS]
 
 
-@pytest.mark.parametrize("name", slow_except(["FedDyn", "FedAMP", "Oort", "FedLAW"], ["FedAMP"]))
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["FedDyn", "FedAMP", "Oort", "FedLAW"])
 def test_each_resumes_bit_for_bit_with_batch_norm(go, methods, name):
     whole, half = (go(getattr(methods, name)(), net=net(norm=True), rounds=rounds, **SAMPLED) for rounds in (4, 2))
     same(whole.model(client=1), half.resume(rounds=4, progress=False).model(client=1), 0)

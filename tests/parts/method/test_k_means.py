@@ -148,7 +148,7 @@ def test_a_sweep_reads_the_inertia(tmp_path):
     assert sweep.metric.name == "inertia"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_on_a_gpu(go):
     with Card():
         run = go("cuda", net=fl.Centres())

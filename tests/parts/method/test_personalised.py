@@ -213,8 +213,8 @@ def test_extra_passes_leave_batch_norm_statistics_alone(go, method):  # noqa: F8
     torch.testing.assert_close(second[1].running_mean, expected)
 
 
-@pytest.mark.long
-@some_methods
+@pytest.mark.slow
+@each_method
 def test_a_gpu_gives_the_same_models(tmp_path, method):
     e = experiment(method, net=net(norm=True), evaluate=fl.Evaluation(every=3))
     on_cpu = fl.run(e, out=tmp_path / "cpu", device="cpu", progress=False)

@@ -404,6 +404,7 @@ def test_a_run_resumes_bit_for_bit(go, make):
     same(whole.model(), part.resume(rounds=3, progress=False).model(), 0)
 
 
+@pytest.mark.slow
 @both
 def test_a_gpu_gives_the_same_model(go, make):
     e = make() if make().local.name == "splitfed" else vertical()

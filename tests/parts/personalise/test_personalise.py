@@ -50,7 +50,7 @@ def test_ditto_over_two_rounds(line):
         assert (ended.bytes_up, ended.bytes_down) == (16, 16)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_ditto_between_training_alone_and_the_model_of_all(line):
     # Many steps on a fixed model of all w: (5 v - 1)/2 + mu (v - w) = 0 at v = (0.5 + mu w)/(2.5 + mu).
     steps = fl.SGD(lr=0.1, epochs=None, steps=200, batch=None)

@@ -151,6 +151,7 @@ def test_menus_open_with_few_entries_and_the_users_own(screen):
     assert s.set(method="heavy-hitters") and s.lab.setup.state["controls"]["aggregate"]["text"]
 
 
+@pytest.mark.slow
 def test_one_click_trains_a_scenario_beside_its_baseline(screen):
     import asyncio
 
