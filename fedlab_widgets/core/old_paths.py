@@ -47,7 +47,6 @@ OLD = {
     "tasks.readers": "readers.shipped", "widgets.sweep_panel": "widgets.sweep.sweep_panel",
     "widgets.course": "course", "cli.slides": "course.slides",
     "parts.aggregate.weight_variances": "parts.aggregate.gossip",
-    "parts.prompts.notes": "contrib.prompts.notes readers.text.byte_texts parts.task.texts",
     "contrib.distillation.different_nets": "parts.net.different_nets",   # asked for by `from parts.distillation import`
     "runs.export.made": "contrib.diffusion.export contrib.prompts.export",
     "experiments.recipes.analytics":

@@ -20,11 +20,12 @@ MARKER = "<!-- Generated from here on by tests/api/write_reference.py. -->"
 END = "<!-- End of the generated text. -->"
 # The first prefix that matches a name's module decides its topic. Parts go by slot instead.
 TOPICS = {"experiments.methods": "Named methods", "experiments": "Experiments", "runs": "Runs",
+          "contrib.capacity.search_space": "Runs", "contrib.clustering.client_explorer": "Runs",
           "studies": "Runs", "sites": "Runs", "course": "Widgets",
-          "parts.task": "Loading data", "parts.prompts": "Loading data",
+          "parts.task": "Loading data",
           "parts.net": "Experiments", "engine.plan": "Extension API",
           "engine.privacy_record": "Extension API", "engine": "Executors", "disparity": "Disparity",
-          "parts.privatise": "Mechanisms without a run", "parts.incentives": "Mechanisms without a run",
+          "parts.privatise": "Mechanisms without a run", "contrib.incentives": "Mechanisms without a run",
           "widgets": "Widgets", "core.errors": "Experiments", "": "Extension API"}
 
 
@@ -41,6 +42,8 @@ def api_topics() -> dict[str, list[str]]:
         value = getattr(fl, name)
         if inspect.isclass(value) and issubclass(value, Part):
             slots[f"Slot: {value.slot}"].append(name)
+        elif inspect.isclass(value) and issubclass(value, fl.Algorithm):
+            topics["Named methods"].append(name)
         else:
             module = value.__module__.removeprefix("fedlab_widgets.")
             topics[next(title for prefix, title in TOPICS.items() if module.startswith(prefix))].append(name)
