@@ -11,9 +11,9 @@ import pytest
 
 from fedlab_widgets.core.machine import processors
 
-# Browsers, notebooks, clusters, wheels and kills: the first lane does not even collect them.
+# Browsers, notebooks, clusters, wheels, kills and research code: the first lane does not even collect them.
 HEAVY = ("notebooks", "browser", "speed", "cli/test_course.py", "engine/test_ray_executor.py", "runs/test_kill.py",
-         "test_wheel.py")
+         "test_wheel.py", "contrib")
 # These begin, in this order, so that no worker is left alone with a long file at the end.
 LONGEST = ("notebooks", "browser", "contracts", *HEAVY, "runs/test_older_versions.py", "manual")
 CASES = 2   # of one parametrised test in the first lane, unless its mark `cases` gives another number

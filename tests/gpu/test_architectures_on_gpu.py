@@ -4,7 +4,7 @@ import pytest
 
 import fedlab_widgets as fl
 
-from ..parts.distillation.test_shared_within_architectures import setting
+from ..contrib.distillation.test_shared_within_architectures import setting
 
 
 @pytest.mark.slow

@@ -11,7 +11,7 @@ from fedlab_widgets.contracts import toy
 from fedlab_widgets.contrib.offsite.emulator import blocks_of, clustered, hidden_states, linear_cka, uniform
 from fedlab_widgets.engine.evaluation import measure, readings
 
-from .test_hugging_face import save_tokenizer
+from ...parts.net.test_hugging_face import save_tokenizer
 
 pytestmark = pytest.mark.filterwarnings("ignore:accuracy and loss refer to")
 DEEP = fl.CharTransformer(width=4, layers=5, heads=1)
