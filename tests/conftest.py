@@ -38,6 +38,7 @@ from .lanes import (  # noqa: F401
     pytest_collection_modifyitems,
     pytest_ignore_collect,
     pytest_xdist_auto_num_workers,
+    pytest_xdist_make_scheduler,
 )
 
 # Workers inherit it: each has a core to itself, and more threads would only wait for each other.

@@ -8,6 +8,7 @@ from collections import defaultdict
 from pathlib import Path
 
 import pytest
+from xdist.scheduler import LoadFileScheduling
 
 from fedlab_widgets.core.machine import processors
 
@@ -66,6 +67,17 @@ def pytest_xdist_auto_num_workers(config):
     """Each worker imports and collects everything: a third one pays only where tests wait for browsers."""
     quick = lane_of(config) == "first" or config.option.markexpr == "quick"
     return 2 if quick and processors() < 3 else 3
+
+
+class SharedBrowser(LoadFileScheduling):
+    """Each file goes to one worker, and so do all browser tests, which then share one server and its kernels."""
+
+    def _split_scope(self, nodeid):
+        return "browser" if nodeid.startswith("tests/browser/") else super()._split_scope(nodeid)
+
+
+def pytest_xdist_make_scheduler(config, log):
+    return SharedBrowser(config, log) if config.option.dist == "loadfile" else None
 
 
 def pytest_ignore_collect(collection_path, config):

@@ -3,16 +3,18 @@ earlier lessons, whose copies lie in users' folders (`older`), still find what t
 
 import ast
 import json
+import os
 import re
+import shutil
+import subprocess
+import sys
 from pathlib import Path
 
 import nbformat
 import pytest
-from nbclient import NotebookClient
 
 from fedlab_widgets.course.folder import notebooks
 from fedlab_widgets.course.slides import deck
-from fedlab_widgets.course.slides.run_notebook import ipc_config
 from fedlab_widgets.course.teacher import asked_in, lessons, teacher_folder
 from fedlab_widgets.runs.store.answer_sheet import AnswerFile
 
@@ -37,7 +39,7 @@ STATIC = {"text/plain", "text/html", "text/markdown", "text/latex", "image/png",
 
 @pytest.fixture
 def execute(tmp_path_factory, monkeypatch, warm_kernel):
-    """execute(path, folder) runs a notebook in a new kernel, and raises the first error of a cell."""
+    """execute(path, folder) runs a notebook with nbval in a new kernel, and fails at the first error."""
     data = tmp_path_factory.mktemp("jupyter")
     (data / "kernels/warm").mkdir(parents=True)
     (data / "kernels/warm/kernel.json").write_text(json.dumps(
@@ -45,9 +47,16 @@ def execute(tmp_path_factory, monkeypatch, warm_kernel):
     monkeypatch.setenv("JUPYTER_DATA_DIR", str(data))
 
     def run(path, folder):
-        with ipc_config() as config:   # the first kernel waits for the imports that all share
-            NotebookClient(nbformat.read(path, as_version=4), kernel_name="warm", config=config, startup_timeout=600,
-                           timeout=2000, shutdown_kernel="immediate").execute(cwd=str(folder))
+        notebook = nbformat.read(path, as_version=4)
+        for cell in notebook.cells:   # nbval refuses what a lesson stores: outputs of cells that have not run
+            cell.get("outputs", []).clear()
+        nbformat.write(notebook, folder / path.name)
+        command = [sys.executable, "-m", "pytest", "-q", "-x", "-c", os.devnull, "--rootdir", folder,
+                   "--disable-plugin-autoload", "-p", "no:cacheprovider", "-p", "nbval.plugin", "-p", "nbval_ipc",
+                   "--nbval-lax", "--nbval-kernel-name", "warm", "--nbval-kernel-startup-timeout", "600", path.name]
+        shutil.copy(Path(__file__).with_name("nbval_ipc.py"), folder)
+        done = subprocess.run(command, cwd=folder, capture_output=True, text=True)
+        assert done.returncode == 0, done.stdout[-4000:] + done.stderr[-1000:]
     return run
 
 
