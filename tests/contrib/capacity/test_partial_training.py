@@ -192,7 +192,12 @@ def test_divergence_names_the_learning_rate():
         trained(experiment(fl.SubModels(lr=100, weight_decay=10, steps=20), precision="float32"))
 
 
-@pytest.mark.parametrize("path", sorted(set(Path(fl.capacity.__file__).parent.glob("[a-z]*.py"))), ids=lambda p: p.name)
+# The family's other files are written with fl.Method, as a user would write them.
+BUILT_ON_SLOTS = {"methods", "recipes", "search_space", "submodel"}
+METHOD_FILES = [path for path in Path(fl.capacity.__file__).parent.glob("[a-z]*.py") if path.stem not in BUILT_ON_SLOTS]
+
+
+@pytest.mark.parametrize("path", sorted(METHOD_FILES), ids=lambda p: p.name)
 def test_only_public_names_are_used(path):
     nodes = list(ast.walk(ast.parse(path.read_text(encoding="utf-8"))))
     imports = [node for node in nodes if isinstance(node, ast.ImportFrom)]

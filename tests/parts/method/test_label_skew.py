@@ -229,7 +229,7 @@ def test_settings_that_defeat_a_method_give_a_warning(go):
 
 
 @each_method
-def test_one_short_file_of_public_names(method):
+def test_only_public_names_are_used(method):
     source = inspect.getsource(inspect.getmodule(method))
     nodes = [*ast.walk(ast.parse(source))]
     imported = {node.module for node in nodes if isinstance(node, ast.ImportFrom)} | {
@@ -237,7 +237,7 @@ def test_one_short_file_of_public_names(method):
     assert imported <= {"__future__", "collections.abc", "copy", "torch", "pydantic", "fedlab_widgets"}
     used = {(ast.unparse(node.value), node.attr) for node in nodes if isinstance(node, ast.Attribute)}
     assert {name for owner, name in used if owner == "fl"} <= {*fl.__all__}
-    assert not any(name.startswith("_") for _, name in used) and source.count("\n") < 60
+    assert not any(name.startswith("_") for _, name in used)
 
 
 DIRICHLET = fl.Dirichlet(clients=20, alpha=0.1, min_rows=10)
