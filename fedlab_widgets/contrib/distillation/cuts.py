@@ -24,15 +24,15 @@ def before(world: World, depth: int) -> World:
     return world.with_net(world.net[:cuts(world.net)[depth - 1]])
 
 
-def pooled(seen: Tensor, width: int) -> Tensor:
+def pooled(seen: Tensor, width: int, start_dim: int = 2) -> Tensor:
     """A layer's units [C, B, ...] -> [C, B, width] for any net: neighbours are averaged, or units repeated. It is
     torch's adaptive_avg_pool1d as a product, whose gradient on a GPU is the same each time.
 
     >>> pooled(torch.tensor([[[1.0, 3.0, 7.0]]]), 2).tolist()
     [[[2.0, 5.0]]]
     """
-    seen = seen.flatten(2)
-    units = seen.shape[2]
+    seen = seen.flatten(start_dim)
+    units = seen.shape[-1]
     unit, place = torch.arange(units, device=seen.device)[:, None], torch.arange(width, device=seen.device)
     overlap = (((unit + 1) * width > place * units) & (unit * width < (place + 1) * units)).to(seen)
     return seen @ (overlap / overlap.sum(0))

@@ -49,7 +49,8 @@ class Taught(ExtraLoss):
               mine: Memory) -> Tensor:
         def loss(seen: Tensor, reply: Tensor) -> Tensor:
             matrix = mine.shared["exit"]
-            return divergence(standardised(pooled(seen, len(matrix))) @ matrix, reply, self.temperature)
+            features = pooled(seen, len(matrix), start_dim=reply.dim() - 1)   # plain PyTorch has no client dimension
+            return divergence(standardised(features) @ matrix, reply, self.temperature)
 
         body = with_loss(before(world, self.depth), loss)
         g = body.gradient(w[:, :body.layout.total], mine.own["x"], mine.own["reply"], mine.own["share"])[0]
@@ -176,7 +177,7 @@ class FeatureDistillation(Distillation):
         return [standardised(z), *rest]   # one step size then suits all nets, and liars
 
     def _head(self, world: World) -> World:
-        return world.with_net(_head(self.width, len(world.data.labels))).vectorised()
+        return world.with_net(_head(self.width, len(world.data.labels), world.dtype)).vectorised()
 
     def figures(self, plan: Plan, state: State) -> dict[str, float]:
         table, ids = state.memory["local"].own["reply"], plan.panel
@@ -226,7 +227,7 @@ class FeatureDistillation(Distillation):
 
 
 @lru_cache(maxsize=4)
-def _head(features: int, labels: int) -> nn.Module:
+def _head(features: int, labels: int, dtype: torch.dtype) -> nn.Module:
     """The shape of the server's head; its weights lie in the state."""
     return nn.Sequential(nn.Linear(features, HIDDEN, device="meta"), nn.ReLU(),
-                         nn.Linear(HIDDEN, labels, device="meta"))
+                         nn.Linear(HIDDEN, labels, device="meta")).to(dtype)

@@ -51,6 +51,14 @@ def test_side_by_side_as_one_by_one_with_convolutions_among_the_nets(mixed, loca
 
 
 @BOTH
+def test_plain_pytorch_trains_the_same_models(mixed, local, tmp_path):
+    e = mixed(net=[fl.CNN(channels=2, hidden=4), fl.MLP(hidden=(5,))], local=local)
+    fast, plain = (fl.run(e, tmp_path / str(plain), fl.OneByOne(plain=plain)) for plain in (False, True))
+    for client in range(4):
+        torch.testing.assert_close(fast.model(client).state_dict(), plain.model(client).state_dict())
+
+
+@BOTH
 @pytest.mark.long
 def test_a_stopped_run_goes_on_to_the_same_bits(mixed, local, tmp_path, stopped, same_bits):
     e = mixed(local=local)
