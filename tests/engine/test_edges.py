@@ -49,6 +49,18 @@ def test_a_round_with_nobody_is_skipped_with_a_word(some, played, fields):
     assert events[-1] == Stopped(12, "finished")
 
 
+def test_a_client_without_samples_is_left_out_of_the_training_loss(line):
+    class WithEmptyClient(fl.IID):
+        def assign(self, data, key):
+            return 2 * data.client
+
+    plan = line(partition=WithEmptyClient(clients=3), rounds=1)
+    steps = engine.rounds(plan, begin(plan), fl.Stacked().settled(plan.world), lambda: False)
+    ended = next(event for event, _ in steps if isinstance(event, RoundEnded))
+    assert len(ended.cohort) == 3
+    assert ended.train_loss == pytest.approx((0.25 + 2) / 2)   # the clients' means of y² / 2
+
+
 @pytest.mark.long
 def test_an_empty_private_round_releases_noise_only(some, played):
     e = rare(some, privatise=fl.Gaussian(clip=0.5, noise_multiplier=0.8, delta=1e-5),
