@@ -2,16 +2,15 @@
 
 import doctest
 import importlib
-from pathlib import Path
+import pkgutil
 
 import pytest
 
 import fedlab_widgets
 
-PACKAGE = Path(fedlab_widgets.__file__).parent
-MODULES = [".".join(path.relative_to(PACKAGE.parent).with_suffix("").parts).removesuffix(".__init__")
-           for path in sorted(PACKAGE.rglob("*.py")) if b">>> " in path.read_bytes()]
-assert MODULES
+# Those without examples too, which shows that every module can be imported.
+MODULES = ["fedlab_widgets", *(m.name for m in pkgutil.walk_packages(fedlab_widgets.__path__, "fedlab_widgets.")
+                               if not m.name.endswith("__main__"))]
 
 
 @pytest.mark.long

@@ -114,7 +114,6 @@ def test_a_folder_that_cannot_be_written_is_said(tmp_path):
         course_folder(tmp_path / "file")
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(os.name == "nt", reason="ends the server with a signal to its process group")
 def test_jupyterlab_answers_on_the_first_notebook_and_ends_with_the_command(tmp_path):
     command = [sys.executable, "-m", "fedlab_widgets", "lab", str(tmp_path / "course"), "--no-browser"]

@@ -41,7 +41,7 @@ DECLARED = {"defaults", "fields", "wording", "json", "ranges"}
 # The contracts of running train some forty rounds. Every commit runs them for one part of each slot and for the privacy
 # mechanisms, and a release for all parts.
 REPRESENTATIVES = {
-    "aggregate": ["centred_clipping"], "attack": ["label_flip"], "correct": ["control_variate"],
+    "aggregate": ["centred_clipping", "collaborators"], "attack": ["label_flip"], "correct": ["control_variate"],
     "distribute": ["keep_layers"], "encode": ["top_k", "secure_sum"], "evaluate": ["gaps"],
     "fairness": ["fair_weights"], "local": ["private_sgd"], "net": ["mlp"], "network": ["access_lines"],
     "oracle": ["grr"], "partition": ["dirichlet"], "personalise": ["own_model"], "privatise": fl.catalogue("privatise"),

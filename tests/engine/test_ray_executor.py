@@ -404,7 +404,6 @@ def test_another_cluster_than_the_users_own(some, refused, cluster, closed):
     assert next(fl.stream(some(), executor=fl.Ray())).settings["executor"] == "ray"
 
 
-@pytest.mark.slow
 def test_another_version_of_ray_there(some, there, refused, monkeypatch):
     ray.shutdown()
     monkeypatch.setattr(ray, "__version__", "1.0")
@@ -493,7 +492,6 @@ def test_a_worker_killed_in_the_middle_of_a_round(there, underway, same_bits):
     assert going.same_bits_as_here(same_bits)
 
 
-@pytest.mark.slow
 def test_workers_that_die_every_time(some, there, tmp_path, monkeypatch):
     """A chunk that kills whoever takes it is given up, in words; so is a run on it."""
     monkeypatch.setattr(cluster_module, "RETRIES", 0)
