@@ -116,6 +116,8 @@ def test_a_folder_that_cannot_be_written_is_said(tmp_path):
 
 @pytest.mark.skipif(os.name == "nt", reason="ends the server with a signal to its process group")
 def test_jupyterlab_answers_on_the_first_notebook_and_ends_with_the_command(tmp_path):
+    (tmp_path / ".jupyter").mkdir()   # the default extension manager would contact the package index
+    (tmp_path / ".jupyter/jupyter_lab_config.py").write_text("c.LabApp.extension_manager = 'readonly'")
     command = [sys.executable, "-m", "fedlab_widgets", "lab", str(tmp_path / "course"), "--no-browser"]
     process = subprocess.Popen(command, cwd=tmp_path, stderr=subprocess.PIPE, text=True, start_new_session=True,
                                env=os.environ | {"HOME": str(tmp_path), "PYTHONUNBUFFERED": "1"})
