@@ -24,7 +24,7 @@ from torch import nn
 import fedlab_widgets as fl
 from fedlab_widgets.core import events
 from fedlab_widgets.core.data.client_data import Data
-from fedlab_widgets.core.spec.part import _CATALOGUE
+from fedlab_widgets.core.spec.part import _CATALOGUE, WATCHERS
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.engine import build_world
 from fedlab_widgets.engine import round as engine
@@ -123,6 +123,12 @@ def catalogue_stays_as_it_was(request):
     yield
     _CATALOGUE.clear()
     _CATALOGUE.update(before)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def no_forms_of_earlier_files():
+    """Each part that a test registers would refresh every form that was left open."""
+    WATCHERS.clear()
 
 
 # --- runs and their folders -----------------------------------------------------------------------------------------
