@@ -29,11 +29,13 @@ DOWNLOADS = {"11_requests", "11_search_by_language_model",
              "12_lora_in_less_memory",
              "fine_tune_a_language_model", "from_the_lab_to_three_sites"}
 RUNNABLE = [path for path in (*NOTEBOOKS, *OLDER) if path.stem not in DOWNLOADS]
-# Every lesson runs on every commit, with these of the tutorials, the seminar, the gallery and the earlier lessons.
+# The lessons run on every commit, with these of the tutorials, the seminar, the gallery and the earlier lessons.
 REPRESENTATIVES = {"your_own_pytorch_model", "tour_of_the_lab", "masks", "private_over_time",
                    "14_continual_observation", "14_hiring_agents",
-                   "00_first_run", "01_what_if", "02_your_own_part", "07_bytes", "08_attacks", "09_personalisation"}
-EVERY_COMMIT = [path for path in RUNNABLE if path.parent in (COURSE, COURSE / "de") or path.stem in REPRESENTATIVES]
+                   "00_first_run", "01_what_if", "02_your_own_part", "07_bytes"}
+LONG_LESSONS = {"17_split_and_vertical"}   # as long as eight others
+EVERY_COMMIT = [path for path in RUNNABLE if path.stem not in LONG_LESSONS
+                and (path.parent in (COURSE, COURSE / "de") or path.stem in REPRESENTATIVES)]
 STATIC = {"text/plain", "text/html", "text/markdown", "text/latex", "image/png", "image/jpeg", "image/svg+xml"}
 
 
@@ -69,6 +71,20 @@ def test_runs(path, execute, tmp_path, monkeypatch):
     execute(path, tmp_path)
     tried = [name for name, question in AnswerFile(tmp_path).read().questions.items() if question.tries]
     assert tried == [], "a lesson's starter code must not count as an attempt"
+
+
+def test_an_error_in_a_cell_fails_and_the_kernel_takes_no_port(execute, tmp_path):
+    code = "import ipykernel\nraise ValueError('transport ' + ipykernel.get_connection_info(unpack=True)['transport'])"
+    nbformat.write(nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell(code)]), tmp_path / "broken.ipynb")
+    with pytest.raises(AssertionError, match="transport ipc"):
+        execute(tmp_path / "broken.ipynb", tmp_path)
+
+
+def test_a_cell_may_send_more_messages_than_a_socket_holds(execute, tmp_path):
+    """A progress bar does so in a long cell."""
+    code = "from IPython.display import clear_output\nfor _ in range(4000): clear_output()"
+    nbformat.write(nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell(code)]), tmp_path / "busy.ipynb")
+    execute(tmp_path / "busy.ipynb", tmp_path)
 
 
 @pytest.mark.slow
