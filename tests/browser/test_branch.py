@@ -18,6 +18,7 @@ def changes(page):
     return page.kernel("print([(point.round, *point.changes) for point in lab.run.branch_points])").strip()
 
 
+@pytest.mark.slow
 def test_step_then_branch_while_paused_and_after_a_rewind(notebook):
     page = opened(notebook, "branch")
     for round in (1, 2, 3):

@@ -65,6 +65,7 @@ def test_keys_do_no_harm(cell):
         assert page.page.locator(".jp-Cell").count() == cells and page.page.locator(".fedlab-lab").count() == 1
 
 
+@pytest.mark.slow
 def test_what_if_moves_the_parts_and_nothing_else(cell):
     page = opened(cell, rounds=3, height=2000)
     page.takes(0)

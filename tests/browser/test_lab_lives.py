@@ -54,6 +54,7 @@ def test_a_page_loaded_again_after_saving_shows_the_run_and_goes_on(lab):
     assert page.kernel(FOLDERS.format(name="saved")).strip() == "1"
 
 
+@pytest.mark.slow
 def test_widgets_hear_a_page_after_the_one_they_answered_last_has_gone(lab):
     """What ipykernel 7.4.0 notes of a page whose subshell was deleted since (see widgets/kit/ipykernel_fix.py)."""
     page = lab("gone")

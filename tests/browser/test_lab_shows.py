@@ -100,6 +100,7 @@ def test_a_run_that_fails_says_why_in_words(cell):
     assert not page.button("Stop").count()
 
 
+@pytest.mark.slow
 def test_a_broken_part_is_said_and_its_details_are_there_on_request(cell):
     broken = PARTS.replace("return fl.Mean().finish(total, weights, expected)", "return total['no such row']")
     broken = broken.replace("Loudest", "Broken").replace("OddEven", "Unused")   # the kernel is shared

@@ -102,6 +102,7 @@ def test_a_teacher_shows_only_what_the_lesson_needs(lab):
     expect(find(".fedlab-projector .flb-buttons button")).to_have_text(["Start", "Step"])
 
 
+@pytest.mark.slow
 def test_a_researcher_compares_names_opens_and_deletes_runs(lab):
     page = lab("experiment=fl.Experiment(task=fl.Digits(), partition=fl.IID(), rounds=6)")
     find = page.page.locator
@@ -131,6 +132,7 @@ def test_a_researcher_compares_names_opens_and_deletes_runs(lab):
     assert page.kernel("print(len(fl.list_runs(lab.out)))").strip() == "1"
 
 
+@pytest.mark.slow
 def test_an_auditor_reads_first_where_it_happens(lab):
     page = lab()
     find = page.page.locator

@@ -184,6 +184,7 @@ def test_a_setting_chip_is_edited_removed_and_restored(page):
     expect(find(".fl-form").get_by_label("Learning rate").and_(find("input")).first).to_have_value("0.03")
 
 
+@pytest.mark.slow
 def test_a_run_chip_is_selected_hidden_renamed_and_removed(page):
     find = open_lab(page)
     first = train(page)

@@ -59,6 +59,7 @@ base = fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), rounds=3)
 fl.SweepPanel(base, {"method": ["fedavg", "fedprox"]}, seeds=2, out="runs-tuned", workers=1)"""
 
 
+@pytest.mark.slow
 def test_a_panel_tunes_from_its_control(notebook):
     page = notebook("tuned-sweep", [TUNED], width=1366, height=1100)
     panel = page.page.locator(".fl-sweep")

@@ -357,7 +357,7 @@ def test_repeated_notes_are_said_once_and_counted(place):
         assert f"Note, in {len(empty)} rounds: no client participated" in out
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_pipe_in_a_plain_place(place):
     done = fedlab("show", "tiny", cwd=place, text=False, LC_ALL="C", PYTHONIOENCODING="ascii", PYTHONUTF8="0",
                   NO_COLOR="1", TERM="dumb")
@@ -366,7 +366,7 @@ def test_a_pipe_in_a_plain_place(place):
     assert done.stdout.decode("utf-8").strip() in said(place, "tiny")[1]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_reader_that_has_seen_enough():
     listing = subprocess.Popen([*FEDLAB, "list"], stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     listing.stdout.readline()
@@ -375,7 +375,7 @@ def test_a_reader_that_has_seen_enough():
     assert listing.wait(60) in (0, 1) and not err
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_bar_shows_the_time_left(tmp_path):
     """Under a real terminal, made with a pty."""
     pty = pytest.importorskip("pty", reason="Windows has no pty")

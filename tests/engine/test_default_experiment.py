@@ -151,7 +151,7 @@ def test_each_split_has_its_own_kind_of_disparity(dominates, split):
         assert last["local_disparity"] > 2 * last["global_disparity"]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_race_is_there_too():
     """Five groups: the cone solver; its identities hold within the gap it certifies."""
     metrics, events = readings(fl.Experiment(task=fl.Adult(sensitive="race"), rounds=1))

@@ -167,8 +167,8 @@ def test_methods_agree_on_the_plain_and_fused_paths(changes, tmp_path):
     torch.testing.assert_close(plain.model(1).state_dict(), fused.model(1).state_dict(), atol=1e-10, rtol=0)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("name", ["batch norm and dropout", pytest.param("numpy noise", marks=pytest.mark.long)])
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["batch norm and dropout", "numpy noise"])
 def test_the_executor_changes_no_bit(name, tmp_path, same_bits):
     executors = fl.OneByOne(1), fl.OneByOne(3), fl.Stacked(chunk=2, way="fused")
     first, *others = (fl.run(experiment(name), tmp_path / str(i), executor) for i, executor in enumerate(executors))

@@ -134,7 +134,7 @@ def wide():
     return {"task": task, "net": fl.MLP(hidden=(8192, 1) * 4), "schedule": fl.Lockstep()}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_client_larger_than_memory(wide, tmp_path):
     """3.2 million are no test rows, 2.56 million of them not held out: 4 bytes x (1 + 65 546) x 2 560 000 = 671 GB."""
     e = small(**wide, partition=fl.IID(clients=1), local=fl.SGD(batch=None))

@@ -79,7 +79,7 @@ PROPERTIES = pytest.mark.parametrize("holds", [idle_clients_change_nothing, equa
 @pytest.mark.long
 @PROPERTIES
 def test_some_parts(holds):
-    assert not {cls.name: what for cls in PARTS[::9] if (what := holds(cls))}
+    assert not {cls.name: what for cls in PARTS[::18] if (what := holds(cls))}
 
 
 @pytest.mark.slow

@@ -179,6 +179,7 @@ def test_torchs_switches_can_be_taken_over_and_back(change):
         torch_switches(usual)
 
 
+@pytest.mark.slow
 def test_a_worker_has_the_precision_of_this_process(tmp_path):
     def reads(model, loader, client):
         return train(model, loader, client) | {"high": torch.get_float32_matmul_precision() == "high"}

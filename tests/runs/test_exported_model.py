@@ -115,6 +115,7 @@ COMBINATIONS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", slow_except(COMBINATIONS, [
     "a model that calls len", "thresholds on one logit", "local batch norm"]))
 def test_combinations_that_no_recipe_has(name, base, tmp_path):

@@ -127,6 +127,7 @@ def test_three_hospitals_with_a_killed_site_and_a_restarted_server(files, schema
     assert len(own) >= 4 and not alive(own)
 
 
+@pytest.mark.slow
 def test_a_rehearsal_ends_with_its_process(files, schema, tmp_path):
     code = (f"import fedlab_widgets as fl; study = fl.Sites.local({{'va': {str(files['va'])!r}}}, fl.{schema!r}, 'a')\n"
             "print(study.task.clients, flush=True); input()")

@@ -16,6 +16,7 @@ BROKEN_WORDS = """table => { const walk = document.createTreeWalker(table, NodeF
     } return broken; }"""
 
 
+@pytest.mark.slow
 def test_it_holds_the_notes_and_breaks_no_word(notebook):
     page = notebook("privacy", [CELL], width=1366, height=768)
     page.button("Start").click(timeout=120_000)

@@ -12,6 +12,7 @@ COMPLETE = f"""() => document.querySelector('.fl-strip thead th:last-child')?.te
     && ({ALIKE})().every(Number.isFinite) && [...document.querySelectorAll('.fl-strip img')].every(i => i.complete)"""
 
 
+@pytest.mark.slow
 def test_a_picture_comes_back_until_a_defence_is_ticked(notebook):
     page = notebook("server-view", ["import fedlab_widgets as fl\nlab = fl.Lab(out='runs-server')\nlab"], width=1366,
                     height=768)

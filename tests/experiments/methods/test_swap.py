@@ -160,7 +160,7 @@ def test_the_optimisers_paths_lead_through_a_method():
     assert "base_optimiser" not in BASE.changed(method=Ours()).to_json()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_method_that_holds_an_optimiser_keeps_the_contracts():
     assert fl.check_part(Ours(base_optimiser=fl.SGD(momentum=0.5)))
 

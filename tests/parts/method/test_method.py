@@ -475,7 +475,7 @@ def by_value():
     cloudpickle.unregister_pickle_by_value(sys.modules[__name__])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("error:workers = 2")   # the warning that the run stayed in this process
 def test_in_worker_processes(go, methods):
     elsewhere(go, methods, fl.OneByOne(2, plain=True))

@@ -178,6 +178,7 @@ def test_test_data_are_a_mask_of_the_labelled_rows_or_tables_to_join(tmp_path):
         assert np.allclose(found["shop.x0"], expected["shop.x0"])
 
 
+@pytest.mark.slow
 def test_a_vertical_run_learns_from_both_parties_resumes_and_predicts_from_their_tables(tmp_path):
     bank, shop = parties(360)
     files = written(tmp_path, bank=bank, shop=shop)

@@ -103,7 +103,7 @@ def said(executed):
     return lambda *cells: ["".join(data.get("text/html", "")) for data in executed(*cells)]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_busy_kernel_is_no_alarm_and_an_idle_one_is(said):
     assert said(WATCHED, "import time; time.sleep(2)", "import asyncio; await asyncio.sleep(2)") == [""]
     alarm, = said(WATCHED, IDLE)

@@ -133,6 +133,7 @@ def saved(executed):
     return lambda run, *more: executed(PANEL.format(path=str(run.path)), *more)
 
 
+@pytest.mark.slow
 def test_the_picture_of_a_panel_follows_when_the_slider_rests(adult, saved):
     widget, picture = saved(adult, DRAG)
     assert "application/vnd.jupyter.widget-view+json" in widget
