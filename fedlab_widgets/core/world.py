@@ -43,7 +43,9 @@ if TYPE_CHECKING:
 # 5: private training scales regression targets with the test set's statistics.
 # 6: C kernels take whole SGD steps of LeNet-like models and DP-SGD's convolutions, which changes their rounding;
 # personalised models are evaluated in chunks; boosted trees sum a client's samples in a fixed order.
-REVISION = 6
+# 7: DP-SGD calibrates a target epsilon per client, and personalised models are trained without its noise; secure
+# aggregation also hides the statistics of fairness mitigations.
+REVISION = 7
 TRIAL_BATCH = 4
 # The fields of a world that hold a fast path, or None. Each is valid for one model, and the explicit forward and
 # backward passes also for one loss. `stacks`, `vmaps` and `stacking` only say how clients are batched.
@@ -258,7 +260,10 @@ class World:
 
     def sample_weights(self, share: Tensor, indices: Tensor, told: Tensor) -> Tensor:
         """share [..., C, B] times the weights that the fairness parts give to the samples `indices`."""
-        y, group = self.shards.y[indices], self.shards.group[indices]
+        return self.weights_for(share, self.shards.y[indices], self.shards.group[indices], told)
+
+    def weights_for(self, share: Tensor, y: Tensor, group: Tensor, told: Tensor) -> Tensor:
+        """The same for samples with the labels `y` and the groups `group`."""
         for f, message in zip(self.fairness, told.split([f.tells(self) for f in self.fairness], dim=1), strict=True):
             if implements(f, "rows"):
                 share = share * f.rows(self, y, group, message)

@@ -11,6 +11,7 @@ from ...core.types import Memory, Reply
 from ...core.user_code.user_objects import implements
 from ...core.world import World
 from ..legacy import LegacyFairness
+from .statistic import Statistic
 
 
 class Fairness(LegacyFairness):
@@ -39,6 +40,17 @@ class Fairness(LegacyFairness):
     def init(self, world: World) -> Memory:
         """Return the server's initial state; `own` holds its per-client state."""
         return Memory()
+
+    def statistic(self, unit: str) -> Statistic | None:
+        """Declare the sum over samples that clients report, so that the part can run under differential privacy.
+
+        Args:
+            unit: What the run protects: "sample" under DP-SGD, "client" under central or distributed DP, or "".
+
+        Returns:
+            The statistic, or None if the part needs none.
+        """
+        return None
 
     def answer(self, world: World, start: Tensor, ids: Tensor) -> Tensor:
         """Compute the statistics that clients report, from their training samples.
@@ -96,3 +108,8 @@ def message_kinds(part: Fairness) -> tuple[str, str]:
 def sends_statistics(part: Fairness) -> bool:
     """Whether clients send the part's answers to the server."""
     return implements(part, "answer") and not part.stays
+
+
+def statistic_of(part: Fairness, unit: str) -> Statistic | None:
+    """The statistic that a part declares for this unit of privacy."""
+    return part.statistic(unit)

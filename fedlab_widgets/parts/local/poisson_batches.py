@@ -13,7 +13,7 @@ from ...core.data.client_data import Shards
 from ...core.data.device_copies import upload
 from ...core.data.lazy_inputs import LazyInputs
 from ...core.data.model_io import Inputs, map_tensors
-from ...core.fast.batched_mlp import add, back, forward, top
+from ...core.fast.batched_mlp import add, add_penalty, back, forward, top
 from ...core.fast.conv_net import WHOLE_STEPS
 from ...core.fast.per_sample import HELD, clipped_gradient
 from ...core.fast.stacked_module import StackedModule
@@ -24,6 +24,7 @@ from ...core.world import World
 from .base import POLL
 from .class_weights import KeepClassWeights
 from .flat_loop import FlatRound
+from .private_weights import looked_up, weight_table
 from .stacked_loop import mask_generators
 from .step_loop import Batch, Training, clipped
 
@@ -108,7 +109,11 @@ class PrivateRound(FlatRound):
     def __init__(self, private: Any, *arguments: Any):
         super().__init__(private, *arguments)
         world = self.world
-        self.noise, self.module = private._noise(world), StackedModule(world) if world.stacking else None
+        self.module = StackedModule(world) if world.stacking else None
+        self.noise = upload(private._noise(world, self.cohort.sizes).to(world.dtype), world.device)[:, None]
+        self.table = weight_table(world, self.told)
+        if self.table is not None:
+            self.noise = self.noise * self.table.amax(1, keepdim=True)
         self.size = upload(self.cohort.sizes.clamp(min=1, max=private.batch).to(world.dtype), world.device)
 
     def batches(self) -> Iterator[Batch]:
@@ -118,24 +123,44 @@ class PrivateRound(FlatRound):
         world, clip, (step, passes) = self.world, self.optimiser.clip, batch.source
         w, real = self.w[batch.clients], world.layout.real
         draw = secret.normals if world.task.at_sites else normals
-        g = real.put(draw(seeds.fold(step, 1), real.width, w)).mul_(self.noise)
+        g = real.put(draw(seeds.fold(step, 1), real.width, w)).mul_(self.noise[batch.clients])
         sum_of = partial(clipped_sum, world) if self.module is None else partial(
             clipped_sum_stacked, self.module, mask_generators(seeds.fold(step, 2), world.device))
         for indices, x, y, there in passes:
             with KeepClassWeights() if world.revision > 0 and world.plain and not world.traced else nullcontext():
                 if self.weighted or self.penalised or world.task.at_sites:
-                    summed, losses = _one_by_one(self._fair_gradient, TOGETHER, w, x, Inputs((y, indices)), there, clip)
+                    summed, losses = self._fair_sum(w, x, y, indices, there)
                 else:
                     summed, losses = sum_of(w, x, y, there, clip)
             g += summed
             self.loss[batch.clients] += losses / self.size[batch.clients] * batch.alive
         return w, g
 
+    def _fair_sum(self, w: Tensor, x: Any, y: Any, indices: Tensor, there: Tensor) -> tuple[Tensor, Tensor]:
+        """Like `clipped_sum`, with the weights and penalties of fairness parts."""
+        world, clip = self.world, self.optimiser.clip
+        weights = None if self.table is None else looked_up(self.table, world, indices)
+        told = self.told[:len(w), None].expand(*indices.shape, -1)
+        if world.stack is None or world.task.at_sites or not told.shape[2]:
+            return _one_by_one(self._fair_gradient, TOGETHER, w, x, Inputs((y, indices, told)), there, clip, weights)
+        share = self._shares(upload(there, w.device), indices, told[:, 0])
+
+        def penalty(outputs: Tensor) -> Tensor:   # every sample as a batch of its own
+            labels, shares, group, each = (t.flatten(0, 1)[:, None]
+                                           for t in (y, share, world.shards.group[indices], outputs))
+            return world.penalty(labels, shares, Beside(group, told.flatten(0, 1)), world.stack._final(each))
+
+        return _ghost_clipped(world.stack.layers, w, x, y, share, clip, weights, penalty if self.penalised else None)
+
+    def _shares(self, there: Tensor, indices: Tensor, told: Tensor) -> Tensor:
+        """The samples' weights before clipping."""
+        return self.world.sample_weights(there, indices, told) if self.table is None else there
+
     def _fair_gradient(self, w: Tensor, x: Any, labelled: Inputs, there: Tensor) -> tuple[Tensor, Tensor]:
         """The gradients of single samples, each with its own weight and penalty."""
-        world, (y, indices), told = self.world, labelled.value, w[:, :0]
-        beside = Beside(world.shards.group[indices], told) if self.penalised else None
-        g, losses = world.gradient(w, x, y, world.sample_weights(there, indices, told), beside)
+        world, (y, indices, told) = self.world, labelled.value
+        beside = Beside(world.shards.group[indices], told[:, 0]) if self.penalised else None
+        g, losses = world.gradient(w, x, y, self._shares(there, indices, told[:, 0]), beside)
         if world.task.at_sites:   # a server could craft weights for which one sample overflows, and so escapes clipping
             g.nan_to_num_(0.0, 0.0, 0.0)
         return g.masked_fill_(there == 0, 0), losses
@@ -167,11 +192,23 @@ def clipped_sum(world, w: Tensor, x: Tensor, y: Tensor, there: Tensor, clip: flo
     if world.stack is None:
         together = samples_at_once(world, there.shape[1])
         return _one_by_one((world.vectorised() if world.vmaps else world).gradient, together, w, x, y, there, clip)
-    layers = world.stack.layers
+    return _ghost_clipped(world.stack.layers, w, x, y, upload(there, w.device), clip)
+
+
+def _ghost_clipped(layers: Any, w: Tensor, x: Tensor, y: Tensor, share: Tensor, clip: float,
+                   weights: Tensor | None = None,
+                   penalty: Callable[[Tensor], Tensor] | None = None) -> tuple[Tensor, Tensor]:
+    """`clipped_sum` for linear layers. `share` [C, B] applies before clipping, and `weights` [C, B] after it."""
     seen = forward(layers, w, x)
-    d, losses = top(seen.pop(), y, upload(there, w.device))
+    outputs = seen.pop()
+    d, losses = top(outputs, y, share)
+    if penalty is not None:
+        add_penalty(d, outputs, penalty)
+        d.masked_fill_(share[..., None] == 0, 0)   # a penalty need not vanish on padding
     found = back(layers, w, seen, d)
     factor = (clip / lengths(layers, seen, found).clamp(min=1e-30)).clamp(max=1).unsqueeze(-1)
+    if weights is not None:
+        factor *= weights[..., None]
     total = torch.zeros_like(w)
     add(layers, total, seen, [d * factor for d in found], 1.0)
     return total, losses
@@ -199,7 +236,7 @@ def lengths(layers, seen: list[Tensor], found: list[Tensor]) -> Tensor:
     return squares.sqrt()
 
 
-def _one_by_one(gradient, together, w, x, y, there, clip):
+def _one_by_one(gradient, together, w, x, y, there, clip, weights=None):
     """The same of any net: every row as if it were a client of its own, a few at a time."""
     total, losses = torch.zeros_like(w), w.new_zeros(len(w))
     used = there.shape[1] if w.is_cpu else int(there.count_nonzero(1).max())   # samples fill from the left
@@ -209,6 +246,7 @@ def _one_by_one(gradient, together, w, x, y, there, clip):
         C, b = real.shape
         each = w.unsqueeze(1).expand(C, b, -1).reshape(C * b, -1)
         g, loss = gradient(each, *map_tensors(lambda t: t.flatten(0, 1)[:, None], (some, labels, real)))
-        total += clipped(g, clip).view(C, b, -1).sum(1)
+        g = clipped(g, clip).view(C, b, -1)
+        total += (g if weights is None else g * weights[:, at:at + together, None]).sum(1)
         losses += loss.view(C, b).sum(1)
     return total, losses

@@ -73,9 +73,9 @@ class PrivateSGD(Optimiser):
     steps: int | None = Field(None, ge=1, le=100_000, description="local steps per round, instead of epochs")
     batch: int = Field(32, ge=1, le=1_000_000, description="expected batch size under Poisson sampling")
     clip: float = Field(1.0, gt=0, le=1e6, description="clipping norm of per-sample gradients")
-    noise_multiplier: float | None = Field(1.0, ge=0, le=1e4,
+    noise_multiplier: float | None = Field(None, ge=0, le=1e4,
                                            description="standard deviation of the noise, in clipping norms")
-    epsilon: float | None = Field(None, gt=0, le=100,
+    epsilon: float | None = Field(3.0, gt=0, le=100,
                                   description="target epsilon that no client exceeds, instead of a noise multiplier")
     delta: float = Field(1e-5, gt=0, lt=1,
                          description="delta of each client's guarantee; keep it well below 1 / its number of samples")
@@ -125,10 +125,11 @@ class PrivateSGD(Optimiser):
                 yield Problem(f"fairness = {f.name} lets a sample's loss depend on other samples, so the epsilon of "
                               "local = private_sgd would not hold", "remove one of them", "fairness local")
 
-    def _noise(self, world: World) -> float:
-        """The standard deviation of the noise in a step's summed gradient."""
+    def _noise(self, world: World, sizes: Tensor) -> Tensor:
+        """The standard deviation [C] of the noise in a step's summed gradient, for clients of these sizes [C]."""
         refuse(self._unprotected(world.fairness))   # again, since a subclass may have replaced `misfits`
-        return self.calibrated(world.shards.train, world.rounds).noise_multiplier * self.clip
+        noise = self.calibrated(world.shards.train, world.rounds).noise_multiplier
+        return torch.full(sizes.shape, noise * self.clip, dtype=torch.float64)
 
     def problems_with_data(self, plan):
         if plan.world.min_batch > 1:
@@ -223,7 +224,7 @@ class PrivateSGD(Optimiser):
             raise BadInput("local = private_sgd accounts for its own steps on a client's loader, once per round, so "
                            "epsilon would not hold; call self.sgd once in `train`, with the loader and without epochs")
         world, sizes, context.spent = context.world, context.cohort.sizes, True
-        noise, size = self._noise(world), min(self.batch, int(sizes))
+        noise, size = float(self._noise(world, sizes)), min(self.batch, int(sizes))
 
         def backward(batch: Batch, weights: list[Tensor]) -> Tensor:
             (step, passes), weights = batch.source, [weight for weight in weights if weight.requires_grad]

@@ -1,0 +1,30 @@
+"""Sample weights under DP-SGD. Clipping would erase them, so they multiply the clipped gradients."""
+
+from __future__ import annotations
+
+import torch
+from torch import Tensor
+
+from ...core.user_code.user_objects import implements
+from ...core.world import World
+from ..fairness.base import statistic_of
+
+MAX_WEIGHT = 4.0   # the noise grows with the largest weight
+
+
+def weight_table(world: World, told: Tensor) -> Tensor | None:
+    """Each client's weights [C, groups * labels] for the replies `told` [C, T]; None if no statistic sets any.
+
+    The table is made without the samples, so its maximum is a public bound on the weight of any of them.
+    """
+    if not any(implements(f, "rows") and statistic_of(f, "sample") for f in world.fairness):
+        return None
+    labels = len(world.data.labels)
+    cells = torch.arange(len(world.data.groups) * labels, device=told.device).expand(len(told), -1)
+    table = world.weights_for(told.new_ones(cells.shape), cells % labels, cells // labels, told)
+    return table.nan_to_num(1.0).clamp(0, MAX_WEIGHT)
+
+
+def looked_up(table: Tensor, world: World, indices: Tensor) -> Tensor:
+    """The weights [A, B] of the samples `indices` [A, B] of the first A clients."""
+    return table[:len(indices)].gather(1, world.shards.group[indices] * len(world.data.labels) + world.shards.y[indices])
