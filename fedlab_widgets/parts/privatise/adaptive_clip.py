@@ -1,6 +1,6 @@
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any
+from typing import Any, ClassVar
 
 import torch
 from pydantic import Field
@@ -37,6 +37,7 @@ class AdaptiveClip(Privatise):
     label = "Central DP (adaptive clipping)"
     tag = "at the server"
     alternatives = (("noise_multiplier", "epsilon"),)
+    releases_statistics: ClassVar[bool] = True
 
     start: float = Field(0.1, gt=0, le=1e6, description="clipping norm of the first round")
     quantile: float = Field(0.5, gt=0, lt=1, description="target fraction of updates that are not clipped")

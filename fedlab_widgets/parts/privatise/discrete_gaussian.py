@@ -3,7 +3,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from typing import Any, Literal, Self
+from typing import Any, ClassVar, Literal, Self
 
 import torch
 from pydantic import Field
@@ -47,6 +47,7 @@ class DiscreteGaussian(Privatise):
     label = "Distributed DP"
     tag = "at the clients"
     alternatives = (("noise_multiplier", "epsilon"),)
+    releases_statistics: ClassVar[bool] = True
     covers = "what the sums and the released models reveal about any one client and all its samples"
     scenario = client_privacy(
         "Under secure aggregation, each client adds only a share of the noise. At the same ε, the accuracy is far "

@@ -1,3 +1,5 @@
+from typing import ClassVar
+
 from pydantic import Field
 
 from ...core.random import noise
@@ -23,6 +25,7 @@ class Gaussian(Privatise):
     label = "Central DP"
     tag = "at the server"
     alternatives = (("noise_multiplier", "epsilon"),)
+    releases_statistics: ClassVar[bool] = True
     scenario = client_privacy(
         "The server clips the updates and adds noise to hide each client. The model still learns, but privacy costs "
         "accuracy.", baseline_label="No privacy", baseline={"local.lr": 3.0}, expect={"accuracy": "lower"})
