@@ -98,6 +98,8 @@ def ranges(case):
     for names in cls.alternatives:
         _refusal(lambda names=names: cls(**dict.fromkeys(names)), f"none of {' and '.join(names)}")
         for name in (n for n in names if getattr(cls(), n) is not None):
+            if cls.former_default and name == cls.former_default.successor:
+                continue
             _refusal(lambda n=name: cls(**{n: None}), f"{name} = None, with no alternative given,")
 
 

@@ -9,10 +9,10 @@ import difflib
 import inspect
 import re
 import warnings
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache, partialmethod
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, TypeVar, dataclass_transform
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Self, TypeVar, dataclass_transform
 from weakref import WeakSet
 
 from pydantic import (
@@ -33,6 +33,7 @@ from ..imports import PACKAGE, is_parts_module
 from . import index
 from .data_fields import shown
 from .field_errors import field_at, sentence
+from .former_default import FormerDefault
 from .problem import Problem
 from .saved_spec import BUILT_IN, SavedSpec
 from .spec_help import document_fields
@@ -71,6 +72,7 @@ class Spec(BaseModel, metaclass=_SpecType):
 
     # Fields of which exactly one is given ("epochs or steps"): naming one clears the others.
     alternatives: ClassVar[tuple[tuple[str, ...], ...]] = ()
+    former_default: ClassVar[FormerDefault | None] = None   # if the default has moved between two of them
 
     def __init__(self, /, **fields):
         try:
@@ -87,6 +89,8 @@ class Spec(BaseModel, metaclass=_SpecType):
         if not isinstance(fields, dict):
             return fields
         fields = dict(fields)
+        if former := cls.former_default:
+            fields = former.completed(fields, cls.model_fields[former.field].default)
         for names in cls.alternatives:
             given = [n for n in names if fields.get(n) is not None]
             if len(given) > 1:
@@ -99,6 +103,11 @@ class Spec(BaseModel, metaclass=_SpecType):
                 raise PydanticCustomError("worded", "requires a value for {names}",
                                           {"names": " or ".join(names)})
         return fields
+
+    def model_copy(self, *, update: Mapping[str, Any] | None = None, deep: bool = False) -> Self:
+        if update and (former := self.former_default):
+            update = former.completed(update, getattr(self, former.field))
+        return super().model_copy(update=update, deep=deep)
 
     def draft(self) -> dict:
         """The fields as a plain dictionary that validates back to an equal value; nested parts stay parts."""
@@ -149,6 +158,8 @@ class Part(Spec):
         for base in (cls, Part, Spec):
             written = vars(base).get("__annotations__", {})
             written.update(dict.fromkeys(written.keys() & base.__class_vars__, ClassVar))
+        if cls.former_default and _is_custom(cls):
+            cls.former_default.restore(cls)
         if cls.__pydantic_complete__:   # the variables of a function that defines the class would travel to workers
             cls.__pydantic_parent_namespace__ = None
         for pair in ((old, new) for old, new in EARLIER_NAMES.items() if hasattr(cls, new)):

@@ -37,6 +37,7 @@ from ..local.client import UNPROTECTED, Client, checked_weights, client_of, retu
 from ..local.client_batches import ClientBatches, ClientLoader
 from ..local.plain_loop import ClientRound, Train, client_by_client, train_locally
 from ..local.sgd import SGD
+from ..local.unshared import UNSHARED_MODELS
 from .hook_call import CURRENT, HookCall
 from .private_training import SamplesExposed, refuse
 from .replies import ClientReply, Outcome
@@ -348,8 +349,8 @@ class Method(Local):
                           protection=frozenset([Protection.PRIVATE_TRAINING] if self._private else []))
 
     def disclosures(self, sent: Collection[str]) -> Iterator[tuple[str, ...]]:
-        if self._private and self.has_personal_modules:
-            yield "personalised models", f"whatever {self.label}.personal takes from the samples", "each client"
+        if self.has_personal_modules:
+            yield UNSHARED_MODELS
         if self._has("train") and not self._private:   # else all that leaves it derives from noised gradients
             yield "returned values", f"any loss or other numbers that {self.label}.train returns"
 

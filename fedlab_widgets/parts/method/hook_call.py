@@ -10,7 +10,7 @@ from torch import Tensor
 
 from ..local.optimiser import Loss
 from ..local.plain_loop import ClientRound
-from ..local.sgd import SGD
+from ..local.unshared import without_noise
 from .private_training import minimise_privately
 
 CURRENT: ContextVar[HookCall | None] = ContextVar("hook call", default=None)
@@ -42,7 +42,7 @@ class HookCall:
             self.used |= {"lr", "epochs"}
             held = self.method.optimiser_in_force.with_settings(correct=(), **self.values)
             if held.protected_unit:   # only `train` and `personal` have samples, and the latter sends nothing
-                held = SGD().with_settings(lr=held.lr, epochs=held.epochs, steps=held.steps)
+                held = without_noise(held)
             return held.minimise(groups, loader, loss, epochs, **options)
         self.used |= {OPTIMISER, *{"lr"} - options.keys()}
         if epochs in (None, self.values.get("epochs", context.optimiser.epochs)):

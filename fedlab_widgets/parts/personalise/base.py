@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from abc import abstractmethod
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from itertools import chain, islice, repeat
 from typing import TYPE_CHECKING, Any
@@ -22,6 +22,7 @@ from ...core.types import Cohort, Memory, Payload, State, Table, never
 from ...core.world import World
 from ..legacy import LegacyPersonalise
 from ..local.client_batches import ClientBatches
+from ..local.unshared import UNSHARED_MODELS, unshared_training
 
 if TYPE_CHECKING:
     from ...core.round_state import RoundContext
@@ -36,6 +37,7 @@ class Personalise(LegacyPersonalise):
 
     Per-client metrics are computed with the personalised models, and `accuracy` is their mean. Implement `models`.
     To learn in every round, add a stage on the clients, which finds their training in `ctx.start` and `ctx.trained`.
+    Personalised models are trained without DP noise or clipping, and epsilon does not cover them.
     """
 
     slot = "personalise"
@@ -43,6 +45,9 @@ class Personalise(LegacyPersonalise):
     def init(self, world: World) -> Memory:
         """Create the initial state, with per-client tables in `own`."""
         return Memory()
+
+    def disclosures(self, sent: Collection[str]) -> Iterable[tuple[str, ...]]:
+        yield UNSHARED_MODELS
 
     @abstractmethod
     def models(self, world: World, local: Local, rows: Tensor, cohort: Cohort, mine: Memory, keys: Tensor) -> Tensor:
@@ -103,7 +108,8 @@ def _optimiser_state(plan: Plan) -> Memory:
 
 def learning_stage(part: Personalise) -> Stage:
     def learn(payload: Payload, ctx: RoundContext) -> Payload:
-        ctx.state.update(Memory(part.learn(ctx.world, ctx.plan.experiment.local, ctx.start, ctx.trained.end, ctx.cohort,
+        local = unshared_training(ctx.plan.experiment.local, ctx.world)
+        ctx.state.update(Memory(part.learn(ctx.world, local, ctx.start, ctx.trained.end, ctx.cohort,
                                            ctx.state.memory.of(ctx.cohort.ids), ctx.keys("personal"), ctx.stop)))
         return payload
 

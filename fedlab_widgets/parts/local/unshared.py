@@ -1,0 +1,36 @@
+"""The rule for a model that never leaves its client: it is trained without DP noise or clipping.
+
+Noise would cost accuracy and protect nothing that the server sees. Epsilon does not cover such a model, so nothing
+that is sent may depend on it. Local layers that are trained together with transmitted ones therefore keep DP-SGD.
+"""
+
+from __future__ import annotations
+
+from ...core.world import World
+from .base import Local
+from .optimiser import Optimiser
+from .sgd import SGD
+
+UNSHARED_WITHOUT_NOISE = 7   # the first revision of training with this rule
+# What `Part.disclosures` yields for such models.
+UNSHARED_MODELS = "personalised models", "models fitted to a client's samples, which it does not send", "each client"
+
+
+def unshared_training(local: Local, world: World) -> Local:
+    """The local training for a model that stays on its client: `local`, with plain SGD in the place of DP-SGD.
+
+    A private optimiser that defines its own steps is kept, since its noise cannot be told from the rest of them.
+    """
+    optimiser = local.optimiser_in_force
+    replaceable = isinstance(optimiser, Optimiser) and optimiser.protected_unit and optimiser.can_minimise
+    if world.revision < UNSHARED_WITHOUT_NOISE or not replaceable:
+        return local
+    if optimiser is local:
+        return without_noise(optimiser)
+    return local.model_copy(update={local.holds_setting: without_noise(optimiser)})
+
+
+def without_noise(private: Local) -> SGD:
+    """SGD with a private optimiser's learning rate, schedule, batch size, epochs or steps, and corrections."""
+    shared = SGD.model_fields.keys() - {"clip"}
+    return SGD().with_settings(**{name: value for name, value in private if name in shared})
