@@ -7,7 +7,8 @@ import math
 from ..core.machine import free
 from ..core.world import World
 from ..experiments.experiment import Experiment
-from ..parts.local.poisson_batches import samples_at_once, wide
+from ..parts.local.clipped_gradients import samples_at_once
+from ..parts.local.poisson_batches import wide
 
 CACHE = 4 * 2**20   # bytes of stacked weights that stay in a core's cache
 GPU_SHARE = 32      # the weights' share of a GPU's free memory is 1 / 32: gradients and updates need more

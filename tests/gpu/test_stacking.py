@@ -19,7 +19,7 @@ from fedlab_widgets.engine import fast_path_checks
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
-from fedlab_widgets.parts.local import poisson_batches
+from fedlab_widgets.parts.local import clipped_gradients
 from fedlab_widgets.parts.local.stacked_loop import mask_generators
 from fedlab_widgets.runs.session import ready, settings
 
@@ -252,7 +252,7 @@ def test_private_gradients_are_clipped_one_by_one_with_masks_of_their_own(gpu):
         x, y = world.shards.gather(torch.arange(10).view(2, 5))
         there, keys = torch.tensor([[1.0] * 4 + [0], [1] * 2 + [0] * 3], dtype=torch.float64), torch.tensor([3, 4])
         x[1, 4] = torch.nan   # an empty slot has no effect
-        found = poisson_batches.clipped_sum_stacked(StackedModule(world), mask_generators(keys, world.device),
+        found = clipped_gradients.clipped_sum_stacked(StackedModule(world), mask_generators(keys, world.device),
                                                     w, x, y, there, 0.1)[0].cpu()
         masks = [torch.empty(5, 6, device="cuda").bernoulli_(0.5, generator=generator)
                  for generator in mask_generators(keys, world.device)]
@@ -271,7 +271,7 @@ def test_private_gradients_are_clipped_one_by_one_with_masks_of_their_own(gpu):
 @pytest.mark.parametrize("limits", [{}, {"FEW": 0}, {"HELD_ON_GPU": 200}], ids=["stacked", "traced", "in pieces"])
 def test_private_training_equals_plain_pytorch(gpu, monkeypatch, limits):
     for name, value in limits.items():
-        monkeypatch.setattr(poisson_batches, name, value)
+        monkeypatch.setattr(clipped_gradients, name, value)
     with gpu():
         assert_equals_plain(experiment(lambda: nn.Sequential(nn.Conv2d(1, 2, 3), nn.Flatten(), nn.Linear(8, 3)),
                                        fl.PrivateSGD(batch=3, steps=2, clip=0.5)))

@@ -1,9 +1,7 @@
 // Steps of SGD on linear layers, after any convolutions: client after client, so that its weights stay in the cache.
-#include "linear.h"
+#include "layers.h"
 
 enum { LINES = 12 };   // of weights, that are sent errors through and updated while they are in the cache
-enum { NOTHING, RELU, TANH, SIGMOID };
-typedef struct { long inputs, outputs, weight, bias, after, moves, mask; } Dense;   // as in batched_mlp.py
 typedef struct {   // as in batched_mlp.py; the functions are those of conv_block.c
     int (*forward)(long, real *, real *, real *, real *, real *);
     int (*backward)(long, real *, real *, real *, real *, real *, double, real *, real *, real *, long);
@@ -20,13 +18,6 @@ int backward(long B, long I, long O, real *x, real *weight, real *d, double alph
     return 0;
 }
 
-// y = keep y + alpha x.
-static void mix(long n, real keep, real *y, real alpha, const real *x) {
-    long i = 0;
-    for (; i + LANES <= n; i += LANES) AT(y + i) = keep * AT(y + i) + alpha * AT(x + i);
-    for (; i < n; i++) y[i] = keep * y[i] + alpha * x[i];
-}
-
 // One client's rows [P], and the rule of `fused_sgd.step`. The gradient is added between `before` and `after`.
 typedef struct { real *w, *push, *speed, lr, pull, momentum; } Client;
 
@@ -40,20 +31,6 @@ static void before(Client c, long at, long n) {
 
 static void after(Client c, long at, long n) {
     if (c.speed) mix(n, 1, c.w + at, -c.lr, c.speed + at);
-}
-
-static void pointwise(long kind, long B, long O, real *a) {
-    if (kind == RELU) for (long i = 0; i < B * whole(O); i += LANES) AT(a + i) = WHERE_POSITIVE(AT(a + i), AT(a + i));
-    else if (kind) FOR(b, B) for (real *v = a + b * whole(O); v < a + b * whole(O) + O; v++)
-        *v = kind == TANH ? tanh(*v) : 1 / (1 + exp(-*v));
-}
-
-static void slope(long kind, long n, const real *out, real *d) {
-    for (long i = 0; kind && i < n; i += LANES) {
-        vector a = AT(out + i);
-        if (kind == RELU) AT(d + i) = WHERE_POSITIVE(a, AT(d + i));
-        else AT(d + i) *= kind == TANH ? 1 - a * a : a * (1 - a);
-    }
 }
 
 // Dropout: a [B, whole(n)] *= mask [B, n].

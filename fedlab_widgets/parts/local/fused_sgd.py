@@ -70,9 +70,13 @@ def quickest(layers: list[Dense], w: Tensor, x: Tensor, y: Tensor, rows: Tensor,
 
 def dense_kernel(layers: Sequence[Block | Dense], w: Tensor, x: Tensor, y: Tensor, batch: int) -> Kernel | None:
     """The C kernel, if it is available and supports these layers, data and batch size."""
-    fits = (batch <= FEW_ROWS and layers[-1].bias >= 0 and x.shape[1:].numel() == layers[0].inputs
+    return kernel("dense", w, x) if batch <= FEW_ROWS and kernel_reads(layers, x, y) else None
+
+
+def kernel_reads(layers: Sequence[Block | Dense], x: Tensor, y: Tensor) -> bool:
+    """Whether the layers and the samples lie in memory as the C kernels expect."""
+    return (layers[-1].bias >= 0 and x.shape[1:].numel() == layers[0].inputs
             and x.is_contiguous() and y.is_contiguous() and y.dtype == torch.int64)
-    return kernel("dense", w, x) if fits else None
 
 
 def by_kernel(compiled: Kernel, layers: list[Dense], w: Tensor, x: Tensor, y: Tensor, rows: Tensor, share: Tensor,

@@ -30,7 +30,8 @@ from .client_batches import ClientLoader
 from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
 from .optimiser import Loss, Optimiser
 from .plain_loop import Backward, ClientRound, client_by_client, packed, unpacked
-from .poisson_batches import PrivateRound, loads_alone, poisson_steps
+from .poisson_batches import loads_alone, poisson_steps
+from .private_loop import PrivateRound
 from .step_loop import Batch, clipped
 
 

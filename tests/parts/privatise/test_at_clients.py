@@ -19,7 +19,7 @@ from fedlab_widgets.engine.executors import Stacked
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.engine.server_side import combine
-from fedlab_widgets.parts.local.poisson_batches import clipped_sum, lengths, lots, wide
+from fedlab_widgets.parts.local.clipped_gradients import clipped_sum, gradient_norms
 from fedlab_widgets.parts.privatise.accountant import Everyone, Ledger, PoissonSampling
 from fedlab_widgets.parts.privatise.local_ledger import LocalLedger, local_multiplier_for
 
@@ -201,28 +201,7 @@ def test_clipping_by_lengths_alone_is_clipping_each_gradient(net):
     assert torch.allclose(losses, (world.task.loss(world.forward(w, x), y) * there).sum(1), atol=1e-10)
     if world.stack is not None:
         seen, found, _ = errors(list(world.stack.layers), w, x, y, torch.ones_like(there))
-        assert float((lengths(world.stack.layers, seen, found) - norms).abs().max()) < 1e-10
-
-
-def test_lots_are_coins_of_the_rows():
-    # 5 000 lots of a client of 40 rows at 10 expected: q = 1/4; a row comes 1 250 times (deviation 30.6), the size has
-    # variance 40 q (1 - q) = 7.5, and two rows come together q^2 of the time.
-    world = digits(fl.Logistic(), 4)
-    shards = world.shards
-    shards = replace(shards, train=torch.full_like(shards.train, 40))
-    ids = torch.ones(5000, dtype=torch.int64)
-    rows, there = lots(shards, ids, keys(5000), 10, wide(10, 40))
-    seen = torch.zeros(5000, 40)
-    for some, here in zip(rows, there, strict=True):
-        seen.scatter_add_(1, torch.where(here, some - shards.offsets[1], 0), here.float())
-    assert set(seen.flatten().tolist()) == {0.0, 1.0}
-    assert float((seen.sum(0) - 1250).abs().max()) < 5 * 30.6
-    assert float(seen.sum(1).var()) == pytest.approx(7.5, rel=5 * (2 / 5000) ** 0.5)
-    assert float((seen[:, 0] * seen[:, 1]).mean()) == pytest.approx(1 / 16, abs=5 * (1 / 16 / 5000) ** 0.5)
-    narrow, real = lots(shards, ids[:50], keys(50), 10, 4)   # in more passes, the same rows
-    assert len(narrow) > 3 and int(real.sum()) == int(seen[:50].sum())
-    everyone, real = lots(shards, ids[:3], keys(3), 64, 40)
-    assert bool(real.all()) and torch.equal(everyone[0, 0], shards.offsets[1] + torch.arange(40))
+        assert float((gradient_norms(world.stack.layers, seen, found) - norms).abs().max()) < 1e-10
 
 
 def test_a_step_on_paper(line):

@@ -123,7 +123,8 @@ def test_datasets(name):
 def test_an_update_depends_on_its_own_client_only(name):
     def second_update(added):
         task, net = of_datasets(name, added, dropped=int(added))
-        return next(fl.steps(fl.Experiment(task=task, net=net, local=NOISY, rounds=1))).updates
+        local = fl.PrivateSGD(batch=12, steps=3, noise_multiplier=1.0)   # enough to draw the added sample
+        return next(fl.steps(fl.Experiment(task=task, net=net, local=local, rounds=1))).updates
 
     one, other = second_update(False), second_update(True)
     assert all(torch.equal(one[name][1], other[name][1]) for name in one)

@@ -7,7 +7,7 @@ sensitivity at most, and the global models must be equal: a difference reached t
 """
 
 import math
-from contextlib import nullcontext
+from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from functools import cache
 from itertools import product
@@ -23,7 +23,7 @@ from fedlab_widgets.contrib.bandits import lin_ucb
 from fedlab_widgets.contrib.label_privacy import bag_sgd
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
-from fedlab_widgets.parts.local import poisson_batches
+from fedlab_widgets.parts.local import private_loop
 from fedlab_widgets.parts.privatise.discrete_gaussian import displaces
 
 from ...grids import covering_pairs
@@ -141,15 +141,19 @@ def local(plan, seen):
     return patch.object(fl.LocalNoise, "client", noised)
 
 
+@contextmanager
 def dp_sgd(plan, seen):
-    clipped_sum = poisson_batches.clipped_sum
+    """Whole steps in C have no sum to record. `test_private_kernel.py` shows that they equal these, and their bound."""
+    clipped_sum = private_loop.clipped_sum
 
     def summed(world, w, x, y, there, clip):
         total, losses = clipped_sum(world, w, x, y, there, clip)
         seen.append(total.double() / (2 * clip))   # a replacement is a removal and an addition
         return torch.zeros_like(total), losses
 
-    return patch.object(poisson_batches, "clipped_sum", summed)
+    with (patch.object(private_loop, "clipped_sum", summed),
+          patch.object(private_loop.PrivateRound, "_kernel", return_value=None)):
+        yield
 
 
 def bags(plan, seen):

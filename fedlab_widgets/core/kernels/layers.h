@@ -1,0 +1,26 @@
+// Linear layers and their activations, for SGD and DP-SGD.
+#include "linear.h"
+
+enum { NOTHING, RELU, TANH, SIGMOID };
+typedef struct { long inputs, outputs, weight, bias, after, moves, mask; } Dense;   // as in batched_mlp.py
+
+// y = keep y + alpha x.
+static void mix(long n, real keep, real *y, real alpha, const real *x) {
+    long i = 0;
+    for (; i + LANES <= n; i += LANES) AT(y + i) = keep * AT(y + i) + alpha * AT(x + i);
+    for (; i < n; i++) y[i] = keep * y[i] + alpha * x[i];
+}
+
+static void pointwise(long kind, long B, long O, real *a) {
+    if (kind == RELU) for (long i = 0; i < B * whole(O); i += LANES) AT(a + i) = WHERE_POSITIVE(AT(a + i), AT(a + i));
+    else if (kind) FOR(b, B) for (real *v = a + b * whole(O); v < a + b * whole(O) + O; v++)
+        *v = kind == TANH ? tanh(*v) : 1 / (1 + exp(-*v));
+}
+
+static void slope(long kind, long n, const real *out, real *d) {
+    for (long i = 0; kind && i < n; i += LANES) {
+        vector a = AT(out + i);
+        if (kind == RELU) AT(d + i) = WHERE_POSITIVE(a, AT(d + i));
+        else AT(d + i) *= kind == TANH ? 1 - a * a : a * (1 - a);
+    }
+}

@@ -1,0 +1,148 @@
+"""A round of DP-SGD for C clients at once."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import nullcontext
+from functools import cached_property
+from typing import Any
+
+import torch
+from torch import Tensor
+
+from ...core.activity import track
+from ...core.data.device_copies import upload
+from ...core.data.model_io import Inputs
+from ...core.fast.stacked_module import StackedModule
+from ...core.random import secret, seeds
+from ...core.random.noise import normals
+from ...core.types import Beside, Interrupted, Trained
+from .base import POLL
+from .class_weights import KeepClassWeights
+from .clipped_gradients import TOGETHER, clipped_sum, clipped_sum_stacked, ghost_clipped, sample_by_sample
+from .flat_loop import FlatRound
+from .poisson_batches import FAST_DP_SGD, ROOM, draw_batches, poisson_steps, wide
+from .private_kernel import PrivateKernel
+from .private_weights import looked_up, weight_table
+from .stacked_loop import mask_generators
+from .step_loop import Batch
+
+NOISE_AT_ONCE = 2**18   # values: few enough to stay in the cache until the kernel reads them
+
+
+class PrivateRound(FlatRound):
+    """DP-SGD on flat weights. The gradient is the noisy sum, which `update` divides by the expected batch size.
+
+    `noise` [C, 1] is the standard deviation of each client's noise, and `table` holds any weights of clipped gradients.
+    """
+
+    def __init__(self, private: Any, *arguments: Any):
+        super().__init__(private, *arguments)
+        world = self.world
+        self.clip, self.batch = private.clip, private.batch
+        self.module = StackedModule(world) if world.stacking else None
+        self.noise = upload(private._noise(world, self.cohort.sizes).to(world.dtype), world.device)[:, None]
+        self.table = weight_table(world, self.told)
+        if self.table is not None:
+            self.noise = self.noise * self.table.amax(1, keepdim=True)
+        self.size = upload(self.cohort.sizes.clamp(min=1, max=private.batch).to(world.dtype), world.device)
+
+    def train(self) -> Trained:
+        """Take all steps of the round, in C unless something has to run in Python during a step."""
+        compiled = self._kernel()
+        if compiled is None:
+            return super().train()
+        clients = torch.repeat_interleave(self.total)   # one after the other, so that their weights stay in the cache
+        steps = torch.arange(len(clients)) - (self.total.cumsum(0) - self.total)[clients]
+        window = max(1, ROOM // wide(self.batch, self.world.shards.largest))
+        for at in track(range(0, len(clients), window), "training"):
+            some = clients[at:at + window]
+            self._fused_steps(compiled, some, seeds.fold(self.keys[some], steps[at:at + window]))
+        return self.finish()
+
+    def _kernel(self) -> PrivateKernel | None:
+        """The C kernel, if it can take whole steps. The choice does not depend on the chunk."""
+        world, corrections = self.world, self.corrections
+        changes_loss = self.tamper is not None or self.penalised or (self.weighted and self.table is None)
+        affine = not corrections.general and not isinstance(corrections.pull, Tensor)
+        if changes_loss or not affine or self.module is not None or world.task.at_sites:
+            return None
+        return PrivateKernel.of(world, self.w, world.shards.x, world.shards.y)
+
+    def _fused_steps(self, compiled: PrivateKernel, clients: Tensor, steps: Tensor) -> None:
+        """Take the steps with the keys `steps` [S], of the clients at the positions `clients` [S]."""
+        rows, counts = draw_batches(self.world, self.cohort.ids[clients], steps, self.batch)
+        most = max(1, min(POLL * len(self.w), NOISE_AT_ONCE // self.w.shape[1]))
+        for at in range(0, len(steps), most):
+            if self.stop():
+                raise Interrupted
+            some = slice(at, at + most)
+            weights = None if self.table is None else looked_up(self.table[clients[some]], self.world, rows[some])
+            compiled.steps(self, clients[some], rows[some], counts[some], weights, self._normals(steps[some]))
+
+    @cached_property
+    def push(self) -> Tensor | None:
+        """The corrections' constant term, as the kernel reads it: [C, P]."""
+        push = self.corrections.push
+        return None if push is None else push.to(self.w).expand_as(self.w).contiguous()
+
+    def _normals(self, steps: Tensor) -> Tensor:
+        """The unscaled noise [S, parameters] of the steps with these keys [S]."""
+        draw = secret.normals if self.world.task.at_sites else normals
+        return draw(seeds.fold(steps, 1), self.world.layout.real.width, self.w)
+
+    def batches(self) -> Iterator[Batch]:
+        return poisson_steps(self, self.batch, self.total)
+
+    def gradient(self, batch: Batch) -> tuple[Tensor, Tensor]:
+        world, w, (step, passes) = self.world, self.w[batch.clients], batch.source
+        g = world.layout.real.put(self._normals(step)).mul_(self.noise[batch.clients])
+        generators = [] if self.module is None else mask_generators(seeds.fold(step, 2), world.device)
+        for indices, x, y, there in passes:
+            with KeepClassWeights() if world.revision > 0 and world.plain and not world.traced else nullcontext():
+                if self.weighted or self.penalised or world.task.at_sites:
+                    summed, losses = self._fair_sum(w, x, y, indices, there)
+                elif self.module is not None:
+                    summed, losses = clipped_sum_stacked(self.module, generators, w, x, y, there, self.clip)
+                else:
+                    summed, losses = clipped_sum(world, w, x, y, there, self.clip)
+            g += summed
+            self.loss[batch.clients] += losses / self.size[batch.clients] * batch.alive
+        return w, g
+
+    def _fair_sum(self, w: Tensor, x: Any, y: Any, indices: Tensor, there: Tensor) -> tuple[Tensor, Tensor]:
+        """Like `clipped_sum`, with the weights and penalties of fairness parts."""
+        world, clip, stack = self.world, self.clip, self.world.stack
+        weights = None if self.table is None else looked_up(self.table, world, indices)
+        told = self.told[:len(w), None].expand(*indices.shape, -1)
+        if stack is None or world.task.at_sites or world.revision < FAST_DP_SGD:
+            labelled = Inputs((y, indices, told))
+            return sample_by_sample(self._fair_gradient, TOGETHER, w, x, labelled, there, clip, weights)
+        share = self._shares(upload(there, w.device), indices, told[:, 0])
+
+        def penalty(outputs: Tensor) -> Tensor:   # every sample as a batch of its own
+            labels, shares, group, each = (t.flatten(0, 1)[:, None]
+                                           for t in (y, share, world.shards.group[indices], outputs))
+            return world.penalty(labels, shares, Beside(group, told.flatten(0, 1)), stack._final(each))
+
+        return ghost_clipped(world, w, x, y, share, clip, weights, penalty if self.penalised else None)
+
+    def _shares(self, there: Tensor, indices: Tensor, told: Tensor) -> Tensor:
+        """The samples' weights before clipping."""
+        return self.world.sample_weights(there, indices, told) if self.table is None else there
+
+    def _fair_gradient(self, w: Tensor, x: Any, labelled: Inputs, there: Tensor) -> tuple[Tensor, Tensor]:
+        """The gradients of single samples, each with its own weight and penalty."""
+        world, (y, indices, told) = self.world, labelled.value
+        beside = Beside(world.shards.group[indices], told[:, 0]) if self.penalised else None
+        g, losses = world.gradient(w, x, y, self._shares(there, indices, told[:, 0]), beside)
+        if world.task.at_sites:   # a server could craft weights for which one sample overflows, and so escapes clipping
+            g.nan_to_num_(0.0, 0.0, 0.0)
+        return g.masked_fill_(there == 0, 0), losses
+
+    def correct(self, g: Tensor, w: Tensor, batch: Batch) -> Tensor:
+        size = self.size[batch.clients, None]
+        return super().correct(g / size, w, batch) * size if self.corrections.active else g
+
+    def update(self, w: Tensor, g: Any, batch: Batch) -> None:
+        w.addcmul_(g, (batch.alive / self.size[batch.clients])[:, None], value=-self.lr)
