@@ -13,12 +13,12 @@ from torch import Tensor
 from ..core.random import seeds
 from ..core.ranking import places
 from ..core.types import Block, Cohort, Combined, Kind, Memory, Seen, Space, State, never
-from ..core.user_code.user_objects import implements
 from ..engine.build_world import build
 from ..engine.evaluation import measure
 from ..engine.plan import begin
 from ..engine.row_blocks import blocks
 from ..parts.correct.base import LocalStep, is_affine
+from ..parts.fairness.base import has_statistics
 from .rules import Skip, moved
 from .toy import Case
 
@@ -171,7 +171,7 @@ def _fairness(s):
     found = [Call("rows", lambda e, c: p.rows(c["world"], e["y"], e["group"], e["told"]), batch, {"world": world}),
              Call("penalty", lambda e, c: p.penalty(
                  c["world"], e["outputs"], e["y"], e["group"], e["share"], e["told"]), batch, {"world": world})]
-    if implements(p, "answer"):
+    if has_statistics(p, world.privacy_unit):
         start, mine = s.weights(), s.state.memory["fairness"].under("0").of(s.ids)
         answers = p.answer(world, start, s.ids)
         shares = (torch.arange(len(s.ids)) + 1.0).double() / len(s.ids)

@@ -14,10 +14,10 @@ from ..core.random import seeds
 from ..core.round_state import Round
 from ..core.stages import Point
 from ..core.types import Interrupted, Kind, Memory, View
-from ..core.user_code.user_objects import implements
 from ..engine.build_world import build
 from ..engine.evaluation import measure
 from ..parts.correct.base import LocalStep, is_affine
+from ..parts.fairness.base import has_statistics
 from ..parts.legacy import participation_of
 from ..parts.network import Instant
 from ..parts.network.traffic import finish_times
@@ -210,9 +210,9 @@ def _fairness(p, s):
     _, y = s.batch()
     outputs = s.rows(y.shape[1] * len(world.data.labels)).view(*y.shape, -1)
     told, share = s.rows(T) if T else s.rows(1)[:, :0], torch.full(y.shape, 0.1, dtype=world.dtype)
-    sends = implements(p, "answer")
+    sends = has_statistics(p, world.privacy_unit)
     need(sends == (p.asks(world) > 0 or p.decides), f"asks returns {p.asks(world)}; it must be positive exactly if "
-                                                    "the part implements answer")
+                                                    "the part implements answer or declare_statistic")
     weights, extra = p.rows(world, y, y % 2, told), p.penalty(world, outputs, y, y % 2, share, told)
     _is(weights, y.shape, "rows", (world.dtype,))
     _is(extra, (N,), "penalty", (world.dtype,))
@@ -224,7 +224,8 @@ def _fairness(p, s):
     mine = s.state.memory["fairness"].under("0").of(s.ids)
     reply = p.reply(world, answers, shares, mine)
     cells = len(world.data.groups) * len(world.data.labels)
-    _is(reply.told, (N, cells if p.decides else T), "the server's message in reply", (world.dtype,))
+    messages = 1 if len(reply.told) == 1 else N   # one message goes to all clients
+    _is(reply.told, (messages, cells if p.decides else T), "the server's message in reply", (world.dtype,))
     if isinstance(reply.factor, Tensor):
         _is(reply.factor, (N,), "factor", (torch.float64,))
         need(bool((reply.factor >= 0).all()), "factors are negative")

@@ -31,6 +31,7 @@ from .user_code.user_objects import implements
 
 if TYPE_CHECKING:
     from ..parts.fairness.base import Fairness
+    from ..parts.fairness.releases import Release
     from ..parts.network.traffic import Traffic
     from ..parts.task.base import Task
 
@@ -94,6 +95,8 @@ class World:
     stacking: Literal["", "by default", "on request"] = ""
     obstacle: str = ""
     private_by: str = ""                  # the name of the run's privacy mechanism, if it has one
+    releases: tuple[Release, ...] = ()    # the fairness statistics that are noised or masked
+    privacy_unit: str = ""                # what their noise protects: "sample" or "client"
     max_chunk: int | None = None          # on a GPU: the clients of a round, or as many as have room for their steps
     # If the data change over rounds: their current phase, and all of them before any change.
     phase: int | None = None

@@ -35,6 +35,7 @@ from ..core.user_code.module_copy import move, set_training
 from ..core.user_code.user_objects import UserObject, class_fingerprints, implements, is_custom_class, runs_user_code
 from ..core.world import REVISION, World, seed_of
 from ..experiments.experiment import Experiment
+from ..parts.fairness.releases import privacy_unit, releases_of
 from ..parts.net.base import Net
 from ..parts.partition.base import Partition, nested
 from ..parts.task.base import Task
@@ -201,7 +202,8 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
     e, task = experiment, trained_task(experiment, revision)
     if task.at_sites:
         sites: Any = task
-        return sites.placed(world_of(e.model_copy(update={"task": sites.stand_in()}), torch.device("cpu"), revision))
+        simulated = world_of(e.model_copy(update={"task": sites.stand_in()}), torch.device("cpu"), revision)
+        return sites.placed(replace(simulated, releases=(), privacy_unit=""))   # sites do not noise statistics
     make = _world.__wrapped__ if runs_user_code(e.net) else _world
     code = (_source(e.task), *class_fingerprints(e.task, e.partition).values(),
             *file_fingerprints(e.task, e.net).values())
@@ -228,7 +230,7 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
     world = replace(world, task=task, private_by=e.privatise.name if e.privatise else "",
                     sent=layout.columns((*patterns, *map(glob.escape, withheld)), outside=True),
                     rounds=e.rounds, fairness=e.fairness, eligible=e.participation(world.clients).eligible,
-                    revision=revision)
+                    revision=revision, releases=releases_of(e, revision), privacy_unit=privacy_unit(e))
     return for_gpu(world, e)
 
 

@@ -15,6 +15,7 @@ from ..core.types import Memory, State, Table, chunks_of
 from ..experiments.experiment import Experiment
 from ..experiments.paths import value_at
 from ..experiments.supplied import display_name
+from ..parts.fairness.releases import demands_of
 from .architectures.plans import CLOCKS, MixedPlan
 from .plan import Plan, begin
 from .privacy_record import PrivacyRecord
@@ -93,6 +94,9 @@ def _check_epsilon(old: Plan, new: Plan, round: int) -> None:
     same = {"schedule": a.schedule == b.schedule or not any(each.spent for each in before)}
     if any(each.slot == "evaluate" for each in before):   # the last round is evaluated even off the interval
         same["evaluate"] = a.evaluate == b.evaluate and (a.rounds == b.rounds or not a.rounds % a.evaluate.every)
+    if demands_of(old.world.releases) or demands_of(new.world.releases):   # they have a share of the budget
+        same |= {"fairness": a.fairness == b.fairness, "rounds": a.rounds == b.rounds}
+        same["privatise.epsilon"] = old.ledger == new.ledger
     if a.privatise is not None:
         noise = [getattr(plan.ledger, "noise_multiplier", None) for plan in (old, new)]
         if noise[0] != noise[1]:

@@ -1,8 +1,8 @@
-"""The client side of a round: what clients are asked before they train, then what they learn and send."""
+"""The client side of a round: what clients learn and send."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
@@ -12,17 +12,14 @@ from torch import Tensor
 from ..core import large_tensors
 from ..core.round_state import Round, Write
 from ..core.stages import ModelState, Point
-from ..core.types import Cohort, Memory, Payload, State, Stop, payload_bytes
+from ..core.types import Cohort, Memory, Payload, State, Stop
 from ..core.user_code.user_errors import located
-from ..core.world import World
-from ..parts.fairness.base import message_kinds
 from ..parts.local.plain_loop import train_locally
 from ..parts.local.stacked_loop import Stackable
 from . import buffers, wire
 from .answers import client_answers
 
 if TYPE_CHECKING:
-    from .executors import Remote
     from .plan import Plan
 
 
@@ -74,32 +71,3 @@ def _train_chunk(round: Round) -> ClientResults:
     return ClientResults(payload, round.writes, e.distribute.kept_at_client(world, trained.end), trained.loss,
                          client_answers(plan, cohort, trained.end), statistics, trained.metrics, round.sent,
                          trained.outputs, round.scratch.get(("", ""), {}).get("unmasked"))
-
-
-def query_fairness(round: Round, remote: Remote | None = None) -> None:
-    """Clients answer all fairness parts at once; the replies tell each client something and change its weight.
-
-    Each part finds its `Reply` and the answers in its scratch space. Attackers do not alter these messages.
-    """
-    plan, world, cohort = round.plan, round.plan.world, round.cohort
-    asking = {str(i): f for i, f in enumerate(plan.experiment.fairness) if f.asks(world)}
-    if not asking or not len(cohort) or round.on_clients is None:
-        return
-    joined = remote.answers(round) if remote else round.ask(_fairness_answers)
-    answers = joined.split([f.asks(world) for f in asking.values()], dim=1)
-    shares, told, factor = round.weights / round.weights.sum().clamp(min=1e-300), [], torch.ones_like(cohort.weights)
-    for (i, f), given in zip(asking.items(), answers, strict=True):
-        with plan.seeded("reply", cohort.round, int(i), f):
-            reply = f.reply(world, given, shares, round.state.memory["fairness"].under(i).of(cohort.ids))
-        told.append(reply.told)
-        factor = factor * reply.factor
-        round.update("fairness", reply.memory.prefixed(i))
-        round.scratch.setdefault(("fairness", f"{i}."), {}).update(answers=given, reply=reply)
-        for kind, width in () if f.stays else zip(message_kinds(f), (f.asks(world), f.tells(world)), strict=True):
-            round.transfers.record(kind, payload_bytes(width, world.dtype), cohort.ids)
-    round.cohort = replace(cohort, weights=cohort.weights * factor,
-                           told=torch.cat(told, dim=1).to(world.device, world.dtype))
-
-
-def _fairness_answers(world: World, start: Tensor, ids: Tensor) -> Tensor:
-    return torch.cat([f.answer(world, start, ids) for f in world.fairness if f.asks(world)], dim=1)

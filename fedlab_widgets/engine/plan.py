@@ -33,9 +33,11 @@ from ..parts.network.traffic import Traffic
 from ..parts.personalise.base import unseen_clients
 from ..parts.privacy_conflicts import privacy_conflicts
 from ..parts.privatise.accountant import Ledger
+from ..parts.privatise.joint_ledger import ledger_of
 from ..parts.schedule.participation import Participation
-from . import buffers, transfers, wire
+from . import buffers, fairness_exchange, transfers, wire
 from .pipeline import Pipeline
+from .release_checks import release_problems, release_warnings
 from .scoring import Samples, score
 
 CHUNK_BYTES = 8 * 2**20   # of the clients' models that are built at once for evaluation
@@ -224,7 +226,7 @@ def prepare(experiment: Experiment, world: World, stored: bool = False) -> Plan:
                                f"{N - 1}", paths="schedule.clients"))
     space, meant = e.local.gives(world), e.local.meant(world)
     refuse(_problems_with_kinds(e, space, meant))
-    ledger = e.privatise and e.privatise.ledger(e.participation(N).sampling, len(eligible), e.rounds)
+    ledger = ledger_of(e, N)
     panel = seeds.subset(world.keys("panel", 0, 0), N, min(e.evaluate.clients, N))
     if world.data.client_columns:   # all clients have the same samples, which must be counted once
         panel = torch.zeros(1, dtype=torch.int64)
@@ -246,7 +248,8 @@ def checked(plan: Plan, stored: bool) -> Plan:
     e, world, notes = plan.experiment, plan.world, plan.notes
     found = collected([("net", partial(buffers.incompatibilities, plan)), ("local", partial(_batch_problems, plan)),
                        ("local", partial(e.local.trial_problems, plan)),
-                       *((path, partial(part.problems_with_data, plan)) for path, part in plan.parts())])
+                       *((path, partial(part.problems_with_data, plan)) for path, part in plan.parts()),
+                       ("", partial(release_problems, plan))])
     privacy = collected([("", partial(_privacy_problems, plan))], failing=bool(found))
     privacy += [problem for problem in found if isinstance(problem, PrivacyProblem)]
     found = [problem for problem in found if problem not in privacy]
@@ -258,6 +261,7 @@ def checked(plan: Plan, stored: bool) -> Plan:
                   "schedule.unseen, evaluate.clients or evaluate.validation",)
     Pipeline.of(e)   # refuses stages and messages that cannot work
     notes += tuple(remark for _, part in plan.parts() for remark in part.remarks(plan))
+    notes += tuple(release_warnings(plan))
     return replace(plan, notes=(*notes, *(caveat.text for caveat in planned_caveats(e, world.revision))))
 
 
@@ -384,8 +388,7 @@ def _initial_state(plan: Plan, clock: bool) -> State:
         memory["personalise"] = Memory() if e.personalise is None else e.personalise.init(world)
         if e.task.at_sites:
             memory[SITE_UPDATES[0]] = Memory({SITE_UPDATES[1]: Table(world.clients, torch.zeros(1, dtype=torch.int64))})
-        for i, f in enumerate(e.fairness):
-            memory["fairness"] |= f.init(world).prefixed(str(i))
+        memory["fairness"] = fairness_exchange.initial_state(world)
         for stage in (stage for stages in plan.pipeline.stages.values() for stage in stages):
             if stage.init is not None:
                 own = stage.init(plan).prefixed(stage.prefix[:-1]) if stage.prefix else stage.init(plan)

@@ -18,7 +18,9 @@ from ..core.user_code.outside_state import ADVICE
 from ..core.world import REVISION
 from ..experiments.experiment import Experiment
 from ..experiments.supplied import is_supplied
+from ..parts.fairness.releases import demands_of, releases_of
 from ..parts.partition.natural import Natural
+from ..parts.privatise.joint_ledger import ledger_of
 from ..parts.task.preprocessing import data_dependent_steps
 from .build_world import TEST_SCALING, cpu_world, rows_of, trained_task, trains_privately
 
@@ -38,6 +40,8 @@ class PrivacyRecord:
         start: The event that started the run, or None if the experiment is only planned.
         ended: The `RoundEnded` events by round.
         rounds: The number of rounds that were run, or are planned.
+        revision: The revision of training that the run began with.
+        demands: What the fairness statistics ask of the privacy budget.
     """
 
     def __init__(self, experiment: Experiment, events: Sequence[Event] = ()):
@@ -45,6 +49,8 @@ class PrivacyRecord:
         self.start = next((event for event in events if isinstance(event, Started)), None)
         self.ended = {event.round: event for event in events if isinstance(event, RoundEnded)}
         self.rounds = max(self.ended, default=0) if self.start else experiment.rounds
+        self.revision = self.start.settings.get("revision", 0) if self.start else REVISION
+        self.demands = demands_of(releases_of(experiment))
 
     def data(self) -> Data:
         """The task's data. Raises BadInput if this process does not have them."""
@@ -77,15 +83,16 @@ class PrivacyRecord:
             noise, delta = self.start.settings.get("noise_multiplier"), self.start.settings.get("delta")
             if not noise or not delta:
                 return None
+            if self.demands:   # their noise follows from the target
+                return ledger_of(e, self.clients)
             solved = {"noise_multiplier": noise, "epsilon": None} if "noise_multiplier" in dict(part) else {}
             part = part.model_copy(update=solved | {"delta": delta})
-        known = e.participation(self.clients)
-        return part.ledger(known.sampling, len(known.eligible), e.rounds)
+        return ledger_of(e.model_copy(update={"privatise": part}), self.clients)
 
     @cached_property
     def caveats(self) -> tuple[Caveat, ...]:
         """The recorded caveats. Those of a planned run, or of an earlier version's, are derived."""
-        revision = self.start.settings.get("revision", 0) if self.start else REVISION
+        revision = self.revision
         found = [] if self.start and revision >= TEST_SCALING else [*planned_caveats(self.experiment, revision)]
         for event in self.events:
             if isinstance(event, Warned) and (event.caveat or ADVICE in event.text):

@@ -34,11 +34,12 @@ from ..experiments.experiment import Experiment
 from ..parts.partition.changing import begins_phase, changing, in_round
 from .answers import answered
 from .architectures.plans import run_each
-from .client_side import ClientResults, query_fairness, train_chunk
+from .client_side import ClientResults, train_chunk
 from .completed import Completed, Uploads
 from .early_stopping import Monitor
 from .evaluation import measure, readings, slow_readings, started
 from .executors import Absent, Executor, PlaceLost, TooBig, short_of_memory
+from .fairness_exchange import query_fairness
 from .federation_record import exchange_record, federation_record
 from .plan import Plan
 from .privacy_record import planned_caveats

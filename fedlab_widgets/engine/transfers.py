@@ -16,6 +16,7 @@ from ..parts.local.base import Local
 from ..parts.network.base import HEAD_START, phases
 from ..parts.network.traffic import finish_times, line_keys
 from . import buffers, wire
+from .release_checks import with_releases
 
 if TYPE_CHECKING:
     from .plan import Plan
@@ -69,8 +70,8 @@ def forecast_bytes(plan: Plan, state: State, invited: float, participants: float
         return m.exact(run) if callable(m.exact) else m.exact
 
     messages = plan.pipeline.messages.values()
-    return ({m.kind: m.expected(run) if m.expected else standard.get(m.kind, 0.0) for m in messages},
-            all(map(exact, messages)))
+    expected = {m.kind: m.expected(run) if m.expected else standard.get(m.kind, 0.0) for m in messages}
+    return with_releases(plan, expected, invited, participants), all(map(exact, messages))
 
 
 def total(plan: Plan, sizes: dict[str, float], direction: Direction) -> float:

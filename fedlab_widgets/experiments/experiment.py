@@ -43,7 +43,7 @@ from ..parts.evaluate.accuracy import Accuracy
 from ..parts.evaluate.base import Evaluate
 from ..parts.evaluate.decomposition import Decomposition
 from ..parts.evaluate.gaps import Gaps
-from ..parts.fairness.base import Fairness, sends_statistics
+from ..parts.fairness.base import Fairness
 from ..parts.legacy import participation_of
 from ..parts.local.base import Local
 from ..parts.local.sgd import SGD
@@ -66,6 +66,7 @@ from ..parts.server.base import Server
 from ..parts.task.base import Task
 from ..parts.task.benchmarks.shipped import Adult
 from .changes import draft, put
+from .fairness_conflicts import fairness_conflicts
 
 SCHEMA = 1
 ADAPT_STEPS = 10
@@ -489,9 +490,7 @@ def _between(e: Experiment):
                 local.heeds_fairness for local in (e.local, e.local.optimiser_in_force)):
             yield Problem(f"fairness = {f.name} changes the clients' loss, which local = {e.local.name} does not "
                           "support", "set local to 'sgd' or 'adam'", "fairness local")
-        if e.privatise is not None and sends_statistics(f):
-            yield Problem(f"fairness = {f.name} makes clients send statistics that privatise = {e.privatise.name} "
-                          "does not protect, so its epsilon would not hold", "remove one of them", "fairness privatise")
+    yield from fairness_conflicts(e)
     if e.privatise is not None and e.privatise.central:
         if e.aggregate.sensitivity is None:
             way = ("set aggregate.weights to 'uniform' or 'capped' and aggregate.denominator to 'expected'"

@@ -15,6 +15,7 @@ from ..core.stages import RoundPart, Stage
 from ..core.user_code.signatures import accepts
 from . import legacy
 from .fairness.base import message_kinds, sends_statistics
+from .fairness.releases import privacy_unit, releases_of
 
 if TYPE_CHECKING:
     from ..experiments.experiment import Experiment
@@ -83,10 +84,12 @@ def standard_messages(e: Experiment) -> Iterator[Message]:
     yield Message(kinds.CLIENT_MODEL, "down", "a model for this client alone")
     yield Message(kinds.UPDATE, "up", "the model update", protection=frozenset(p for p, on in protected.items() if on))
     yield Message(kinds.SELECTION, "up", "messages for client selection", public=True)
+    released = {release.demand.name: release.protection for release in releases_of(e)}
     for f in e.fairness:
-        if sends_statistics(f):
+        if sends_statistics(f, privacy_unit(e)):
             up, down = message_kinds(f)
-            yield Message(up, "up", "statistics of the client's data", declared_by=f"fairness = {f.name}")
+            yield Message(up, "up", "statistics of the client's data", declared_by=f"fairness = {f.name}",
+                          protection=released.get(up, frozenset()))
             yield Message(down, "down", "the server's reply to these statistics")
 
 

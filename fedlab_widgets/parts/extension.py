@@ -30,13 +30,14 @@ from ..core.user_code.user_objects import implements
 from ..core.world import World
 from .correct.base import LocalStep
 from .correct.contrastive import features
+from .fairness.statistic import Statistic
 from .local.client_batches import ClientBatches
 from .schedule.participation import Participation
 
 __all__ = ["AggregationResult", "Block", "ClientTable", "Cohort", "Coordinates", "LocalStep", "Message", "ModelState",
            "PartState", "Participation", "Payload", "Point", "Protection", "RoundContext", "RunInfo", "RunState",
-           "ServerReply", "Stage", "StageOrder", "TrainResult", "UpdateLayout", "Upload", "View", "World", "call_model",
-           "client_batches", "hidden_features", "implements", "slot", "training_batches"]
+           "ServerReply", "Stage", "StageOrder", "Statistic", "TrainResult", "UpdateLayout", "Upload", "View", "World",
+           "call_model", "client_batches", "hidden_features", "implements", "slot", "training_batches"]
 
 
 def client_batches(world: World, client: int, size: int = 256) -> Iterator[tuple[Any, Tensor]]:

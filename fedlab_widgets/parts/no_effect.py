@@ -36,6 +36,8 @@ def single_client(part: Part, plan: Plan) -> Iterator[Problem]:
 
 def unmixed_groups(part: Part, plan: Plan) -> Iterator[Problem]:
     """The warning of a part that compares groups within a client, if no client has two."""
+    if plan.world.privacy_unit:   # the warning would reveal private counts
+        return
     shards = plan.world.shards
     switches = shards.group.diff(prepend=shards.group[:1]).abs().cumsum(0).cpu()
     first, count = shards.offsets[shards.train > 0], shards.train[shards.train > 0]

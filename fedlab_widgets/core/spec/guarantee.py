@@ -42,6 +42,7 @@ class Guarantee:
         rounds: The rounds that were run, or are planned; filled in likewise.
         warning: Why the epsilon that a run recorded is wrong or may be, or "".
         caveats: What qualifies the guarantee in this experiment or run; filled in likewise.
+        spent_on: If epsilon covers several releases, a function from a round to their `breakdown`.
 
     Example:
         >>> print(Guarantee("randomised response", "label", delta=0.0, spent=lambda round: 0.5 * round, rounds=4))
@@ -59,6 +60,7 @@ class Guarantee:
     rounds: int = 0
     warning: str = ""
     caveats: tuple[Caveat, ...] = field(default=(), compare=False)
+    spent_on: Callable[[int], dict[str, float]] | None = field(default=None, repr=False, compare=False)
 
     def epsilon_after(self, round: int) -> float | None:
         """Epsilon after a round, from 0 to `rounds`: an upper bound, infinite without noise."""
@@ -75,6 +77,14 @@ class Guarantee:
     def by_round(self) -> tuple[float, ...]:
         """Epsilon after round 1, 2, ...; empty for protection without an epsilon."""
         return () if self.spent is None else tuple(map(self.spent, range(1, self.rounds + 1)))
+
+    @cached_property
+    def breakdown(self) -> dict[str, float]:
+        """The epsilon that training and each statistic would have alone; empty if there is only training.
+
+        Their sum exceeds `epsilon`, because the accountant composes them more tightly than by addition.
+        """
+        return self.spent_on(self.rounds) if self.spent_on and 0 < (self.epsilon or 0) < math.inf else {}
 
     @property
     def caveat_kinds(self) -> tuple[str, ...]:

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 import torch
 from torch import Tensor
 
-from ...core.messages import Message, for_sampled
+from ...core.messages import Message, TransferLog, for_sampled
 from ...core.secret_sharing import SIZE
 from ...core.stages import Order, Point, Stage, Upload
-from ...core.types import Payload
+from ...core.types import Cohort, Payload
 from .secure_protocol import Session, degree, unsigned
 
 if TYPE_CHECKING:
@@ -46,6 +46,13 @@ def key_bytes(neighbours: int, invited: float, participants: float) -> tuple[flo
             invited * near * (KEYS + sealed) + participants * -(-near // 8))   # and which neighbours took part
 
 
+def record_keys(codec: SecureSum, cohort: Cohort, log: TransferLog) -> None:
+    """Count the keys and shares of one masked sum."""
+    setups, with_one = (key_bytes(codec.neighbours, cohort.invited, participants) for participants in (0, 1))
+    for kind, setup, more in zip((KEYS_UP, KEYS_DOWN), setups, with_one, strict=True):
+        log.record(kind, for_sampled(cohort, int(setup) // max(cohort.invited, 1), int(more - setup)))
+
+
 def _scale(codec: SecureSum, updates: Tensor, ctx: RoundContext) -> Tensor:
     """The updates times their aggregation weights. Raises FloatingPointError if their sum could overflow."""
     e, cohort = ctx.plan.experiment, ctx.cohort
@@ -72,9 +79,7 @@ def _mask(codec: SecureSum, payload: Payload, ctx: RoundContext) -> Payload:
 def _unmask(codec: SecureSum, uploads: Iterator[Upload], ctx: RoundContext) -> Iterator[Upload]:
     """One upload, the weighted sum of all updates; none if too few clients are left to open it."""
     cohort, mechanism, total = ctx.cohort, ctx.plan.experiment.privatise, None
-    setups, with_one = (key_bytes(codec.neighbours, cohort.invited, participants) for participants in (0, 1))
-    for kind, setup, more in zip((KEYS_UP, KEYS_DOWN), setups, with_one, strict=True):
-        ctx.transfers.record(kind, for_sampled(cohort, int(setup) // max(cohort.invited, 1), int(more - setup)))
+    record_keys(codec, cohort, ctx.transfers)
     for upload in uploads:
         numbers = upload.payload.tensors["sum"]
         some = unsigned(numbers).sum(0, dtype=f"u{numbers.element_size()}")

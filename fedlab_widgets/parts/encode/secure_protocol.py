@@ -37,6 +37,7 @@ class Session:
     round: int
     asked: Tensor
     most: int
+    purpose: str = "secure sum"   # each sum of a round needs secrets of its own
 
     @cached_property
     def neighbours(self) -> dict[int, list[int]]:
@@ -56,7 +57,7 @@ class Session:
     @cached_property
     def secrets(self) -> dict[int, tuple[int, int]]:
         """id -> (mask key, seed of its own mask), numbers below PRIME."""
-        keys = self.world.keys("secure sum", self.round, self.asked).tolist()
+        keys = self.world.keys(self.purpose, self.round, self.asked).tolist()
         return {i: (_number(key, "mask key"), _number(key, "own mask"))
                 for i, key in zip(self.asked.tolist(), keys, strict=True)}
 

@@ -135,7 +135,9 @@ class SecureSum(Encode):
             yield from self._overflow(plan, POISONED, "poisoned updates")
         if privatise:
             yield from self._overflow(plan, privatise.largest_value(plan.ledger), "the local noise")
-        also = [f"{m.content or m.kind} ({m.declared_by})" for m in side_messages(plan.experiment)]
+        masked = {release.demand.name for release in plan.world.releases if release.masked}
+        also = [f"{m.content or m.kind} ({m.declared_by})" for m in side_messages(plan.experiment)
+                if m.kind not in masked]
         learns = ("the server learns only the sum of the updates" if not also else
                   f"secure aggregation hides the updates, but each client also reveals to the server {listed(also)}")
         yield f"{learns}; per-client metrics are known to the simulation, not to the server"

@@ -11,15 +11,18 @@ from ...core.types import Memory, Reply
 from ...core.user_code.user_objects import implements
 from ...core.world import World
 from ..legacy import LegacyFairness
-from .statistic import Statistic
+from .sample_sums import sample_sums
+from .statistic import Statistic, Sums
 
 
 class Fairness(LegacyFairness):
     """Base class of fairness mitigations, which reweight samples or clients, add penalties or adjust predictions.
 
-    If `asks` is positive, a round has two phases: clients download the model and report statistics in the clear, the
-    server replies to each, and then they train. Several parts can be combined: their sample weights are multiplied and
-    their penalties added. `fair_between` states whether a part targets "groups" of people or "clients".
+    If `asks` is positive, a round has two phases: clients download the model and report statistics, the server
+    replies to each, and then they train. Several parts can be combined: their sample weights are multiplied and their
+    penalties added. `fair_between` states whether a part targets "groups" of people or "clients".
+
+    To run under differential privacy, implement `declare_statistic`, and read the samples in no other hook.
     """
 
     slot = "fairness"
@@ -41,7 +44,7 @@ class Fairness(LegacyFairness):
         """Return the server's initial state; `own` holds its per-client state."""
         return Memory()
 
-    def statistic(self, unit: str) -> Statistic | None:
+    def declare_statistic(self, unit: str) -> Statistic | None:
         """Declare the sum over samples that clients report, so that the part can run under differential privacy.
 
         Args:
@@ -53,7 +56,7 @@ class Fairness(LegacyFairness):
         return None
 
     def answer(self, world: World, start: Tensor, ids: Tensor) -> Tensor:
-        """Compute the statistics that clients report, from their training samples.
+        """Compute the statistics that clients report without privacy; by default, the declared sum.
 
         Args:
             world: The run's data and model.
@@ -63,7 +66,10 @@ class Fairness(LegacyFairness):
         Returns:
             The statistics, [C, A].
         """
-        raise NotImplementedError(f"{type(self).__name__} requests client statistics but does not implement answer")
+        if (statistic := self.declare_statistic(world.privacy_unit)) is None:
+            raise NotImplementedError(f"{type(self).__name__} requests client statistics but does not implement answer")
+        exact = sample_sums(statistic, world, start, ids, clip=False)
+        return statistic.answers(world, Sums(exact, 0.0, world.shards.train[ids].double()))
 
     def reply(self, world: World, answers: Tensor, shares: Tensor, mine: Memory) -> Reply:
         """Compute the server's reply from the clients' statistics [C, A] and normalised aggregation weights [C]."""
@@ -105,11 +111,28 @@ def message_kinds(part: Fairness) -> tuple[str, str]:
     return f"{part.name} statistics", f"{part.name} reply"
 
 
-def sends_statistics(part: Fairness) -> bool:
-    """Whether clients send the part's answers to the server."""
-    return implements(part, "answer") and not part.stays
+def has_statistics(part: Fairness, unit: str = "") -> bool:
+    """Whether clients compute any answers for the part, under this unit of privacy."""
+    return implements(part, "answer") or part.declare_statistic(unit) is not None
+
+
+def sends_statistics(part: Fairness, unit: str = "") -> bool:
+    """Whether clients send these answers to the server."""
+    return has_statistics(part, unit) and not part.stays
 
 
 def statistic_of(part: Fairness, unit: str) -> Statistic | None:
-    """The statistic that a part declares for this unit of privacy."""
-    return part.statistic(unit)
+    """The declared statistic. It does not hold for a subclass that has changed what it describes."""
+    hooks = {"declare_statistic", "asks", "answer", "reply", "rows", "penalty"}
+    last = next(cls for cls in type(part).__mro__ if hooks & vars(cls).keys())
+    return part.declare_statistic(unit) if "declare_statistic" in vars(last) else None
+
+
+def declares_dp_sgd(part: object) -> bool:
+    """Whether a part's own class sets `supports_dp_sgd`. It is not inherited, since a subclass may read samples."""
+    return vars(type(part)).get("supports_dp_sgd") is True
+
+
+def couples_samples(part: Fairness) -> bool:
+    """Whether, without a released statistic, the part may let one sample's loss depend on others."""
+    return implements(part, "rows", "penalty") and (has_statistics(part, "sample") or not declares_dp_sgd(part))

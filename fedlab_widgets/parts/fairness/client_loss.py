@@ -13,8 +13,10 @@ from ...core.messages import Message
 from ...core.spec.problem import Problem
 from ...core.types import Memory, Reply
 from ...core.world import World
+from . import noisy_counts
 from .base import Fairness, message_kinds
 from .forward_pass import mean_losses
+from .statistic import Statistic
 
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
@@ -23,7 +25,7 @@ if TYPE_CHECKING:
 class ClientLoss(Fairness):
     """Base class of methods where each client reports the training loss [C, 1] of the model it received.
 
-    The server sends no reply.
+    The server sends no reply. Under DP-SGD, each sample's loss is capped and their mean is noised.
     """
 
     fair_between = "clients"
@@ -49,6 +51,9 @@ class ClientLoss(Fairness):
 
     def asks(self, world: World) -> int:
         return 1
+
+    def declare_statistic(self, unit: str) -> Statistic:
+        return Statistic(noisy_counts.loss_term, per_client=True, estimate=noisy_counts.mean_loss)
 
     def answer(self, world: World, start: Tensor, ids: Tensor) -> Tensor:
         return mean_losses(world, start, ids)[:, None].to(start)

@@ -13,8 +13,11 @@ from ...core.types import Memory, Reply
 from ...core.world import World
 from ..no_effect import switched_off
 from ..shared_scenarios import group_fairness
+from . import noisy_counts
 from .base import Fairness, message_kinds
 from .group_losses import good_label, group_losses, problems_with_groups
+from .releases import privacy_unit
+from .statistic import Statistic, Sums
 
 if TYPE_CHECKING:
     from ...engine.plan import Plan
@@ -30,6 +33,8 @@ class FairBatch(Fairness):
     rate of group z. The weight c_z of that group's negatives starts at 1, and in round t the server updates it as c_z
     <- c_z + step / sqrt(t) F_z / P(z), clipped to 0 to 2, where F_z = s_z - s_0 and F_0 is minus their sum. Positives
     get the weight 2 - c_z. The server sends c [C, G] to the clients.
+
+    Under differential privacy the loss must be bounded, so s_z is the selection rate itself, from noised counts.
 
     Raises BadInput for a step outside 0 to 100 and, before the run, unless there are two groups, two classes and a
     favourable label. Source: Zeng et al. (2021), following its released code. Differs: there a group's weights sum to
@@ -49,7 +54,8 @@ class FairBatch(Fairness):
         return problems_with_groups(self, plan, favourable=True)
 
     def messages(self, e: Experiment) -> Iterator[Message]:
-        yield Message(message_kinds(self)[0], content="sample counts and losses by group and label")
+        content = "counts by group and prediction" if privacy_unit(e) else "sample counts and losses by group and label"
+        yield Message(message_kinds(self)[0], content=content)
 
     def asks(self, world: World) -> int:
         return 4 * len(world.data.groups)
@@ -61,6 +67,9 @@ class FairBatch(Fairness):
         return Memory(shared={"server weights": torch.ones(len(world.data.groups), dtype=torch.float64),
                               "server rounds": torch.zeros((), dtype=torch.float64)})
 
+    def declare_statistic(self, unit: str) -> Statistic:
+        return Statistic(noisy_counts.prediction_term, estimate=_without_losses)
+
     def answer(self, world: World, start: Tensor, ids: Tensor) -> Tensor:
         return group_losses(world, start, ids, by_label=True).flatten(1)
 
@@ -69,8 +78,9 @@ class FairBatch(Fairness):
         rows, losses = answers.cpu().double().view(len(answers), -1, 2, 2).sum(0).unbind(-1)   # [G, 2]
         n = rows.sum(1)
         favoured = (losses[:, 1 - good] - losses[:, good] + rows[:, good]) / n
-        gaps = (favoured - favoured[0]).nan_to_num(0.0)   # of nobody nothing is known
-        gaps[0] = -gaps.sum()
+        first = int((n > 0).long().argmax()) if world.privacy_unit else 0   # noise may hide a small group
+        gaps = (favoured - favoured[first]).nan_to_num(0.0)   # of nobody nothing is known
+        gaps[first] = -gaps.sum()
         moved = self.step / t.sqrt() * gaps * torch.where(n > 0, n.sum() / n, 0.0)
         weights = (mine.shared["server weights"] + moved).clamp(0, 2)
         return Reply(weights.to(answers).expand(len(answers), -1),
@@ -85,5 +95,11 @@ class FairBatch(Fairness):
 
     def phrase(self) -> str:
         return ("samples were weighted by group and label, and the server updated these weights with step size "
-                f"{self.step:g} to reduce the demographic parity difference estimated from the losses (following "
+                f"{self.step:g} to reduce the demographic parity difference that clients reported (following "
                 "FedFB, Zeng et al., 2021)")
+
+
+def _without_losses(world: World, sums: Sums) -> Tensor:
+    """Counts of predictions in place of labels, and losses of zero: s_z is then the selection rate."""
+    counts = noisy_counts.counts(world, sums)
+    return torch.stack([counts, torch.zeros_like(counts)], -1).flatten(1)

@@ -21,6 +21,9 @@ from .base import Fairness, message_kinds
 from .forward_pass import looks
 from .group_losses import good_label, problems_with_groups
 from .post_processing import OFFSETS, final_messages, final_stages
+from .releases import privacy_unit
+from .score_histograms import ScoreHistogram
+from .statistic import Statistic
 
 if TYPE_CHECKING:
     from ...engine.plan import Plan
@@ -44,8 +47,9 @@ class FairThresholds(Fairness):
     - "local": each client closes its own gap with its own r, and sends nothing.
     - "both": one r for every group at every client, which closes both gaps.
 
-    With `epsilon`, each count gets Laplace noise of scale 1 / epsilon before it is sent, which protects the addition or
-    removal of one sample. The noise is reproducible, so it is for demonstration only.
+    If training has differential privacy, its epsilon covers the histograms, and a group that is too small to measure
+    keeps the threshold 1/2. Client-level DP uses at most 6 bins. Otherwise, with `epsilon`, each count gets Laplace
+    noise of scale 1 / epsilon before it is sent, which protects the addition or removal of one sample.
 
     `run.predict` and `run.save_model` apply the thresholds and need each sample's group: the frame's sensitive column,
     or `group=`. `run.views["thresholds"]` shows them.
@@ -72,7 +76,7 @@ class FairThresholds(Fairness):
     bins: int = Field(20, ge=2, le=1000,
                       description="number of histogram bins; fewer mean less communication and less noise")
     epsilon: float | None = Field(None, ge=LEAST, le=MOST,
-                                  description="epsilon of the histograms; empty means no noise and no privacy")
+                                  description="epsilon of the histograms alone, if training has no privacy")
 
     @property
     def stays(self) -> bool:   # type: ignore[override]
@@ -96,6 +100,9 @@ class FairThresholds(Fairness):
     def misfits(self, e: Experiment) -> Iterator[str]:
         if sum(f.decides for f in e.fairness) > 1:
             yield Problem("fairness contains two post-processing parts", "remove one of them")
+        if self.protected_unit and privacy_unit(e):
+            yield Problem(f"Group thresholds have their own epsilon = {self.epsilon:g}, but the run's epsilon already "
+                          "covers their histograms", "clear the thresholds' epsilon", changes=[{".epsilon": None}])
 
     def moot(self, e: Experiment) -> dict[str, Any]:
         return {"epsilon": None} if self.stays else {}
@@ -125,6 +132,13 @@ class FairThresholds(Fairness):
             yield Message(message_kinds(self)[0], content="histograms of scores by group and label",
                           protection=frozenset([Protection.SEPARATE_DP] if self.epsilon else []))
 
+    def declare_statistic(self, unit: str) -> Statistic:
+        histogram = self._histogram(unit)
+        return Statistic(histogram.term, per_client=self.scope != "global", estimate=histogram.estimate)
+
+    def _histogram(self, unit: str) -> ScoreHistogram:
+        return ScoreHistogram.suiting(unit, self.bins, needs_labels=self.gap == "opportunity")
+
     def answer(self, world: World, start: Tensor, ids: Tensor) -> Tensor:
         good, groups = good_label(world), len(world.data.groups)
         counts = torch.zeros(len(ids) * groups * 2 * self.bins, dtype=world.dtype, device=world.device)
@@ -142,14 +156,17 @@ class FairThresholds(Fairness):
 
     def reply(self, world: World, answers: Tensor, shares: Tensor, mine: Memory) -> Reply:
         good = good_label(world)
-        counts = answers.cpu().double().view(len(answers), -1, 2, self.bins)   # 1: the favourable label
+        counts = answers.cpu().double().view(len(answers), len(world.data.groups), 2, -1)   # 1: the favourable label
         cut = self.cuts(counts.sum(0, keepdim=True) if self.scope == "global" else counts)
+        if world.privacy_unit and not self.stays:
+            cut = self._histogram(world.privacy_unit).probability(cut)
         added = torch.zeros(*cut.shape, 2, dtype=torch.float64)
         added[..., good] = 1 - 2 * cut if _one_probability(world) else -cut.logit(1e-6)
         return Reply(added.flatten(1).expand(len(answers), -1).to(answers))
 
     def cuts(self, counts: Tensor) -> Tensor:
         """Compute thresholds [K, G] from score histograms [K, G, 2, bins], with the favourable label second."""
+        bins = counts.shape[-1]
         above = torch.nn.functional.pad(counts.flip(-1).cumsum(-1).flip(-1), (0, 1))   # scores from each edge on
         given = above.sum(2) if self.gap == "parity" else above[:, :, 1]
         there = given[..., :1] > 0
@@ -158,17 +175,17 @@ class FairThresholds(Fairness):
         rate = torch.where(there, given / given[..., :1], 0.0).clamp(0, 1)   # from 1 down to 0 …
         rate = (rate.cummin(-1).values + rate.flip(-1).cummax(-1).values.flip(-1)) / 2   # … also through noise
         right = above[:, :, 1] - above[:, :, 0] + above[:, :, 0, :1]
-        half = torch.full_like(rate[..., :1], self.bins / 2)
+        half = torch.full_like(rate[..., :1], bins / 2)
         own = _at(rate, half)
         goal = own + self.strength * (torch.linspace(0, 1, TARGETS, dtype=rate.dtype) - own)   # [K, G, TARGETS]
-        edge = torch.searchsorted(-rate, -goal, right=True).clamp(1, self.bins)   # the first one where fewer are above
+        edge = torch.searchsorted(-rate, -goal, right=True).clamp(1, bins)   # the first one where fewer are above
         high, low = rate.gather(-1, edge - 1), rate.gather(-1, edge)
         place = edge - 1 + ((high - goal) / (high - low).clamp(min=1e-12)).clamp(0, 1)
         place = torch.where(there & ((goal - own).abs() > 1e-9), place, half)
         score = _at(right, place).sum(1)                                     # [K, TARGETS]
         score = score if self.scope == "local" else score.sum(0, keepdim=True)
         best = score.round(decimals=6).argmax(-1)                            # sums in another order choose the same
-        return place.gather(-1, best.view(-1, 1, 1).expand(*place.shape[:2], 1))[..., 0] / self.bins
+        return place.gather(-1, best.view(-1, 1, 1).expand(*place.shape[:2], 1))[..., 0] / bins
 
     def views(self, plan: Plan, state: State, cohort: Cohort) -> dict[str, View]:
         if state.round < plan.experiment.rounds:

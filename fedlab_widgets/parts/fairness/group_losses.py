@@ -45,7 +45,7 @@ def problems_with_groups(part: Part, plan: Plan, favourable: bool = False) -> It
     if len(data.groups) < 2:
         yield Problem(f"{who} compares groups, but task = {task} has {'one' if data.groups else 'none'}",
                       "set a sensitive attribute in the task, or remove this part", "task")
-    elif len(data.groups) - len(empty) < 2:
+    elif len(data.groups) - len(empty) < 2 and not plan.world.privacy_unit:   # a refusal would reveal the counts
         yield Problem(f"{who} compares groups, but the training set has no samples of group {empty[0]!r}",
                       "add samples of that group, or remove this part")
     if not favourable:

@@ -1,12 +1,25 @@
+from collections.abc import Iterator
 from itertools import combinations
+from typing import Any
 
+import torch
 from pydantic import Field
+from torch import Tensor
 
+from ...core.messages import Message
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
+from ...core.types import Memory, Reply
+from ...core.world import World
 from ..no_effect import switched_off, unmixed_groups
 from ..shared_scenarios import group_fairness
-from .base import Fairness
+from . import noisy_counts
+from .base import Fairness, message_kinds
+from .linear_penalty import linear_penalty, parity_prices
+from .releases import privacy_unit
+from .statistic import Statistic
+
+MAX_PRICE = 10.0   # in nats; it keeps the noise of a long run from accumulating
 
 
 @part
@@ -16,6 +29,11 @@ class ParityPenalty(Fairness):
     The penalty [C] is `weight` times the mean, over all pairs of groups in the batch, of half the squared distance
     between their mean softmax outputs [K]. With two groups and two classes this is weight (mean p | z=1 - mean p |
     z=0)^2. There is no extra communication, and a batch with a single group has no penalty.
+
+    Under DP-SGD no sample's loss may depend on its batch, so the method of multipliers is used. In every round, clients
+    send noised counts by group and prediction. The server moves a price for each by weight / (weight + 2) times the
+    gradient of the squared global gap, and a sample pays its group's prices for its softmax output. Prices rise until
+    the gap is closed, so `weight` sets how quickly, and the result is fairer than without privacy.
 
     Raises BadInput for a weight outside 0 to 1000. Source: standard. The squared gap and weight 2 are those used here
     to reproduce Hamman and Dutta (2024), whose code uses a different parity loss; the extension to more than two
@@ -35,7 +53,34 @@ class ParityPenalty(Fairness):
             yield Problem(f"fairness = parity_penalty needs groups, but task = {plan.world.task.name} has none",
                           "remove it, or set a sensitive attribute in the task", "task")
 
+    def declare_statistic(self, unit: str) -> Statistic | None:
+        if unit != "sample":
+            return None
+        return Statistic(noisy_counts.prediction_term, estimate=noisy_counts.counts)
+
+    def messages(self, e: Any) -> Iterator[Message]:
+        if privacy_unit(e) == "sample":
+            yield Message(message_kinds(self)[0], content="counts by group and prediction")
+
+    def asks(self, world: World) -> int:
+        return len(world.data.groups) * len(world.data.labels) if world.privacy_unit == "sample" else 0
+
+    tells = asks
+
+    def init(self, world: World) -> Memory:
+        if world.privacy_unit != "sample":
+            return Memory()
+        return Memory(shared={"server prices": torch.zeros(self.tells(world), dtype=torch.float64)})
+
+    def reply(self, world: World, answers: Tensor, shares: Tensor, mine: Memory) -> Reply:
+        table = answers.cpu().double().sum(0).view(len(world.data.groups), -1)
+        step = self.weight / (self.weight + 2)   # above 1, many local steps overshoot
+        prices = (mine.shared["server prices"] + step * parity_prices(table)).clamp(-MAX_PRICE, MAX_PRICE)
+        return Reply(prices.to(answers).expand(len(answers), -1), memory=Memory(shared={"server prices": prices}))
+
     def penalty(self, world, outputs, y, group, share, told):
+        if world.privacy_unit == "sample":
+            return linear_penalty(outputs, group, share, told)
         p, means = outputs.softmax(-1), []
         for z in range(len(world.data.groups)):
             mine = share * (group == z)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import torch
@@ -12,9 +13,11 @@ from ...core.messages import Message, RunInfo
 from ...core.stages import Point, Stage
 from ...core.types import Memory, chunks_of, payload_bytes
 from .base import message_kinds
+from .private_release import all_clients, released, reply_to_total
+from .releases import release_for
 
 if TYPE_CHECKING:
-    from ...core.round_state import RoundContext
+    from ...core.round_state import Question, RoundContext
     from ...engine.plan import Plan
 
 OFFSETS = "server answers"   # the state [K, groups * labels], under the name that checkpoints have for it
@@ -29,15 +32,24 @@ def final_stages(part: Any) -> Iterator[Stage]:
         world, ids = ctx.world, ctx.plan.panel
         if ctx.round < ctx.plan.experiment.rounds:
             return
-        each = []
-        for chunk in (ids[some] for some in ctx.plan.chunks(len(ids))):
-            models = ctx.plan.models(ctx.run_state, chunk).expand(len(chunk), -1)
-            each += [part.answer(world, models[some], chunk[some]) for some in chunks_of(len(chunk), ctx.chunk)]
-        answers = torch.cat(each)
-        sizes = world.shards.train[ids].double()
-        ctx.state[OFFSETS] = offsets = part.reply(world, answers, sizes / sizes.sum(), Memory()).told
-        for kind, values in () if part.stays else zip(message_kinds(part), (answers, offsets), strict=True):
-            ctx.transfers.record(kind, payload_bytes(values[0].numel(), world.dtype), ids)
+        release, (up, down) = release_for(part, world), message_kinds(part)
+        if release is None:
+            answers = _ask(ctx, ids, part.answer)
+            if not part.stays:
+                ctx.transfers.record(up, payload_bytes(answers[0].numel(), world.dtype), ids)
+        else:
+            cohort = ctx.plan.cohort_of(ctx.run_state, ids)
+            if release.from_all_clients:
+                cohort = all_clients(ctx.plan, ctx.run_state)
+            answers = released(release, ctx.plan, cohort, partial(_ask, ctx, cohort.ids), ctx.transfers)
+        if release and not release.per_client:
+            reply = reply_to_total(release, world, answers, {})
+        else:
+            sizes = world.shards.train[ids].double()
+            reply = part.reply(world, answers, sizes / sizes.sum(), Memory())
+        ctx.state[OFFSETS] = offsets = reply.told.expand(len(ids), -1).contiguous()
+        if not part.stays:
+            ctx.transfers.record(down, payload_bytes(offsets[0].numel(), world.dtype), ids)
 
     def predict(_: Tensor | None, ctx: RoundContext) -> Tensor | None:
         offsets, data = ctx.state[OFFSETS], ctx.world.data
@@ -45,6 +57,15 @@ def final_stages(part: Any) -> Iterator[Stage]:
 
     yield Stage(Point.END, exchange, init=init)
     yield Stage(Point.PREDICT, predict)
+
+
+def _ask(ctx: RoundContext, ids: Tensor, question: Question) -> Tensor:
+    """The answers of these clients about the models that they predict with."""
+    each = []
+    for chunk in (ids[some] for some in ctx.plan.chunks(len(ids))):
+        models = ctx.plan.models(ctx.run_state, chunk).expand(len(chunk), -1)
+        each += [question(ctx.world, models[some], chunk[some]) for some in chunks_of(len(chunk), ctx.chunk)]
+    return torch.cat(each)
 
 
 def final_messages(part: Any) -> Iterator[Message]:

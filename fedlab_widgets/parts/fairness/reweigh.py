@@ -11,7 +11,10 @@ from ...core.spec.part import part
 from ...core.types import Reply
 from ..no_effect import no_effect, unmixed_groups
 from ..shared_scenarios import group_fairness
+from . import noisy_counts
 from .base import Fairness, message_kinds
+from .releases import release_for
+from .statistic import Statistic
 
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
@@ -25,6 +28,9 @@ class Reweigh(Fairness):
     proportions are those of all participating clients: in every round, each sends its counts [G, L] in the clear and
     receives the weights [G, L]. With "local", each client uses its own proportions and sends nothing. A combination
     that does not occur gets no weight.
+
+    Under differential privacy, all clients send noised counts once. Weights are at most 4, and 1 for a group that is
+    too small to measure.
 
     Raises BadInput for any other scope. Source: Kamiran and Calders (2012); for federated learning, Abay et al. (2020).
     """
@@ -52,6 +58,9 @@ class Reweigh(Fairness):
 
     tells = asks
 
+    def declare_statistic(self, unit: str) -> Statistic:
+        return Statistic(noisy_counts.label_term, once=True, estimate=noisy_counts.positive_counts)
+
     def answer(self, world, start, ids):
         shards, L = world.shards, len(world.data.labels)
         first, count = shards.offsets[ids], shards.train[ids]
@@ -67,6 +76,8 @@ class Reweigh(Fairness):
         n = n if self.scope == "local" else n.sum(0, keepdim=True)
         due = n.sum(2, keepdim=True) * n.sum(1, keepdim=True) / n.sum((1, 2), keepdim=True).clamp(min=1)
         weights = torch.where(n > 0, due / n.clamp(min=1), 0.0)
+        if world.privacy_unit and release_for(self, world):
+            weights = noisy_counts.independence_weights(n)
         return Reply(weights.flatten(1).to(answers).expand(len(answers), -1))
 
     def rows(self, world, y, group, told):
@@ -74,7 +85,8 @@ class Reweigh(Fairness):
         return told.expand(*cell.shape[:-1], -1).gather(-1, cell)
 
     def remarks(self, plan):
-        if len(plan.world.shards.group.unique()) < 2:
+        world = plan.world
+        if len(world.data.groups if world.privacy_unit else world.shards.group.unique()) < 2:
             yield no_effect(self, f"on task = {plan.world.task.name}, which has no groups to compare",
                             "set a sensitive attribute in the task, or remove this part")
         elif self.stays:

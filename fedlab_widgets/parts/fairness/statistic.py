@@ -36,7 +36,7 @@ class Sums(NamedTuple):
 
 @dataclass(frozen=True)
 class Statistic:
-    """A sum over training samples that a fairness mitigation needs. Return it from `Fairness.statistic`.
+    """A sum over training samples that a fairness mitigation needs. Return it from `Fairness.declare_statistic`.
 
     Under differential privacy, the engine clips each sample's term to `bound`, adds Gaussian noise to the sum, and
     includes it in the run's epsilon. Under client-level DP, a client contributes the mean of its terms instead of
@@ -77,6 +77,10 @@ class Statistic:
         if self.share is not None and not (isinstance(self.share, Real) and 0 < self.share <= 0.8):
             raise BadInput(f"Statistic: share = {self.share!r} must be above 0 and at most 0.8, since training needs "
                            "the rest of the budget; leave it out for the default")
+
+    def answers(self, world: World, sums: Sums) -> Tensor:
+        """What `reply` gets for these sums."""
+        return (self.estimate(world, sums) if self.estimate else sums.values).to(world.device, world.dtype)
 
 
 def in_cell(cell: Tensor, cells: int, values: Tensor | float = 1.0) -> Tensor:

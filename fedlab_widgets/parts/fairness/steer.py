@@ -10,12 +10,16 @@ from ...core.messages import Message
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.text import listed
-from ...core.types import Reply
+from ...core.types import Memory, Reply, Table
+from ...core.world import World
 from ...disparity.pid_gradient import steer
 from ..no_effect import switched_off
 from ..shared_scenarios import group_fairness
+from . import noisy_counts
 from .base import Fairness, message_kinds
 from .forward_pass import by_group, looks
+from .linear_penalty import linear_penalty
+from .statistic import Statistic
 
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
@@ -38,6 +42,9 @@ class Steer(Fairness):
     Following the gradients alone (hold towards 0) overshoots with many local steps, on Adult from a weight of 3
     upwards, whereas the quadratic term vanishes at its target. With small batches it also pulls the predictions within
     a group together, through the variance of their mean. Needs exactly two groups.
+
+    Under DP-SGD the tables are noised, and no sample's loss may depend on its batch. Each sample then adds g_z times
+    its own softmax output, where g is a moving average over about `hold` rounds.
 
     Raises BadInput for fields out of range and, before the run, for more groups. Source: original. The decomposition is
     that of Hamman and Dutta (2024), which does not train with it.
@@ -70,6 +77,14 @@ class Steer(Fairness):
 
     tells = asks
 
+    def declare_statistic(self, unit: str) -> Statistic:
+        return Statistic(noisy_counts.probability_term, per_client=True, estimate=noisy_counts.positive_counts)
+
+    def init(self, world: World) -> Memory:
+        if world.privacy_unit != "sample":
+            return Memory()
+        return Memory({"prices": Table(world.clients, torch.zeros(self.tells(world), dtype=torch.float64))})
+
     def answer(self, world, start, ids):
         table = torch.zeros(len(ids), 2, len(world.data.labels), dtype=world.dtype, device=world.device)
         for look in looks(world, start, ids):
@@ -83,10 +98,15 @@ class Steer(Fairness):
         g = torch.as_tensor(steer(tables.numpy(), self.unique, self.redundant, self.masked)).double()
         rows, shares = tables.sum((1, 2)), shares.cpu()
         due = torch.where(shares > 0, rows / rows.sum() / shares.clamp(min=1e-300), 0.0)
+        if world.privacy_unit == "sample":
+            prices = mine.own["prices"].lerp((g * due[:, None, None]).flatten(1), 1 / max(self.hold, 1))
+            return Reply(prices.to(answers), memory=Memory({"prices": prices}))
         means = tables / tables.sum(2, keepdim=True).clamp(min=1e-12)
         return Reply((means - g * due[:, None, None] / self.hold).flatten(1).to(answers))
 
     def penalty(self, world, outputs, y, group, share, told):
+        if world.privacy_unit == "sample":
+            return linear_penalty(outputs, group, share, told)
         p, told, total = outputs.softmax(-1), told.view(len(told), 2, -1), outputs.new_zeros(len(outputs))
         if not (self.unique or self.redundant or self.masked):
             return total

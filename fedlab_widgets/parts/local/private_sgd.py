@@ -1,7 +1,8 @@
+import math
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from typing import Any, Self
+from typing import Any, ClassVar, Self
 
 import torch
 from pydantic import Field
@@ -16,12 +17,14 @@ from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import OMIT_DEFAULT, part, slots
 from ...core.spec.problem import Problem, refuse
 from ...core.spec.scenario import Scenario
-from ...core.user_code.user_objects import implements
 from ...core.world import World
 from ..correct.base import Correct
-from ..fairness.base import Fairness, sends_statistics
+from ..fairness.base import Fairness, couples_samples, declares_dp_sgd, sends_statistics
+from ..fairness.releases import accounts_for_statistics, demands_of
+from ..privatise.budget import Demand
 from ..privatise.clipping import OUTSIDE
-from ..privatise.worst_client import noise_for_worst, worst_epsilon
+from ..privatise.sample_account import SampleAccount, Workload, with_noise, with_target
+from ..privatise.worst_client import noise_for_worst
 from ..shared_scenarios import DIGITS
 from ..task.preprocessing import pooled_statistics
 from .base import POLL
@@ -33,6 +36,8 @@ from .plain_loop import Backward, ClientRound, client_by_client, packed, unpacke
 from .poisson_batches import loads_alone, poisson_steps
 from .private_loop import PrivateRound
 from .step_loop import Batch, clipped
+
+PER_CLIENT = 7   # the revision from which a target epsilon is calibrated for each client
 
 
 @part
@@ -49,10 +54,11 @@ class PrivateSGD(Optimiser):
     Neighbouring datasets differ in one sample of one client, and n_k is treated as public. Each client has its own
     epsilon (see `fl.client_epsilons`), which is larger for smaller clients. Since each sample belongs to one client,
     the largest epsilon holds for all. Client sampling gives no amplification against the server. A target `epsilon`
-    sets one noise multiplier for all clients, calibrated for the worst client as if it participated in every round.
+    sets each client's noise multiplier as if it participated in every round; clients of similar size share one. The
+    target also covers the statistics of fairness mitigations, whose sample weights multiply the clipped gradients.
 
     Raises BadInput if the model uses BatchNorm, a sample is used more than once, the partition transforms samples with
-    each other's statistics, a correction reads samples, or a fairness method sends unprotected statistics or lets one
+    each other's statistics, a correction reads samples, or a fairness method sends undeclared statistics or lets one
     sample's loss depend on others.
 
     Source: Abadi et al. (2016), run by each client in a round as FedAvg's local steps.
@@ -60,6 +66,7 @@ class PrivateSGD(Optimiser):
 
     in_setting = True
     heeds_fairness = True
+    releases_statistics: ClassVar[bool] = True
     label = "DP-SGD"
     when = "when every sample must be protected, including from the server"
     alternatives = (("epochs", "steps"), ("noise_multiplier", "epsilon"))
@@ -85,12 +92,38 @@ class PrivateSGD(Optimiser):
     lr_decay: Decay = Field(0.9, json_schema_extra=OMIT_DEFAULT)
     lr_every: Interval = Field(10, json_schema_extra=OMIT_DEFAULT)
     correct: slots(Correct) = Field((), description="corrections for client drift", json_schema_extra=OMIT_DEFAULT)
+    budget_rounds: int | None = Field(None, ge=1, le=100_000, json_schema_extra=OMIT_DEFAULT, description=(
+        "rounds that the noise is calibrated for; all if empty. Extending a run sets it, and spends more than epsilon"))
+
+    def account(self, sizes: Tensor, rounds: int, demands: tuple[Demand, ...] = (),
+                per_client: bool = True) -> SampleAccount:
+        """Return the noise and the accountant for clients of these sizes [N], who also release some statistics."""
+        sizes, rounds = sizes[sizes > 0].unique(), self.budget_rounds or rounds
+        steps = self.steps_of(sizes, int(sizes.max()))
+        workloads = tuple(Workload(size, min(self.batch / size, 1.0), count)
+                          for size, count in zip(sizes.tolist(), steps.tolist(), strict=True))
+        if self.epsilon is None or not (per_client or demands):
+            return with_noise(workloads, rounds, self.calibrated(sizes, rounds).noise_multiplier, self.delta, demands)
+        try:
+            return with_target(workloads, rounds, self.epsilon, self.delta, demands)
+        except ValueError as error:
+            raise BadInput(f"local = private_sgd: {error}") from None
+
+    def account_in(self, world: World) -> SampleAccount:
+        """Return the account that a run trains with."""
+        return self.account(world.shards.train, world.rounds, demands_of(world.releases),
+                            _per_client(world.task, world.revision))
+
+    def account_of(self, record: Any, sizes: Iterable[int]) -> SampleAccount:
+        """Return the same from a `PrivacyRecord` and the sizes of all clients."""
+        e = record.experiment
+        return self.account(torch.tensor([*sizes]), e.rounds, record.demands, _per_client(e.task, record.revision))
 
     def calibrated(self, sizes: Tensor, rounds: int) -> Self:
-        """Return a copy with the noise multiplier that meets the target epsilon for clients of these sizes [N]."""
+        """Return a copy with one noise multiplier that meets the target for all clients of these sizes [N]."""
         if self.epsilon is None:
             return self
-        sizes = sizes[sizes > 0].unique()
+        sizes, rounds = sizes[sizes > 0].unique(), self.budget_rounds or rounds
         rates, steps = (self.batch / sizes.double()).clamp(max=1), self.steps_of(sizes, int(sizes.max())) * rounds
         try:
             noise = noise_for_worst(zip(rates.tolist(), steps.tolist(), strict=True), self.epsilon, self.delta)
@@ -99,7 +132,7 @@ class PrivateSGD(Optimiser):
         return self.model_copy(update={"noise_multiplier": noise, "epsilon": None})
 
     def depends_on_rounds(self) -> str:
-        if self.epsilon is None:
+        if self.epsilon is None or self.budget_rounds:
             return super().depends_on_rounds()
         return "its noise is calibrated for the planned number of rounds"
 
@@ -107,7 +140,7 @@ class PrivateSGD(Optimiser):
         return POLL
 
     def misfits(self, e):
-        return self._unprotected(e.fairness)
+        return self._unprotected(() if accounts_for_statistics(self) else e.fairness)   # see `fairness_conflicts`
 
     def _unprotected(self, fairness: Iterable[Fairness]) -> Iterator[Problem]:
         """The corrections and fairness parts with which epsilon would not hold."""
@@ -122,15 +155,18 @@ class PrivateSGD(Optimiser):
                 yield Problem(f"fairness = {f.name} makes clients send statistics of their samples that local = "
                               "private_sgd does not protect, so no epsilon would hold", "remove one of them",
                               "fairness")
-            elif implements(f, "rows", "penalty") and (implements(f, "answer") or not declares_dp_sgd(f)):
+            elif couples_samples(f):
                 yield Problem(f"fairness = {f.name} lets a sample's loss depend on other samples, so the epsilon of "
                               "local = private_sgd would not hold", "remove one of them", "fairness local")
 
     def _noise(self, world: World, sizes: Tensor) -> Tensor:
         """The standard deviation [C] of the noise in a step's summed gradient, for clients of these sizes [C]."""
-        refuse(self._unprotected(world.fairness))   # again, since a subclass may have replaced `misfits`
-        noise = self.calibrated(world.shards.train, world.rounds).noise_multiplier
-        return torch.full(sizes.shape, noise * self.clip, dtype=torch.float64)
+        noised = [release.part for release in world.releases if release.unit == "sample"]
+        # Again, since a subclass may have replaced `misfits`.
+        refuse(self._unprotected(f for f in world.fairness if f not in noised))
+        multipliers = self.account_in(world).multipliers
+        most = max(multipliers.values())   # for an empty client, or a trial on a part of one
+        return torch.tensor([multipliers.get(size, most) * self.clip for size in sizes.tolist()], dtype=torch.float64)
 
     def problems_with_data(self, plan):
         if plan.world.min_batch > 1:
@@ -153,7 +189,8 @@ class PrivateSGD(Optimiser):
         (unit, limit), pooled = e.task.privacy_unit(record.data), pooled_statistics(e.task)
         relation = f"add or remove one {unit}" + (f"; {limit}" if limit else "")
         public = "the clients' sample counts" + (f" and {pooled}" if pooled else "")
-        guarantee = Guarantee("DP-SGD", unit, self.slot, relation, "every update that a client sends",
+        sent = "update and fairness statistic" if record.demands else "update"
+        guarantee = Guarantee("DP-SGD", unit, self.slot, relation, f"every {sent} that a client sends",
                               f"no server is trusted; {public} are public", self.delta)
         if e.task.at_sites:
             guarantee = replace(guarantee, covers="the updates that the server used; each site's ledger also counts "
@@ -164,33 +201,41 @@ class PrivateSGD(Optimiser):
             if start is None:
                 raise
             if (target := self.epsilon) is not None:
-                yield replace(guarantee, spent=lambda round: target)
+                planned = self.budget_rounds or e.rounds
+                yield replace(guarantee, spent=lambda round: target if round <= planned else math.inf)
+                return
+            if record.demands:   # their noise depends on the clients that are unknown
+                yield replace(guarantee, spent=lambda round: math.inf, covers="unknown without the data")
                 return
             sizes = {client["client"]: client["train"] for client in start.clients}
             guarantee = replace(guarantee, covers="the updates of the evaluation clients; the others' epsilon is "
                                                   "unknown without the data")
-        counts = torch.tensor([*sizes.values()])
-        noise = self.calibrated(counts, e.rounds).noise_multiplier or 0.0
-        steps = dict(zip(sizes, self.steps_of(counts, int(counts.max())).tolist(), strict=True))
+        account = self.account_of(record, sizes.values())
         clients = [client for client in e.participation(record.clients).eligible if sizes.get(client)]
 
-        def spent(round: int) -> float:
+        def after(round: int) -> tuple[list[tuple[int, int]], bool]:
+            """Each client's size and number of rounds, and whether the run has finished."""
             cohorts = [record.ended[r].cohort for r in range(1, round + 1) if r in record.ended]
             listed = Counter(client for cohort in cohorts for client in cohort or ())
             unlisted = round - sum(cohort is not None for cohort in cohorts)
-            return worst_epsilon(((min(self.batch / sizes[client], 1.0), steps[client] * (listed[client] + unlisted))
-                                  for client in clients), noise, self.delta)
+            return [(sizes[client], listed[client] + unlisted) for client in clients], round == e.rounds
 
-        yield replace(guarantee, spent=spent)
+        if record.demands:
+            guarantee = replace(guarantee, spent_on=lambda round: account.breakdown(*after(round)))
+        yield replace(guarantee, spent=lambda round: account.epsilon(*after(round)))
 
     def remarks(self, plan):
         """Report the calibrated noise, weak settings and the scope of the guarantee."""
         sizes = plan.world.shards.train
-        z = self.calibrated(sizes, plan.world.rounds).noise_multiplier
         if self.epsilon is not None:
-            yield f"local.epsilon = {self.epsilon:g} needs a noise multiplier of {z:.4g} for the worst client"
+            used = self.account_in(plan.world).multipliers.values()
+            span = " to ".join(dict.fromkeys(f"{z:.4g}" for z in (min(used), max(used))))
+            yield f"local.epsilon = {self.epsilon:g} needs a noise multiplier of {span}"
+            if self.budget_rounds and self.budget_rounds < plan.world.rounds:
+                yield (f"local.epsilon = {self.epsilon:g} is the budget for {self.budget_rounds} rounds, so the "
+                       "further rounds spend more than that; clear local.budget_rounds in a new run")
         few = int(((sizes > 0) & (self.delta * sizes >= 1)).sum())
-        if z == 0:
+        if self.noise_multiplier == 0:
             yield "local.noise_multiplier = 0 adds no noise: there is no privacy, and epsilon is infinite for all"
         if few:
             yield (f"local.delta = {self.delta:.3g} is not below 1 / (number of samples) for {few} clients, so a "
@@ -251,10 +296,10 @@ class PrivateSGD(Optimiser):
             f"learning rate of {self.lr:g}{self._schedule_phrase()}, per-sample gradients clipped to norm "
             f"{self.clip:g}, and "
         ) + (f"a noise multiplier of {self.noise_multiplier:g}" if self.epsilon is None else
-             f"noise calibrated to an epsilon of {self.epsilon:g} for the worst client") + "".join(
+             f"noise calibrated to an epsilon of at most {self.epsilon:g} for every client") + "".join(
             f", with {correct.phrase()}" for correct in self.corrections)
 
 
-def declares_dp_sgd(part: Any) -> bool:
-    """Whether a part's own class sets `supports_dp_sgd`. It is not inherited, since a subclass may read samples."""
-    return vars(type(part)).get("supports_dp_sgd") is True
+def _per_client(task: Any, revision: int) -> bool:
+    """Real sites are not told a run's revision, so they keep one multiplier for all."""
+    return revision >= PER_CLIENT and not task.at_sites

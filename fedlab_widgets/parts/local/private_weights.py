@@ -7,9 +7,7 @@ from torch import Tensor
 
 from ...core.user_code.user_objects import implements
 from ...core.world import World
-from ..fairness.base import statistic_of
-
-MAX_WEIGHT = 4.0   # the noise grows with the largest weight
+from ..fairness.noisy_counts import MAX_WEIGHT
 
 
 def weight_table(world: World, told: Tensor) -> Tensor | None:
@@ -17,7 +15,7 @@ def weight_table(world: World, told: Tensor) -> Tensor | None:
 
     The table is made without the samples, so its maximum is a public bound on the weight of any of them.
     """
-    if not any(implements(f, "rows") and statistic_of(f, "sample") for f in world.fairness):
+    if not any(implements(release.part, "rows") for release in world.releases):
         return None
     labels = len(world.data.labels)
     cells = torch.arange(len(world.data.groups) * labels, device=told.device).expand(len(told), -1)
@@ -27,4 +25,5 @@ def weight_table(world: World, told: Tensor) -> Tensor | None:
 
 def looked_up(table: Tensor, world: World, indices: Tensor) -> Tensor:
     """The weights [A, B] of the samples `indices` [A, B] of the first A clients."""
-    return table[:len(indices)].gather(1, world.shards.group[indices] * len(world.data.labels) + world.shards.y[indices])
+    cells = world.shards.group[indices] * len(world.data.labels) + world.shards.y[indices]
+    return table[:len(indices)].gather(1, cells)

@@ -92,10 +92,12 @@ class Ledger:
     """The privacy account of a run: a pure function of its fields, so a resumed run reports the same.
 
     ``noise_multiplier`` is noise std / clip length; ``delta`` the chance that the epsilon bound may fail.
+    ``other_cost`` is the sum of 1 / z^2 over further Gaussian mechanisms without sampling (see `budget`).
     """
     sampling: PoissonSampling | FixedSampling | InTurnSampling | Everyone
     noise_multiplier: float
     delta: float
+    other_cost: float = 0.0
 
     def __post_init__(self):
         z, kinds = self.noise_multiplier, (PoissonSampling, FixedSampling, InTurnSampling, Everyone)
@@ -111,6 +113,11 @@ class Ledger:
         """What neighbouring means here, in words."""
         fixed = isinstance(_plain(self.sampling), FixedSampling)
         return "replace one client" if fixed else "add or remove one client"
+
+    @property
+    def clips(self) -> float:
+        """By how many clipping norms a neighbour can move a sum over all clients."""
+        return 2.0 if isinstance(_plain(self.sampling), FixedSampling) else 1.0
 
     @property
     def method(self) -> str:
@@ -213,12 +220,13 @@ def _final(ledger, rounds):
     match _plain(ledger.sampling):
         case Everyone() | InTurnSampling() as known:
             from dp_accounting import get_epsilon_gaussian
-            times = -(-rounds // getattr(known, "separation", 1))
+            times = -(-rounds // getattr(known, "separation", 1)) + ledger.other_cost * ledger.noise_multiplier**2
             return float(get_epsilon_gaussian(ledger.noise_multiplier / math.sqrt(times), ledger.delta))
         case FixedSampling() as fixed:
             from dp_accounting.rdp import compute_epsilon
             once = _one_round(fixed, ledger.noise_multiplier)
-            return float(compute_epsilon(once.orders, rounds * once.rdp, ledger.delta)[0])
+            others = once.orders * ledger.other_cost * ledger.clips**2 / 2   # the RDP of a Gaussian mechanism
+            return float(compute_epsilon(once.orders, rounds * once.rdp + others, ledger.delta)[0])
     rough = _rough(ledger, rounds)
     if not 0 < rough < math.inf:
         return rough
@@ -230,11 +238,14 @@ def _final(ledger, rounds):
 def _composed(ledger, rounds, width):
     once = _one_round(_plain(ledger.sampling), ledger.noise_multiplier, width)
     with np.errstate(over="ignore"):
-        epsilon = float(once.self_compose(rounds).get_epsilon_for_delta(ledger.delta))
+        loss = once.self_compose(rounds)
+        if ledger.other_cost:
+            loss = loss.compose(_one_round(PoissonSampling(1.0), ledger.other_cost**-0.5, width))
+        epsilon = float(loss.get_epsilon_for_delta(ledger.delta))
     return epsilon if epsilon < HOPELESS else math.inf
 
 
-@lru_cache(maxsize=8)   # each up to some megabytes
+@lru_cache(maxsize=24)   # for all noise levels of DP-SGD; each up to some megabytes
 def _one_round(sampling, z, width=None):
     import dp_accounting as dp
     pld = dp.pld.privacy_loss_distribution

@@ -31,6 +31,8 @@ class Privatise(LegacyPrivatise):
     }
     takes: ClassVar[frozenset[Kind]] = VALUES
     central: ClassVar[bool] = True        # whether the noise goes on the server's sum
+    # Whether its ledger can be composed with Gaussian noise on the statistics of fairness parts; not inherited.
+    releases_statistics: ClassVar[bool] = False
     covers: ClassVar[str] = "what the released models reveal about any one client and all its samples"   # its scope
 
     @property
@@ -61,7 +63,8 @@ class Privatise(LegacyPrivatise):
             assumes = "no server is trusted; participation and the clients' sample counts are public"
         relation = "none: no noise is added" if ledger is None else relation_text(ledger.relation)
         yield Guarantee(mechanism, self.protected_unit, self.slot, relation, covers, assumes,
-                        start.settings["delta"] if start else ledger.delta, spent)
+                        start.settings["delta"] if start else ledger.delta, spent,
+                        spent_on=ledger.breakdown if ledger and record.demands else None)
 
     def init(self, world: World, expected: float, width: int) -> Memory:
         """Return the server's initial `shared` state, for `expected` clients per round and updates of `width`

@@ -27,6 +27,7 @@ class ZCDPLedger:
     delta: float
     relation: str = "add or remove one client"
     clips: float = 1.0
+    other_cost: float = 0.0   # as in `Ledger`
 
     method = "zCDP by RDP, no sampling"
 
@@ -42,7 +43,7 @@ class ZCDPLedger:
         _require_whole("rounds", rounds, 0, "count server rounds, not local steps")
         if rounds == 0 or self.noise_multiplier == 0:
             return math.inf if rounds else 0.0
-        return _spent(self.noise_multiplier / self.clips, self.delta, int(rounds))
+        return _spent(self.noise_multiplier / self.clips, self.delta, int(rounds), self.other_cost * self.clips**2)
 
     def several(self, runs: int, rounds: int) -> float:
         """The same of several runs of so many rounds."""
@@ -67,9 +68,10 @@ def least_noise(ledger: Callable[[float], Any], epsilon: float, rounds: int) -> 
 
 
 @cache
-def _spent(noise_multiplier: float, delta: float, rounds: int) -> float:
+def _spent(noise_multiplier: float, delta: float, rounds: int, other_cost: float) -> float:
     from dp_accounting import ZCDpEvent
     from dp_accounting.rdp import RdpAccountant
 
     orders = [1 + 1.02**n for n in range(-250, 600)]   # the library's own are too far apart for strong privacy
-    return float(RdpAccountant(orders).compose(ZCDpEvent(0.5 / noise_multiplier**2), rounds).get_epsilon(delta))
+    accountant = RdpAccountant(orders).compose(ZCDpEvent(0.5 / noise_multiplier**2), rounds)
+    return float(accountant.compose(ZCDpEvent(other_cost / 2)).get_epsilon(delta))

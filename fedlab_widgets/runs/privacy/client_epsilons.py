@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import torch
@@ -10,7 +11,6 @@ import torch
 from ...core.errors import BadInput
 from ...engine.build_world import rows_of
 from ...engine.privacy_record import PrivacyRecord
-from ...parts.privatise.accountant import Everyone, Ledger, PoissonSampling
 from ...parts.privatise.local_ledger import LocalLedger
 from .privacy_guarantees import privacy_guarantees
 
@@ -25,14 +25,12 @@ def client_epsilons(run) -> pd.DataFrame:
     """Compute the epsilon of each evaluation client under DP-SGD or local DP.
 
     With `local=fl.PrivateSGD()`, epsilon protects any one sample of the client, with Poisson sampling at rate
-    q_k = batch / n_k over all its local steps. It is an upper bound from a coarse privacy loss distribution (within
-    0.2%
-    in the cases checked); if more than 100 clients need different accountants, q_k is rounded up by at most 2%. With
-    `privatise=fl.LocalNoise()`, it protects all data of the client.
+    q_k = batch / n_k over all its local steps, and includes any fairness statistics. It is an upper bound from a coarse
+    privacy loss distribution (within 0.2% in the cases checked); if more than 100 clients need different accountants,
+    q_k is rounded up by at most 2%. With `privatise=fl.LocalNoise()`, it protects all data of the client.
 
     The guarantee holds against the server, so client sampling gives no amplification. A client is charged for the
-    rounds
-    in which it participated, or for all rounds if cohorts of more than 1000 were not recorded. Clients' data are
+    rounds in which it participated, or for all rounds if cohorts of more than 1000 were not recorded. Clients' data are
     disjoint, so the largest epsilon holds for all clients in the table; `evaluate.clients` may make that a subset.
 
     Source: Abadi et al. (2016); parallel composition, McSherry (2009).
@@ -42,7 +40,8 @@ def client_epsilons(run) -> pd.DataFrame:
 
     Returns:
         A data frame with one row per client: its sample count n_k, rounds, q_k, steps, delta, epsilon, and `whose`, the
-        protected unit, which is also in `frame.attrs`. A qualified guarantee adds a column `caveats`.
+        protected unit, which is also in `frame.attrs`. DP-SGD adds `noise_multiplier`, and a qualified guarantee
+        `caveats`.
 
     Raises:
         BadInput: If the run has neither mechanism, or has not started.
@@ -71,9 +70,11 @@ def client_epsilons(run) -> pd.DataFrame:
     if kinds := privacy_guarantees(run)[0].caveat_kinds:
         table["caveats"] = ", ".join(kinds)
     if per_sample:
-        sizes = {} if local.epsilon is None else PrivacyRecord(e, [start]).training_sizes()
+        record = PrivacyRecord(e, run.events)
+        depends_on_all = local.epsilon is not None or record.demands
+        sizes = record.training_sizes().values() if depends_on_all else table.rows.clip(lower=1).tolist()
         unit, _ = e.task.privacy_unit(lambda: rows_of(e.task))
-        return _of_rows(local.calibrated(torch.tensor([*sizes.values()]), e.rounds), table, unit)
+        return _of_rows(local, local.account_of(record, sizes), record, table, unit)
     settings = start.settings
     ledger = LocalLedger(e.privatise.mechanism, settings["noise_multiplier"], settings["delta"])
     spent = {n: ledger.epsilon(int(n)) for n in table.rounds.unique()}
@@ -81,15 +82,22 @@ def client_epsilons(run) -> pd.DataFrame:
     return _signed(table, "all data of the client, against the server")
 
 
-def _of_rows(local, table, unit):
+def _of_rows(local, account, record, table, unit):
     steps = local.steps_of(torch.tensor(table.rows.values), max(int(table.rows.max()), 1)).numpy() * table.rounds
     q = (local.batch / table.rows.clip(lower=1)).clip(upper=1.0)
-    keys = list(zip(q, steps, strict=True))
-    if len(set(keys)) > FEW:
-        keys = [(min(1.0, math.exp(GRID * math.ceil(math.log(a) / GRID))), b) for a, b in keys]
-    spent = {(a, b): Ledger(Everyone() if a == 1 else PoissonSampling(a), local.noise_multiplier, local.delta).about(b)
-             for a, b in set(keys)}
-    table = table.assign(q=q, steps=steps, delta=local.delta, epsilon=[spent[key] for key in keys])
+    rates = q.tolist()
+    if len(set(zip(q, steps, strict=True))) > FEW:
+        rates = [min(1.0, math.exp(GRID * math.ceil(math.log(rate) / GRID))) for rate in rates]
+    finished = record.rounds == record.experiment.rounds
+    spent = []
+    for size, rate, rounds in zip(table.rows.tolist(), rates, table.rounds.tolist(), strict=True):
+        if size and record.rounds:
+            rounded = replace(account, workloads={size: account.workloads[size]._replace(rate=rate)})
+            spent.append(rounded.epsilon([(size, rounds)], finished))
+        else:
+            spent.append(0.0)
+    table = table.assign(q=q, steps=steps, delta=local.delta, epsilon=spent,
+                         noise_multiplier=table.rows.map(account.multipliers))
     return _signed(table, f"any one {unit} of the client, against the server")
 
 

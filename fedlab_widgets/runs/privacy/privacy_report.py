@@ -13,15 +13,18 @@ from ...core.events import Event, RoundEnded
 from ...core.messages import BUFFERS, UPDATE, Message, Protection
 from ...core.spec.guarantee import GIVEN
 from ...core.spec.part import parts_in
-from ...core.text import size
+from ...core.text import listed, size
 from ...core.threads import one_thread
+from ...core.world import REVISION
 from ...drawing.html_table import Cell, html_table, tag
 from ...engine.build_world import cpu_world, trains_privately
 from ...engine.forecast import expected_bytes
 from ...engine.plan import begin, prepare
+from ...engine.privacy_record import PrivacyRecord
 from ...experiments.experiment import Experiment
 from ...parts.contributions import BUFFER_MESSAGES, declared_messages
 from ...parts.correct.base import Correct
+from ...parts.fairness.releases import MASKED_SINCE, releases_of
 from ...parts.privacy_conflicts import privacy_conflicts
 from ...parts.task.preprocessing import data_dependent_steps
 from ..store.lineage import branchings, experiment_in
@@ -112,6 +115,7 @@ class PrivacyReport:
             return ["No privacy mechanism is used: nothing below has a formal guarantee."]
         return [*(f"Guarantee: {g}. Neighbouring datasets: {g.relation}. Covers: {g.covers}. Assumes: {g.assumes}."
                   for g in self.guarantees),
+                *(_budget(g) for g in self.guarantees if g.breakdown),
                 *(f"Caveat: {text}." for kind, text in self.guarantees[0].caveats if kind == GIVEN),
                 self.randomness]
 
@@ -119,6 +123,11 @@ class PrivacyReport:
         for section, title in SECTIONS.items():
             if entries := [entry for entry in self.disclosures if entry.section == section]:
                 yield title, entries
+
+
+def _budget(guarantee: Guarantee) -> str:
+    each = listed([f"{epsilon:.3g} for {name}" for name, epsilon in guarantee.breakdown.items()])
+    return f"Budget: ε = {guarantee.epsilon:.3g} in all: {each}. They compose to less than their sum."
 
 
 def privacy_report(source: Experiment | Run, events: Sequence[Event] | None = None) -> PrivacyReport:
@@ -141,7 +150,8 @@ def privacy_report(source: Experiment | Run, events: Sequence[Event] | None = No
     guarantees, sent = privacy_guarantees(source, events), _uploaded(e, events)
     warnings = tuple(dict.fromkeys(g.warning for g in guarantees if g.warning)) or tuple(privacy_conflicts(e))
     training = [g for g in guarantees if g.slot in ("privatise", "local")]
-    disclosures = (*_messages(e, sent, training, bool(warnings)), *_metadata(e, training), *_preprocessing(e),
+    disclosures = (*_messages(e, sent, training, bool(warnings), PrivacyRecord(e, events).revision),
+                   *_metadata(e, training), *_preprocessing(e),
                    *_other_uses(e, sent), *_simulation(e, guarantees, events))
     notes = [text for g in guarantees for kind, text in g.caveats if kind != GIVEN]
     if e.task.at_sites:
@@ -198,8 +208,12 @@ def _uploaded(e: Experiment, events: Sequence[Event]) -> Counter[str] | None:
     return sent
 
 
-def _messages(e: Experiment, sent: Counter[str] | None, training: list[Guarantee], void: bool) -> Iterator[Disclosure]:
+def _messages(e: Experiment, sent: Counter[str] | None, training: list[Guarantee], void: bool,
+              revision: int = REVISION) -> Iterator[Disclosure]:
     known = declared_messages(e) | {m.kind: m for m in BUFFER_MESSAGES}
+    if revision < MASKED_SINCE:
+        for kind in (release.demand.name for release in releases_of(e) if release.masked):
+            known[kind] = replace(known[kind], protection=known[kind].protection - {Protection.SECURE_AGGREGATION})
     alike = known.get("messages", Message(""))   # how a method declares those that it names only when it sends them
     by_code = (Message(kind, content=f"what local = {e.local.name} sends under this name", protection=alike.protection)
                for kind in sent or () if kind not in known)

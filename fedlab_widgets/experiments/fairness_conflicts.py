@@ -1,0 +1,71 @@
+"""The pairs of a fairness mitigation and a privacy mechanism for which no epsilon would hold, in the menus' words."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from ..core.spec.problem import Problem
+from ..parts.fairness.base import Fairness, couples_samples, sends_statistics, statistic_of
+from ..parts.fairness.releases import Release, accounts_for_statistics, mechanisms, releases_of
+from ..parts.privatise.budget import Timing
+
+if TYPE_CHECKING:
+    from .experiment import Experiment
+
+USE_DP_SGD = "use DP-SGD, which protects each sample instead of each client"
+
+
+def fairness_conflicts(e: Experiment) -> Iterator[Problem]:
+    """Why a mitigation cannot run with the experiment's differential privacy."""
+    private = mechanisms(e) if e.fairness else {}
+    if not private:
+        return
+    from .labels import part_label  # which imports the experiment
+
+    releases = {release.part.name: release for release in releases_of(e) if release.unit}
+    dp_sgd = accounts_for_statistics(private.get("local"))   # other local mechanisms state their own refusals
+    for part in e.fairness:
+        found = None
+        if part.name in releases:
+            found = _unsound(e, releases[part.name])
+        elif (dp_sgd or e.privatise) and sends_statistics(part) or dp_sgd and couples_samples(part):
+            found = _unreleased(e, part)
+        if found:
+            names = " and ".join(map(part_label, private.values()))
+            yield Problem(f"{part_label(part)} cannot run with {names}, because no epsilon would hold: {found[0]}",
+                          found[1], ("fairness", *private))
+
+
+def _unreleased(e: Experiment, part: Fairness) -> tuple[str, str]:
+    """Why the part's statistics would get no noise, and the fix."""
+    private = mechanisms(e)
+    if statistic_of(part, "sample") is None:
+        if not sends_statistics(part):
+            return "it lets a sample's loss depend on other samples", "choose another mitigation, or use central DP"
+        return "it makes clients send exact statistics", "define `declare_statistic` in its own class, or remove it"
+    if len(private) > 1:
+        return "its statistics can be noised for one mechanism only", "keep only one of the two mechanisms"
+    if e.task.at_sites:
+        return "real sites do not add noise to its statistics", "remove one of them"
+    if e.per_architecture:
+        return "its statistics are accounted for one architecture only", "give all clients the same model"
+    if not all(map(accounts_for_statistics, private.values())):
+        return "this mechanism covers only the updates, and clients also send statistics", USE_DP_SGD
+    return "it needs each client's own statistics, which client-level privacy must hide", USE_DP_SGD
+
+
+def _unsound(e: Experiment, release: Release) -> tuple[str, str] | None:
+    """Why the noise on a statistic would not be enough, and the fix."""
+    if release.unit == "sample":
+        if release.part.decides and e.personalised:
+            return ("it counts the predictions of personalised models, which are trained without noise",
+                    "remove the personalisation, or let each client choose its own thresholds with scope='local'")
+        return None
+    if e.privatise is not None and e.privatise.noise_added_by == "clients" and e.encode.sums and not release.masked:
+        return f"encode = {e.encode.name} cannot mask its statistics", "set encode to 'secure_sum'"
+    capped = getattr(e.participation(10**7).sampling, "cap", None)
+    if capped and release.demand.timing is Timing.EACH:
+        return ("the accountant of a capped Poisson cohort covers one message per round, and clients send two",
+                "clear schedule.sampler.cap")
+    return None

@@ -1,0 +1,73 @@
+"""Each client's sum of a statistic's terms, with the influence of any one sample bounded."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+
+import torch
+from torch import Tensor
+
+from ...core import plain_path
+from ...core.data.model_io import call, map_tensors
+from ...core.world import World
+from .forward_pass import ROWS, looks
+from .statistic import Sample, Statistic
+
+Piece = tuple[Tensor, Sample]   # the positions [n] of the samples' clients among those asked, and the samples [n, ...]
+
+
+@torch.no_grad()
+def sample_sums(statistic: Statistic, world: World, start: Tensor, ids: Tensor, clip: bool = True) -> Tensor:
+    """The sums [C, A], float64 on the CPU, of the clients `ids` [C] with the weights `start` [C, P]."""
+    total = None
+    for who, samples in _pieces(statistic, world, start, ids):
+        # Under vmap a term cannot depend on another sample, or branch on its own.
+        terms = torch.vmap(partial(statistic.term, world))(samples).cpu().double().reshape(len(who), -1)
+        if clip:
+            terms = terms.nan_to_num(0.0, 0.0, 0.0)
+            terms = terms * (statistic.bound / terms.norm(dim=1, keepdim=True)).clamp(max=1)
+        if total is None:
+            total = terms.new_zeros(len(ids), terms.shape[1])
+        total.index_add_(0, who.cpu(), terms)
+    return torch.zeros(len(ids), width(statistic, world), dtype=torch.float64) if total is None else total
+
+
+@torch.no_grad()
+def width(statistic: Statistic, world: World) -> int:
+    """A, the number of values in a term."""
+    model = world.layout.flatten(world.net, world.dtype, world.device)[None]
+    with world.seeded("trial", 0, 0):
+        _, samples = next(_pieces(statistic, world, model, world.shards.train.argmax()[None], most=1))
+    return torch.vmap(partial(statistic.term, world))(samples)[0].numel()
+
+
+def _pieces(statistic: Statistic, world: World, start: Tensor, ids: Tensor, most: int = ROWS) -> Iterator[Piece]:
+    shards = world.shards
+    # Traced layers are known to treat the samples of a batch separately. Any other model, loss or collate_fn may not.
+    separable = (world.stack is not None or world.layers is not None) and isinstance(shards.x, Tensor)
+    if not statistic.once and (separable or world.privacy_unit != "sample"):
+        for look in looks(world, start, ids):
+            there = look.there.cpu().nonzero(as_tuple=True)
+            fields = look.y, look.group, look.outputs, world.losses(look.outputs, look.y)
+            yield look.who.cpu()[there[0]], Sample(*(field[there] for field in fields))
+        return
+    for i, (first, size) in enumerate(zip(shards.offsets[ids].tolist(), shards.train[ids].tolist(), strict=True)):
+        for at in range(first, first + size, most):
+            indices = torch.arange(at, min(at + most, first + size), device=world.device)
+            if statistic.once:
+                nothing = start.new_zeros(len(indices), 0)
+                samples = Sample(shards.y[indices], shards.group[indices], nothing, nothing)
+            else:
+                samples = _scored_alone(world, start[i], indices)
+            yield torch.full((len(indices),), i), samples
+
+
+def _scored_alone(world: World, w: Tensor, indices: Tensor) -> Sample:
+    """The samples `indices` [n], each loaded and scored as a batch of its own, as DP-SGD trains on them."""
+    model, each = world.module(w), []
+    for index in indices.split(1):
+        x, y = world.shards.batch(index)
+        outputs = plain_path.scores(world, call(model, map_tensors(torch.clone, x)))
+        each.append((y, world.shards.group[index], outputs, plain_path.sample_losses(world, outputs, y)))
+    return Sample(*map(torch.cat, zip(*each, strict=True)))

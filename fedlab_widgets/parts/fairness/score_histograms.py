@@ -1,0 +1,49 @@
+"""The histograms from which group thresholds are chosen under differential privacy."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import torch
+from torch import Tensor
+
+from ...core.world import World
+from . import noisy_counts
+from .group_losses import good_label
+from .statistic import Sample, Sums, in_cell
+
+CLIENT_BINS = 6   # at most, under client-level DP, where each bin's noise is worth several clients
+
+
+@dataclass(frozen=True)
+class ScoreHistogram:
+    """Counts by group, by label if `by_label`, and by equal bins of sigmoid(logit / temperature)."""
+
+    bins: int
+    temperature: float
+    by_label: bool
+
+    @classmethod
+    def suiting(cls, unit: str, bins: int, needs_labels: bool) -> ScoreHistogram:
+        """Clipped per-sample gradients make a model overconfident, so its thresholds lie close to 0 or 1."""
+        if unit == "client":
+            return cls(min(bins, CLIENT_BINS), 1.5, needs_labels)
+        return cls(bins, 4.0, by_label=True)
+
+    def term(self, world: World, sample: Sample) -> Tensor:
+        good, groups = good_label(world), len(world.data.groups)
+        score = ((sample.outputs[good] - sample.outputs[1 - good]) / self.temperature).sigmoid()
+        row, rows = (2 * sample.group + (sample.y == good), 2 * groups) if self.by_label else (sample.group, groups)
+        return in_cell(row * self.bins + (score * self.bins).long().clamp(0, self.bins - 1), rows * self.bins)
+
+    def estimate(self, world: World, sums: Sums) -> Tensor:
+        """Histograms [R, G 2 bins]. Without labels, the predicted probabilities stand in for them."""
+        counts = noisy_counts.by_group(world, sums)
+        if not self.by_label:
+            p = self.probability((torch.arange(self.bins, dtype=torch.float64) + 0.5) / self.bins)
+            counts = torch.cat([counts * (1 - p), counts * p], -1)
+        return counts.flatten(1)
+
+    def probability(self, score: Tensor) -> Tensor:
+        """The predicted probability at a position from 0 to 1 along the bins."""
+        return (self.temperature * score.logit()).sigmoid()

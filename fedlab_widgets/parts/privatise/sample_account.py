@@ -1,0 +1,101 @@
+"""The sample-level account of DP-SGD: each client's noise, and its epsilon with the statistics that it releases."""
+
+from __future__ import annotations
+
+import math
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
+from functools import lru_cache, partial
+from typing import NamedTuple
+
+from .budget import TRAINING, Demand, StatisticsNoise, epsilon_of_cost, noise_for_target, single_release
+from .worst_client import worst_epsilon
+
+LEVELS = 12     # different noise multipliers at most, since each needs its own accountant
+SIMILAR = 1.02  # clients whose sizes are within this ratio always share one
+
+
+class Workload(NamedTuple):
+    """What clients of one size do in a round."""
+
+    size: int
+    rate: float
+    steps: int
+
+
+@dataclass(frozen=True)
+class SampleAccount:
+    """The noise of a run. `workloads` and the noise `multipliers` of training are given by a client's size."""
+
+    workloads: Mapping[int, Workload]
+    multipliers: Mapping[int, float]
+    statistics: StatisticsNoise
+    delta: float
+
+    def epsilon(self, clients: Iterable[tuple[int, int]], finished: bool) -> float:
+        """The largest epsilon of these clients, each given by its size and the rounds that it participated in."""
+        most = dict(sorted(clients))
+        alike = defaultdict(list)
+        for size, rounds in most.items():
+            _, rate, steps = self.workloads[size]
+            alike[self.multipliers[size], self.statistics.cost(rounds, last=finished)].append((rate, steps * rounds))
+        if any(z == 0 for _, z in self.statistics.multipliers):
+            return math.inf
+        # The second term is for clients that have reported, but not trained.
+        return max((worst_epsilon(work, z, self.delta, cost) or epsilon_of_cost(cost, self.delta)
+                    for (z, cost), work in alike.items()), default=0.0)
+
+    def breakdown(self, clients: list[tuple[int, int]], finished: bool) -> dict[str, float]:
+        """The largest epsilon that training and each statistic would have alone."""
+        rounds = max((rounds for _, rounds in clients), default=0)
+        found = {TRAINING: replace(self, statistics=StatisticsNoise()).epsilon(clients, finished)}
+        for name, alone in self.statistics.separately().items():
+            found[name] = epsilon_of_cost(alone.cost(rounds, last=finished), self.delta)
+        return found
+
+
+@lru_cache(maxsize=64)
+def with_noise(workloads: tuple[Workload, ...], rounds: int, multiplier: float, delta: float,
+               demands: tuple[Demand, ...]) -> SampleAccount:
+    """The account for a given noise multiplier. Statistics are noised as if the epsilon of training were the target."""
+    once = 0.0
+    if demands and multiplier:
+        once = single_release(worst_epsilon(_in_all(workloads, rounds), multiplier, delta), delta)
+    return SampleAccount({work.size: work for work in workloads}, {work.size: multiplier for work in workloads},
+                         StatisticsNoise.sharing(demands, once, once * math.sqrt(rounds)), delta)
+
+
+@lru_cache(maxsize=64)
+def with_target(workloads: tuple[Workload, ...], rounds: int, epsilon: float, delta: float,
+                demands: tuple[Demand, ...]) -> SampleAccount:
+    """The account in which a client that participates in every round spends epsilon. Raises ValueError for none."""
+    once = single_release(epsilon, delta)
+    statistics = StatisticsNoise.sharing(demands, once, once * math.sqrt(rounds))
+    cost, multipliers, correction = statistics.cost(rounds), {}, 1.0
+    for level in _levels(workloads):
+        work = _in_all(level, rounds)
+        guess = max(_approximate(rate, steps, once**-2 - cost) for rate, steps in work)
+        z = noise_for_target(partial(worst_epsilon, work, delta=delta, other_cost=cost), epsilon, guess * correction)
+        multipliers |= {each.size: z for each in level}
+        correction = z / guess
+    return SampleAccount({work.size: work for work in workloads}, multipliers, statistics, delta)
+
+
+def _in_all(workloads: Iterable[Workload], rounds: int) -> list[tuple[float, int]]:
+    return [(work.rate, work.steps * rounds) for work in workloads]
+
+
+def _approximate(rate: float, steps: int, cost: float) -> float:
+    """The noise multiplier by the central limit theorem of Gaussian DP. It is no bound, and only starts the search."""
+    return math.log1p(cost / (rate**2 * steps)) ** -0.5
+
+
+def _levels(workloads: tuple[Workload, ...], ratio: float = SIMILAR) -> list[list[Workload]]:
+    """Groups of similar size, from the smallest clients to the largest."""
+    levels: list[list[Workload]] = []
+    for work in sorted(workloads):
+        if not levels or work.size > ratio * levels[-1][0].size:
+            levels.append([])
+        levels[-1].append(work)
+    return levels if len(levels) <= LEVELS else _levels(workloads, ratio**1.25)
