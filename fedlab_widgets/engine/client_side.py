@@ -53,7 +53,8 @@ def _train_chunk(round: Round) -> ClientResults:
     e, world, ids = plan.experiment, plan.world, cohort.ids
     start, mine = round.run(Point.START, ModelState(buffers.start_models(plan, state, ids),
                                                     state.memory["local"].at_clients(ids)))
-    train = cast(Stackable, e.local).train_stacked if world.stacking else partial(train_locally, e.local)
+    local = plan.local_training
+    train = cast(Stackable, local).train_stacked if world.stacking else partial(train_locally, local)
     trained = train(world, start, cohort, mine, world.keys("training", cohort.round, ids), plan.tamper(cohort),
                     round.stop)
     round.start, round.trained = start, trained

@@ -27,8 +27,10 @@ from ..core.user_code.user_objects import implements, runs_user_code
 from ..core.world import PersonalWorld, World, seed_of
 from ..experiments.experiment import Experiment, misfits
 from ..parts.attack.base import Attack
-from ..parts.contributions import dropped_stages
+from ..parts.contributions import dropped_stages, side_messages
 from ..parts.encode.update import Update
+from ..parts.local.base import Local
+from ..parts.local.unshared import unshared_training
 from ..parts.network.traffic import Traffic
 from ..parts.personalise.base import unseen_clients
 from ..parts.privacy_conflicts import privacy_conflicts
@@ -82,6 +84,14 @@ class Plan:
     @cached_property
     def participation(self) -> Participation:
         return self.experiment.participation(self.world.clients)
+
+    @cached_property
+    def local_training(self) -> Local:
+        """What trains in a round: `experiment.local`, but without DP noise if nothing ever leaves the clients."""
+        e = self.experiment
+        if self.space.width or e.task.at_sites or e.local.holds_setting or side_messages(e):
+            return e.local
+        return unshared_training(e.local, self.world)
 
     @cached_property
     def test_results(self) -> TestResults:
@@ -421,6 +431,6 @@ def models(plan: Plan, state: State, ids: Tensor) -> Tensor:
     if e.personalise is None:
         return rows
     with torch.enable_grad(), plan.seeded("personal reading", state.round, 0, e.personalise, e.local):   # it may train
-        return e.personalise.models(world, e.local, rows, plan.cohort_of(state, ids),
+        return e.personalise.models(world, unshared_training(e.local, world), rows, plan.cohort_of(state, ids),
                                     state.memory["personalise"].of(ids),
                                     world.keys("personal reading", state.round, ids))

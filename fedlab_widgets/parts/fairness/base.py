@@ -113,7 +113,7 @@ def message_kinds(part: Fairness) -> tuple[str, str]:
 
 def has_statistics(part: Fairness, unit: str = "") -> bool:
     """Whether clients compute any answers for the part, under this unit of privacy."""
-    return implements(part, "answer") or part.declare_statistic(unit) is not None
+    return implements(part, "answer") or bool(part.declare_statistic("") or statistic_of(part, unit))
 
 
 def sends_statistics(part: Fairness, unit: str = "") -> bool:

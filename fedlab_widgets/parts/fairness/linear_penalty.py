@@ -6,6 +6,9 @@ statistics does not: it charges each sample a price for its own prediction, whic
 
 from __future__ import annotations
 
+import torch
+from torch import Tensor
+
 
 def linear_penalty(outputs: Tensor, group: Tensor, share: Tensor, prices: Tensor) -> Tensor:
     """The penalties [C] of outputs [C, B, K], at the prices [C, G K] of each group's predicted probabilities."""

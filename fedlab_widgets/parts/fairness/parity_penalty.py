@@ -14,9 +14,9 @@ from ...core.world import World
 from ..no_effect import switched_off, unmixed_groups
 from ..shared_scenarios import group_fairness
 from . import noisy_counts
-from .base import Fairness, message_kinds
+from .base import Fairness, message_kinds, sends_statistics
 from .linear_penalty import linear_penalty, parity_prices
-from .releases import privacy_unit
+from .releases import privacy_unit, release_for
 from .statistic import Statistic
 
 MAX_PRICE = 10.0   # in nats; it keeps the noise of a long run from accumulating
@@ -59,16 +59,16 @@ class ParityPenalty(Fairness):
         return Statistic(noisy_counts.prediction_term, estimate=noisy_counts.counts)
 
     def messages(self, e: Any) -> Iterator[Message]:
-        if privacy_unit(e) == "sample":
+        if sends_statistics(self, privacy_unit(e)):
             yield Message(message_kinds(self)[0], content="counts by group and prediction")
 
     def asks(self, world: World) -> int:
-        return len(world.data.groups) * len(world.data.labels) if world.privacy_unit == "sample" else 0
+        return len(world.data.groups) * len(world.data.labels) if release_for(self, world) else 0
 
     tells = asks
 
     def init(self, world: World) -> Memory:
-        if world.privacy_unit != "sample":
+        if not release_for(self, world):
             return Memory()
         return Memory(shared={"server prices": torch.zeros(self.tells(world), dtype=torch.float64)})
 
@@ -79,7 +79,7 @@ class ParityPenalty(Fairness):
         return Reply(prices.to(answers).expand(len(answers), -1), memory=Memory(shared={"server prices": prices}))
 
     def penalty(self, world, outputs, y, group, share, told):
-        if world.privacy_unit == "sample":
+        if release_for(self, world):
             return linear_penalty(outputs, group, share, told)
         p, means = outputs.softmax(-1), []
         for z in range(len(world.data.groups)):

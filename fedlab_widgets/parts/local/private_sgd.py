@@ -13,6 +13,7 @@ from ...core.data.lazy_inputs import LazyInputs
 from ...core.errors import BadInput
 from ...core.random import seeds
 from ...core.random.noise import normals
+from ...core.spec.former_default import UNIT_NOISE
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import OMIT_DEFAULT, part, slots
 from ...core.spec.problem import Problem, refuse
@@ -70,6 +71,7 @@ class PrivateSGD(Optimiser):
     label = "DP-SGD"
     when = "when every sample must be protected, including from the server"
     alternatives = (("epochs", "steps"), ("noise_multiplier", "epsilon"))
+    former_default = UNIT_NOISE
     scenario = Scenario(
         "Each client clips and perturbs its gradients to hide single samples. The model still learns, but privacy "
         "costs accuracy.",
@@ -241,6 +243,8 @@ class PrivateSGD(Optimiser):
             yield (f"local.delta = {self.delta:.3g} is not below 1 / (number of samples) for {few} clients, so a "
                    "mechanism that publishes a sample could satisfy it; choose a delta below "
                    f"{1 / int(sizes.max()):.2g}")
+        if plan.local_training is not plan.experiment.local:
+            yield "clients send nothing, so their models are trained without noise, and no epsilon covers them"
         source = "derived from the seed, so it demonstrates the mechanism but gives no real protection"
         if plan.world.task.at_sites:
             source = "each site's secret, and site_epsilon is the largest total that their ledgers last reported"
