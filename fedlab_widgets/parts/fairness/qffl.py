@@ -14,6 +14,7 @@ from ...core.types import Memory
 from ..no_effect import switched_off
 from ..shared_scenarios import client_fairness
 from .client_loss import ClientLoss
+from .releases import privacy_unit
 
 if TYPE_CHECKING:
     from ...core.round_state import RoundContext
@@ -28,7 +29,7 @@ class QFFL(ClientLoss):
     is the aggregator's own weight. This gives the gradient of sum_k p_k F_k^(q + 1) / (q + 1). To account for its
     Lipschitz constant, the weighted mean of the updates u_k [D] is divided by 1 plus the weighted mean of q |u_k|^2 /
     (lr F_k), where lr is the client learning rate. q = 0 is plain averaging. Each client uploads 4 more bytes in
-    float32.
+    float32. Under DP-SGD the step is not divided: an update's norm is mostly noise, and clipping bounds the gradients.
 
     Raises BadInput for q outside 0 to 20, with an aggregator that ignores weights or returns a model per client, with
     secure aggregation, and with local training other than SGD, whose updates are not sums of gradients. Source:
@@ -47,6 +48,8 @@ class QFFL(ClientLoss):
 
     def misfits(self, e: Any) -> Iterator[str]:
         yield from super().misfits(e)
+        if privacy_unit(e) == "sample":
+            return
         if not e.local.sums_gradients or any(c.rescales for c in e.local.corrections):
             yield Problem(f"fairness = qffl estimates gradient norms from the updates, but local = {e.local.name} "
                           "does not send sums of gradients",
@@ -59,7 +62,8 @@ class QFFL(ClientLoss):
         return shares * losses.clamp(min=1e-10) ** self.q, mine
 
     def stages(self, e: Experiment) -> Iterator[Stage]:
-        return damping_stages(lambda ctx: self.damping(ctx.scratch["answers"][:, 0]))
+        if privacy_unit(e) != "sample":
+            yield from damping_stages(lambda ctx: self.damping(ctx.scratch["answers"][:, 0]))
 
     def damping(self, losses: Tensor) -> Tensor:
         """The coefficient [C] of each client's squared update norm in the estimate of the Lipschitz constant."""
