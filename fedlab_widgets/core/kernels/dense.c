@@ -1,7 +1,6 @@
 // Steps of SGD on linear layers, after any convolutions: client after client, so that its weights stay in the cache.
 #include "layers.h"
 
-enum { LINES = 12 };   // of weights, that are sent errors through and updated while they are in the cache
 typedef struct {   // as in batched_mlp.py; the functions are those of conv_block.c
     int (*forward)(long, real *, real *, real *, real *, real *);
     int (*backward)(long, real *, real *, real *, real *, real *, double, real *, real *, real *, long);

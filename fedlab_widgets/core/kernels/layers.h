@@ -1,6 +1,7 @@
 // Linear layers and their activations, for SGD and DP-SGD.
 #include "linear.h"
 
+enum { LINES = 12 };   // of weights, that are sent errors through and updated while they are in the cache
 enum { NOTHING, RELU, TANH, SIGMOID };
 typedef struct { long inputs, outputs, weight, bias, after, moves, mask; } Dense;   // as in batched_mlp.py
 

@@ -49,12 +49,15 @@ static real add_pass(Model m, Samples s, long first, long B, real *w, real *g) {
     }
     for (long l = L - 1; l >= 0; l--) {   // the norms are those of `clipped_gradients.gradient_norms`
         Dense its = m.layers[l];
-        slope(its.after, B * whole(its.outputs), seen[l + 1], errors[l + 1]);
-        FOR(b, B) squares[b] += squared_norm(its.outputs, errors[l + 1] + b * whole(its.outputs))
-                                * (squared_norm(its.inputs, seen[l] + b * whole(its.inputs)) + (its.bias >= 0));
+        long I = its.inputs, O = its.outputs;
+        real *d = errors[l + 1];
+        slope(its.after, B * whole(O), seen[l + 1], d);
+        FOR(b, B) squares[b] += squared_norm(O, d + b * whole(O))
+                                * (squared_norm(I, seen[l] + b * whole(I)) + (its.bias >= 0));
         if (!l) break;
-        memset(errors[l], 0, B * whole(its.inputs) * sizeof(real));
-        send_back(B, its.inputs, its.outputs, its.outputs, errors[l + 1], w + its.weight, errors[l]);
+        memset(errors[l], 0, B * whole(I) * sizeof(real));
+        for (long o = 0; o < O; o += LINES)
+            send_back(B, I, O, least(LINES, O - o), d + o, w + its.weight + o * I, errors[l]);
     }
     FOR(b, B) {
         real norm = sqrt(squares[b]);
@@ -63,12 +66,14 @@ static real add_pass(Model m, Samples s, long first, long B, real *w, real *g) {
     }
     FOR(l, L) {
         Dense its = m.layers[l];
+        long I = its.inputs, O = its.outputs;
         FOR(b, B) {
-            real *d = errors[l + 1] + b * whole(its.outputs);
-            for (long o = 0; o < its.outputs; o += LANES) AT(d + o) *= factor[b];
-            if (its.bias >= 0) mix(its.outputs, 1, g + its.bias, 1, d);
+            real *d = errors[l + 1] + b * whole(O);
+            for (long o = 0; o < O; o += LANES) AT(d + o) *= factor[b];
+            if (its.bias >= 0) mix(O, 1, g + its.bias, 1, d);
         }
-        add_gradient(B, its.inputs, its.outputs, its.outputs, errors[l + 1], seen[l], 1, g + its.weight);
+        for (long o = 0; o < O; o += LINES)
+            add_gradient(B, I, O, least(LINES, O - o), errors[l + 1] + o, seen[l], 1, g + its.weight + o * I);
     }
     return loss;
 }

@@ -58,7 +58,8 @@ def ghost_clipped(world: World, w: Tensor, x: Tensor, y: Tensor, share: Tensor, 
     """`clipped_sum` for linear layers. `share` [C, B] applies before clipping, and `weights` [C, B] after it."""
     assert world.stack is not None
     layers = list(world.stack.layers)
-    if w.is_cpu and (compiled := PrivateKernel.of(world, w, x.flatten(0, 1).contiguous(), y.flatten().contiguous())):
+    if w.is_cpu and (compiled := PrivateKernel.of(world, w, x.flatten(0, 1).contiguous(), y.flatten().contiguous(),
+                                                  share.shape[1])):
         extra = None if penalty is None else _penalty_errors(penalty, forward(layers, w, x)[-1], share)
         return compiled.clipped_sum(w, share, clip, weights, extra)
     seen = forward(layers, w, x)

@@ -89,6 +89,22 @@ def _padded(counts: Tensor, width: int) -> int:
     return max(1, -(-int(counts.max()) // width)) * width
 
 
+def steps_by_client(run: Training, batch: int, total: Tensor, most: int) -> Iterator[tuple[Tensor, ...]]:
+    """The batches of `poisson_steps`, but client after client, so that each one's weights stay in the cache.
+
+    Yields:
+        For S <= `most` steps: their clients' positions [S], their keys [S], and the results of `draw_batches`.
+    """
+    clients = torch.repeat_interleave(total)
+    steps = torch.arange(len(clients)) - (total.cumsum(0) - total)[clients]
+    window = most * max(1, ROOM // (most * wide(batch, run.world.shards.largest)))
+    for at in range(0, len(clients), window):
+        who = clients[at:at + window]
+        keys = seeds.fold(run.keys[who], steps[at:at + window])
+        drawn = draw_batches(run.world, run.cohort.ids[who], keys, batch)
+        yield from zip(*(each.split(most) for each in (who, keys, *drawn)), strict=True)
+
+
 def _each_step(run: Training, batch: int, total: Tensor, width: int) -> Iterator[tuple[Tensor, ...]]:
     """The keys [A], indices and counts of the clients at work in each step. Several steps are drawn at once."""
     keys, last = run.keys.cpu(), int(total.max())

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import torch
 from torch import Tensor
 
+from ...core.fast.batched_mlp import FEW_ROWS
 from ...core.kernels import Kernel, kernel
 from ...core.world import World
 from .fused_sgd import kernel_reads
@@ -15,6 +16,8 @@ from .poisson_batches import FAST_DP_SGD
 
 if TYPE_CHECKING:
     from .private_loop import PrivateRound
+
+LARGE_MODEL = 2**17   # weights beyond which PyTorch's products of large batches are faster
 
 
 @dataclass(frozen=True)
@@ -27,9 +30,11 @@ class PrivateKernel:
     y: Tensor
 
     @classmethod
-    def of(cls, world: World, w: Tensor, x: Tensor, y: Tensor) -> PrivateKernel | None:
-        """The kernel for the weights w [C, P], or None where PyTorch has to do the work."""
+    def of(cls, world: World, w: Tensor, x: Tensor, y: Tensor, width: int) -> PrivateKernel | None:
+        """The kernel for the weights w [C, P] and passes of `width` samples, or None where PyTorch does the work."""
         if world.revision < FAST_DP_SGD or world.stack is None or not isinstance(x, Tensor):
+            return None
+        if width > FEW_ROWS and world.layout.total > LARGE_MODEL:
             return None
         layers = world.stack.layers
         if not (kernel_reads(layers, x, y) and all(layer.moves and layer.mask < 0 for layer in layers)):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 from contextlib import nullcontext
 from functools import cached_property
@@ -21,7 +22,7 @@ from .base import POLL
 from .class_weights import KeepClassWeights
 from .clipped_gradients import TOGETHER, clipped_sum, clipped_sum_stacked, ghost_clipped, sample_by_sample
 from .flat_loop import FlatRound
-from .poisson_batches import FAST_DP_SGD, ROOM, draw_batches, poisson_steps, wide
+from .poisson_batches import FAST_DP_SGD, ROOM, poisson_steps, steps_by_client, wide
 from .private_kernel import PrivateKernel
 from .private_weights import looked_up, weight_table
 from .stacked_loop import mask_generators
@@ -39,7 +40,7 @@ class PrivateRound(FlatRound):
     def __init__(self, private: Any, *arguments: Any):
         super().__init__(private, *arguments)
         world = self.world
-        self.clip, self.batch = private.clip, private.batch
+        self.clip, self.batch, self.width = private.clip, private.batch, wide(private.batch, world.shards.largest)
         self.module = StackedModule(world) if world.stacking else None
         self.noise = upload(private._noise(world, self.cohort.sizes).to(world.dtype), world.device)[:, None]
         self.table = weight_table(world, self.told)
@@ -52,12 +53,13 @@ class PrivateRound(FlatRound):
         compiled = self._kernel()
         if compiled is None:
             return super().train()
-        clients = torch.repeat_interleave(self.total)   # one after the other, so that their weights stay in the cache
-        steps = torch.arange(len(clients)) - (self.total.cumsum(0) - self.total)[clients]
-        window = max(1, ROOM // wide(self.batch, self.world.shards.largest))
-        for at in track(range(0, len(clients), window), "training"):
-            some = clients[at:at + window]
-            self._fused_steps(compiled, some, seeds.fold(self.keys[some], steps[at:at + window]))
+        most = max(1, min(POLL * len(self.w), NOISE_AT_ONCE // self.w.shape[1], ROOM // self.width))
+        pieces = steps_by_client(self, self.batch, self.total, most)
+        for clients, steps, rows, counts in track(pieces, "training", math.ceil(int(self.total.sum()) / most)):
+            if self.stop():
+                raise Interrupted
+            weights = None if self.table is None else looked_up(self.table[clients], self.world, rows)
+            compiled.steps(self, clients, rows, counts, weights, self._normals(steps))
         return self.finish()
 
     def _kernel(self) -> PrivateKernel | None:
@@ -67,18 +69,7 @@ class PrivateRound(FlatRound):
         affine = not corrections.general and not isinstance(corrections.pull, Tensor)
         if changes_loss or not affine or self.module is not None or world.task.at_sites:
             return None
-        return PrivateKernel.of(world, self.w, world.shards.x, world.shards.y)
-
-    def _fused_steps(self, compiled: PrivateKernel, clients: Tensor, steps: Tensor) -> None:
-        """Take the steps with the keys `steps` [S], of the clients at the positions `clients` [S]."""
-        rows, counts = draw_batches(self.world, self.cohort.ids[clients], steps, self.batch)
-        most = max(1, min(POLL * len(self.w), NOISE_AT_ONCE // self.w.shape[1]))
-        for at in range(0, len(steps), most):
-            if self.stop():
-                raise Interrupted
-            some = slice(at, at + most)
-            weights = None if self.table is None else looked_up(self.table[clients[some]], self.world, rows[some])
-            compiled.steps(self, clients[some], rows[some], counts[some], weights, self._normals(steps[some]))
+        return PrivateKernel.of(world, self.w, world.shards.x, world.shards.y, self.width)
 
     @cached_property
     def push(self) -> Tensor | None:

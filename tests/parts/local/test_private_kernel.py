@@ -44,7 +44,7 @@ def task():
 
 
 def deep():
-    return nn.Sequential(nn.Linear(11, 13), nn.Tanh(), nn.Linear(13, 5, bias=False), nn.Sigmoid(), nn.Linear(5, 3))
+    return nn.Sequential(nn.Linear(11, 13), nn.Tanh(), nn.Linear(13, 14, bias=False), nn.Sigmoid(), nn.Linear(14, 3))
 
 
 def no_last_bias():
@@ -75,12 +75,12 @@ def private_round(changes, table=None, stop=lambda: False, **shards):
 
 
 CASES = {
-    "mlp": ({}, {"steps"}),
+    "mlp": ({"local.steps": None, "local.epochs": 1}, {"steps"}),
     "float32": ({"precision": "float32"}, {"steps"}),
     "logistic": ({"net": fl.Logistic()}, {"steps"}),
-    "own model": ({"net": deep, "local.clip": 1.2}, {"steps"}),
+    "own model": ({"net": deep, "local.clip": 1.7}, {"steps"}),
     "empty batches": ({"local.batch": 1, "local.steps": 6}, {"steps"}),
-    "several passes": ({"local.batch": 70}, {"steps"}),
+    "several passes": ({"local.batch": 70, "local.steps": 1}, {"steps"}),
     "fedprox": ({"local.correct": fl.Proximal(mu=0.5)}, {"steps"}),
     "scaffold": ({"method": fl.Scaffold()}, {"steps"}),
     "poisoned": ({"attack": fl.LabelFlip(liars=(2,))}, {"clipped_sum"}),
@@ -91,6 +91,7 @@ CASES = {
 
 @pytest.mark.parametrize("changes, functions", CASES.values(), ids=CASES)
 def test_training_equals_plain_pytorch(called, changes, functions):
+    changes = {"local.steps": 2} | changes   # plain PyTorch takes a backward pass for each sample
     expected = trained(changes, fl.OneByOne(plain=True))
     assert not called
     torch.testing.assert_close(trained(changes), expected, rtol=0, atol=100 * torch.finfo(expected.dtype).eps)
@@ -103,7 +104,6 @@ def test_chunks_and_windows_change_no_bit(monkeypatch, case):
     expected = trained(changes, fl.Stacked(chunk=4, workers=1))
     monkeypatch.setattr(poisson_batches, "ROOM", 130)
     monkeypatch.setattr(private_loop, "ROOM", 70)
-    monkeypatch.setattr(private_loop, "NOISE_AT_ONCE", 1)
     assert trained(changes, fl.Stacked(chunk=2, workers=1)).equal(expected)
 
 
@@ -143,6 +143,12 @@ def test_every_parameter_gets_fresh_gaussian_noise_of_its_clients_deviation(call
     assert called == {"steps"} and real.put(real.take(moved)).equal(moved)
     assert unit.abs().amax(0).min() > 0.01 and kstest(unit.flatten(), "norm").pvalue > 1e-4
     torch.testing.assert_close(unit.cov(), torch.eye(4), rtol=0, atol=4 * (2 / real.width) ** 0.5)
+
+
+@pytest.mark.parametrize("batch, functions", [(8, {"steps"}), (70, set())])
+def test_large_batches_of_large_models_are_left_to_pytorch(called, batch, functions):
+    private_round({"net": fl.MLP(hidden=(400, 400)), "local.batch": batch, "local.steps": 1}).train()
+    assert called == functions
 
 
 def test_a_long_round_can_be_stopped():
