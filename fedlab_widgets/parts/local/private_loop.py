@@ -8,7 +8,6 @@ from contextlib import nullcontext
 from functools import cached_property
 from typing import Any
 
-import torch
 from torch import Tensor
 
 from ...core.activity import track

@@ -11,6 +11,7 @@ from functools import partial
 from itertools import chain, count, islice
 
 import torch
+from scipy.stats import geom
 from torch.nn import functional as F
 from torch.nn.utils import clip_grad_norm_, parameters_to_vector
 from torch.optim import lr_scheduler
@@ -173,7 +174,8 @@ class FedAvg:
         """Abadi et al., Algorithm 1."""
         s, n = self.setting, self.sizes[i]
         total = s.noise * s.clip * seeds.normals(seeds.fold(key, 1), len(w), w.dtype)
-        for sample in self.samples[i][seeds.bits(seeds.fold(key, 0), n) / 2**32 < s.batch / n]:
+        gaps = geom.ppf(seeds.uniforms(seeds.fold(key, 0), n, torch.float64), min(s.batch / n, 1 - 1e-15))
+        for sample in self.samples[i][[int(at) - 1 for at in gaps.cumsum() if at <= n]]:
             g = gradient(partial(loss, batch=sample[None]), w)
             total += g / max(1, g.norm() / s.clip)
         return total / min(s.batch, n)
