@@ -40,6 +40,25 @@ def plotly_stacked(upper: Chart, lower: Chart) -> go.Figure:
                                 xaxis_anchor="y2", legend2=_legend(0.42))
 
 
+def plotly_above_panels(main: Chart, panels: Mapping[str, Chart]) -> go.Figure:
+    """One wide chart above a row of titled panels that share their y axis and their note."""
+    figure, wide = _joined({"": main, **panels}), (1 + GAP) / len(panels)
+    for i, title in enumerate(panels):
+        figure.layout[f"xaxis{i + 2}"].domain = [i * wide, min((i + 1) * wide - GAP, 1)]
+        figure.layout[f"yaxis{i + 2}"].domain = [0, 0.36]
+        if i:
+            figure.layout[f"yaxis{i + 2}"].update(showticklabels=False, title_text="")
+        figure.add_annotation(text=literal(title), x=(i + 0.5) * wide - GAP / 2, y=0.36, xanchor="center",
+                              yanchor="bottom")
+    rows = {"Top": main, "Bottom": next(iter(panels.values()))}
+    notes = literal("\n".join(f"{row}: {chart.note}" for row, chart in rows.items() if chart.note))
+    figure.add_annotation(text=f"<span style='font-size:0.9em'>{notes}</span>", x=1, y=0, xanchor="right",
+                          yanchor="top", yshift=-BELOW - ROW, align="right", font_color=SOFT)
+    figure.update_annotations(xref="paper", yref="paper", showarrow=False)
+    figure.update_layout(height=620, margin_b=BELOW + 3 * ROW + 4, yaxis_domain=[0.54, 1], hovermode="closest")
+    return keys(figure, 700, figure.layout.height, 13)
+
+
 def plotly_squares(charts: Mapping[str, Chart], heading: str = "") -> go.Figure:
     """Square charts, each with its own title, axes and note: up to three across, or one in a printed column."""
     across = min(len(charts), 3)

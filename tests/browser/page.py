@@ -50,7 +50,8 @@ POSITION = """(stage, id) => { const { x, y } = stage.targets.find(t => t.id ===
     return { x: at.x - box.x, y: at.y - box.y }; }"""
 # anywidget throws this for a module that loads slowly, which static/slow_page.js repairs.
 LATE = "[anywidget] Failed to initialize model"
-TABS = {"Runs": "Compare", "Sweep": "Compare", "Tuning": "Compare", "Audit": "Fairness", "Last run": "Fairness"}
+TABS = {"Runs": "Compare", "Sweep": "Compare", "Tuning": "Compare", "Audit": "Fairness", "Last run": "Fairness",
+        "Privacy trade-off": "Fairness"}
 
 
 class Page:

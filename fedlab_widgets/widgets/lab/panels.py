@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from .run_bar import RunBar
     from .server_view import ServerView
 
-SHARED_TABS = {"Fairness": {"Fairness": "Last run", "Audit": "Audit"},
+SHARED_TABS = {"Fairness": {"Fairness": "Last run", "Trade-off": "Privacy trade-off", "Audit": "Audit"},
                "Compare": {"Runs": "Runs", "Sweep": "Sweep", "Tuning": "Tuning"}}
 
 
@@ -61,8 +61,8 @@ class Panels(w.VBox):
         """The pages beneath the plots."""
         pages = Pages({"Clients": self._clients_page, "Fairness": lambda: self.groups, "Privacy": self._privacy_page,
                        "Runs": lambda: self.recorded, "Sweep": self._sweep_page, "Tuning": self._tune_page,
-                       "Audit": self._audit_page, "Export": lambda: self.keep, "Method state": self._inside_page},
-                      "Pages", SHARED_TABS)
+                       "Audit": self._audit_page, "Export": lambda: self.keep, "Method state": self._inside_page,
+                       "Trade-off": self._tradeoff_page}, "Pages", SHARED_TABS)
         pages.hidden = {"Method state"}
         pages.observe(lambda _: self._page_opened(), "chosen")
         return pages
@@ -197,6 +197,11 @@ class Panels(w.VBox):
         from ..sweep.tune_page import TunePage
 
         return TunePage(self.form, lambda: self.bar.device)
+
+    def _tradeoff_page(self) -> w.Widget:
+        from .tradeoff_page import TradeoffPage
+
+        return TradeoffPage(self.form, self.out, lambda: self.bar.device)
 
     def _audit_page(self) -> w.Widget:
         from ..audit.audit_tab import AuditTab
