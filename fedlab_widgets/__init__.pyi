@@ -240,6 +240,7 @@ from .parts.extension import RunState as RunState
 from .parts.extension import ServerReply as ServerReply
 from .parts.extension import Stage as Stage
 from .parts.extension import StageOrder as StageOrder
+from .parts.extension import Statistic as Statistic
 from .parts.extension import TrainResult as TrainResult
 from .parts.extension import UpdateLayout as UpdateLayout
 from .parts.extension import Upload as Upload
@@ -446,6 +447,7 @@ from .studies.audit_privacy import audit_privacy as audit_privacy
 from .studies.compare import compare as compare
 from .studies.contributions import contributions as contributions
 from .studies.membership import membership as membership
+from .studies.privacy_tradeoff import privacy_tradeoff as privacy_tradeoff
 from .studies.reproduce import reproduce as reproduce
 from .studies.sweep import sweep as sweep
 from .studies.sweep_open import open_sweep as open_sweep

@@ -31,7 +31,7 @@ class Change(NamedTuple):
 
     @property
     def mean(self) -> float:
-        return float(np.mean([*self.by_seed.values()])) if self.by_seed else math.nan
+        return sum(self.by_seed.values()) / len(self.by_seed) if self.by_seed else math.nan
 
     @property
     def sampling_variance(self) -> float:

@@ -35,11 +35,12 @@ def privacy_tradeoff(experiment: Experiment, epsilons: Iterable[float] | None = 
     """Train without privacy and at several epsilons, each with and without the fairness mitigation.
 
     Runs without privacy lose only the mechanism: DP-SGD becomes SGD with the same learning rate, batch size, schedule
-    and corrections. Nothing is tuned. Each epsilon holds for one run, and none covers the comparison.
+    and corrections. Nothing is tuned. Each epsilon holds for one run, and none covers the comparison. The parity
+    penalty and FairBatch use stronger algorithms under DP-SGD, so their runs differ in more than privacy.
 
     Args:
         experiment: A classification experiment. Without a privacy mechanism it gets DP-SGD. Without a mitigation it
-            gets group thresholds, or reweighing where they do not apply.
+            gets group thresholds, or where they cannot run, reweighing or else the parity penalty.
         epsilons: The target epsilons; `math.inf` clips without noise. By default that, the experiment's own epsilon
             (or 3), and about a third and a tenth of it.
         seeds: The number of runs of each combination. Confidence intervals need at least two.
@@ -103,7 +104,8 @@ class PrivacyTradeoff:
         self.data = pd.DataFrame(rows, columns=[*AXES, "seed", self.metric.name, "gap"])
 
     def __repr__(self) -> str:
-        return f"<PrivacyTradeoff of {len(self.sweep.data)} runs in {self.sweep.path}>"
+        parts = " and ".join(part.name for part in (self.design.mechanism, *self.design.mitigations))
+        return f"<PrivacyTradeoff of {parts}: {len(self.sweep.data)} runs in {self.sweep.path}>"
 
     def _repr_html_(self) -> str:
         return tradeoff_report.html(self)

@@ -21,6 +21,7 @@ from ..experiments.remedies import remedies, taken_out
 from ..parts.evaluate.accuracy import Accuracy
 from ..parts.evaluate.gaps import Gaps
 from ..parts.fairness.fair_thresholds import FairThresholds
+from ..parts.fairness.parity_penalty import ParityPenalty
 from ..parts.fairness.reweigh import Reweigh
 from ..parts.local.private_sgd import PrivateSGD
 from ..parts.local.sgd import SGD
@@ -60,7 +61,8 @@ class Design:
         plan = ready(e, None, device)[0]
         _check_data(plan, criterion)
         if not remedies(e):
-            e = e.changed(fairness=(*e.fairness, _usual_mitigation(e, criterion)))
+            private = e.changed(**{privacy_path: privacy[next(iter(levels))]})
+            e = e.changed(fairness=(*e.fairness, _usual_mitigation(private, criterion)))
         removal = taken_out(e, remedies(e))
         if len(removal) > 1:
             raise BadInput(f"the experiment has mitigations in {listed(sorted(removal))}, and the trade-off varies "
@@ -118,6 +120,7 @@ def _levels(epsilons: Iterable[float] | None, mechanism: Part) -> dict[str, floa
 
 def _at_epsilon(mechanism: Part, epsilon: float) -> Part:
     fields = dict(mechanism)
+    fields.pop("budget_rounds", None)   # of an extended run, whose epsilon covers only its first rounds
     for names in mechanism.alternatives:
         if "epsilon" in names:
             fields |= dict.fromkeys(names)
@@ -169,5 +172,7 @@ def _check_data(plan: Plan, criterion: str) -> None:
 
 
 def _usual_mitigation(e: Experiment, criterion: str) -> Part:
+    """The first that can run. If none can, the sweep explains why thresholds cannot."""
     thresholds = FairThresholds(gap="parity" if criterion == "parity" else "opportunity")
-    return Reweigh() if e.problems(fairness=thresholds) else thresholds
+    return next((part for part in (thresholds, Reweigh(), ParityPenalty()) if not e.problems(fairness=part)),
+                thresholds)

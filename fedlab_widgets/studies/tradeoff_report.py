@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 GROUP_COLOURS = COLOURS[2:]   # the first two stand for the runs without and with the mitigation
 MOST_GROUPS = len(GROUP_COLOURS)
-NEAR_BASELINE = 0.01
+VISIBLE = 0.01   # a difference in accuracy or in the gap that a reader of the chart would interpret
 
 
 def html(found: PrivacyTradeoff) -> str:
@@ -123,10 +123,14 @@ def _verdict(found: PrivacyTradeoff, changes: Mapping[Key, Change]) -> list[str]
 
 def _caveats(found: PrivacyTradeoff) -> Iterator[str]:
     table, groups, runs = found.table(), found.groups(), found.sweep.data
-    useless = table.privacy[table[found.metric.name] < found.baseline + NEAR_BASELINE].unique()
+    useless = table.privacy[table[found.metric.name] < found.baseline + VISIBLE].unique()
     if found.metric.higher_is_better and len(useless):
         yield translate("Some models are close to or below a constant prediction, so their gaps mean little: {levels}.",
                         levels=", ".join(_level(found, level) for level in useless))
+    plain, *private = table.gap[table.mitigation == WITH]
+    if any(gap < plain - VISIBLE for gap in private):
+        yield translate("A smaller gap with privacy need not be due to it: a mitigation may use another algorithm "
+                        "there, which also changes who pays.")
     if len(small := groups.group[groups.samples < FEW].unique()):
         yield translate("Rates measured on fewer than {n} samples are not judged: {groups}.", n=FEW,
                         groups=", ".join(_group(found, group) for group in small))

@@ -12,6 +12,8 @@ from fedlab_widgets.studies.group_costs import Change, payers
 from fedlab_widgets.studies.privacy_tradeoff import PrivacyTradeoff
 from fedlab_widgets.studies.tradeoff_design import CLIPPING, NO_PRIVACY, WITH, WITHOUT, Design
 
+pytestmark = pytest.mark.long
+
 
 def small(groups=("<a>", "b"), **changes):
     rng = np.random.default_rng(0)
@@ -26,6 +28,7 @@ def found(tmp_path_factory):
     return fl.privacy_tradeoff(small(), [1], seeds=2, out=tmp_path_factory.mktemp("tradeoff"), workers=1)
 
 
+@pytest.mark.filterwarnings("ignore::UserWarning")
 def test_the_numbers_are_those_of_separate_runs(found, tmp_path):
     runs = [[fl.run(small(seed=seed, local=local, fairness=fl.FairThresholds()), out=tmp_path / f"{local.name}{seed}")
              for seed in (0, 1)] for local in (fl.SGD(), fl.PrivateSGD(epsilon=1))]
@@ -65,9 +68,20 @@ def test_failed_runs_are_left_out_and_reported(found):
     assert [*rest.table().n] == [0, 2, 0, 2] and rest.groups().empty and "diverged" in rest._repr_html_()
 
 
+def test_a_useless_model_and_a_gap_that_shrinks_with_privacy_each_get_a_caveat(found):
+    def paragraphs(**changes):
+        data = found.sweep.data.assign(accuracy=0.9, parity_gap=0.1)
+        for column, value in changes.items():
+            data.loc[data.local != NO_PRIVACY, column] = value
+        return len(PrivacyTradeoff(found.design, replace(found.sweep, data=data)).summary().splitlines())
+
+    assert [paragraphs(), paragraphs(accuracy=found.baseline), paragraphs(parity_gap=0.0)] == [2, 3, 3]
+
+
 def test_runs_differ_in_privacy_alone():
     shared = {"lr": 0.3, "steps": 7, "batch": 50, "schedule": "cosine", "correct": (fl.Proximal(mu=0.2),)}
-    for local, own in ((fl.SGD(**shared), {}), (fl.PrivateSGD(**shared, clip=2, noise_multiplier=5), {"clip": 2})):
+    for local, own in ((fl.SGD(**shared), {}), (fl.PrivateSGD(**shared, clip=2, noise_multiplier=5), {"clip": 2}),
+                       (fl.PrivateSGD(**shared, budget_rounds=1), {})):
         assert [*Design.of(small(local=local)).axes["local"].values()] == [
             fl.SGD(**shared), fl.PrivateSGD(**shared, **own, noise_multiplier=0),
             *(fl.PrivateSGD(**shared, **own, epsilon=epsilon) for epsilon in (3, 1, 0.3))]
@@ -81,11 +95,13 @@ def test_the_mitigation_and_the_gap_follow_each_other():
     opportunity = fl.FairThresholds(gap="opportunity")
     assert Design.of(small(fairness=opportunity)).criterion == "opportunity"
     assert Design.of(small(), gap="opportunity").axes["fairness"] == {WITHOUT: (), WITH: (opportunity,)}
-    assert Design.of(small(groups=("a", "b", "c"))).mitigations == (fl.Reweigh(),)
+    assert Design.of(small(groups=("a", "b", "c"))).mitigations == (fl.FairThresholds(),)
+    assert Design.of(small(**{"evaluate.patience": 1})).mitigations == (fl.Reweigh(),)
+    assert Design.of(small(privatise=fl.LocalNoise())).mitigations == (fl.ParityPenalty(),)
 
 
 def test_a_mitigation_between_clients_needs_no_groups(tmp_path):
-    found = fl.privacy_tradeoff(small(groups=(), fairness=fl.AFL()), [1], seeds=1, out=tmp_path, workers=1)
+    found = fl.privacy_tradeoff(small(groups=(), fairness=fl.AFL()), [math.inf], seeds=1, out=tmp_path, workers=1)
     runs = found.sweep.data
     assert [*found.table().gap] == pytest.approx([*runs.mean_client - runs.worst_client])
     assert found.groups().change[0] == pytest.approx(runs.worst_client[1] - runs.worst_client[0])
@@ -96,7 +112,8 @@ def test_a_mitigation_between_clients_needs_no_groups(tmp_path):
     *(({}, {"epsilons": bad}, "epsilons") for bad in ([], 3, "13", [0], [math.nan], [None], [True], [1e9])),
     ({}, {"gap": "wide"}, "gap"), ({}, {"seeds": 0}, "seeds"), ({"local.momentum": 0.9}, {}, "local.momentum"),
     ({"local": fl.Adam()}, {}, "adam"), ({"fairness": fl.FairThresholds(epsilon=1)}, {}, "fairness.0"),
-    ({"privatise": fl.LocalNoise()}, {}, WITH)])
+    ({"partition": fl.Reuse(of=fl.IID(clients=2), clients=4)}, {}, "reuse"),
+    ({"fairness": fl.FairThresholds(), "personalise": fl.FineTune()}, {}, WITH)])
 def test_bad_input_is_refused_before_any_training(tmp_path, changes, arguments, named):
     e = small(**changes)
     with pytest.raises(fl.BadInput, match=named):

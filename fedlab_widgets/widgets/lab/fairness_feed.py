@@ -99,20 +99,24 @@ def advice(found: Predictions, e: Experiment) -> Advice:
     """What the decomposition means and, where one is known to help, the mitigation that the button applies.
 
     Group thresholds are the only built-in mitigation that closes either gap at either scope. They need two groups and
-    two classes, do not target equalised odds, and send statistics that a private run's guarantee would not cover.
+    two classes, and do not target equalised odds. A private run gets them only if it protects their histograms too.
     """
     from ...parts.fairness.fair_thresholds import FairThresholds
+    from ...parts.fairness.releases import mechanisms, releases_of
 
     text, scope = explain(found.reading)
     binary = len(found.groups) == len(found.labels) == 2
-    if not scope or not binary or found.criterion == "odds" or e.is_private:
+    if not scope or not binary or found.criterion == "odds":
         return Advice(text)
     part = FairThresholds.model_validate({"scope": scope, "gap": found.criterion})
     changes: dict[str, Any] = {"fairness": (*(other for other in e.fairness if not other.decides), part)}
     try:
-        if e.changed(**changes) == e:
-            return Advice(text)
-    except BadInput:   # the method does not allow it
+        mitigated = e.changed(**changes)
+    except BadInput:   # the method or the privacy mechanism does not allow it
+        return Advice(text)
+    has_epsilon = found.private or mechanisms(e)   # masks alone would not keep it
+    protected = any(release.part == part and (release.unit or not has_epsilon) for release in releases_of(mitigated))
+    if mitigated == e or (e.is_private and not protected):
         return Advice(text)
     action = translate("Try group thresholds") if scope == "global" else translate("Try thresholds per client")
     return Advice(text, action, translate("Train again, and choose a threshold for each group after the last round. "

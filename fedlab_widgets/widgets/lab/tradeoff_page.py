@@ -51,6 +51,7 @@ class TradeoffPage(Job):
         super().__init__(translate("Plot the trade-off"),
                          translate("Train at several ε, with and without the mitigation"), self._compute, self._keep,
                          explained(self.epsilons, EPSILONS), explained(self.seeds, SEEDS))
+        self.children[0].layout.align_items = "flex-end"   # the fields have their labels above them
         self.set_trait("children", (*self.children, self.result))
         self.say(translate("See what privacy costs in accuracy and fairness, and which group pays."))
         form.observe(lambda _: None if self.busy else self._note_changes(), "experiment")

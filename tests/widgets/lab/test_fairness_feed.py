@@ -115,8 +115,11 @@ def test_a_run_that_fails_before_it_starts_clears_the_last_runs_panels(trained):
 def test_there_is_no_button_where_thresholds_do_not_apply(tmp_path):
     found = fl.run(E, out=tmp_path / "run", progress=False).predictions()
     assert advice(found, E).changes and advice(found.under("odds"), E).changes is None
-    for e in (E.changed(fairness=fl.FairThresholds()), E.changed(privatise=fl.LocalNoise(epsilon=3.0))):
+    for e in (E.changed(fairness=fl.FairThresholds()), E.changed(privatise=fl.LocalNoise(epsilon=3.0)),
+              E.changed(**{"evaluate.readings": [fl.Decomposition(epsilon=1.0)]})):
         assert advice(found, e).text and advice(found, e).changes is None
+    for private in ({"local": fl.PrivateSGD()}, CENTRAL, {"encode": fl.SecureSum()}):
+        assert advice(found, E.changed(**private)).changes == {"fairness": (fl.FairThresholds(),)}
 
 
 def hospitals(seed):

@@ -34,7 +34,7 @@ def test_it_refuses_stops_resumes_and_knows_its_settings(tmp_path, monkeypatch):
         return events(grid, names, seed, stop, workers)
 
     monkeypatch.setattr(Grid, "events", cancel_the_second)
-    page.epsilons.value, page.seeds.value = "1", 1
+    page.epsilons.value, page.seeds.value = "inf", 1
     press(page)
     assert page.found is None and not page.busy and len(begun) == 2
     press(page)
