@@ -55,7 +55,7 @@ class Personalise(LegacyPersonalise):
 
         Args:
             world: The run's data, model and random streams.
-            local: The experiment's local training, which can be reused as a solver.
+            local: The experiment's local training, without DP noise or clipping. It can be reused as a solver.
             rows: The weights that the clients would start a round from, shape [C, P].
             cohort: The clients to evaluate.
             mine: This part's state for these clients.

@@ -3,7 +3,6 @@ from pydantic import Field
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import never
-from ..local.unshared import unshared_training
 from .base import Personalise, needs_model_of_all
 
 
@@ -41,7 +40,6 @@ class FineTune(Personalise):
                               "remove one of them, or set personalise to own_model", "fairness")
 
     def models(self, world, local, rows, cohort, mine, keys):
-        local = unshared_training(local, world)
         # Not by the schedule of the rounds: after the last one its steps may be of no length.
         solver = local.with_settings(schedule="constant", correct=(), steps=None, lr=local.lr * self.scale,
                                      epochs=self.epochs, stragglers=0.0)

@@ -15,7 +15,7 @@ from torch import Tensor, nn
 from ...core.errors import BadInput
 from ...core.events import Started
 from ...core.identifiers import match
-from ...core.user_code.user_objects import runs_user_code
+from ...core.user_code.user_objects import implements, runs_user_code
 from ...engine.build_world import cpu_world
 from ...experiments.experiment import Experiment
 from ...parts.net.special_modules import Proxy
@@ -46,6 +46,7 @@ class FinalModel:
     description: str
     round: int
     custom: bool = False               # whether the model is the user's, and so may return probabilities
+    unshared: bool = False             # whether some of its weights never leave the client, so that no epsilon applies
 
 
 def final_model(run: Run, client: int | str | None, best: bool, thresholds: bool, plugged_in: bool) -> FinalModel:
@@ -81,8 +82,10 @@ def final_model(run: Run, client: int | str | None, best: bool, thresholds: bool
     task = e.task
     if isinstance(task, Supervised) and (scale := start.settings.get("targets")):   # private training has its own
         task = task.model_copy(update={"target_mean": tuple(scale[0]), "target_std": tuple(scale[1])})
+    has_local_layers = implements(e.distribute, "kept")
+    unshared = has_local_layers or client is not None and (e.personalised or e.distribute.keeps_models)
     return FinalModel(net, task, start.kind, start.labels, start.groups, row_shape(e), _selector(e), folder.schema(),
-                      offsets, description, round, runs_user_code(e.net))
+                      offsets, description, round, runs_user_code(e.net), unshared)
 
 
 def client_id(run: Run, client: Any) -> int | None:

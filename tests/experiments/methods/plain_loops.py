@@ -154,12 +154,12 @@ class FedAvg:
             optimiser.state[w] = self.optimisers.setdefault((i, model), {})
         for step in range(self.steps(i, epochs)):
             w.grad = gradient(penalty, w) if penalty else torch.zeros_like(w)
-            if s.optimiser == "dp-sgd":
+            if s.optimiser == "dp-sgd" and model == "global" and len(self.w[self.shared]):
                 w.grad += self.noisy_gradient(i, w, loss, seeds.fold(key, step))
-                self.noisy_steps[i] += model == "global"
+                self.noisy_steps[i] += 1
             else:
                 loss(w, next(batches)).backward()
-                if s.clip:
+                if s.clip and s.optimiser != "dp-sgd":   # a model that is never sent is not clipped either
                     self.clip(w)
             optimiser.step()
         return w.detach()

@@ -212,7 +212,7 @@ def test_a_method_equals_its_plain_loop_or_refuses_the_setting(name, settings, t
     loop, expected = reference(name, s, plan.world)
     torch.testing.assert_close(found, expected, rtol=0, atol=TOLERANCE)
 
-    if s.optimiser == "dp-sgd":
+    if s.optimiser == "dp-sgd" and name != "LocalOnly":   # which takes no noisy step
         spent = max(epsilon(min(1, s.batch / loop.sizes[i]), s.noise, steps) for i, steps in loop.noisy_steps.items())
         run = fl.run(plan.experiment, out=tmp_path / "run", progress=False)
         assert run.history.epsilon.iloc[-1] == pytest.approx(spent, 0.01)
