@@ -58,7 +58,7 @@ def test_the_recipes():
     for name in "fedavg fedprox scaffold fedadam dp-fedavg local-only centralised".split():
         assert fl.recipe(name).name == name
     dp = fl.recipe("dp-fedavg")
-    assert dp.privatise.noise_multiplier and dp.privatise.epsilon is None
+    assert dp.privatise.epsilon <= 10 and dp.privatise.noise_multiplier is None
     assert dp.schedule.sampler.name == "poisson" and dp.partition.clients >= 1000
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from numbers import Integral
 from pathlib import Path
@@ -25,6 +26,7 @@ from ..engine.round import Driver
 from ..experiments.experiment import Experiment
 from .session import folder_for, placed
 from .store import event_log
+from .store.extension import extended
 from .store.folder_lock import new_folder
 from .store.lineage import branchings, changes_between, experiment_in
 from .store.placement import last_settings
@@ -117,6 +119,9 @@ def with_changes(parent: Run, round: int, changes: Mapping[str, Any], device: st
     lineage = Lineage(parent._folder, events, latest, device, objects)
     changes = {path: value for path, value in changes.items() if path not in objects}
     base = lineage.experiment(round + 1)
+    if base.is_private and "rounds" in changes:
+        with suppress(BadInput):   # `create` says why a run cannot continue
+            base = extended(base, changes["rounds"], events)   # keeps the noise of a target epsilon
     return lineage, base.changed(**changes) if changes else base
 
 

@@ -1,4 +1,4 @@
-"""Sweeps that a version before 0.7 began. It had other defaults and rules for methods, so the stored specs decide."""
+"""Sweeps that an earlier version began. It had other defaults and rules for methods, so the stored specs decide."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from ..runs.run import Run
 from ..runs.store.stale import specs_below
 
 EARLIER = ("0.1.", "0.2.", "0.3.", "0.4.", "0.5.", "0.6.")
+TARGET_BY_DEFAULT = 7   # the revision since which privacy mechanisms default to a target epsilon
 SLOTS = (*SHARED_SLOTS, *METHOD_SLOTS, "privatise", "name")   # what those rules decided
 
 
@@ -31,8 +32,9 @@ def earlier_row(cell: Experiment, folders: Iterable[Path], tuned: Collection[str
     return cell
 
 
-def with_earlier_defaults(cell: Experiment, folders: Iterable[Path]) -> Experiment:
+def with_earlier_defaults(cell: Experiment, folders: Collection[Path]) -> Experiment:
     """A combination with the defaults that its stored runs had, where these have changed since."""
+    cell = _with_former_noise(cell, folders)
     earlier = {f"{path}.{name}": value for path, part in paths_of(cell) for name, value in part.earlier_defaults.items()
                if getattr(part, name) == type(part).model_fields[name].default}
     for stored in _earlier_specs(folders if earlier else ()):
@@ -41,12 +43,32 @@ def with_earlier_defaults(cell: Experiment, folders: Iterable[Path]) -> Experime
     return cell
 
 
-def _earlier_specs(folders: Iterable[Path]) -> Iterator[Experiment]:
+def _with_former_noise(cell: Experiment, folders: Collection[Path]) -> Experiment:
+    """Where a mechanism has its default epsilon or its recipe's, the noise multiplier that it had in their place."""
+    changes = {}
+    for path, part in paths_of(cell):
+        if not (former := part.former_default):
+            continue
+        from ..experiments.recipes import BOOK  # imports every part
+
+        target, noise = f"{path}.{former.successor}", f"{path}.{former.field}"
+        defaults = [type(part).model_fields[former.successor].default]
+        if cell.name in BOOK and has_path(BOOK[cell.name].experiment, target):
+            defaults.append(value_at(BOOK[cell.name].experiment, target))
+        if value_at(cell, noise) is None and value_at(cell, target) in defaults:
+            stored = next(_earlier_specs(folders, before=TARGET_BY_DEFAULT), None)
+            if stored and has_path(stored, noise) and value_at(stored, noise) == former.value:
+                changes[noise] = former.value
+    return cell.changed(**changes) if changes else cell
+
+
+def _earlier_specs(folders: Iterable[Path], before: int = 0) -> Iterator[Experiment]:
+    """The stored specs of versions before 0.7, and of revisions of training `before` this one."""
     for spec in (spec for folder in folders for spec in specs_below(folder)):
         with suppress(BadInput):   # damage is reported when the run is opened
             run = Run(spec.parent)
             started = next((event.settings for event in run.events if isinstance(event, Started)), {})
-            if started.get("fedlab_widgets", "").startswith(EARLIER):
+            if started.get("fedlab_widgets", "").startswith(EARLIER) or started.get("revision", before) < before:
                 yield run.experiment
 
 

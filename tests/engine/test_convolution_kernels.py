@@ -14,7 +14,7 @@ from fedlab_widgets.runs.session import ready
 
 from .test_traced_models import SGD, one_round
 
-SHAPE, PRIVATE = (3, 23, 25), fl.PrivateSGD(batch=4, clip=0.9)
+SHAPE, PRIVATE = (3, 23, 25), fl.PrivateSGD(batch=4, clip=0.9, noise_multiplier=1.0)
 
 
 def block(*arguments, hop=2, **options):
@@ -80,7 +80,7 @@ def test_settings(check, local, changes, whole):
 
 @pytest.mark.long
 def test_a_batch_of_several_blocks(check):
-    assert check("opacus", fl.PrivateSGD(batch=165, clip=0.9), sizes=(165,)) == (False, 2)
+    assert check("opacus", fl.PrivateSGD(batch=165, clip=0.9, noise_multiplier=1.0), sizes=(165,)) == (False, 2)
 
 
 @pytest.mark.long

@@ -154,7 +154,7 @@ def test_scaffold_and_fednova_with_momentum(method, plain, tmp_path):
 
 @pytest.mark.cases(1)
 @pytest.mark.parametrize("changes", [
-    {"local": fl.AdamW(steps=5, batch=BATCH, clip=0.3)}, {"local": fl.PrivateSGD(batch=4)},
+    {"local": fl.AdamW(steps=5, batch=BATCH, clip=0.3)}, {"local": fl.PrivateSGD(batch=4, noise_multiplier=1.0)},
     {"local.correct": [fl.Contrastive()], "local.clip": 0.3}, {"fairness": [fl.Reweigh(), fl.ParityPenalty()]},
     {"fairness": fl.QFFL()}, {"attack": fl.LabelFlip(liars=(1,))}, {"personalise": fl.OwnModel(), "local": fl.Adam()},
     {"local": fl.HeadThenBody(), "distribute": fl.KeepLayers(layers=["3.*"])}], ids=lambda changes: ",".join(changes))
@@ -215,8 +215,8 @@ def test_fedbn_keeps_statistics_and_affine_parameters_local(name, tmp_path, refu
 @pytest.mark.long
 @pytest.mark.filterwarnings("ignore::UserWarning")
 @pytest.mark.parametrize("changes", [
-    {"privatise": fl.Gaussian(), "aggregate": fl.Mean(weights="uniform", denominator="expected")},
-    {"privatise": fl.LocalNoise()}, {"local": fl.PrivateSGD()},
+    {"privatise": fl.Gaussian(noise_multiplier=1.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")},
+    {"privatise": fl.LocalNoise(noise_multiplier=1.0)}, {"local": fl.PrivateSGD(noise_multiplier=1.0)},
     {"encode": fl.SecureSum(), "aggregate": fl.Mean(weights="uniform")}], ids=["central", "local", "dp-sgd", "secure"])
 def test_privacy_refuses_running_statistics_and_the_offered_fix_works(changes, tmp_path, refused):
     e = experiment("batch norm and dropout").changed(rounds=1, **changes)

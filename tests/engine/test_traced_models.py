@@ -65,7 +65,8 @@ def test_sgd(name):
 @pytest.mark.long
 @pytest.mark.parametrize("name", PRIVATE)
 def test_dp_sgd(name):
-    assert_equals_plain(experiment(name, (9, 5), local=fl.PrivateSGD(batch=4, clip=0.9)), PRIVATE[name][0])
+    assert_equals_plain(experiment(name, (9, 5), local=fl.PrivateSGD(batch=4, clip=0.9, noise_multiplier=1.0)),
+                        PRIVATE[name][0])
 
 
 METHODS = {
@@ -116,7 +117,7 @@ def test_without_a_compiler(monkeypatch):
 @pytest.mark.long
 @pytest.mark.parametrize("name, changes", [
     ("mlp, dropout", {}), ("lenet", {}), ("resnet", {}),
-    ("opacus, dropout", {"sizes": (200,), "local": fl.PrivateSGD(batch=170, steps=2)})])
+    ("opacus, dropout", {"sizes": (200,), "local": fl.PrivateSGD(batch=170, steps=2, noise_multiplier=1.0)})])
 def test_threads_change_no_bit(name, changes):
     e = experiment(name, precision="float32", **changes)
     torch.testing.assert_close(trained(e, fl.OneByOne(1))[1], trained(e, fl.OneByOne(3))[1], rtol=0, atol=0)
@@ -124,7 +125,7 @@ def test_threads_change_no_bit(name, changes):
 
 @pytest.mark.long
 def test_blocks_of_a_large_batch_are_clipped_like_single_samples():
-    e = experiment("opacus, dropout", (120,), local=fl.PrivateSGD(batch=100, steps=1, clip=0.9))
+    e = experiment("opacus, dropout", (120,), local=fl.PrivateSGD(batch=100, steps=1, clip=0.9, noise_multiplier=1.0))
     assert_equals_plain(e, "traced")
 
 

@@ -154,7 +154,7 @@ def test_one_alternative_is_needed_and_two_are_too_many(refused):
     refused(lambda: fl.SGD(epochs=None, steps=None), "epochs or steps")
     refused(lambda: fl.SGD(epochs=None), "epochs or steps")
     refused(lambda: fl.Experiment.from_json('{"local": {"part": "sgd", "epochs": null}}'), "local", "epochs or steps")
-    refused(lambda: fl.Gaussian(noise_multiplier=None), "noise_multiplier or epsilon")
+    refused(lambda: fl.Gaussian(noise_multiplier=None, epsilon=None), "noise_multiplier or epsilon")
 
 
 def test_steps_into_lists(refused):

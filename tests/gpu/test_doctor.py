@@ -12,7 +12,7 @@ from fedlab_widgets.cli.bench.gpu_workloads import WORKLOADS, Size
 
 TINY = Size(clients=2, cohort=2, samples=10, test=10, side=8, width=2)
 SOME = {"noisy": fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=2), rounds=1,
-                               local=fl.PrivateSGD(steps=1))}
+                               local=fl.PrivateSGD(steps=1, noise_multiplier=1.0))}
 pytestmark = pytest.mark.long
 
 

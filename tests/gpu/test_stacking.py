@@ -157,7 +157,8 @@ def test_attention_equals_the_fused_function(options):
     torch.testing.assert_close(*results)
 
 
-@pytest.mark.parametrize("net, local", [(cnn, SGD), (dropout_only, fl.PrivateSGD(batch=2, steps=2))], ids=["sgd", "dp"])
+@pytest.mark.parametrize("net, local", [
+    (cnn, SGD), (dropout_only, fl.PrivateSGD(batch=2, steps=2, noise_multiplier=1.0))], ids=["sgd", "dp"])
 def test_results_do_not_depend_on_the_chunk(gpu, net, local):
     with gpu():
         plan, executor = ready(experiment(net, local), None, "cuda")
@@ -233,8 +234,9 @@ def counts(card, e, executor=None):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("net, local", [
-    (cnn, fl.SGD(batch=4, steps=4)), (dropout_only, fl.PrivateSGD(batch=4, steps=4)),
-    (lambda: nn.Sequential(nn.Conv2d(1, 2, 3), nn.Flatten(), nn.Linear(8, 3)), fl.PrivateSGD(batch=4, steps=4))],
+    (cnn, fl.SGD(batch=4, steps=4)), (dropout_only, fl.PrivateSGD(batch=4, steps=4, noise_multiplier=1.0)),
+    (lambda: nn.Sequential(nn.Conv2d(1, 2, 3), nn.Flatten(), nn.Linear(8, 3)),
+     fl.PrivateSGD(batch=4, steps=4, noise_multiplier=1.0))],
     ids=["sgd", "dp with dropout", "dp"])
 def test_more_clients_add_few_launches_and_no_waits(gpu, net, local):
     with gpu() as card:
@@ -247,7 +249,8 @@ def test_private_gradients_are_clipped_one_by_one_with_masks_of_their_own(gpu):
         return Applying(lambda m, h: F.dropout(h, 0.5, m.training))
 
     with gpu():
-        world = prepare(e := experiment(net, fl.PrivateSGD()), world_of(e, torch.device("cuda", 0))).world
+        world = prepare(e := experiment(net, fl.PrivateSGD(noise_multiplier=1.0)),
+                        world_of(e, torch.device("cuda", 0))).world
         w = world.layout.flatten(world.net, world.dtype, world.device).repeat(2, 1)
         x, y = world.shards.gather(torch.arange(10).view(2, 5))
         there, keys = torch.tensor([[1.0] * 4 + [0], [1] * 2 + [0] * 3], dtype=torch.float64), torch.tensor([3, 4])
@@ -274,14 +277,15 @@ def test_private_training_equals_plain_pytorch(gpu, monkeypatch, limits):
         monkeypatch.setattr(clipped_gradients, name, value)
     with gpu():
         assert_equals_plain(experiment(lambda: nn.Sequential(nn.Conv2d(1, 2, 3), nn.Flatten(), nn.Linear(8, 3)),
-                                       fl.PrivateSGD(batch=3, steps=2, clip=0.5)))
+                                       fl.PrivateSGD(batch=3, steps=2, clip=0.5, noise_multiplier=1.0)))
 
 
 @pytest.mark.slow
 def test_private_training_keeps_class_weights(gpu):
     task = {"loss": nn.CrossEntropyLoss(torch.tensor([0.1, 0.2, 5.0]))}
     with gpu():
-        assert_equals_plain(experiment(lambda: frozen()[:4].append(nn.Linear(8, 3)), fl.PrivateSGD(batch=3, steps=2),
+        assert_equals_plain(experiment(lambda: frozen()[:4].append(nn.Linear(8, 3)),
+                                       fl.PrivateSGD(batch=3, steps=2, noise_multiplier=1.0),
                                        task=task))
 
 

@@ -132,9 +132,10 @@ def test_state_is_kept_where_it_fits_and_else_starts_from_the_global_model():
 
 @pytest.mark.parametrize("changes", [
     {"net.hidden": (9,)}, {"seed": 1}, {"partition.clients": 5}, {"task": "adult"}, {"precision": "float64"},
-    {"evaluate.validation": 0.5}, {"distribute": fl.KeepLayers(layers=("1.*",))}, CENTRAL, {"local": fl.PrivateSGD()},
+    {"evaluate.validation": 0.5}, {"distribute": fl.KeepLayers(layers=("1.*",))}, CENTRAL,
+    {"local": fl.PrivateSGD(noise_multiplier=1.0)},
     {"schedule": {"part": "buffer", "size": 2}, "distribute": "last_sent"},
-    {"encode": fl.SecureSum()}, {"privatise": fl.LocalNoise()}])
+    {"encode": fl.SecureSum()}, {"privatise": fl.LocalNoise(noise_multiplier=1.0)}])
 def test_a_change_that_needs_a_new_run_is_refused(two_rounds, changes):
     with pytest.raises(CannotContinue, match=r"fl\.run"):
         two_rounds.branch(1, **changes)
@@ -151,31 +152,40 @@ def test_bad_arguments_leave_no_folder(whole, arguments):
 
 POISSON = {"schedule.sampler": {"part": "poisson", "q": 0.5}}
 TARGET = CENTRAL | {"privatise": fl.Gaussian(epsilon=4.0)}
-DP_SGD = {"local": fl.PrivateSGD()}
+DP_SGD = {"local": fl.PrivateSGD(noise_multiplier=1.0)}
 TABLES = {"task": "two_gaussians", "evaluate.readings": (fl.Accuracy(), fl.Decomposition(epsilon=1.0))}
-FTRL = CENTRAL | {"privatise": fl.CorrelatedNoise(), "schedule.sampler": {"part": "in_turn", "size": 2}}
+FTRL = CENTRAL | {"privatise": fl.CorrelatedNoise(noise_multiplier=1.0),
+                  "schedule.sampler": {"part": "in_turn", "size": 2}}
 
 
 @pytest.mark.parametrize(("private", "changes"), [
     (CENTRAL, {"privatise.noise_multiplier": 2.0}), (CENTRAL, {"privatise": None}), (CENTRAL, POISSON),
-    (CENTRAL, {"privatise.delta": 1e-3}), (CENTRAL, {"schedule.clients": (0, 1, 2)}), (TARGET, {"rounds": 9}),
+    (CENTRAL, {"privatise.delta": 1e-3}), (CENTRAL, {"schedule.clients": (0, 1, 2)}),
     (TARGET, {"rounds": 3}), (TARGET, {"privatise.epsilon": 1.0}), (DP_SGD, {"local.batch": 8}),
     (DP_SGD, {"local.epochs": 2}), (DP_SGD, {"local.noise_multiplier": 2.0}), (DP_SGD, {"local": fl.SGD()}),
     (DP_SGD, {"schedule.clients": (0, 1)}), ({"local": fl.PrivateSGD(epsilon=3.0)}, {"rounds": 9}),
     (FTRL, {"privatise.clip": 0.1}), (FTRL, {"rounds": 9}), (TABLES, {"evaluate.every": 2}),
     (TABLES, {"evaluate.readings.1.epsilon": 0.1}), ({"encode": fl.SecureSum()}, {"encode": "update"}),
-    ({"privatise": fl.LocalNoise()}, {"privatise": None})])
+    ({"privatise": fl.LocalNoise(noise_multiplier=1.0)}, {"privatise": None})])
 def test_a_change_of_the_privacy_account_is_refused(private, changes):
     parent = fl.run(SMALL.changed(rounds=4, **private), **after(2))
     with pytest.raises(CannotContinue):
         parent.branch(**changes)
 
 
+def test_more_rounds_keep_the_noise_of_a_target_epsilon():
+    parent = fl.run(SMALL.changed(rounds=3, **TARGET))
+    with pytest.warns(UserWarning, match="spend more"):
+        longer = parent.branch(2, rounds=4)
+    spent = fl.privacy_guarantees(longer)[0].by_round
+    assert spent[:3] == pytest.approx(fl.privacy_guarantees(parent)[0].by_round) and spent[3] > 4
+
+
 @pytest.mark.long
 @pytest.mark.parametrize(("private", "changes"), [
     (CENTRAL, {"privatise.clip": 0.1}), (CENTRAL, {"rounds": 7}), (TARGET, {"attack": ATTACK}),
     (DP_SGD, {"local.lr": 0.5, "local.clip": 0.5, "aggregate": fl.Median()}), (FTRL, {"local.lr": 0.5}),
-    (TABLES, {"attack": ATTACK}), ({"privatise": fl.LocalNoise()}, {"aggregate": fl.Median()})])
+    (TABLES, {"attack": ATTACK}), ({"privatise": fl.LocalNoise(noise_multiplier=1.0)}, {"aggregate": fl.Median()})])
 def test_epsilon_accumulates_over_a_change(private, changes):
     e = SMALL.changed(rounds=4, **private)
     branch, straight = fl.run(e).branch(2, **changes), fl.run(e.changed(**changes))

@@ -11,7 +11,7 @@ from fedlab_widgets.studies.sweep_marks import shared_setting
 
 BASE = fl.Experiment(task=fl.Digits(), net=fl.MLP(hidden=(8,)), partition=fl.IID(clients=6), rounds=1,
                      local=fl.SGD(lr=0.3, batch=128), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
-PRIVATE = BASE.changed(local=fl.PrivateSGD(lr=0.3, batch=128))
+PRIVATE = BASE.changed(local=fl.PrivateSGD(lr=0.3, batch=128, noise_multiplier=1.0))
 pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
 
 
@@ -46,9 +46,10 @@ def test_only_the_row_that_departs_is_marked(changes, method, said):
 def test_axes_of_the_setting_lie_under_every_method():
     methods = [fl.FedAvg(), fl.FedProx(mu=0.1), Empty()]
     with warnings.catch_warnings(action="error"):
-        grid = Grid.of(BASE, {"method": methods, "local": [fl.Adam(), fl.PrivateSGD()], "method.mu": [0.5]})
+        grid = Grid.of(BASE, {"method": methods, "local": [fl.Adam(), fl.PrivateSGD(noise_multiplier=1.0)],
+                              "method.mu": [0.5]})
     assert grid.cells["FedProx", "adam", "0.5"].local == fl.Adam(correct=fl.Proximal(mu=0.5))
-    assert grid.cells["Empty", "private sgd", "0.5"].local.base_optimiser == fl.PrivateSGD()
+    assert grid.cells["Empty", "private sgd", "0.5"].local.base_optimiser == fl.PrivateSGD(noise_multiplier=1.0)
 
 
 def test_a_part_is_shared_through_an_axis_and_a_row_with_its_own_is_marked():

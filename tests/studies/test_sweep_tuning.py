@@ -178,7 +178,8 @@ def test_the_caption_lists_values_by_method_wherever_its_axis_is(tmp_path):
 
 @pytest.mark.long
 def test_epsilon_does_not_cover_the_search(tmp_path):
-    assert NOT_COVERED in tuned(tmp_path, rates=[0.1], base=BASE.changed(local=fl.PrivateSGD(batch=128))).notes
+    assert NOT_COVERED in tuned(tmp_path, rates=[0.1],
+                                base=BASE.changed(local=fl.PrivateSGD(batch=128, noise_multiplier=1.0))).notes
 
 
 @pytest.mark.parametrize("tune, changes, said", [

@@ -41,7 +41,7 @@ def test_less_time_means_fewer_settings_and_then_fewer_rounds(pretended):
 
 
 def test_a_private_search_says_what_epsilon_leaves_out(pretended):
-    assert "not this search" in fl.tune(BAD.changed(local=fl.PrivateSGD()), 100).summary()
+    assert "not this search" in fl.tune(BAD.changed(local=fl.PrivateSGD(noise_multiplier=1.0)), 100).summary()
 
 
 @pytest.mark.long

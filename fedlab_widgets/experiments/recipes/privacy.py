@@ -29,7 +29,7 @@ enter(
     partition=ByGroup(clients=1000),
     schedule=Lockstep(sampler=Poisson(q=0.1)),
     local=SGD(lr=0.1, epochs=2, batch=8),
-    privatise=Gaussian(clip=0.5, noise_multiplier=1.0),
+    privatise=Gaussian(clip=0.5, epsilon=4.0),
     aggregate=Mean(weights="uniform", denominator="expected"),
 )
 
@@ -41,7 +41,7 @@ enter(
     partition=ByGroup(clients=1000),
     schedule=Lockstep(sampler=Poisson(q=0.1)),
     local=SGD(lr=0.1, epochs=2, batch=8),
-    privatise=AdaptiveClip(start=0.1, noise_multiplier=1.0),
+    privatise=AdaptiveClip(start=0.1, epsilon=4.0),
     aggregate=Mean(weights="uniform", denominator="expected"),
 )
 
@@ -51,7 +51,7 @@ enter(
     differences=("The paper trains centrally; here each client runs its algorithm, accounted for by privacy loss "
                  "distributions."),
     partition=Quantity(clients=50),
-    local=PrivateSGD(lr=0.2, steps=20, batch=64, noise_multiplier=1.0),
+    local=PrivateSGD(lr=0.2, steps=20, batch=64, epsilon=3.0),
 )
 
 enter(
@@ -96,7 +96,7 @@ enter(
     task=Digits(), partition=IID(clients=200),
     schedule=Lockstep(sampler=InTurn(size=10)),
     local=SGD(lr=0.1, epochs=5, batch=8),
-    privatise=CorrelatedNoise(mechanism="sqrt", clip=0.5, noise_multiplier=None, epsilon=8.0),
+    privatise=CorrelatedNoise(mechanism="sqrt", clip=0.5, epsilon=8.0),
     aggregate=Mean(weights="uniform", denominator="expected"),
     server=Momentum(lr=0.3, beta=0.9), rounds=40,
 )

@@ -3,10 +3,11 @@ from dataclasses import replace
 from typing import Any, ClassVar
 
 import torch
-from pydantic import Field
+from pydantic import Field, model_validator
 
 from ...core.random import noise, seeds
 from ...core.round_state import RoundContext
+from ...core.spec.former_default import UNIT_NOISE
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.stages import Point, Stage
@@ -28,7 +29,7 @@ class AdaptiveClip(Privatise):
     cost one Gaussian mechanism with multiplier z, and accounting is as for `Gaussian`. By default s is m / 20, as in
     TensorFlow Federated and Flower, but at least z, so the count adds at most 15% to the noise on the sum for any
     cohort size. The trusted server counts from the updates it receives, so clients send nothing extra. Neighbouring
-    datasets differ in one client.
+    datasets differ in one client. If `count_noise` is given without a noise multiplier or an epsilon, z is 1.
 
     Raises BadInput for fields out of range, an unreachable target epsilon, and count noise that is too small for z.
     Source: Andrew et al. (2021).
@@ -37,20 +38,30 @@ class AdaptiveClip(Privatise):
     label = "Central DP (adaptive clipping)"
     tag = "at the server"
     alternatives = (("noise_multiplier", "epsilon"),)
+    former_default = UNIT_NOISE
     releases_statistics: ClassVar[bool] = True
 
     start: float = Field(0.1, gt=0, le=1e6, description="clipping norm of the first round")
     quantile: float = Field(0.5, gt=0, lt=1, description="target fraction of updates that are not clipped")
     rate: float = Field(0.2, gt=0, le=10, description="learning rate of the clipping norm, on a log scale")
-    noise_multiplier: float | None = Field(1.0, ge=0, le=1e4,
+    noise_multiplier: float | None = Field(None, ge=0, le=1e4,
                                            description="noise multiplier of the sum and the count together")
-    epsilon: float | None = Field(None, gt=0, le=1e4, description="or: the target epsilon at the end of the run")
+    epsilon: float | None = Field(3.0, gt=0, le=1e4, description="or: the target epsilon at the end of the run")
     count_noise: float | None = Field(
         None, gt=0, le=1e6,
         description="standard deviation of the noise on the count; empty means the larger of the noise multiplier and "
                     "a 20th of the clients per round")
     delta: float | None = Field(1e-5, gt=0, lt=1,
                                 description="delta of the (epsilon, delta) guarantee; empty means N^-1.1 for N clients")
+
+    @model_validator(mode="before")
+    @classmethod
+    def _count_noise_alone(cls, fields: Any) -> Any:
+        """A count noise is chosen for a noise multiplier, and may be too small for the one that a target needs."""
+        alone = isinstance(fields, dict) and fields.get("count_noise") is not None and "noise_multiplier" not in fields
+        if alone and cls is AdaptiveClip:   # a subclass has its own defaults
+            return {"epsilon": None} | fields
+        return fields
 
     def init(self, world, expected, width):
         numbers = {"clip": self.start, "expected": expected}

@@ -11,6 +11,7 @@ from torch import Tensor
 
 from ...core.errors import BadInput
 from ...core.random import seeds
+from ...core.spec.former_default import UNIT_NOISE
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import part
 from ...core.spec.problem import PrivacyProblem, Problem
@@ -47,6 +48,7 @@ class DiscreteGaussian(Privatise):
     label = "Distributed DP"
     tag = "at the clients"
     alternatives = (("noise_multiplier", "epsilon"),)
+    former_default = UNIT_NOISE
     releases_statistics: ClassVar[bool] = True
     covers = "what the sums and the released models reveal about any one client and all its samples"
     scenario = client_privacy(
@@ -56,10 +58,10 @@ class DiscreteGaussian(Privatise):
         baseline={"privatise": "fl.local_noise", "local.lr": 3.0, **PRIVATE})
 
     clip: float = Field(1.0, gt=0, le=1e6, description="clipping norm: the maximum L2 norm of a client's update")
-    noise_multiplier: float | None = Field(1.0, ge=0, le=1e4,
+    noise_multiplier: float | None = Field(None, ge=0, le=1e4,
                                            description="standard deviation of the noise in the sum, divided by the "
                                                        "clipping norm")
-    epsilon: float | None = Field(None, gt=0, le=1e4, description="or: the target epsilon at the end of the run")
+    epsilon: float | None = Field(3.0, gt=0, le=1e4, description="or: the target epsilon at the end of the run")
     delta: float | None = Field(1e-5, gt=0, lt=1,
                                 description="delta of the (epsilon, delta) guarantee; empty means N^-1.1 for N clients")
     rotate: bool = Field(True, description="rotate updates at random before rounding, so that the sum needs fewer bits")

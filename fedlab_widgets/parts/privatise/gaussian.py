@@ -3,6 +3,7 @@ from typing import ClassVar
 from pydantic import Field
 
 from ...core.random import noise
+from ...core.spec.former_default import UNIT_NOISE
 from ...core.spec.part import part
 from ..shared_scenarios import client_privacy
 from .base import Privatise
@@ -25,15 +26,16 @@ class Gaussian(Privatise):
     label = "Central DP"
     tag = "at the server"
     alternatives = (("noise_multiplier", "epsilon"),)
+    former_default = UNIT_NOISE
     releases_statistics: ClassVar[bool] = True
     scenario = client_privacy(
         "The server clips the updates and adds noise to hide each client. The model still learns, but privacy costs "
         "accuracy.", baseline_label="No privacy", baseline={"local.lr": 3.0}, expect={"accuracy": "lower"})
 
     clip: float = Field(1.0, gt=0, le=1e6, description="clipping norm: the maximum L2 norm of a client's update")
-    noise_multiplier: float | None = Field(1.0, ge=0, le=1e4,
+    noise_multiplier: float | None = Field(None, ge=0, le=1e4,
                                            description="standard deviation of the noise, divided by the clipping norm")
-    epsilon: float | None = Field(None, gt=0, le=1e4, description="or: the target epsilon at the end of the run")
+    epsilon: float | None = Field(3.0, gt=0, le=1e4, description="or: the target epsilon at the end of the run")
     delta: float | None = Field(1e-5, gt=0, lt=1,
                                 description="delta of the (epsilon, delta) guarantee; empty means N^-1.1 for N clients")
 

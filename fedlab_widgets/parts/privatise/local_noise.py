@@ -6,6 +6,7 @@ from pydantic import Field
 from ...core.errors import BadInput
 from ...core.float64 import device_for
 from ...core.random import noise, seeds
+from ...core.spec.former_default import UNIT_NOISE
 from ...core.spec.part import part
 from ..shared_scenarios import PRIVATE, client_privacy
 from .accountant import relation_text, suggested_delta
@@ -33,6 +34,7 @@ class LocalNoise(Privatise):
     label = "Local DP"
     tag = "at the clients"
     alternatives = (("noise_multiplier", "epsilon"),)
+    former_default = UNIT_NOISE
     central = False
     covers = "what the server learns about any one client that sends an update in every round"
     scenario = client_privacy(
@@ -45,10 +47,10 @@ class LocalNoise(Privatise):
                                                                   "(L2 or L1)")
     clip: float = Field(1.0, gt=0, le=1e6,
                         description="clipping norm: the maximum norm of an update before noise is added")
-    noise_multiplier: float | None = Field(1.0, ge=0, le=1e4,
+    noise_multiplier: float | None = Field(None, ge=0, le=1e4,
                                            description="standard deviation or scale of the noise, divided by the "
                                                        "clipping norm")
-    epsilon: float | None = Field(None, gt=0, le=1e4,
+    epsilon: float | None = Field(3.0, gt=0, le=1e4,
                                   description="or: the target epsilon of a client that participates in every round")
     delta: float | None = Field(1e-5, gt=0, lt=1,
                                 description="delta of the (epsilon, delta) guarantee; empty means N^-1.1 for N clients")

@@ -25,7 +25,8 @@ METHODS = {
     "scaffold": {"local": fl.SGD(batch=16, correct=(fl.ControlVariate(),)), "aggregate": UNIFORM},
     "kept-flipped": {"distribute": fl.KeepLayers(layers=("1.*",)), "attack": fl.LabelFlip(liars=0.3)},
     "adam-liars": {"server": fl.Adaptive(), "attack": fl.SignFlip(liars=(0, 3))},
-    "private": {"privatise": fl.Gaussian(clip=0.5), "schedule": fl.Lockstep(sampler=fl.Poisson(q=0.5)),
+    "private": {"privatise": fl.Gaussian(clip=0.5, noise_multiplier=1.0),
+                "schedule": fl.Lockstep(sampler=fl.Poisson(q=0.5)),
                 "aggregate": fl.Mean(weights="uniform", denominator="expected")},
 }
 

@@ -42,7 +42,8 @@ def test_float16_gradients_neither_underflow_nor_overflow(x, share, plain):
 @pytest.mark.parametrize("half, changes", [
     *(("bf16-mixed", {"net": net}) for net in NETS.values()), ("fp16-mixed", {"net": NETS["mlp"]}),
     ("fp16-mixed", {"net": nn.Sequential(nn.Flatten(), nn.Linear(64, 16), nn.BatchNorm1d(16), nn.Linear(16, 10))}),
-    ("fp16-mixed", {"local": fl.PrivateSGD(steps=2), "net": NETS["logistic"]})], ids=lambda value: str(value)[:24])
+    ("fp16-mixed", {"local": fl.PrivateSGD(steps=2, noise_multiplier=1.0), "net": NETS["logistic"]})],
+                         ids=lambda value: str(value)[:24])
 def test_a_run_stays_near_the_one_in_float32(half, changes):
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=8), rounds=3, **changes)
     ends = []

@@ -15,7 +15,7 @@ from fedlab_widgets.runs.session import ready
 BASE = {"task": fl.Digits(), "partition": fl.IID(clients=6), "net": fl.MLP(hidden=(4,)), "local": fl.SGD(steps=2),
         "network": fl.AccessLines(), "rounds": 3}
 UNIFORM, DP = fl.Mean(weights="uniform"), fl.Mean(weights="uniform", denominator="expected")
-LEFT_OUT = ("__", "_abc", "model_", "stages", "messages", "alternatives")
+LEFT_OUT = ("__", "_abc", "model_", "stages", "messages", "alternatives", "former_default")
 
 
 def older(part, base):
@@ -62,7 +62,7 @@ CASES = {
     "anchors": ("local", fl.AnchorSampling(steps=2, anchors=0.5), {"aggregate": UNIFORM}),
     "replies": ("local", fl.FeatureDistillation(rows=4), {"distribute": fl.KeepLayers()}),
     "thresholds": ("fairness", fl.FairThresholds(), {"task": fl.Adult(), "partition": fl.ByGroup()}),
-    "adaptive clip": ("privatise", fl.AdaptiveClip(), {"aggregate": DP}),
+    "adaptive clip": ("privatise", fl.AdaptiveClip(noise_multiplier=1.0), {"aggregate": DP}),
     "secure sum": ("encode", fl.SecureSum(), {"schedule": fl.Lockstep(dropout=0.2)}),
     "relayed": ("distribute", fl.Relayed(), {"aggregate": UNIFORM, "encode": fl.TopK()}),
     "election": ("schedule", fl.Election(size=3), {}),
@@ -94,7 +94,7 @@ def test_a_summand_still_goes_under_the_masks():
             return numbers + round(0.25 / step)
 
     fields = {"aggregate": DP, "encode": fl.SecureSum(), "rounds": 1}
-    shifted, plain = (outcome(fields | {"privatise": cls()})[0] for cls in (Shifted, fl.Gaussian))
+    shifted, plain = (outcome(fields | {"privatise": cls(noise_multiplier=1)})[0] for cls in (Shifted, fl.Gaussian))
     assert shifted[0] - plain[0] == pytest.approx(0.25, abs=1e-5)
 
 

@@ -14,7 +14,7 @@ from fedlab_widgets.engine.plan import begin
 from .test_legacy_hooks import DP, UNIFORM, outcome
 
 EXPECTED = fl.Mean(denominator="expected")
-PRIVATE = {"privatise": fl.Gaussian(), "aggregate": DP}
+PRIVATE = {"privatise": fl.Gaussian(noise_multiplier=1.0), "aggregate": DP}
 
 
 class EarlierPoisson(fl.Sampler):
@@ -245,10 +245,10 @@ class EarlierLocalNoise(fl.Privatise):
     name, central = "earlier_local_noise", False
 
     def ledger(self, *args):
-        return fl.LocalNoise().ledger(*args)
+        return fl.LocalNoise(noise_multiplier=1.0).ledger(*args)
 
     def client(self, *args):
-        return fl.LocalNoise().client(*args)
+        return fl.LocalNoise(noise_multiplier=1.0).client(*args)
 
 
 class HalvedNoise(fl.LocalNoise):
@@ -289,8 +289,10 @@ CASES = {
                                       {"aggregate": fl.Gossip(topology=fl.Ring())}),
     "Personalise.learn": ({"personalise": EarlierDitto()}, {"personalise": fl.OwnModel()}, PRIVATE),
     "OwnModel.learn": ({"personalise": Forgetting()}, {"personalise": NeverSeen()}, {}),
-    "Privatise.client": ({"privatise": EarlierLocalNoise()}, {"privatise": fl.LocalNoise()}, {"aggregate": UNIFORM}),
-    "LocalNoise.client": ({"privatise": HalvedNoise()}, {"privatise": fl.LocalNoise(), "server": fl.Apply(lr=0.5)},
+    "Privatise.client": ({"privatise": EarlierLocalNoise()}, {"privatise": fl.LocalNoise(noise_multiplier=1.0)},
+                         {"aggregate": UNIFORM}),
+    "LocalNoise.client": ({"privatise": HalvedNoise()},
+                          {"privatise": fl.LocalNoise(noise_multiplier=1.0), "server": fl.Apply(lr=0.5)},
                           {"aggregate": UNIFORM}),
 }
 

@@ -21,7 +21,7 @@ from fedlab_widgets.runs.store.run_folder import flatten, unflatten
 
 BASE = {"task": fl.Digits(), "partition": fl.IID(clients=5), "net": fl.Logistic(), "local": fl.SGD(steps=2),
         "rounds": 2}
-DP = {"privatise": fl.Gaussian(), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
+DP = {"privatise": fl.Gaussian(noise_multiplier=1.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
 P = fl.Point
 
 
@@ -315,7 +315,7 @@ def same(value, ctx):
     (P.CONTRIBUTION, "LAST", False, True), (P.SUM, "FIRST", False, True), (P.AGGREGATE, "FIRST", True, True),
     (P.MODEL, "DEFAULT", True, True)])
 def test_a_stage_that_could_bypass_clipping_or_noise_is_refused(point, order, central, local):
-    for fields, accepted in ((DP, central), ({"privatise": fl.LocalNoise()}, local)):
+    for fields, accepted in ((DP, central), ({"privatise": fl.LocalNoise(noise_multiplier=1.0)}, local)):
         stage = fl.Stage(point, same, fl.StageOrder[order])
         if not accepted:
             with pytest.raises(fl.BadInput, match=f"staged has a stage at Point.{point.name}, where it can bypass"):

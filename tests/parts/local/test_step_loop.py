@@ -198,7 +198,7 @@ def test_a_correction_changes_neither_the_noise_nor_epsilon(tmp_path):
     def epsilons(e):
         return [*fl.run(e, tmp_path / str(len([*tmp_path.iterdir()])), progress=False).history.epsilon.dropna()[1:]]
 
-    plain = experiment(seeded(mlp), fl.PrivateSGD(steps=1, batch=2))
+    plain = experiment(seeded(mlp), fl.PrivateSGD(steps=1, batch=2, noise_multiplier=1.0))
     for correct in (fl.Proximal(mu=MU), fl.NormaliseSteps()):
         e = plain.changed(**{"local.correct": correct})
         torch.testing.assert_close(trained(e)[0], trained(plain)[0], rtol=0, atol=1e-12)
@@ -206,7 +206,7 @@ def test_a_correction_changes_neither_the_noise_nor_epsilon(tmp_path):
 
 
 def test_ditto_under_dp_sgd_leaves_the_global_model_as_it_is():
-    e = experiment(seeded(mlp), fl.PrivateSGD(steps=2, batch=2))
+    e = experiment(seeded(mlp), fl.PrivateSGD(steps=2, batch=2, noise_multiplier=1.0))
     assert torch.equal(trained(e.changed(personalise=fl.OwnModel()))[0], trained(e)[0])
 
 
@@ -220,7 +220,7 @@ def test_dp_sgd_gives_a_correction_no_samples():
             seen.append((step.x, step.y, step.share))
             return g
 
-    trained(experiment(seeded(mlp), fl.PrivateSGD(steps=1, correct=Looks())))
+    trained(experiment(seeded(mlp), fl.PrivateSGD(steps=1, correct=Looks(), noise_multiplier=1.0)))
     assert set(seen) == {(None, None, None)}
 
 
@@ -242,19 +242,20 @@ def test_dp_sgd_refuses_what_would_make_epsilon_false():
     net = seeded(mlp)
     for correct in (Inherits(), fl.SharpnessAware(), fl.Contrastive(), fl.Prototypes(), fl.MatchFeatures()):
         with pytest.raises(fl.BadInput) as error:
-            experiment(net, fl.PrivateSGD(correct=correct))
+            experiment(net, fl.PrivateSGD(correct=correct, noise_multiplier=1.0))
         assert any("local.correct.0" in problem.paths for problem in error.value.problems)
     for part in (Undeclared(), Counts(scope="local"), fl.Reweigh(), fl.ParityPenalty(), fl.PropFair()):
         with pytest.raises(fl.BadInput) as error:
-            experiment(net, fl.PrivateSGD(), fairness=part)
+            experiment(net, fl.PrivateSGD(noise_multiplier=1.0), fairness=part)
         assert "fairness" in error.value.problems[0].paths
     with pytest.raises(fl.BadInput):
         trained(experiment(net, Unchecked(), fairness=fl.ParityPenalty()))
 
 
 def test_dp_sgds_new_fields_are_stored_only_when_they_are_set():
-    assert fl.PrivateSGD().model_dump().keys().isdisjoint({"correct", "schedule", "lr_end", "lr_decay", "lr_every"})
-    e = fl.Experiment(local=fl.PrivateSGD(schedule="cosine", lr_end=0.1, correct=fl.Proximal()))
+    assert fl.PrivateSGD(noise_multiplier=1.0).model_dump().keys().isdisjoint({"correct", "schedule", "lr_end",
+                                                                               "lr_decay", "lr_every"})
+    e = fl.Experiment(local=fl.PrivateSGD(schedule="cosine", lr_end=0.1, correct=fl.Proximal(), noise_multiplier=1.0))
     assert fl.Experiment.from_json(e.to_json()) == e and e.local.depends_on_rounds()
 
 

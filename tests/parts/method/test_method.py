@@ -242,7 +242,7 @@ def test_each_client_gets_its_own_copy_of_its_own_messages(go):
 @pytest.mark.cases(1)
 @pytest.mark.parametrize("changes", [
     {}, {"net": net(norm=True)}, {"encode": fl.TopK(fraction=0.1)}, {"attack": fl.SignFlip(liars=(1,))},
-    {"privatise": fl.LocalNoise()}], ids=["plain", "batch norm", "top-k", "attack", "local DP"])
+    {"privatise": fl.LocalNoise(noise_multiplier=1.0)}], ids=["plain", "batch norm", "top-k", "attack", "local DP"])
 def test_replies_hold_the_models_that_were_aggregated(go, changes):
     class Again(fl.Method):
         def after(self, server, replies):
@@ -575,7 +575,7 @@ def ask(server, *arguments, **values):
     return server.ask(lambda model, loader, client: 1, *arguments, **values)
 
 
-LOCAL, SECURE = {"privatise": fl.LocalNoise()}, {"encode": fl.SecureSum()}
+LOCAL, SECURE = {"privatise": fl.LocalNoise(noise_multiplier=1.0)}, {"encode": fl.SecureSum()}
 FAULTS = {
     "send under central DP": ("train", lambda _, m, loader, c: c.send(n=1), CENTRAL, "n=", "gaussian", "client 0"),
     "send under local DP": ("train", lambda _, m, loader, c: c.send(n=1), LOCAL, "n=", "local_noise", "client 0"),

@@ -20,7 +20,7 @@ from .test_method import CLIENTS, UNIFORM, Net, digits, experiment, flat, kinds,
 go = test_method.go
 pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
 
-PRIVATE = fl.PrivateSGD(lr=0.2, steps=2, batch=4)
+PRIVATE = fl.PrivateSGD(lr=0.2, steps=2, batch=4, noise_multiplier=1.0)
 OPTIMISERS = {
     "momentum": fl.SGD(momentum=0.9, keep_momentum=True, clip=0.3, weight_decay=0.01, schedule="cosine", lr_end=0.2),
     "stragglers": fl.SGD(epochs=3, stragglers=0.7), "steps": fl.SGD(steps=3, batch=8), "adam": fl.Adam(lr=0.01),

@@ -261,7 +261,7 @@ def test_unlabelled_samples_cannot_bypass_dp_sgd():
             next(loader.unlabelled())
             return super().train(model, loader, client)
 
-    e = experiment(fl.PrivateSGD(), partition=fl.HiddenLabels(of=OF)).changed(method=Peeks())
+    e = experiment(fl.PrivateSGD(noise_multiplier=1.0), partition=fl.HiddenLabels(of=OF)).changed(method=Peeks())
     assert ["local.base_optimiser" in problem.paths for problem in e.problems()] == [True]
 
 
@@ -275,7 +275,7 @@ def test_a_refusal_has_a_fix_that_works(settings):
 
 
 @pytest.mark.parametrize("partition, settings", [
-    (fl.ClassIncremental(), {"local": fl.PrivateSGD()}), (fl.ClassIncremental(of=fl.Drift()), {}),
+    (fl.ClassIncremental(), {"local": fl.PrivateSGD(noise_multiplier=1.0)}), (fl.ClassIncremental(of=fl.Drift()), {}),
     (fl.NoisyLabels(rates=(0.1, 0.2)), {}),
     (fl.NoisyLabels(of=fl.ByColumns()), {}), (fl.HiddenLabels(of=fl.HiddenLabels()), {"local": fl.PseudoLabel()})])
 def test_what_cannot_work_is_refused_before_the_run(partition, settings):

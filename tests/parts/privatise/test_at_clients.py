@@ -168,7 +168,7 @@ def test_a_count_too_precise_for_the_budget_is_refused(line):
 
 def digits(net, clients=6, **fields):
     e = fl.Experiment(task=fl.Digits(), net=net, partition=fl.Dirichlet(clients=clients), precision="float64",
-                      local=fl.PrivateSGD(), evaluate=QUIET, **fields)
+                      local=fl.PrivateSGD(noise_multiplier=1.0), evaluate=QUIET, **fields)
     return world_of(e, torch.device("cpu"))
 
 
@@ -279,10 +279,11 @@ def test_who_keeps_no_account_is_told(tmp_path):
 
 def test_channels_outside_the_noise_are_refused():
     asks = next(f for f in fl.catalogue("fairness").values() if f().sends and not f().stays)()
-    for fields in ({"local": fl.PrivateSGD()}, {"privatise": fl.LocalNoise()}):
+    for fields in ({"local": fl.PrivateSGD(noise_multiplier=1.0)}, {"privatise": fl.LocalNoise()}):
         with pytest.raises(fl.BadInput, match="not protect"):
             fl.Experiment(fairness=asks, **fields)
-    e = fl.Experiment(task=fl.Digits(), partition=fl.Reuse(clients=20), local=fl.PrivateSGD(), evaluate=QUIET)
+    e = fl.Experiment(task=fl.Digits(), partition=fl.Reuse(clients=20), local=fl.PrivateSGD(noise_multiplier=1.0),
+                      evaluate=QUIET)
     with pytest.raises(fl.BadInput, match="a sample belongs to several"):
         prepare(e, world_of(e, torch.device("cpu")))
 
@@ -291,4 +292,4 @@ def test_what_is_said_before_a_run_of_private_steps(line):
     said = [*fl.PrivateSGD(noise_multiplier=0, delta=0.6).remarks(line())]
     assert "no privacy" in said[0] and "not below 1 / (number of samples) for 1 clients" in said[1]
     assert "its own epsilon" in said[2] and "have no noise" in said[3]
-    assert len([*fl.PrivateSGD().remarks(line())]) == 2
+    assert len([*fl.PrivateSGD(noise_multiplier=1.0).remarks(line())]) == 2

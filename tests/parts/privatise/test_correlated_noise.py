@@ -143,7 +143,8 @@ def test_live_readings(line):
     assert [node for node in tree(8, 6) if node[3]] == [(1, 5, 6, 1), (2, 1, 4, 1)]
     assert len([*tree(8, 6)]) == 15 and len([*tree(1000, 1)]) == 62 + 31 + 15 + 7 + 3 + 1 + 1
     for mechanism in MECHANISMS:
-        plan = line(privatise=CorrelatedNoise(mechanism=mechanism, delta=0.1), aggregate=DP, rounds=4,
+        plan = line(privatise=CorrelatedNoise(mechanism=mechanism, delta=0.1, noise_multiplier=1.0), aggregate=DP,
+                    rounds=4,
                     schedule=fl.Lockstep(sampler=InTurn(size=1)))
         shown = plan.experiment.privatise.views(plan, replace(begin(plan), round=3), None)
         assert set(shown) == {"noise"} | ({"tree"} if mechanism != "sqrt" else set())

@@ -18,7 +18,7 @@ ORACLE = json.loads((Path(__file__).parents[2] / "oracles/privacy.json").read_te
 KEYS = seeds.keys(1, "noise", 0, torch.arange(20))
 SUM = fl.Experiment(name="sum", task=fl.Digits(), partition=fl.IID(clients=20), rounds=3, encode=fl.SecureSum(),
                     aggregate=fl.Mean(weights="uniform", denominator="expected"),
-                    privatise=fl.DiscreteGaussian(clip=0.5))
+                    privatise=fl.DiscreteGaussian(clip=0.5, noise_multiplier=1.0))
 
 
 def test_noise_has_the_chances_of_the_formula():

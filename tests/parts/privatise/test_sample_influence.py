@@ -25,7 +25,7 @@ from ...tiny_language import tiny_model, tiny_texts
 
 CLIP, SLACK = 0.01, 1 + 1e-6
 EXACT = fl.PrivateSGD(lr=1, batch=10_000, steps=1, clip=CLIP, noise_multiplier=0)
-NOISY = fl.PrivateSGD(batch=8, steps=2)
+NOISY = fl.PrivateSGD(batch=8, steps=2, noise_multiplier=1.0)
 DRAW = torch.Generator().manual_seed(0)
 X = torch.randn(48, 3, generator=DRAW)
 Y = (X[:, 0] > 0.5).long()
@@ -220,7 +220,8 @@ def test_partitions_that_mix_samples_are_refused(partition, lazy, refused):
     e = fl.Experiment(task=images(lazy=lazy), net=fl.Logistic(), partition=partition, local=NOISY)
     refused(lambda: ready(e, None, "cpu"), partition.name, "private_sgd")
     assert moved(images(lazy=lazy), images(300, lazy), e.net, partition=partition) > 2 or partition == MedianCentred()
-    ready(e.changed(local=fl.SGD(), privatise=fl.LocalNoise()), None, "cpu")   # a client's guarantee is not affected
+    ready(e.changed(local=fl.SGD(), privatise=fl.LocalNoise(noise_multiplier=1.0)), None,
+          "cpu")   # a client's guarantee is not affected
 
 
 # Repeated samples

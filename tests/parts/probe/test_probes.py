@@ -16,7 +16,7 @@ ALL = 1_000_000   # rows in a batch: whatever a client has
 NEW = (fl.Imprint(), fl.LabelInference(), fl.PropertyInference(of="label"), fl.MembershipInference())
 FEW_LABELS = fl.Experiment(task=fl.Digits(), partition=fl.Shards(clients=40, shards=3), rounds=3, probe=NEW,
                            local=fl.SGD(steps=1, batch=ALL), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
-NOISE = fl.PrivateSGD(steps=1, batch=ALL)
+NOISE = fl.PrivateSGD(steps=1, batch=ALL, noise_multiplier=1.0)
 
 
 def scores(e, seeds=1):
@@ -170,7 +170,8 @@ def test_defences_side_by_side():
     e = FEW_LABELS.changed(probe=(fl.GradientInversion(), *NEW))
     runs = {"none: one step, one row": {"local.batch": 1}, "larger batches: all rows": {},
             "more local steps: 5 epochs": {"local": fl.SGD(epochs=5)}, "noise on all rows": {"local": NOISE},
-            "noise, 5 epochs": {"local": fl.PrivateSGD(epochs=5)}, "secure sum, all rows": {"encode": "secure_sum"},
+            "noise, 5 epochs": {"local": fl.PrivateSGD(epochs=5, noise_multiplier=1.0)},
+            "secure sum, all rows": {"encode": "secure_sum"},
             "secure sum, 5 epochs": {"encode": "secure_sum", "local": fl.SGD(epochs=5)}}
     found = {name: scores(e.changed(**change), seeds=5) for name, change in runs.items()}
     names = ("rebuilt_psnr", "imprint_rows", "labels_right", "labels_right_if_all", "property_error", "membership_auc")

@@ -7,7 +7,8 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.engine import update_recorder
 
-PRIVATE = {"privatise": fl.Gaussian(), "aggregate": fl.Mean(weights="uniform", denominator="expected"),
+PRIVATE = {"privatise": fl.Gaussian(noise_multiplier=1.0),
+           "aggregate": fl.Mean(weights="uniform", denominator="expected"),
            "schedule": fl.Lockstep(sampler=fl.Poisson(q=1))}
 
 

@@ -115,7 +115,8 @@ def test_weights_are_not_invented():
     assert effective_weights(updates[:, :4], updates[:, :4].mean(0) + 0.01) is None   # more clients than coordinates
 
 
-@pytest.mark.parametrize("mechanism, clip", [(fl.Gaussian(clip=0.05), 0.05), (fl.AdaptiveClip(start=0.04), 0.04)])
+@pytest.mark.parametrize("mechanism, clip", [(fl.Gaussian(clip=0.05, noise_multiplier=1.0), 0.05),
+                                             (fl.AdaptiveClip(start=0.04, noise_multiplier=1.0), 0.04)])
 def test_clipped_arrows_end_on_the_circle_and_the_noise_has_its_true_length(mechanism, clip):
     drawn = pictures(BASE.changed(privatise=mechanism, aggregate=PRIVATE, partition=fl.IID(clients=100)))
     found, marks = drawn.rounds[1], drawn.chart(1).marks

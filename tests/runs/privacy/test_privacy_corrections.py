@@ -13,7 +13,7 @@ from fedlab_widgets.runs.privacy.privacy_guarantees import privacy_guarantees
 
 DISTRIBUTED = fl.recipe("distributed-dp").changed(task="digits", net="logistic", partition=fl.IID(clients=20), rounds=5,
                                                   local=fl.SGD(steps=1), **{"privatise.noise_multiplier": 2.0})
-CENTRAL = DISTRIBUTED.changed(privatise=fl.Gaussian(clip=0.5))
+CENTRAL = DISTRIBUTED.changed(privatise=fl.Gaussian(clip=0.5, noise_multiplier=1.0))
 FRAME = pd.DataFrame({"income": range(40), "ill": ["yes", "no"] * 20})
 
 
@@ -34,7 +34,7 @@ def recorded(e, **settings):
     (fl.recipe("private-gsd").changed(partition=fl.Reuse()), "several clients"),
     (fl.Experiment(partition=fl.Reuse(), fairness=fl.FairThresholds(epsilon=1.0)), "several clients"),
     (fl.Experiment(partition=fl.Reuse(), evaluate={"readings": fl.Decomposition(epsilon=1.0)}), "several"),
-    (fl.recipe("equitable-sampling").changed(local=fl.PrivateSGD()), "training loss"),
+    (fl.recipe("equitable-sampling").changed(local=fl.PrivateSGD(noise_multiplier=1.0)), "training loss"),
     (fl.recipe("equitable-sampling").changed(local=fl.BagSGD(epsilon=1.0)), "training loss")])
 def test_affected_settings(e, reason):
     assert reason in recorded(e) and not recorded(e, privacy_accounting=2)

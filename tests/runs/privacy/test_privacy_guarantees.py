@@ -43,14 +43,15 @@ def test_protection_without_epsilon():
 
 
 def test_a_saved_spec_keeps_its_delta():
-    saved = DIGITS.changed(privatise=fl.Gaussian()).to_json().replace('"delta": 1e-05', '"delta": null')
+    saved = DIGITS.changed(privatise=fl.Gaussian(noise_multiplier=1.0)).to_json().replace('"delta": 1e-05',
+                                                                                          '"delta": null')
     assert privacy_guarantees(fl.Experiment.from_json(saved))[0].delta == pytest.approx(6**-1.1)
 
 
 @pytest.mark.parametrize("changes", [
-    {"privatise": fl.Gaussian(epsilon=3.0)}, {"privatise": fl.LocalNoise()},
-    {"privatise": fl.Gaussian(noise_multiplier=0)}, {"local": fl.PrivateSGD(steps=2, batch=500)},
-    {"privatise": fl.DiscreteGaussian(), "encode": "secure_sum"},
+    {"privatise": fl.Gaussian(epsilon=3.0)}, {"privatise": fl.LocalNoise(noise_multiplier=1.0)},
+    {"privatise": fl.Gaussian(noise_multiplier=0)}, {"local": fl.PrivateSGD(steps=2, batch=500, noise_multiplier=1.0)},
+    {"privatise": fl.DiscreteGaussian(noise_multiplier=1.0), "encode": "secure_sum"},
     {"evaluate": fl.Evaluation(every=2, readings=(fl.Decomposition(epsilon=0.5),))}])
 def test_a_finished_run_spends_what_was_planned(changes, tmp_path):
     e = DIGITS.changed(**changes)

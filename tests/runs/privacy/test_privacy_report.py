@@ -28,9 +28,12 @@ class Chatty(fl.Apply):
         yield fl.Message("<b>", "up", "<script>the labels</script>")
 
 
-CLAIMS = {"central": {"privatise": fl.Gaussian(), "aggregate": DP}, "local": {"privatise": fl.LocalNoise()},
-          "distributed": {"privatise": fl.DiscreteGaussian(), "encode": fl.SecureSum(), "aggregate": DP},
-          "dp-sgd": {"local": fl.PrivateSGD(steps=1)}, "label": {"local": fl.BagSGD(bag=2, epsilon=1.0)}}
+CLAIMS = {"central": {"privatise": fl.Gaussian(noise_multiplier=1.0), "aggregate": DP},
+          "local": {"privatise": fl.LocalNoise(noise_multiplier=1.0)},
+          "distributed": {"privatise": fl.DiscreteGaussian(noise_multiplier=1.0), "encode": fl.SecureSum(),
+                          "aggregate": DP},
+          "dp-sgd": {"local": fl.PrivateSGD(steps=1, noise_multiplier=1.0)},
+          "label": {"local": fl.BagSGD(bag=2, epsilon=1.0)}}
 SENDERS = {name: {"fairness": cls()} for name, cls in fl.catalogue("fairness").items() if cls.sends} | {
     "adaptive_sampling": {"schedule": fl.AdaptiveSampling(size=2)}, "election": {"schedule": fl.Election(size=2)},
     "chatty": {"server": Chatty()}}
@@ -129,7 +132,8 @@ def train(model, loader, client):
     *((how | {"evaluate.monitor": metric}, "model selection") for metric in ("mean_client", "train_loss", None)
       for how in ({"evaluate.keep_best": True}, {"evaluate.patience": 2}, {"evaluate.target": 0.5}))])
 def test_uses_of_the_data_outside_messages(changes, listed):
-    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), privatise=fl.LocalNoise(), **BASE)
+    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), privatise=fl.LocalNoise(noise_multiplier=1.0),
+                      **BASE)
     assert other_uses(e.changed(**changes)) == ({listed: "no"} if listed else {})
 
 
