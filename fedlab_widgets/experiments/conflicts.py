@@ -1,4 +1,4 @@
-"""Ways out when settings cannot be combined, each labelled for a button: "Keep Krum, use local DP"."""
+"""Ways out when settings cannot be combined, each labelled for a button: "Keep Krum, use DP-SGD"."""
 
 from __future__ import annotations
 
@@ -11,10 +11,12 @@ from ..core.errors import BadInput
 from ..core.language import translate, translate_label
 from ..core.spec.part import Part
 from ..parts.aggregate.mean import Mean
+from ..parts.privatise.gaussian import Gaussian
 from ..parts.privatise.local_noise import LocalNoise
 from .changes import put
 from .experiment import Experiment, Unchecked
 from .labels import part_label
+from .privacy_choice import are_few, budget_of, with_dp_sgd, without_dp_sgd
 
 # The slots that can give way. The data, their partition and the model are never offered up.
 SLOTS = ("aggregate", "fairness", "local", "encode", "schedule", "distribute", "personalise", "server", "network",
@@ -43,12 +45,13 @@ def resolutions(experiment: Experiment, changes: Mapping[str, Any]) -> list[Reso
         changes: Values by dotted path, as `Experiment.changed` takes them.
 
     Returns:
-        The resolutions, with those that keep privacy first. Empty if the changes can be applied as they are, if a value
-        is invalid on its own, or if a part merely needs other parts that are missing.
+        The resolutions, first the one that keeps both aims with another mechanism, and last those that give up
+        privacy. Empty if the changes can be applied as they are, if a value is invalid on its own, or if a part merely
+        needs other parts that are missing.
 
     >>> import fedlab_widgets as fl
     >>> [way.label for way in resolutions(fl.Experiment(aggregate="krum"), {"privatise": fl.Gaussian(epsilon=3)})]
-    ['Keep Krum, use Local DP', 'Keep Central DP, use Mean', 'Keep Krum, remove Central DP']
+    ['Keep Krum, use DP-SGD', 'Keep Central DP, use Mean', 'Keep Krum, remove Central DP']
     """
     wanted = _wanted(experiment, changes)
     if wanted is None or _fitted(experiment, wanted):
@@ -61,11 +64,13 @@ def resolutions(experiment: Experiment, changes: Mapping[str, Any]) -> list[Reso
     parties = [removal for removal in removals if any(removal in gone for gone, _ in ways)]
     if len(ways) < 2:
         return []
-    ways.sort(key=lambda way: any(removal.slot == "privatise" for removal in way[0]))
+    ways.sort(key=lambda way: any(removal.part.protected_unit for removal in way[0]))
     found = [Resolution(_label([party for party in parties if party not in gone], gone), new) for gone, new in ways]
-    if (local := _local_dp(wanted["privatise"])) and (new := _fitted(experiment, wanted | {"privatise": local})):
-        others = _names([party.part for party in parties if party.slot != "privatise"])
-        found.insert(0, Resolution(translate("Keep {kept}, use {new}", kept=others, new=_names([local])), new))
+    for mechanism, slots in _other_mechanisms(wanted):
+        if new := _fitted(experiment, slots):
+            others = _names([party.part for party in parties if not party.part.protected_unit])
+            label = translate("Keep {kept}, use {new}", kept=others, new=_names([mechanism]))
+            return [Resolution(label, new), *found] if others else found
     return found
 
 
@@ -81,10 +86,12 @@ def _wanted(experiment: Experiment, changes: Mapping[str, Any]) -> dict[str, Any
 
 
 def _fitted(experiment: Experiment, slots: dict[str, Any]) -> Experiment | None:
-    """The experiment with these slots, if need be with the mean that central DP requires; None if they conflict."""
+    """The experiment with these slots, if need be with what its mechanism requires; None if they conflict."""
     attempts = [slots]
     if type(slots["aggregate"]) is Mean and slots["privatise"] is not None:
         attempts.append(slots | {"aggregate": slots["aggregate"].model_copy(update=BOUNDED_MEAN)})
+    if needs := {slot: value for slot, value in _needs(slots["privatise"]).items() if slots[slot] == _default(slot)}:
+        attempts.append(attempts[-1] | needs)
     for attempt in attempts:
         try:
             return experiment.changed(**attempt)
@@ -96,9 +103,11 @@ def _fitted(experiment: Experiment, slots: dict[str, Any]) -> Experiment | None:
 def _removals(slots: dict[str, Any]) -> Iterator[_Removal]:
     """Every part that is not the default of its slot."""
     for slot in SLOTS:
-        value, default = slots[slot], Experiment.model_fields[slot].default
+        value, default = slots[slot], _default(slot)
         if isinstance(value, tuple):
             yield from (_Removal(part, slot, None) for part in value)
+        elif slot == "local" and (plain := without_dp_sgd(value)):
+            yield _Removal(value.optimiser_in_force, slot, plain)
         elif type(value) is not type(default):
             yield _Removal(value, slot, default)
     yield from (_Removal(part, "local", None) for part in slots["local"].corrections)
@@ -130,17 +139,41 @@ def _keeping(experiment: Experiment, slots: dict[str, Any],
     return [(others, best)]
 
 
-def _local_dp(central: Any) -> LocalNoise | None:
-    """Local DP with the budget of a central mechanism. It fits any aggregator, since clients add the noise."""
-    if central is None or not central.central:
-        return None
-    shared = ("epsilon", "noise_multiplier", "delta", "clip")
-    return LocalNoise(**{name: getattr(central, name) for name in shared if getattr(central, name, None) is not None})
+def _other_mechanisms(slots: dict[str, Any]) -> Iterator[tuple[Part, dict[str, Any]]]:
+    """Each mechanism that could take over the privacy budget, with the slots that result; the nearest first."""
+    old = slots["privatise"]
+    if old is None:
+        if plain := without_dp_sgd(slots["local"]):
+            central = Gaussian(**budget_of(slots["local"].optimiser_in_force))
+            yield central, slots | {"local": plain, "privatise": central}
+        return
+    shared = {name: value for name, value in old if name in Gaussian.model_fields and value is not None}
+    if old.noise_added_by == "server" and not are_few(dict(slots["partition"]).get("clients")):
+        central = Gaussian(**shared)
+        yield central, slots | {"privatise": central}
+    if local := with_dp_sgd(slots["local"], **budget_of(old)):
+        private = slots | {"local": local, "privatise": None}
+        yield local.optimiser_in_force, private
+        # Distributed DP has brought secure aggregation, which rules out most aggregators.
+        yield local.optimiser_in_force, private | {slot: _default(slot) for slot in _needs(old)}
+    if old.central:   # it fits any aggregator and optimiser, but seldom learns
+        at_clients = LocalNoise(**shared)
+        yield at_clients, slots | {"privatise": at_clients}
+
+
+def _needs(mechanism: Part | None) -> dict[str, Any]:
+    """What a mechanism needs in the slots that can give way."""
+    return {slot: value for slot, value in mechanism.example().items() if slot in SLOTS} if mechanism else {}
+
+
+def _default(slot: str) -> Any:
+    return Experiment.model_fields[slot].default
 
 
 def _label(kept: list[_Removal], gone: list[_Removal]) -> str:
     names = _names([removal.part for removal in kept])
-    if len(gone) == 1 and gone[0].rest is not None:
+    ends_privacy = gone[0].slot == "local" and gone[0].part.protected_unit   # "use SGD" would not say so
+    if len(gone) == 1 and gone[0].rest is not None and not ends_privacy:
         return translate("Keep {kept}, use {new}", kept=names, new=_names([gone[0].rest]))
     return translate("Keep {kept}, remove {old}", kept=names, old=_names([removal.part for removal in gone]))
 

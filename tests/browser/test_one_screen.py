@@ -82,13 +82,13 @@ def test_a_study_is_set_up_and_watched_without_scrolling_or_a_drawer(page):
     resized(page, *SIZES[0])
     find, top = page.page.locator, page.page.evaluate(TOP)
     for name, value in (("Clients", 20), ("Partition", "Dirichlet"), ("Dirichlet α", 0.1), ("Aggregator", "Krum"),
-                        ("Fairness", "Parity penalty"), ("Rounds", 100), ("ε", 3)):
+                        ("Fairness", "Parity penalty"), ("Rounds", 100), ("Privacy", "Central DP")):
         page.set(name, value)
     find(".fls-more").click()
     find(".fl-search").wait_for(state="detached")
     page.settle()
     assert page.page.evaluate(OUT_OF_SIGHT) == {}, "the board makes room for the conflict"
-    page.button("Keep Krum, use Local DP").click()
+    page.button("Keep Krum, use DP-SGD").click()
     page.roles(*["included"] * 20)
     before = page.data()["run"]
     page.button("Start").click()
@@ -96,7 +96,7 @@ def test_a_study_is_set_up_and_watched_without_scrolling_or_a_drawer(page):
     assert page.page.evaluate(OUT_OF_SIGHT) == {} and page.page.evaluate(TOP) == top and not find(".fl-form").count()
     assert find(".flb-plots h4").all_inner_texts() == ["Convergence", "Disparity decomposition", "Communication"]
     assert find(".flb-plot canvas:visible").count() == 3
-    assert re.search(r"ε = [\d.]+ spent, δ = 1e-5 per client", find("[data-card=communication]").inner_text())
+    assert re.search(r"ε = [\d.]+ spent, δ = 1e-5 per sample", find("[data-card=communication]").inner_text())
     page.button("Stop").click()
     page.wait_for("b.dataset.state === 'stopped'")
     page.kernel("""assert lab.runner.experiment == fl.Experiment(

@@ -25,11 +25,11 @@ def test_search_ask_choose_undo_and_tune(notebook):
     reply.get_by_role("button", name="Undo").click()
     reply.get_by_role("button", name="Undo").wait_for(state="hidden")
 
-    ask("20 clients, Dirichlet 0.1, Krum, epsilon 3", "cannot be combined")
-    reply.get_by_role("button", name="Keep Krum, use Local DP").click()
+    ask("20 clients, Dirichlet 0.1, Krum, central DP", "cannot be combined")
+    reply.get_by_role("button", name="Keep Krum, use DP-SGD").click()
     reply.get_by_role("button", name="Undo").wait_for()
-    chosen = shown.kernel("e = lab.experiment; print(e.aggregate.name, e.privatise.name, e.privatise.epsilon)")
-    assert chosen.split() == ["krum", "local_noise", "3.0"]
+    chosen = shown.kernel("e = lab.experiment; print(e.aggregate.name, e.local.name, e.local.epsilon)")
+    assert chosen.split() == ["krum", "private_sgd", "3.0"]
     reply.get_by_role("button", name="Undo").click()
     reply.get_by_role("button", name="Undo").wait_for(state="hidden")
 

@@ -5,7 +5,7 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.experiments.conflicts import resolutions
 
-CENTRAL = {"part": "gaussian", "epsilon": 3.0, "noise_multiplier": None, "clip": 0.5}
+CENTRAL = {"part": "gaussian", "epsilon": 2.0, "noise_multiplier": None, "clip": 0.5}
 PRIVATE = fl.Experiment(privatise=CENTRAL, aggregate=fl.Mean(weights="uniform", denominator="expected"))
 
 
@@ -15,18 +15,22 @@ PRIVATE = fl.Experiment(privatise=CENTRAL, aggregate=fl.Mean(weights="uniform", 
 def test_krum_and_central_dp_in_any_order_keep_the_budget(start, changes):
     local, mean, public = resolutions(start, changes | {"rounds": 7})
     assert [way.label for way in (local, mean, public)] == [
-        "Keep Krum, use Local DP", "Keep Central DP, use Mean", "Keep Krum, remove Central DP"]
-    assert (local.experiment.aggregate, local.experiment.privatise) == (fl.Krum(), fl.LocalNoise(epsilon=3, clip=0.5))
+        "Keep Krum, use DP-SGD", "Keep Central DP, use Mean", "Keep Krum, remove Central DP"]
+    assert local.experiment == fl.Experiment(aggregate="krum", local=fl.PrivateSGD(epsilon=2), rounds=7)
     assert mean.experiment == PRIVATE.changed(rounds=7)
     assert public.experiment == fl.Experiment(aggregate="krum", rounds=7)
 
 
 @pytest.mark.parametrize(("start", "changes", "labels"), [
-    (PRIVATE, {"fairness": ["fair_batch"]}, ["Keep Central DP, remove FedFB", "Keep FedFB, remove Central DP"]),
+    (PRIVATE, {"fairness": ["qffl"]},
+     ["Keep q-FFL, use DP-SGD", "Keep Central DP, remove q-FFL", "Keep q-FFL, remove Central DP"]),
+    (PRIVATE.changed(local="adam"), {"aggregate": "krum"},
+     ["Keep Krum, use Local DP", "Keep Central DP, use Mean", "Keep Krum, remove Central DP"]),
     (fl.Experiment(encode="secure_sum", attack="sign_flip"), {"aggregate": "median"},
      ["Keep Secure aggregation, use Mean", "Keep Median, use Uncompressed"]),
-    (fl.Experiment(aggregate="krum", fairness=["fair_batch"]), {"privatise": CENTRAL},
-     ["Keep Central DP, remove Krum + FedFB", "Keep Krum + FedFB, remove Central DP"])])
+    (fl.Experiment(aggregate="krum", fairness=["steer"]), {"privatise": CENTRAL},
+     ["Keep Krum + PID steering, use DP-SGD", "Keep Central DP, remove Krum + PID steering",
+      "Keep Krum + PID steering, remove Central DP"])])
 def test_other_conflicts(start, changes, labels):
     assert [way.label for way in resolutions(start, changes)] == labels
 

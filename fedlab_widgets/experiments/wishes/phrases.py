@@ -341,13 +341,13 @@ def different(s: Settings, m: Match) -> None:
 def private(s: Settings, m: Match) -> None:
     slot = "local" if s.get("privatise") is None and "noise_multiplier" in s.get("local") else "privatise"   # DP-SGD
     if m.negated:
-        s.reset(slot)
+        s.end_privacy(slot)
         return
     epsilon = _by_degree(m, 1.0, 8.0)
     if s.get(slot) is None and m.has("LESS"):
         raise NotUnderstood
     if s.get(slot) is None:
-        s.suggest("privatise", "gaussian", epsilon=epsilon or 3.0)
+        s.suggest("privatise", "gaussian", **{"epsilon": epsilon} if epsilon else {})
     elif m.has("MORE", "LESS"):
         by = 2 if m.has("MORE") else 0.5
         for path, factor in ((f"{slot}.epsilon", 1 / by), (f"{slot}.noise_multiplier", by)):
@@ -450,6 +450,8 @@ def resize(s: Settings, m: Match) -> None:
         factor = 1 - factor if down else 1 + factor
     elif down and factor > 1:
         factor = 1 / factor
+    if path and path.endswith(".noise_multiplier") and s.get(path) is None and factor and not plus:
+        path, factor = path.removesuffix("noise_multiplier") + "epsilon", 1 / factor   # the target sets the noise
     if m.negated or "every" in m.quote.lower() or not (path and _scale(s, path, factor, plus)):
         raise NotUnderstood
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from copy import deepcopy
 from typing import Any
 
@@ -11,6 +13,7 @@ from pydantic.fields import FieldInfo
 from ...core.errors import BadInput
 from ...core.spec.part import Part, Spec, catalogue, parts_in
 from ...core.spec.problem import PrivacyProblem, problems_of, refuse
+from ...parts.privatise.gaussian import Gaussian
 from ..changes import draft, put
 from ..conflicts import BOUNDED_MEAN, Resolution, resolutions
 from ..experiment import Evaluation, Experiment, Unchecked
@@ -18,12 +21,14 @@ from ..methods.algorithm import METHOD_SLOTS, combined, named
 from ..methods.recipes import is_method, recipe_changes
 from ..methods.swap import METHOD, separate, swap
 from ..paths import NESTED_SLOTS, slot_path
+from ..privacy_choice import are_few, budget_of, with_dp_sgd, without_dp_sgd
 from ..recipes import BOOK
 from ..supplied import hidden_fields, supplied_in
 
 USUAL = draft(Experiment())
 # What a new part takes over from the one before it, by its path or its name.
 KEPT = {"partition": ("clients",), "attack": ("liars",), "private_sgd": ("lr", "epochs", "batch")}
+CLIENT_LEVEL = re.compile(r"central|(client|user).level", re.IGNORECASE)
 
 
 class Incompatible(BadInput):
@@ -37,7 +42,8 @@ class Incompatible(BadInput):
 class Settings:
     """`fields` as nested dictionaries; `reasons` by path; `why` is the reason for what is written next."""
 
-    def __init__(self, start: Experiment, text: str = ""):
+    def __init__(self, start: Experiment, text: str = "", suit_privacy: bool = False):
+        self.suit_privacy = suit_privacy         # whether the number of clients decides what "private" means
         self.start, self.text, self.fields, self.why = start, text, draft(start), ""
         self.reasons: dict[str, str] = {}
         self.asked: dict[str, Any] = {}          # what the wish itself set, without what a recipe brought
@@ -72,6 +78,14 @@ class Settings:
     def reset(self, path: str) -> None:
         if path not in self.asked and path in dict(self.places()):
             self.bring(path, draft(dict(self.places())[path].get_default(call_default_factory=True)))
+
+    def end_privacy(self, slot: str) -> None:
+        """Remove the mechanism in a slot. DP-SGD leaves its learning rate and its method behind."""
+        is_only_mechanism = self.get("privatise") is None and "local" not in self.asked
+        if is_only_mechanism and self.start.local.protected_unit and (plain := without_dp_sgd(self._now().local)):
+            self.bring("local", draft(plain))
+        else:
+            self.reset(slot)
 
     def later(self, write: Callable[[], None]) -> None:
         """Do this once all numbers are read: "two lie" is a share of clients that may be counted further on."""
@@ -205,6 +219,9 @@ class Settings:
         for why, write in self.waiting:
             self.why = why
             write()
+        if self.suit_privacy and (suited := self._with_dp_sgd()):
+            self.reasons["local"] = self.reasons["privatise"]
+            return suited
         try:
             return self.start.changed(**self.fields)
         except BadInput as error:
@@ -218,6 +235,21 @@ class Settings:
             needs = fewer if self._with(fewer) else needs
         self.reasons |= dict.fromkeys(needs, "the other settings need it")
         return self.start.changed(**self.fields | needs)
+
+    def _with_dp_sgd(self) -> Experiment | None:
+        """The experiment under DP-SGD, if the request turns privacy on for few clients and names no mechanism."""
+        mechanism = self.get("privatise")
+        if not mechanism or self.start.privatise is not None or not are_few(self.known_clients):
+            return None
+        budget = budget_of(mechanism)
+        is_named = CLIENT_LEVEL.search(self.text) or any(path == "privatise" for _, path in self.named)
+        if is_named or mechanism != draft(Gaussian()) | budget:
+            return None
+        with suppress(BadInput):
+            plain = self.start.changed(**deepcopy(self.fields) | {"privatise": None})
+            if local := with_dp_sgd(plain.local, **budget):
+                return plain.changed(local=local)
+        return None
 
     def _with(self, more: dict[str, Any]) -> bool:
         try:

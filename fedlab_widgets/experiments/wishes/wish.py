@@ -129,8 +129,11 @@ def wish(text: str, experiment: Experiment | None = None, *, model: str | Path |
 
 
 def interpret(text: str, experiment: Experiment | None = None, *, model: str | Path | RequestModel | None = None,
-              timeout: float = 60.0) -> Wish:
-    """`wish` without the warning, for callers that display the result."""
+              timeout: float = 60.0, suit_privacy: bool = False) -> Wish:
+    """`wish` without the warning, for callers that display the result.
+
+    With `suit_privacy`, privacy for few clients means DP-SGD. Programs rely on its meaning central DP in `wish`.
+    """
     start = Experiment() if experiment is None else experiment
     if not isinstance(start, Experiment):
         raise BadInput(f"experiment = {start!r:.60} is not an Experiment; use fl.Experiment() or fl.recipe(\"fedavg\")")
@@ -140,8 +143,9 @@ def interpret(text: str, experiment: Experiment | None = None, *, model: str | P
     if model and not isinstance(model, RequestModel) and is_adapter(str(model)):
         model = RequestModel(model)
     if isinstance(model, RequestModel):
-        return _with_request_model(interpret(text, start, model=""), start, text, model, timeout)
-    sentence, literal = _read(text, start)
+        by_rules = interpret(text, start, model="", suit_privacy=suit_privacy)
+        return _with_request_model(by_rules, start, text, model, timeout)
+    sentence, literal = _read(text, start, suit_privacy)
     settings, skipped = _without_doubtful(sentence, literal)
     spelled = [f"Read “{word.typed}” as “{word.text}”." for word in sentence.words if word.typed and word.used]
     settings.notes[:0] = [*spelled, *literal.notes]
@@ -175,8 +179,8 @@ def with_part(experiment: Experiment, cls: type[Part], **fields: Any) -> Wish:
     return _guarded(_finished(settings), settings)
 
 
-def _read(text: str, start: Experiment) -> tuple[Sentence, Settings]:
-    sentence, settings = Sentence(text), Settings(start, text)
+def _read(text: str, start: Experiment, suit_privacy: bool = False) -> tuple[Sentence, Settings]:
+    sentence, settings = Sentence(text), Settings(start, text, suit_privacy)
     read(sentence, settings)
     return sentence, settings
 
@@ -194,7 +198,7 @@ def _without_doubtful(sentence: Sentence, literal: Settings) -> tuple[Settings, 
         for start, end in spans:
             skipped[start] = whole[start:end]
             text = text[:start] + ";".ljust(end - start) + text[end:]
-        sentence, settings = _read(text, literal.start)
+        sentence, settings = _read(text, literal.start, literal.suit_privacy)
         redirected = {settings.reasons[path].strip("“”") for path in settings.asked
                       if settings.reasons.get(path) and literal.reasons.get(path) is None}
         spans = [clause.span for clause in doubtful(sentence, settings)]

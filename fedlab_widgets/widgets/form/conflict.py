@@ -32,7 +32,7 @@ class Conflict(NamedTuple):
 
 
 def conflict_of(wanted: Experiment, problems: Sequence[Problem], key: str, runs: Callable[[Experiment], bool],
-                known: Iterable[Resolution] = ()) -> Conflict:
+                known: Sequence[Resolution] = ()) -> Conflict:
     """Describe why an experiment cannot run, and find its ways out.
 
     Args:
@@ -42,7 +42,10 @@ def conflict_of(wanted: Experiment, problems: Sequence[Problem], key: str, runs:
         runs: Whether an experiment can run.
         known: Ways out that were found without the data. If any of them runs, no others are searched for.
     """
-    shown, named = controls(wanted, None), parties(wanted, problems[0])
+    problem = problems[0]
+    if known:   # two choices clash, and earlier problems may only concern what one of them brings along
+        problem = next((each for each in problems if len(parties(wanted, each)) > 1), problem)
+    shown, named = controls(wanted, None), parties(wanted, problem)
     key = key or next(iter(named), "")
 
     def keeps_choice(e: Experiment) -> bool:
@@ -57,8 +60,8 @@ def conflict_of(wanted: Experiment, problems: Sequence[Problem], key: str, runs:
     if others := [named[other] for other in rivals if named[other] != choice]:
         text = translate("{choice} cannot be combined with {other}.", choice=choice, other=others[0])
     else:
-        text = translate("{choice} cannot run with these settings.", choice=choice) if choice else str(problems[0])
-    return Conflict(key, text, str(problems[0]), ways)
+        text = translate("{choice} cannot run with these settings.", choice=choice) if choice else str(problem)
+    return Conflict(key, text, str(problem), ways)
 
 
 def parties(e: Experiment, problem: Problem) -> dict[str, str]:
@@ -86,6 +89,15 @@ def loss_of(now: Experiment, wanted: Experiment, lost: Sequence[Problem]) -> Con
     values = [setting(*item) for problem in lost for change in problem.changes for item in change.items()]
     way = translate("Use {settings}", settings=", ".join(values) or choice)
     return Conflict("method", text, str(lost[0]), [(way, wanted)])
+
+
+def method_conflict(now: Experiment, new: Experiment, reason: str) -> Conflict:
+    """The method cannot train with the chosen privacy mechanism. The way out has another method."""
+    shown = controls(new, None)
+    choice, method = shown["privatise"].text, controls(now, None)["method"].text
+    text = translate("{choice} cannot be combined with {other}.", choice=choice, other=method)
+    way = translate("Keep {kept}, use {new}", kept=choice, new=shown["method"].text)
+    return Conflict("privatise", text, reason, [(way, new)])
 
 
 def _slot_of(e: Experiment, key: str) -> str:

@@ -446,8 +446,6 @@ def begun(slot: str, choice: str) -> Any:
     name = meant(choice)
     cls = catalogue(slot).get(name)
     needs = {n: start(cls, n) for n, f in cls.model_fields.items() if f.is_required()} if cls else {}
-    if cls and {"epsilon", "noise_multiplier"} <= set(cls.model_fields):   # people know what epsilon they want
-        needs |= {"epsilon": start(cls, "epsilon"), "noise_multiplier": None}
     needs |= field_texts.FROM_A_MENU.get((slot, name), {})
     return {"part": name, **needs} if needs else name
 

@@ -18,6 +18,7 @@ from ...core.user_code.user_objects import known
 from ...engine.build_world import rows_of
 from ...experiments.experiment import Experiment
 from ...experiments.paths import value_at
+from ...experiments.privacy_choice import are_few
 from ...experiments.supplied import supplied_in
 from ..kit import field_texts
 from .language_model import following
@@ -29,7 +30,7 @@ USUAL = Experiment()
 TRAINING = ("schedule", "distribute", "fairness", "local", "personalise", "encode", "network", "privatise", "aggregate",
             "server")
 
-FEW, MANY = 100, 500   # clients: noise that hides one of few drowns what the others say
+MANY = 500   # clients that are offered where there are too few for client-level DP
 NOISE_AT_EPSILON_1 = 4.0   # roughly the noise multiplier of one round; calibrating it would delay the answer
 CLIENTS_PER_NOISE = 9      # per unit of the noise multiplier: with as few, a small model still learns
 DATA = ("task", "partition", "rounds")   # what a part brings that works on one kind of data only
@@ -138,7 +139,7 @@ class FormState:
         e, clients = self.experiment, self.experiment.stated_clients
         if path != "privatise" or e.privatise is None or not e.privatise.central:
             return None
-        if not isinstance(clients, int) or clients >= FEW:
+        if not isinstance(clients, int) or not are_few(clients):
             return None
         many = min(MANY, len(rows_of(e.task).y) // 200 * 10)
         settings = dict(e.privatise)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import copy
 import math
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any, cast
 
 from ...core.errors import BadInput
@@ -17,10 +17,10 @@ from ...experiments.experiment import Experiment, misfits
 from ...experiments.methods.algorithm import SHARED_SLOTS
 from ...experiments.methods.swap import METHOD, swap
 from ...experiments.paths import value_at
+from ...experiments.privacy_choice import are_few, budget_of, dp_sgd_settings, with_dp_sgd, without_dp_sgd
 from ...experiments.remedies import remedies, taken_out
 from ...parts.schedule.samplers import Fixed, InTurn, Poisson
-from ..kit import field_texts
-from .conflict import Conflict, conflict_of, loss_of, parties, slots_text
+from .conflict import Conflict, conflict_of, loss_of, method_conflict, parties, slots_text
 from .fields import begun
 from .form import Form
 from .form_state import DATA, USUAL
@@ -32,7 +32,7 @@ from .ways_out import unchecked
 
 Changes = dict[str, Any]
 CAN_CONFLICT = ("aggregate", "fairness", "privatise", "attack", "encode")
-DEFAULT_PRIVACY, DEFAULT_ATTACK = "gaussian", "sign_flip"   # what typing ε or a share of malicious clients turns on
+DEFAULT_ATTACK = "sign_flip"   # what typing a share of malicious clients turns on
 
 
 class MainChoices:
@@ -63,7 +63,7 @@ class MainChoices:
     def set(self, key: str, value: Any) -> str:
         """Apply a control's new value and return what else changed. Raises BadInput for an invalid number."""
         with self.host.mutex:
-            before = self.host.experiment
+            before, brought = self.host.experiment, dict(self._brought)
             if key == "method":
                 self._waiting[key] = value, None
                 self.form.choose_method(value)
@@ -77,7 +77,7 @@ class MainChoices:
                 self._number(key, _parsed(key, value))
             for other in self.waiting().keys() & {*CAN_CONFLICT} - {key}:   # this change may have resolved it
                 self._choose(other, *self._waiting[other])
-            self._release(before, key)
+            self._release(before, key, [menu for menu, held in brought.items() if self._brought.get(menu) is held])
             chosen = self.host.experiment
             self.follow(key)
             return _also_changed(key, before, chosen, self.host.experiment)
@@ -137,12 +137,24 @@ class MainChoices:
         if not (key := self.conflicting):
             return conflict_of(now, self.checks.verdict.problems, self.checks.cause, runs)
         changes, reason = self.host.waiting[key]
+        if key == "privatise" and (plain := self._without_method()):
+            return method_conflict(now, plain, reason)
         if (wanted := unchecked(now, changes)) is None:
             return Conflict(key, reason, reason, [])
         if key == METHOD and (lost := swap(now, changes).lost) and not misfits(wanted) and runs(wanted.changed()):
             return loss_of(now, wanted.changed(), lost)
         return conflict_of(wanted, misfits(wanted) or [Problem.of(reason)], key, lambda e: e != now and runs(e),
                            () if METHOD in changes else resolutions(now, changes))
+
+    def _without_method(self) -> Experiment | None:
+        """FedAvg with the DP-SGD that waits, if it is the method's own local training that rules it out."""
+        now, waiting = self.host.experiment, self.waiting()
+        if in_setting(now.local) or waiting.get("privatise") != "private_sgd":
+            return None
+        local = with_dp_sgd(setting_of(now.local, USUAL.local), epsilon=waiting["epsilon"])
+        new = self.host.tried({METHOD: USUAL.method, "local": local, "privatise": None, "fairness": now.fairness,
+                               "aggregate": now.aggregate})[0]
+        return new if new and self.checks.runs(new) else None
 
     @property
     def can_cancel(self) -> bool:
@@ -160,12 +172,12 @@ class MainChoices:
         """Show the experiment of a way out or of Undo."""
         before = self.host.experiment
         self.form.show(new)
-        self._release(before, "")
+        self._release(before, "", self._brought)
         self.checks.follow("")
 
-    def _release(self, before: Experiment, chosen: str) -> None:
-        """Take back what a menu's entry brought, once a method, a dataset or a way out has replaced that entry."""
-        for key in sorted(self._brought.keys() - {chosen}):
+    def _release(self, before: Experiment, chosen: str, menus: Iterable[str]) -> None:
+        """Take back what these menus' entries brought, once a method, a dataset or a way out has replaced them."""
+        for key in sorted({*menus} - {chosen}):
             e = self.host.experiment
             if controls(before, None)[key].value != controls(e, None)[key].value:
                 new = self.host.tried(changes := _taken_back(e, self._brought.pop(key)))[0]
@@ -185,7 +197,7 @@ class MainChoices:
             epsilon = self.waiting().get("epsilon") or getattr(privacy_part(before)[1], "epsilon", None)
         changes, _ = self._plan(key, entry, epsilon)
         removal = self._removal(key)
-        self._waiting[key] = entry, epsilon or (field_texts.STARTS["privatise.epsilon"] if entry else None)
+        self._waiting[key] = entry, epsilon or _default_epsilon(key, entry)
         if not self.host.submit_all(changes, key):
             now, slots = self.host.experiment, {path.partition(".")[0] for path in changes} - {key}
             self._brought[key] = {slot: (getattr(now, slot), then) for slot in slots
@@ -212,7 +224,8 @@ class MainChoices:
             changes = taken_out(e, remedies(e))
         elif key == "privatise":
             at = privacy_part(e)[0]
-            changes = _beneath_method(e, at, getattr(USUAL, at))
+            plain = without_dp_sgd(e.local) if at == "local" else None
+            changes = {at: plain or getattr(USUAL, at)}
         elif brought:
             changes = {key: getattr(USUAL, key)}
         own = {path.partition(".")[0] for path in changes}   # edits to the choice itself go with it
@@ -224,6 +237,8 @@ class MainChoices:
             return {"attack": None} if key == "attack" else {}
         if supplied := self.host.supplied(key).get(entry):
             return {key: supplied}
+        if key == "aggregate" and key in self.host.waiting and entry == self.host.experiment.aggregate.name:
+            return {key: self.host.experiment.aggregate}   # back from a conflict, with the weights that privacy needs
         cls = cast("type[Part]", entry_of(key, entry))
         fields = _fields(begun(cls.slot, entry))
         if key == "attack" and self.host.experiment.attack is not None:
@@ -231,6 +246,8 @@ class MainChoices:
         if epsilon is not None and key == "privatise" and "epsilon" in cls.model_fields:
             fields["epsilon"] = epsilon
         path = place_of(cls)
+        if key == "privatise" and path == "local":
+            return _with_private_optimiser(e, fields)
         held = value_at(e, path)
         return _beneath_method(e, path, [*held, fields] if isinstance(held, tuple) else fields)
 
@@ -244,6 +261,15 @@ class MainChoices:
             changes[path] = clients
         return changes
 
+    def _suitable_privacy(self, epsilon: float) -> str:
+        """The entry that typing ε turns on: DP-SGD for few clients, if it runs with the other settings."""
+        e = self.host.experiment
+        if are_few(controls(e, self.clients)["clients"].value) and (local := with_dp_sgd(e.local, epsilon=epsilon)):
+            new = self.host.tried({"local": local})[0]
+            if new and self.checks.runs(new):
+                return "private_sgd"
+        return "gaussian"
+
     def _number(self, key: str, value: float) -> None:
         e = self.host.experiment
         now = controls(e, self.clients)
@@ -251,7 +277,7 @@ class MainChoices:
                                  and e.privatise is None):
             if not 0 < value < math.inf:
                 raise BadInput(translate("ε must be a positive number, not {value}.", value=f"{value:g}"))
-            self._choose("privatise", self.waiting().get("privatise") or DEFAULT_PRIVACY, value)
+            self._choose("privatise", self.waiting().get("privatise") or self._suitable_privacy(value), value)
         elif key == "participation":
             self._submit(key, value, {"schedule.sampler": _sampler(e, _share(key, value), now["clients"].value)})
         elif key == "malicious":
@@ -282,10 +308,23 @@ def _taken_back(e: Experiment, brought: dict[str, tuple[Any, Any]]) -> Changes:
 
 
 def _beneath_method(e: Experiment, path: str, value: Any) -> Changes:
-    """One change. DP-SGD comes and goes beneath a method's corrections, or an `fl.Method` that holds the optimiser."""
+    """One change. An optimiser goes beneath a method's corrections, or an `fl.Method` that holds it."""
     if path == "local" and (e.local.holds_setting or e.local.corrections and in_setting(e.local)):
         return {path: value, METHOD: e.method}
     return {path: value}
+
+
+def _with_private_optimiser(e: Experiment, fields: dict[str, Any]) -> Changes:
+    """DP-SGD beneath the method, with as many of the optimiser's settings as it can keep."""
+    if local := with_dp_sgd(e.local, **budget_of(fields)):
+        return {"local": local}
+    return {"local": dp_sgd_settings(e.local) | fields | {"correct": ()}, METHOD: e.method}
+
+
+def _default_epsilon(key: str, entry: str) -> float | None:
+    cls = entry_of(key, entry)
+    field = cls.model_fields.get("epsilon") if key == "privatise" and isinstance(cls, type) else None
+    return field.default if field and not field.is_required() else None
 
 
 def _fields(choice: str | dict[str, Any]) -> dict[str, Any]:

@@ -205,10 +205,13 @@ def menus(host: FormState) -> dict[str, list[Entry]]:
                            if entry[0] not in (*PRIVATE_ELSEWHERE, USUAL.encode.name))],
         "fairness": [none, *((name, field_texts.title(cls), group) for whom, group in between.items()
                              for name, cls in offered().items() if cls.fair_between == whom)],
-        "privatise": [none, *_entries(host, "privatise"),
-                      *((name, field_texts.title(catalogue(slot)[name]), translate("Other mechanisms"))
-                        for name, slot in PRIVATE_ELSEWHERE.items())],
+        "privatise": [none, _elsewhere("private_sgd", translate("Sample-level privacy")), *_entries(host, "privatise"),
+                      _elsewhere("secure_sum", translate("Other mechanisms"))],
         "attack": [none, *_entries(host, "attack")]}
+
+
+def _elsewhere(name: str, group: str) -> Entry:
+    return name, field_texts.title(catalogue(PRIVATE_ELSEWHERE[name])[name]), group
 
 
 def _entries(host: FormState, slot: str) -> Iterator[Entry]:

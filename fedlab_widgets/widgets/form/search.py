@@ -48,11 +48,11 @@ class Search(anywidget.AnyWidget):
 
     >>> from fedlab_widgets.widgets.form.form import Form
     >>> box = Search(Form())
-    >>> box.ask("20 clients, Krum, epsilon 3")
+    >>> box.ask("20 clients, Krum, central DP")
     >>> box.choices[0]
-    'Keep Krum, use Local DP'
+    'Keep Krum, use DP-SGD'
     >>> box.pick(0)
-    >>> box.form.experiment.privatise.epsilon
+    >>> box.form.experiment.local.epsilon
     3.0
     """
 
@@ -98,7 +98,7 @@ class Search(anywidget.AnyWidget):
         """Apply a natural-language request."""
         from ...experiments.wishes.wish import interpret
 
-        self._reply(lambda: self._grant(partial(interpret, text)))
+        self._reply(lambda: self._grant(partial(interpret, text, suit_privacy=True)))
 
     def choose(self, key: str) -> None:
         """Set the method or part with this key, or show the setting or plot."""
@@ -310,7 +310,7 @@ class Search(anywidget.AnyWidget):
         from ...experiments.wishes.wish import Conflict, interpret
 
         try:
-            found = interpret(text, self.form.experiment, model="")
+            found = interpret(text, self.form.experiment, model="", suit_privacy=True)
         except Conflict:
             return translate("These settings conflict. Press Enter to choose what to keep.")
         except BadInput as error:

@@ -147,8 +147,10 @@ def written(value: Any, kinds: list) -> str:
 
 
 def start(cls: type[BaseModel], name: str) -> Any:
-    """A value to begin with, where the default is none."""
+    """A value to begin with: the default, if there is one."""
     key, field = field_texts.key_of(cls, name), cls.model_fields[name]
+    if not field.is_required() and field.default is not None:
+        return field.default
     if key in field_texts.STARTS:
         return field_texts.STARTS[key]
     kind = next(k for k in members(field.annotation) if k is not type(None))

@@ -40,7 +40,7 @@ SHORT = {"task.sensitive": "", "task.withhold": "hidden", "partition.alpha": "α
 PLAIN = {"weights uniform": "uniform weights", "denominator expected": "divided by the expected cohort"}
 
 # A value to begin with when the other of two alternatives is chosen, whose own default is empty.
-STARTS: dict[str, typing.Any] = {"local.steps": 20, "privatise.epsilon": 3.0, "partition.columns": ((0,), (1,))}
+STARTS: dict[str, typing.Any] = {"local.steps": 20, "partition.columns": ((0,), (1,))}
 
 # What a part begins with in the lab, where its default would show nothing: one attacker in ten is to outweigh the rest.
 FROM_A_MENU: dict[tuple[str, str], dict[str, typing.Any]] = {("attack", "sign_flip"): {"scale": 10.0}}

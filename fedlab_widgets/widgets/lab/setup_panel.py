@@ -187,7 +187,7 @@ class SetupPanel(anywidget.AnyWidget):
             kind, text, self._actions = "", "", []
         if kind != "error" and self.shows_conflict and (conflict := self.choices.conflict()):
             kind, text, more = "conflict", conflict.text, {"reason": conflict.reason, "key": conflict.path}
-            self._actions = [(label, partial(self.choices.take, new)) for label, new in conflict.ways_out]
+            self._actions = [(label, partial(self._resolve, new)) for label, new in conflict.ways_out]
             if self.choices.can_cancel:
                 self._actions.append((translate("Cancel"), partial(self.choices.cancel, conflict.path)))
         elif kind != "error" and self.cannot_branch:
@@ -318,8 +318,21 @@ class SetupPanel(anywidget.AnyWidget):
         if conflict and not conflict.ways_out and not self.choices.conflicting and self.choices.can_cancel:
             self.choices.cancel(key)   # nothing would make it run, as with more clients than any dataset has samples
             raise BadInput(conflict.reason)
-        advice = self.form.host.advice("privatise") if before.privatise is None and key != "method" else None
-        self._report(also, before, advice[1] if advice else None)
+        self._report(also, before, None if key == "method" else self._more_clients(before))
+
+    def _resolve(self, new: Experiment) -> None:
+        """Take a way out of a conflict."""
+        before = self.form.experiment
+        self.choices.take(new)
+        if advice := self._more_clients(before):
+            self._report("", before, advice)
+
+    def _more_clients(self, before: Experiment) -> dict[str, Any] | None:
+        """The change that gives a newly chosen mechanism enough clients, if it has too few."""
+        if type(before.privatise) is type(self.form.experiment.privatise):
+            return None
+        advice = self.form.host.advice("privatise")
+        return advice[1] if advice else None
 
     def _report(self, also: str, before: Experiment, advice: dict[str, Any] | None) -> None:
         """Say what else a choice changed, the advice with its reason, and the first warning of the parts."""

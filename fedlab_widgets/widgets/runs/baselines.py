@@ -11,6 +11,7 @@ from ...core.events import Event
 from ...core.spec.sharing import on_setting
 from ...experiments.experiment import Experiment
 from ...experiments.methods.swap import separate
+from ...experiments.privacy_choice import without_dp_sgd
 from ...experiments.remedies import remedies, taken_out
 from ...parts.distribute.keep_layers import KeepLayers
 from ...parts.partition.iid import IID
@@ -54,7 +55,8 @@ def _centralised(e: Experiment) -> dict[str, Any]:
 
 
 BASELINES = {"no attack": Baseline("No attack", lambda e: {"attack": None}),
-             "no privacy": Baseline("No privacy", lambda e: {"privatise": None}),
+             "no privacy": Baseline("No privacy",
+                                    lambda e: {"privatise": None, "local": without_dp_sgd(e.local) or e.local}),
              "no mitigation": Baseline("No mitigation", lambda e: taken_out(e, remedies(e))),
              "iid": Baseline("IID clients", _iid), "fedavg": Baseline("Plain FedAvg", _fedavg),
              "centralised": Baseline("Centralised training", _centralised)}

@@ -112,8 +112,8 @@ def test_a_conflict_is_offered_as_a_choice(text, start, keeps):
     with pytest.raises(Conflict) as error:
         ask(text, start)
     (label, local), (_, central), _ = error.value.choices
-    assert label == f"Keep {keeps}, use Local DP" and label in str(error.value) and "{" not in str(error.value)
-    assert (local.experiment.privatise.name, local.experiment.privatise.epsilon) == ("local_noise", 3)
+    assert label == f"Keep {keeps}, use DP-SGD" and label in str(error.value) and "{" not in str(error.value)
+    assert (local.experiment.privatise, local.experiment.local) == (None, fl.PrivateSGD(epsilon=3))
     assert (central.experiment.aggregate.name, central.experiment.privatise.epsilon) == ("mean", 3)
     assert local.device == ("cuda" if "GPU" in text else None)
     if "Dirichlet" in text:

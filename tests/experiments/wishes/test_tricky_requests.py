@@ -30,7 +30,7 @@ def starts():
     plain, own = fl.Experiment(), fl.Experiment(task=fl.from_frame(frame, outcome="ill", client="site"))
     bounded = fl.Mean(weights="uniform", denominator="expected")
     return {"plain": plain, "own": own, "module": own.changed(net=nn.Linear(1, 2)),
-            "function": plain.changed(local=train), "dpsgd": plain.changed(local=fl.PrivateSGD()),
+            "function": plain.changed(local=train), "dpsgd": plain.changed(local=fl.PrivateSGD(noise_multiplier=1.0)),
             "private": plain.changed(privatise=fl.Gaussian(epsilon=3), aggregate=bounded),
             "secure": plain.changed(encode="secure_sum"), "topk": plain.changed(encode="top_k"),
             "attacked": plain.changed(attack="sign_flip")}
@@ -104,7 +104,7 @@ def test_what_is_read(start, text, means):
     ("own", "austen, 3 rounds", "task", fl.Austen()), ("module", "logistic regression", "net", fl.Logistic()),
     ("private", "delta 0.01", "privatise.delta", 0.01), ("private", "should I turn off privacy?", "privatise", None),
     ("dpsgd", "use adam", "local", fl.Adam()), ("dpsgd", "less noise", "local.noise_multiplier", 0.5),
-    ("secure", "top-k", "encode", fl.TopK())])
+    ("secure", "top-k", "encode", fl.TopK()), ("private", "less noise", "privatise.epsilon", 6)])
 def test_a_loss_waits_for_its_confirmation(start, text, path, value):
     found = ask(text, start)
     assert (found.experiment, found.changes, found.skipped) == (starts()[start], (), (text,))

@@ -267,7 +267,7 @@ def test_the_radio_clears_the_other_alternative_and_remembers(form):
 
 
 def test_target_epsilon(form):
-    form.experiment = fl.recipe("dp-fedavg")
+    form.experiment = fl.recipe("dp-fedavg").changed(**{"privatise.noise_multiplier": 1.0})
     typed(form, "privatise.noise_multiplier|epsilon", "epsilon")
     assert form.experiment.privatise.epsilon == 3.0 and form.experiment.privatise.noise_multiplier is None
     assert form.sections["Privacy"].button.description == "Privacy: Central DP, clipping norm 0.5, ε 3, δ 1e-05"
@@ -471,7 +471,7 @@ def test_summaries_follow(form):
     assert said["Privacy"] == "Privacy: none" and said["Attack"] == "Attack: none, all clients are honest"
     form.show(fl.recipe("dp-fedavg"))
     assert form.sections["Privacy"].button.description == (
-        "Privacy: Central DP, clipping norm 0.5, noise multiplier 1, δ 1e-05")
+        "Privacy: Central DP, clipping norm 0.5, ε 4, δ 1e-05")
     typed(form, "attack", "sign_flip")
     assert form.sections["Attack"].button.description == "Attack: Sign flipping, 20% malicious, scale 10"
     for ids, who in (((9,), "client 9"), ((1, 4), "clients 1 and 4"), ((1, 2, 4), "clients 1, 2 and 4")):

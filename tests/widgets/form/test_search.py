@@ -60,21 +60,30 @@ def test_a_part_keeps_the_clients_and_a_method_shows_its_paper(box):
     assert box.form.experiment == SMALL.changed(partition=fl.Dirichlet(clients=8))
 
 
-@pytest.mark.parametrize("texts", [["Krum, epsilon 3"], ["Krum", "Central DP"]])
+@pytest.mark.parametrize("texts", [["Krum, central DP"], ["Krum", "Central DP"]])
 def test_a_conflict_changes_nothing_until_a_choice_is_made(box, texts):
     for text in texts:
         before = box.form.experiment
         box.submit(text)
-    assert box.form.experiment == before and box.choices[0] == "Keep Krum, use Local DP"
+    assert box.form.experiment == before and box.choices[0] == "Keep Krum, use DP-SGD"
     assert "Central DP cannot" in box.said
     box.pick(0)
-    assert box.form.experiment == SMALL.changed(aggregate="krum", privatise=fl.LocalNoise(epsilon=3))
+    assert box.form.experiment == SMALL.changed(aggregate="krum", local=fl.PrivateSGD(epsilon=3))
     box.undo()
     assert box.form.experiment == before
 
 
+@pytest.mark.parametrize(("text", "slot"), [("epsilon 2", "local"), ("epsilon 2, 100 clients", "privatise"),
+                                            ("central DP, epsilon 2", "privatise"), ("Adam, epsilon 2", "privatise")])
+def test_privacy_suits_the_clients_unless_a_mechanism_is_named(box, text, slot):
+    box.ask(f"{text}, lr 0.03")
+    assert getattr(box.form.experiment, slot).epsilon == 2
+    box.ask("no privacy")
+    assert not box.form.experiment.is_private and box.form.experiment.local.lr == 0.03
+
+
 def test_choices_lapse_when_the_settings_change(box):
-    box.ask("Krum, epsilon 3")
+    box.ask("Krum, central DP")
     box.form.submit({"rounds": 3})
     box.pick(0)
     assert (box.choices, box.form.experiment) == ([], SMALL.changed(rounds=3))

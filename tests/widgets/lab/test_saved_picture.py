@@ -39,7 +39,8 @@ def adult(tmp_path_factory):
 @pytest.fixture(scope="module")
 def many(tmp_path_factory):
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=40), rounds=3,
-                      privatise=fl.Gaussian(clip=0.5), aggregate=fl.Mean(weights="uniform", denominator="expected"))
+                      privatise=fl.Gaussian(clip=0.5, noise_multiplier=1.0),
+                      aggregate=fl.Mean(weights="uniform", denominator="expected"))
     return fl.run(e, out=tmp_path_factory.mktemp("many") / "run", progress=False)
 
 

@@ -23,14 +23,15 @@ DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(), rounds=2)
 
 def test_the_settings_of_a_typical_study(screen):
     s = screen()
-    s.set(clients=20, partition="dirichlet", parameter=0.1, aggregate="krum", fairness="parity_penalty", epsilon=3)
+    s.set(clients=20, partition="dirichlet", parameter=0.1, aggregate="krum", fairness="parity_penalty",
+          privatise="gaussian")
     assert s.notice["text"] == "Central DP cannot be combined with Krum." and s.shows("privatise") == "gaussian"
-    assert s.notice["actions"] == ["Keep Krum, use Local DP", "Keep Central DP, use Mean", "Cancel"]
+    assert s.notice["actions"] == ["Keep Krum, use DP-SGD", "Keep Central DP, use Mean", "Cancel"]
     s.lab.start()
     assert s.lab.runner.runs == 0 and "Resolve the conflict" in s.lab._problem.value
-    assert s.press("Keep Krum, use Local DP") == fl.Experiment(
+    assert s.press("Keep Krum, use DP-SGD") == fl.Experiment(
         partition=fl.Dirichlet(clients=20, alpha=0.1), aggregate=fl.Krum(), fairness=fl.ParityPenalty(),
-        privatise=fl.LocalNoise(epsilon=3.0))
+        local=fl.PrivateSGD(epsilon=3.0))
     assert not s.notice["kind"] and not s.lab._problem.value and s.shows("epsilon") == 3
 
 
@@ -42,6 +43,32 @@ def test_a_conflict_replaces_nothing_until_it_is_resolved(screen, order):
     assert s.marks(order[1])[values[order[1]]].startswith("conflicts with ")
     assert s.set(**{order[1]: values[order[1]]}) == first and s.notice["kind"] == "conflict"
     assert s.press("Cancel") == first and not s.lab.form.problem and s.shows(order[1]) != values[order[1]]
+
+
+def test_typing_epsilon_suits_the_clients_and_keeps_the_method(screen):
+    s = screen(start := DIGITS.changed(local=fl.SGD(lr=0.3, steps=2), method=fl.FedProx()))
+    assert s.lab.setup.menus["privatise"][1][0] == "private_sgd"
+    assert s.set(epsilon=2) == start.changed(local=fl.PrivateSGD(lr=0.3, steps=2, epsilon=2), method=fl.FedProx())
+    assert s.set(privatise="") == start
+    e = s.set(clients=100, epsilon=2)
+    assert (e.privatise, e.local) == (fl.Gaussian(epsilon=2), start.local)
+
+
+def test_dp_sgd_waits_for_a_method_that_can_train_with_it(screen):
+    s = screen(DIGITS)
+    assert s.set(method="fedrep") == s.set(privatise="private_sgd")
+    assert s.press("Keep DP-SGD, use FedAvg") == DIGITS.changed(local=fl.PrivateSGD())
+    s.set(privatise="", method="fedrep")
+    assert s.set(privatise="private_sgd", method="fedavg") == DIGITS.changed(local=fl.PrivateSGD())
+
+
+def test_more_clients_are_offered_after_a_conflict(screen):
+    s = screen()
+    s.set(aggregate="median", privatise="gaussian")
+    s.press("Keep Central DP, use Mean")
+    e = s.press("Use 500 clients")
+    s.set(aggregate="median")
+    assert s.set(aggregate="mean") == e and e.partition.clients == 500 and s.notice["kind"] != "conflict"
 
 
 @pytest.mark.long
