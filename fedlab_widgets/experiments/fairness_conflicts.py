@@ -43,7 +43,8 @@ def _unreleased(e: Experiment, part: Fairness) -> tuple[str, str]:
     if statistic_of(part, "sample") is None:
         if not sends_statistics(part):
             return "it lets a sample's loss depend on other samples", "choose another mitigation, or use central DP"
-        return "it makes clients send exact statistics", "define `declare_statistic` in its own class, or remove it"
+        return ("it makes clients send exact statistics",
+                "choose another mitigation; a class of your own must define `declare_statistic`")
     if len(private) > 1:
         return "its statistics can be noised for one mechanism only", "keep only one of the two mechanisms"
     if e.task.at_sites:

@@ -105,6 +105,10 @@ class Fairness(LegacyFairness):
         """
         return outputs.new_zeros(len(outputs))
 
+    def private_phrase(self) -> str:
+        """Return what replaces `phrase` in a methods section if the part's statistic is noised."""
+        return self.phrase()
+
 
 def message_kinds(part: Fairness) -> tuple[str, str]:
     """The kinds of message under which a part's answers and replies are logged."""

@@ -11,8 +11,10 @@ from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import Memory, Reply, Table
 from ..no_effect import single_client, switched_off
+from . import noisy_counts
 from .base import Fairness, message_kinds
 from .forward_pass import by_group, looks
+from .statistic import Statistic
 
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
@@ -26,7 +28,8 @@ class FairWeights(Fairness):
     group and label, [C, 6 L]. The server sends no reply. It computes the global gap phi, each client's gap phi_k and
     D_k = |phi - phi_k|, or the difference in accuracy if a client's gap is undefined. It then updates w_k <- w_k - beta
     (D_k - mean D), starting from the aggregator's own weights. Negative weights count as 0, and if all are 0 the
-    aggregator's weights are used. The server stores the ratio of w_k to the aggregator's weight.
+    aggregator's weights are used. The server stores the ratio of w_k to the aggregator's weight. Under DP-SGD, clients
+    send noised confusion matrices by group.
 
     Raises BadInput for beta outside 0 to 100 and, before the run, without two groups, without a favourable label, or
     with an aggregator that ignores weights. Source: Ezzeldin et al. (2023). There w_k starts from the numbers of
@@ -64,6 +67,9 @@ class FairWeights(Fairness):
 
     def init(self, world):
         return Memory({"factor": Table(world.clients, torch.ones(1, dtype=torch.float64))})
+
+    def declare_statistic(self, unit: str) -> Statistic:
+        return Statistic(noisy_counts.confusion_term, per_client=True, estimate=noisy_counts.outcomes)
 
     def answer(self, world, start, ids):
         L, favourable = len(world.data.labels), world.data.favourable

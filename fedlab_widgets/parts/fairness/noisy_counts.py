@@ -16,8 +16,11 @@ MAX_WEIGHT = 4.0   # of a sample; the noise of DP-SGD grows with the largest wei
 
 def by_group(world: World, sums: Sums) -> Tensor:
     """The values as tables [R, groups, cells], with zeros for a group that cannot be told from an empty one."""
-    tables = sums.values.view(len(sums.values), len(world.data.groups), -1)
-    return tables * (tables.sum(2, keepdim=True) > CLEAR * sums.deviation * math.sqrt(tables.shape[2]))
+    return _measured(sums.values.view(len(sums.values), len(world.data.groups), -1), sums.deviation)
+
+
+def _measured(cells: Tensor, deviation: float) -> Tensor:
+    return cells * (cells.sum(-1, keepdim=True) > CLEAR * deviation * math.sqrt(cells.shape[-1]))
 
 
 def label_term(world: World, sample: Sample) -> Tensor:
@@ -30,6 +33,20 @@ def prediction_term(world: World, sample: Sample) -> Tensor:
     """Counts by group and predicted class."""
     labels = len(world.data.labels)
     return in_cell(sample.group * labels + sample.outputs.argmax(), len(world.data.groups) * labels)
+
+
+def confusion_term(world: World, sample: Sample) -> Tensor:
+    """Counts by group, label and predicted class."""
+    labels = len(world.data.labels)
+    cell = (sample.group * labels + sample.y) * labels + sample.outputs.argmax()
+    return in_cell(cell, len(world.data.groups) * labels**2)
+
+
+def outcomes(world: World, sums: Sums) -> Tensor:
+    """From `confusion_term`: the samples, favourable and correct predictions by group and label, [R, G L 3]."""
+    labels = len(world.data.labels)
+    tables = _measured(sums.values.view(len(sums.values), -1, labels, labels), sums.deviation).clamp(min=0)
+    return torch.stack([tables.sum(3), tables[..., world.data.favourable], tables.diagonal(0, 2, 3)], 3).flatten(1)
 
 
 def probability_term(world: World, sample: Sample) -> Tensor:

@@ -72,10 +72,13 @@ class ParityPenalty(Fairness):
             return Memory()
         return Memory(shared={"server prices": torch.zeros(self.tells(world), dtype=torch.float64)})
 
+    @property
+    def _step(self) -> float:
+        return self.weight / (self.weight + 2)   # above 1, many local steps overshoot
+
     def reply(self, world: World, answers: Tensor, shares: Tensor, mine: Memory) -> Reply:
         table = answers.cpu().double().sum(0).view(len(world.data.groups), -1)
-        step = self.weight / (self.weight + 2)   # above 1, many local steps overshoot
-        prices = (mine.shared["server prices"] + step * parity_prices(table)).clamp(-MAX_PRICE, MAX_PRICE)
+        prices = (mine.shared["server prices"] + self._step * parity_prices(table)).clamp(-MAX_PRICE, MAX_PRICE)
         return Reply(prices.to(answers).expand(len(answers), -1), memory=Memory(shared={"server prices": prices}))
 
     def penalty(self, world, outputs, y, group, share, told):
@@ -100,3 +103,7 @@ class ParityPenalty(Fairness):
     def phrase(self):
         return (f"clients added {self.weight:g} times the squared gap between the mean predictions of their groups to "
                 "the loss of each batch")
+
+    def private_phrase(self) -> str:
+        return ("each sample's loss included a price on its prediction, which the server adapted for each group by the "
+                f"method of multipliers, with step size {self._step:.2g}, to close the demographic parity difference")

@@ -76,6 +76,9 @@ class QFFL(ClientLoss):
         return (f"clients were weighted by their loss to the power of {self.q:g}, and the server step was divided by "
                 "an estimate of the Lipschitz constant (q-FedAvg, Li et al., 2020a)")
 
+    def private_phrase(self) -> str:
+        return f"clients were weighted by their loss to the power of {self.q:g} (following q-FFL, Li et al., 2020a)"
+
 
 def damping_stages(damping: Callable[[RoundContext], Any]) -> Iterator[Stage]:
     """Divide the aggregated update by 1 + the weighted mean of damping * |update|^2 / lr, for a damping [C]."""

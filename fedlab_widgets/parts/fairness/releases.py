@@ -102,3 +102,12 @@ def demands_of(releases: tuple[Release, ...]) -> tuple[Demand, ...]:
 def release_for(part: Fairness, world: World) -> Release | None:
     """How the run releases this part's statistic, if it does."""
     return next((release for release in world.releases if release.part.name == part.name), None)
+
+
+def fairness_phrase(part: Fairness, e: Experiment) -> str:
+    """What the part did in this experiment, for a methods section."""
+    for release in releases_of(e):
+        if release.unit and release.part.name == part.name:
+            return (f"{part.private_phrase()}; its statistics were bounded and released with Gaussian noise "
+                    f"{release.demand.timing.value}, within the same epsilon as training")
+    return part.phrase()

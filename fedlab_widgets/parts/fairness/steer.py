@@ -128,3 +128,7 @@ class Steer(Fairness):
                     "weights were zero")
         return (f"clients pulled each group's mean prediction, with weight {self.hold:g}, towards targets that the "
                 f"server computed before each round from the gradients of {listed(knobs)}")
+
+    def private_phrase(self) -> str:
+        return (f"each sample's loss included the linearised unique, redundant and masked disparity, with the weights "
+                f"{self.unique:g}, {self.redundant:g} and {self.masked:g}, averaged over about {self.hold:g} rounds")

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
@@ -12,9 +13,11 @@ from ...core.spec.part import part
 from ...core.types import Memory, Reply
 from ...core.world import World
 from ..no_effect import switched_off
+from . import noisy_counts
 from .base import Fairness, message_kinds
 from .group_losses import group_losses, problems_with_groups
 from .simplex import onto_simplex
+from .statistic import Sample, Statistic, Sums, in_cell
 
 if TYPE_CHECKING:
     from ...engine.plan import Plan
@@ -29,6 +32,7 @@ class WorstGroup(Fairness):
     each group's mean loss r_z over all clients. The group weights m_z start at the proportions P(z) and are updated by
     projecting m + step r onto the simplex. A sample of group z gets the weight m_z / P(z), which the server sends as
     [C, G]. This equalises losses, not selection rates. A group that is absent from a round keeps its sample weight.
+    Under differential privacy, each sample's loss is capped, and the sums are noised.
 
     Raises BadInput for a step outside 0 to 10 and, before the run, without two groups. Source: Papadaki et al. (2022).
     """
@@ -53,6 +57,9 @@ class WorstGroup(Fairness):
     def init(self, world: World) -> Memory:
         return Memory(shared={"server weights": torch.ones(len(world.data.groups), dtype=torch.float64)})
 
+    def declare_statistic(self, unit: str) -> Statistic:
+        return Statistic(_term, bound=math.sqrt(2), estimate=_counts_and_losses)
+
     def answer(self, world: World, start: Tensor, ids: Tensor) -> Tensor:
         return group_losses(world, start, ids).flatten(1)
 
@@ -74,3 +81,15 @@ class WorstGroup(Fairness):
     def phrase(self) -> str:
         return (f"samples of groups with a higher loss received more weight, with step size {self.step:g} (FedMinMax, "
                 "Papadaki et al., 2022)")
+
+
+def _term(world: World, sample: Sample) -> Tensor:
+    loss = noisy_counts.loss_term(world, sample)
+    return in_cell(sample.group, len(world.data.groups), torch.cat([torch.ones_like(loss), loss]))
+
+
+def _counts_and_losses(world: World, sums: Sums) -> Tensor:
+    counts, losses = sums.values.view(-1, 2).unbind(1)
+    counts = counts * (counts > noisy_counts.CLEAR * sums.deviation)
+    means = noisy_counts.mean_loss(world, Sums(losses[:, None], sums.deviation, counts))[:, 0]
+    return torch.stack([counts, counts * means], 1).view_as(sums.values)

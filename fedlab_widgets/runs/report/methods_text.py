@@ -19,6 +19,7 @@ from ...core.spec.part import Spec, parts_in
 from ...core.text import listed, span
 from ...disparity.reading import Rate, other_pairs, read, signed, wilson
 from ...engine.forecast import size
+from ...parts.fairness.releases import fairness_phrase
 from ...parts.privatise.correlated_noise import CorrelatedNoise
 from ...parts.schedule.samplers import Full
 from ..privacy.participation import verify_participation
@@ -98,7 +99,7 @@ def _setup(run, start):
         panel = "" if everyone else f" of a fixed evaluation subset of {len(start.clients):,}"
         yield f"Each client{panel} had {_held(start)}."
     for whom, why in {"groups": "For group fairness,", "clients": "For fairness among clients,"}.items():
-        if said := [f.phrase() for f in e.fairness if f.fair_between == whom]:
+        if said := [fairness_phrase(f, e) for f in e.fairness if f.fair_between == whom]:
             yield f"{why} {listed(said)}."
     nets = sorted({(c["net"], c["weights"]) for c in start.clients if "net" in c})
     weights = listed(f"model {k} has {n:,}" for k, n in nets) if nets else f"it has {start.parameters:,}"

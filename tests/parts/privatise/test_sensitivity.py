@@ -23,6 +23,7 @@ from fedlab_widgets.contrib.bandits import lin_ucb
 from fedlab_widgets.contrib.label_privacy import bag_sgd
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
+from fedlab_widgets.parts.fairness import private_release
 from fedlab_widgets.parts.local import private_loop
 from fedlab_widgets.parts.privatise.discrete_gaussian import displaces
 
@@ -59,15 +60,20 @@ def client_removed(plan):
         waiting = [i for i in range(eligible) if i not in ids][:TARGET in ids and len(ids) == places]
         return torch.tensor(sorted({*ids, *waiting} - {TARGET}), dtype=torch.int64)
 
-    return plan, patch.object(type(sampler), "draw", without)
+    # Before and after the rounds all clients report statistics, and an empty one adds nothing to them.
+    return emptied(plan) if plan.world.releases else plan, patch.object(type(sampler), "draw", without)
+
+
+def emptied(plan):
+    shards = replace(plan.world.shards, train=plan.world.shards.train.index_fill(0, torch.tensor(TARGET), 0))
+    return replace(plan, world=replace(plan.world, shards=shards))
 
 
 def client_emptied(plan):
     """Where the server sees who participates, the target stays and has no samples, unless another takes its place."""
     if displaces(plan.experiment.schedule.sampling(CLIENTS)):
         return client_removed(plan)
-    shards = replace(plan.world.shards, train=plan.world.shards.train.index_fill(0, torch.tensor(TARGET), 0))
-    return replace(plan, world=replace(plan.world, shards=shards)), nullcontext()
+    return emptied(plan), nullcontext()
 
 
 def changed_samples(plan, count, features=True):
@@ -77,6 +83,9 @@ def changed_samples(plan, count, features=True):
     y[some] = (y[some] + 1) % len(plan.world.data.labels)
     if features:
         x[some] = 1 - x[some] if bool(((x == 0) | (x == 1)).all()) else -3 * x[some]
+        if plan.world.fairness:
+            shards = replace(shards, group=shards.group.clone())
+            shards.group[some] = 1 - shards.group[some]
     world = replace(plan.world, shards=replace(shards, x=x, y=y), data=replace(plan.world.data, x=x, y=y))
     return replace(plan, world=world), nullcontext()
 
@@ -101,7 +110,8 @@ def label_replaced(plan):
 # Noise steps: each appends its input to `seen`, in units of the sensitivity that the accountant assumes.
 
 def clips(ledger):
-    return getattr(ledger, "clips", 2 if displaces(getattr(ledger, "sampling", None)) else 1)
+    ledger = getattr(ledger, "training", ledger)
+    return 2 if displaces(getattr(ledger, "sampling", None)) else getattr(ledger, "clips", 1)
 
 
 def central(plan, seen):
@@ -151,9 +161,32 @@ def dp_sgd(plan, seen):
         seen.append(total.double() / (2 * clip))   # a replacement is a removal and an addition
         return torch.zeros_like(total), losses
 
+    def weighted(self, w, *batch, fair_sum=private_loop.PrivateRound._fair_sum):
+        total, losses = fair_sum(self, w, *batch)
+        multipliers = self.optimiser.account_in(self.world).multipliers
+        accounted = self.noise / torch.tensor([[multipliers[size]] for size in self.cohort.sizes.tolist()])
+        seen.append(total.double() / (2 * accounted[:len(w)]))
+        return torch.zeros_like(total), losses
+
     with (patch.object(private_loop, "clipped_sum", summed),
+          patch.object(private_loop.PrivateRound, "_fair_sum", weighted),
           patch.object(private_loop.PrivateRound, "_kernel", return_value=None)):
         yield
+
+
+def statistics(seen):
+    """The statistics of fairness parts. Both runs get the same uneven table, so that the mitigation acts."""
+    def recording(noised, sensitivity):
+        def step(release, plan, cohort, values):
+            sums, noise = (noised(release, plan, cohort, each) for each in (values, torch.zeros_like(values)))
+            seen.append((sums.values - noise.values) / (release.statistic.bound * sensitivity(plan)))
+            uneven = 1 + torch.arange(sums.values.numel()).view_as(sums.values).double() * 5 % 7
+            return sums._replace(values=3 * sums.deviation * uneven)
+
+        return step
+
+    return patch.multiple(private_release, _for_samples=recording(private_release._for_samples, lambda plan: 2),
+                          _for_clients=recording(private_release._for_clients, lambda plan: clips(plan.ledger)))
 
 
 def bags(plan, seen):
@@ -266,8 +299,10 @@ def moved(mechanism, changes, stored=False):
     inputs, models = [], []
     for each, context in ((plan, nullcontext()), neighbour(plan)):
         inputs.append([])
-        with context, step(each, inputs[-1]):
-            models.append(run(each, e.rounds, executor=fl.Stacked(chunk=16, workers=1))[0].model)
+        with context, step(each, inputs[-1]), statistics(inputs[-1]):
+            state = run(each, e.rounds, executor=fl.Stacked(chunk=16, workers=1))[0]
+        decided = state.memory["fairness"].shared.values() if plan.world.releases else ()   # such as thresholds
+        models.append(torch.cat([state.model, *(values.flatten() for values in decided)]))
     assert torch.equal(*models), "the model depends on the data beside the mechanism"
     differences = [(torch.as_tensor(a) - torch.as_tensor(b)).double().flatten().norm(order)
                    for a, b in zip(*inputs, strict=True)]
@@ -314,6 +349,18 @@ def test_all_samplers_weightings_and_partitions(mechanism):
 @pytest.mark.parametrize("mechanism", EACH)
 def test_side_messages(mechanism):
     assert violations(mechanism, SIDE_MESSAGES) == {}
+
+
+FOR_CLIENTS = ("reweigh", "fair_thresholds", "fair_batch", "parity_penalty", "worst_group")
+FOR_SAMPLES = (*FOR_CLIENTS, "steer", "afl", "qffl", "term", "fair_weights", fl.Reweigh(scope="local"),
+               fl.FairThresholds(scope="both"), ("reweigh", "parity_penalty", "fair_thresholds"))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mechanism", ["dp-sgd", "gaussian", "gaussian, secure", "adaptive clip", "distributed"])
+def test_mitigations_are_accepted_and_bounded_with_client_sampling(mechanism):
+    for fairness in FOR_SAMPLES if mechanism == "dp-sgd" else FOR_CLIENTS:
+        assert 0.1 < moved(mechanism, {"fairness": fairness, "schedule.sampler": fl.Fixed(m=6)}) <= SLACK, fairness
 
 
 @pytest.mark.slow
