@@ -8,6 +8,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.cli import _status
 from fedlab_widgets.cli.bench import WORKS, compare, work
+from fedlab_widgets.cli.bench.private import round_times
 from fedlab_widgets.engine.build_world import pick_device, rows_of, world_of
 
 
@@ -43,6 +44,11 @@ def test_the_command_prints_one_object(capsys):
     found = json.loads(capsys.readouterr().out)
     assert found["work"] == "W3" and "ratio_raw" not in found
     assert _status(["bench", "W6"]) == 2 and "W1, W2, W3, W4, W5" in capsys.readouterr().err
+
+
+def test_private_and_plain_rounds_are_timed_in_turn(some):
+    times = round_times([some(), some(local=fl.PrivateSGD(noise_multiplier=1.0))], 3)
+    assert times.shape == (2, 2, 3) and (times[:, 0] > 0).all()
 
 
 def test_made_rows_are_in_no_menu():

@@ -151,6 +151,13 @@ def test_large_batches_of_large_models_are_left_to_pytorch(called, batch, functi
     assert called == functions
 
 
+@pytest.mark.parametrize("changes", [{"local.noise_multiplier": 0.0}, {"local.batch": 100}], ids=["batches", "noise"])
+def test_the_seed_does_not_reproduce_a_real_site(called, monkeypatch, changes):
+    one, other = private_round(changes), private_round(changes)
+    monkeypatch.setattr(type(one.world.task), "at_sites", True)
+    assert not one.train().end.allclose(other.train().end) and not called
+
+
 def test_a_long_round_can_be_stopped():
     with pytest.raises(Interrupted):
         private_round({"local.steps": 100}, stop=iter([False, True]).__next__).train()
