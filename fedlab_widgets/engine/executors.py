@@ -134,6 +134,7 @@ class Stacked(Executor):
     On Linux with AVX2 and a compiler (`cc`, or `CC`), C kernels cover these models, here and in `OneByOne`:
 
     - Linear layers with biases, under SGD with batches up to 64. A client's weights stay in the cache for all steps.
+      DP-SGD allows batches up to 39, and any batch size up to about 130,000 weights.
     - Convolutions of stride 1, with filters up to 7 × 7 and at least 100 input pixels, followed by ReLU and 2 × 2
       max-pooling. DP-SGD also allows strides and overlapping pools, up to 65,536 weights per convolution.
     - An unmodified `CharTransformer` up to width 128, with context and head width in multiples of 8.
