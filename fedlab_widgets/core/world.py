@@ -44,8 +44,8 @@ if TYPE_CHECKING:
 # 5: private training scales regression targets with the test set's statistics.
 # 6: C kernels take whole SGD steps of LeNet-like models and DP-SGD's convolutions, which changes their rounding;
 # personalised models are evaluated in chunks; boosted trees sum a client's samples in a fixed order.
-# 7: DP-SGD calibrates a target epsilon per client, and personalised models are trained without its noise; secure
-# aggregation also hides the statistics of fairness mitigations.
+# 7: DP-SGD calibrates a target epsilon per client, draws batches by their gaps and computes linear layers in C; models
+# that stay on their client are trained without its noise; secure aggregation also hides fairness statistics.
 REVISION = 7
 TRIAL_BATCH = 4
 # The fields of a world that hold a fast path, or None. Each is valid for one model, and the explicit forward and

@@ -15,7 +15,7 @@ from ..core.types import Memory, State, Table, chunks_of
 from ..experiments.experiment import Experiment
 from ..experiments.paths import value_at
 from ..experiments.supplied import display_name
-from ..parts.fairness.releases import demands_of
+from ..parts.fairness.releases import demands_of, releases_of
 from .architectures.plans import CLOCKS, MixedPlan
 from .plan import Plan, begin
 from .privacy_record import PrivacyRecord
@@ -44,12 +44,23 @@ def check_settings(old: Experiment, new: Experiment) -> None:
             raise CannotContinue("the trained model and its clients depend on {setting}", path)
     if old.schedule != new.schedule and not (old.schedule.in_step and new.schedule.in_step):
         raise CannotContinue("updates that are in transit depend on {setting}", "schedule")
+    old, new = with_budget_rounds(old), with_budget_rounds(new)
     if old.rounds != new.rounds and any(part.depends_on_rounds() for _, part in paths_in(old)):
         raise CannotContinue("the rounds so far depend on {setting}", "rounds")
     before, after = _mechanisms(old), _mechanisms(new)
     for path in (*before, *after):
         if before.get(path) != after.get(path):
             raise CannotContinue("one privacy guarantee must cover the whole run, so {setting} cannot change", path)
+
+
+def with_budget_rounds(e: Experiment) -> Experiment:
+    """The same experiment, in which noise that is calibrated for its rounds stays the same if their number changes."""
+    for path, part in paths_in(e):
+        settings = dict(part)
+        open_ended = part.protected_unit and settings.get("budget_rounds", 0) is None
+        if open_ended and (settings.get("epsilon") or demands_of(releases_of(e))):
+            e = e.changed(**{f"{path}.budget_rounds": e.rounds})
+    return e
 
 
 def _mechanisms(e: Experiment) -> dict[str, Any]:

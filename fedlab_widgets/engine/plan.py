@@ -35,11 +35,10 @@ from ..parts.network.traffic import Traffic
 from ..parts.personalise.base import unseen_clients
 from ..parts.privacy_conflicts import privacy_conflicts
 from ..parts.privatise.accountant import Ledger
-from ..parts.privatise.joint_ledger import ledger_of
 from ..parts.schedule.participation import Participation
 from . import buffers, fairness_exchange, transfers, wire
 from .pipeline import Pipeline
-from .release_checks import release_problems, release_warnings
+from .release_checks import ledger_of, release_problems, release_warnings
 from .scoring import Samples, score
 
 CHUNK_BYTES = 8 * 2**20   # of the clients' models that are built at once for evaluation

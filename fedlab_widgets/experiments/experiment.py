@@ -493,10 +493,10 @@ def _between(e: Experiment):
     yield from fairness_conflicts(e)
     if e.privatise is not None and e.privatise.central:
         if e.aggregate.sensitivity is None:
-            way = ("set aggregate.weights to 'uniform' or 'capped' and aggregate.denominator to 'expected'"
-                   if hasattr(e.aggregate, "denominator") else "set aggregate to a mean with uniform weights and the "
-                   "expected denominator: aggregate='{\"part\":\"mean\",\"weights\":\"uniform\","
-                   "\"denominator\":\"expected\"}'")
+            way = "set aggregate.weights to 'uniform' or 'capped' and aggregate.denominator to 'expected'"
+            if not hasattr(e.aggregate, "denominator"):
+                way = ("use DP-SGD, which protects each sample with any aggregator, or set aggregate to a mean with "
+                       "uniform weights and the expected denominator")
             yield Problem(f"privatise = {e.privatise.name} cannot calibrate its noise: one client's influence on "
                           f"aggregate = {e.aggregate.name} has no known bound with these settings", way,
                           "privatise aggregate")

@@ -33,7 +33,7 @@ def fairness_conflicts(e: Experiment) -> Iterator[Problem]:
             found = _unreleased(e, part)
         if found:
             names = " and ".join(map(part_label, private.values()))
-            yield Problem(f"{part_label(part)} cannot run with {names}, because no epsilon would hold: {found[0]}",
+            yield Problem(f"{part_label(part)} cannot run with {names}, because epsilon would not hold: {found[0]}",
                           found[1], ("fairness", *private))
 
 
@@ -52,7 +52,7 @@ def _unreleased(e: Experiment, part: Fairness) -> tuple[str, str]:
     if e.per_architecture:
         return "its statistics are accounted for one architecture only", "give all clients the same model"
     if not all(map(accounts_for_statistics, private.values())):
-        return "this mechanism covers only the updates, and clients also send statistics", USE_DP_SGD
+        return "it makes clients send statistics that this mechanism does not protect", USE_DP_SGD
     return "it needs each client's own statistics, which client-level privacy must hide", USE_DP_SGD
 
 

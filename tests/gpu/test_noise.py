@@ -9,6 +9,8 @@ from fedlab_widgets.core.random import noise, seeds
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
 
+from ..parts.fairness.private_settings import experiment, planned
+
 pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
 KEYS, N = seeds.keys(3, "noise", 1, torch.arange(4)), 20_000
 DRAWS = [(noise.normals, seeds.normals), (noise.uniforms, seeds.uniforms)]
@@ -60,3 +62,15 @@ def test_runs_use_it_from_revision_2_in_any_chunks(gpu, some, tmp_path, changes,
         old = toy.run(prepare(e, world_of(e, torch.device("cuda:0"), revision=1)), 1)[0].model.cpu()
     assert not torch.allclose(new, old, atol=1e-4)
     torch.testing.assert_close(old, model("cpu", "cpu"))
+
+
+@pytest.mark.parametrize("kind, mechanism, fairness", [
+    ("cuda", "dp-sgd", ("reweigh", "parity_penalty", "steer", "qffl", "fair_thresholds")),
+    ("mps", "dp-sgd", ("worst_group", "steer", "fair_weights")), ("mps", "distributed", ("reweigh", "fair_batch"))])
+def test_private_statistics_are_those_of_the_cpu(gpu, kind, mechanism, fairness):
+    e = experiment(mechanism, fairness, rounds=2)
+    expected = toy.run(planned(e), 2)[0]
+    with gpu(kind=kind):
+        found = toy.run(prepare(e, world_of(e, torch.device(kind, 0))), 2)[0]
+        torch.testing.assert_close(found.model.cpu(), expected.model, atol=1e-4, rtol=0)
+        torch.testing.assert_close(found.memory["fairness"].shared, expected.memory["fairness"].shared)

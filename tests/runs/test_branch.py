@@ -163,7 +163,7 @@ FTRL = CENTRAL | {"privatise": fl.CorrelatedNoise(noise_multiplier=1.0),
     (CENTRAL, {"privatise.delta": 1e-3}), (CENTRAL, {"schedule.clients": (0, 1, 2)}),
     (TARGET, {"rounds": 3}), (TARGET, {"privatise.epsilon": 1.0}), (DP_SGD, {"local.batch": 8}),
     (DP_SGD, {"local.epochs": 2}), (DP_SGD, {"local.noise_multiplier": 2.0}), (DP_SGD, {"local": fl.SGD()}),
-    (DP_SGD, {"schedule.clients": (0, 1)}), ({"local": fl.PrivateSGD(epsilon=3.0)}, {"rounds": 9}),
+    (DP_SGD, {"schedule.clients": (0, 1)}), ({"local": fl.PrivateSGD(epsilon=3.0)}, {"rounds": 3}),
     (FTRL, {"privatise.clip": 0.1}), (FTRL, {"rounds": 9}), (TABLES, {"evaluate.every": 2}),
     (TABLES, {"evaluate.readings.1.epsilon": 0.1}), ({"encode": fl.SecureSum()}, {"encode": "update"}),
     ({"privatise": fl.LocalNoise(noise_multiplier=1.0)}, {"privatise": None})])

@@ -12,8 +12,8 @@ from torch import Tensor
 from ...core.messages import Message, RunInfo
 from ...core.stages import Point, Stage
 from ...core.types import Memory, chunks_of, payload_bytes
+from ..private_release import all_clients, released, reply_to_total
 from .base import message_kinds
-from .private_release import all_clients, released, reply_to_total
 from .releases import release_for
 
 if TYPE_CHECKING:

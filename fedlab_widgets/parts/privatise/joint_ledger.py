@@ -8,7 +8,6 @@ from functools import lru_cache
 from typing import Any
 
 from ...core.errors import BadInput
-from ..fairness.releases import demands_of, releases_of
 from .accountant import LEAST_NOISE
 from .budget import TRAINING, Demand, StatisticsNoise, epsilon_of_cost, noise_for_target, single_release
 
@@ -70,20 +69,8 @@ class JointLedger:
                        other_cost=self.statistics.cost(0, last=rounds >= self.rounds))
 
 
-def ledger_of(e: Any, clients: int) -> Any:
-    """The accountant of an experiment's `privatise`, with any statistics; None without a mechanism."""
-    if e.privatise is None:
-        return None
-    known = e.participation(clients)
-    alone = e.privatise.ledger(known.sampling, len(known.eligible), e.rounds)
-    if not (demands := demands_of(releases_of(e))):
-        return alone
-    target = e.privatise.epsilon if e.privatise.noise_multiplier is None else None
-    return _with_statistics(alone, target, demands, e.rounds)
-
-
 @lru_cache(maxsize=64)
-def _with_statistics(alone: Any, target: float | None, demands: tuple[Demand, ...], rounds: int) -> JointLedger:
+def with_statistics(alone: Any, target: float | None, demands: tuple[Demand, ...], rounds: int) -> JointLedger:
     """Add statistics to the ledger that training would have `alone`. Without a target, its noise stays as it is."""
     z = alone.noise_multiplier
     once = alone.clips * single_release(target or alone.epsilon(rounds), alone.delta) if z else 0.0

@@ -8,7 +8,8 @@ from numbers import Integral
 
 from ...core.errors import BadInput
 from ...core.events import Event, Started, Stopped
-from ...core.spec.part import parts_in, paths_in
+from ...core.spec.part import parts_in
+from ...engine.carry_over import with_budget_rounds
 from ...experiments.experiment import Experiment
 from ...parts.fairness.releases import demands_of, releases_of
 from .placement import last_settings
@@ -31,15 +32,11 @@ def extended(experiment: Experiment, rounds: int, events: Sequence[Event]) -> Ex
                        f"rounds={e.rounds + 10} for 10 more")
     if rounds == e.rounds:
         return e
-    statistics = demands_of(releases_of(e))
-    if statistics and e.privatise is not None:
+    if demands_of(releases_of(e)) and e.privatise is not None:
         raise BadInput(f"rounds = {rounds}: this run cannot be extended, because its privacy budget was divided "
                        f"between training and fairness for {e.rounds} rounds; start a new run with "
                        f"experiment.changed(rounds={rounds})")
-    for path, part in paths_in(e):
-        settings = dict(part)
-        if part.protected_unit and settings.get("budget_rounds", 0) is None and (settings["epsilon"] or statistics):
-            e = e.changed(**{f"{path}.budget_rounds": e.rounds})   # keeps the noise; the part warns of the cost
+    e = with_budget_rounds(e)
     for part in parts_in(e):
         if reason := part.depends_on_rounds():
             raise BadInput(f"rounds = {rounds}: this run cannot be extended, because of {part.slot} = {part.name}: "

@@ -10,7 +10,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
-from fedlab_widgets.parts.fairness import private_release
+from fedlab_widgets.parts import private_release
 
 ROUNDS, EPSILON = 4, 2.0
 BOUNDED = fl.Mean(weights="uniform", denominator="expected")

@@ -235,6 +235,9 @@ def test_dp_sgd_refuses_what_would_make_epsilon_false():
     class Counts(fl.Reweigh):
         supports_dp_sgd = True
 
+        def answer(self, world, start, ids):
+            return super().answer(world, start, ids)
+
     class Unchecked(fl.PrivateSGD):
         def misfits(self, e):
             return ()
@@ -244,7 +247,7 @@ def test_dp_sgd_refuses_what_would_make_epsilon_false():
         with pytest.raises(fl.BadInput) as error:
             experiment(net, fl.PrivateSGD(correct=correct, noise_multiplier=1.0))
         assert any("local.correct.0" in problem.paths for problem in error.value.problems)
-    for part in (Undeclared(), Counts(scope="local"), fl.Reweigh(), fl.ParityPenalty(), fl.PropFair()):
+    for part in (Undeclared(), Counts(scope="local"), Counts(), fl.PropFair()):
         with pytest.raises(fl.BadInput) as error:
             experiment(net, fl.PrivateSGD(noise_multiplier=1.0), fairness=part)
         assert "fairness" in error.value.problems[0].paths

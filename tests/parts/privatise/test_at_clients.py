@@ -279,9 +279,8 @@ def test_who_keeps_no_account_is_told(tmp_path):
 
 def test_channels_outside_the_noise_are_refused():
     asks = next(f for f in fl.catalogue("fairness").values() if f().sends and not f().stays)()
-    for fields in ({"local": fl.PrivateSGD(noise_multiplier=1.0)}, {"privatise": fl.LocalNoise()}):
-        with pytest.raises(fl.BadInput, match="not protect"):
-            fl.Experiment(fairness=asks, **fields)
+    with pytest.raises(fl.BadInput, match="not protect"):
+        fl.Experiment(fairness=asks, privatise=fl.LocalNoise())
     e = fl.Experiment(task=fl.Digits(), partition=fl.Reuse(clients=20), local=fl.PrivateSGD(noise_multiplier=1.0),
                       evaluate=QUIET)
     with pytest.raises(fl.BadInput, match="a sample belongs to several"):

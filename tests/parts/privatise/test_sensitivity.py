@@ -23,7 +23,7 @@ from fedlab_widgets.contrib.bandits import lin_ucb
 from fedlab_widgets.contrib.label_privacy import bag_sgd
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
-from fedlab_widgets.parts.fairness import private_release
+from fedlab_widgets.parts import private_release
 from fedlab_widgets.parts.local import private_loop
 from fedlab_widgets.parts.privatise.discrete_gaussian import displaces
 
@@ -235,17 +235,20 @@ def synthetic(name):
 
 
 SECURE = fl.SecureSum(bits=16, fraction=12)   # steps so coarse that rounding matters
+UNIT = {"noise_multiplier": 1.0}   # a target would have to be calibrated
 MECHANISMS = {   # name: experiment, noise step, neighbour, order of the norm
-    "gaussian": (lambda: base(privatise=fl.Gaussian(clip=CLIP)), central, client_removed, 2),
-    "gaussian, secure": (lambda: base(privatise=fl.Gaussian(clip=CLIP), encode=SECURE), central, client_removed, 2),
-    "adaptive clip": (lambda: base(privatise=fl.AdaptiveClip(start=CLIP)), central, client_removed, 2),
-    "correlated": (lambda: base(privatise=fl.CorrelatedNoise(clip=CLIP)), central, client_removed, 2),
+    "gaussian": (lambda: base(privatise=fl.Gaussian(clip=CLIP, **UNIT)), central, client_removed, 2),
+    "gaussian, secure": (lambda: base(privatise=fl.Gaussian(clip=CLIP, **UNIT), encode=SECURE), central,
+                         client_removed, 2),
+    "adaptive clip": (lambda: base(privatise=fl.AdaptiveClip(start=CLIP, **UNIT)), central, client_removed, 2),
+    "correlated": (lambda: base(privatise=fl.CorrelatedNoise(clip=CLIP, **UNIT)), central, client_removed, 2),
     "distributed": (lambda: base(privatise=fl.DiscreteGaussian(clip=CLIP, noise_multiplier=3), encode=SECURE),
                     distributed, client_emptied, 2),
     "distributed, nearest": (lambda: base(encode=SECURE, privatise=fl.DiscreteGaussian(
         clip=CLIP, noise_multiplier=3, rotate=False, rounding="nearest")), distributed, client_emptied, 2),
-    "local gaussian": (lambda: base(privatise=fl.LocalNoise(clip=CLIP)), local, client_replaced, 2),
-    "local laplace": (lambda: base(privatise=fl.LocalNoise(clip=CLIP, mechanism="laplace")), local, client_replaced, 1),
+    "local gaussian": (lambda: base(privatise=fl.LocalNoise(clip=CLIP, **UNIT)), local, client_replaced, 2),
+    "local laplace": (lambda: base(privatise=fl.LocalNoise(clip=CLIP, mechanism="laplace", **UNIT)), local,
+                      client_replaced, 1),
     "dp-sgd": (lambda: base(local=fl.PrivateSGD(clip=CLIP, steps=2, batch=64, noise_multiplier=1.0)), dp_sgd,
                sample_replaced, 2),
     "label": (lambda: base(local=fl.BagSGD(bag=2, epsilon=1.0)), bags, label_replaced, 1),

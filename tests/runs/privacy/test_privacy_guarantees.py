@@ -80,15 +80,17 @@ def test_private_thresholds_spend_after_the_last_round():
 
 
 @pytest.mark.long
-def test_dp_sgd_meets_a_target_epsilon_for_the_worst_client(tmp_path):
+def test_dp_sgd_meets_a_target_epsilon_for_every_client(tmp_path):
     e = DIGITS.changed(partition=fl.Quantity(clients=6), local=fl.PrivateSGD(batch=64, epsilon=2.0))
     done = run(e, tmp_path)
     assert 1.95 < fl.client_epsilons(done).epsilon.max() == pytest.approx(privacy_guarantees(done)[0].epsilon)
     assert privacy_guarantees(e)[0].epsilon <= 2
-    explicit = e.changed(local=e.local.calibrated(torch.tensor(done.clients.train.tolist()), e.rounds))
-    assert torch.equal(run(explicit, tmp_path / "explicit").tensor("model"), done.tensor("model"))
-    with pytest.raises(fl.BadInput, match="cannot be extended"):
-        done.resume(rounds=5)
+    table, common = fl.client_epsilons(done), e.local.calibrated(torch.tensor(done.clients.train.tolist()), e.rounds)
+    assert table.epsilon.min() > 1.9
+    assert table.noise_multiplier.max() == pytest.approx(common.noise_multiplier, rel=0.01)
+    longer = done.branch(2, rounds=5, progress=False, **{"local.clip": 0.5})
+    assert fl.client_epsilons(longer).noise_multiplier.equals(table.noise_multiplier)
+    assert longer.history.epsilon.iloc[-1] > 2
 
 
 class Promising(fl.SGD):
@@ -109,4 +111,5 @@ def test_history_forecast_callbacks_and_report_show_the_same_epsilon(local, tmp_
     assert list(guarantee.by_round) == fl.open_run(done.path).history.epsilon.tolist() == seen
     assert (forecast.epsilon, forecast.delta) == (guarantee.epsilon, guarantee.delta) and 0 < guarantee.epsilon <= 2
     assert done.privacy_report()["update"].covered == "yes"
-    assert e.problems(fairness="qffl") and not DIGITS.problems(fairness="qffl")   # it sends unprotected losses
+    asking = fl.Election(size=2)   # it sends unprotected messages
+    assert e.problems(schedule=asking) and not DIGITS.problems(schedule=asking)

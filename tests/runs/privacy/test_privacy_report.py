@@ -37,6 +37,8 @@ CLAIMS = {"central": {"privatise": fl.Gaussian(noise_multiplier=1.0), "aggregate
 SENDERS = {name: {"fairness": cls()} for name, cls in fl.catalogue("fairness").items() if cls.sends} | {
     "adaptive_sampling": {"schedule": fl.AdaptiveSampling(size=2)}, "election": {"schedule": fl.Election(size=2)},
     "chatty": {"server": Chatty()}}
+SUMMED = {"reweigh", "fair_batch", "fair_thresholds", "worst_group"}
+NOISED = {"central": SUMMED, "distributed": SUMMED, "dp-sgd": SUMMED | {"afl", "qffl", "term", "steer", "fair_weights"}}
 
 
 def plan_of(fields, stored=False):
@@ -49,8 +51,12 @@ def plan_of(fields, stored=False):
 def test_no_epsilon_is_claimed_beside_an_unprotected_message(claim):
     plan_of(CLAIMS[claim])
     for name, sender in SENDERS.items():
-        with pytest.raises(fl.BadInput, match=name):
+        if name in NOISED.get(claim, ()):
+            assert [release.part.name for release in plan_of(CLAIMS[claim] | sender).world.releases] == [name]
+            continue
+        with pytest.raises(fl.BadInput) as refusal:
             plan_of(CLAIMS[claim] | sender)
+        assert sender.keys() & {path.partition(".")[0] for path in refusal.value.problems[0].paths}
 
 
 def test_what_stays_on_the_client_is_no_message():
@@ -58,7 +64,7 @@ def test_what_stays_on_the_client_is_no_message():
         assert not side_messages(plan_of(CLAIMS["local"] | {"fairness": part}).experiment)
 
 
-@pytest.mark.parametrize("name", SENDERS)
+@pytest.mark.parametrize("name", [name for name in SENDERS if name not in SUMMED])
 def test_secure_aggregation_is_refused_or_names_what_else_is_revealed(name):
     try:
         plan = plan_of({"encode": fl.SecureSum()} | SENDERS[name])
@@ -97,7 +103,9 @@ def test_the_report_of_a_run_accounts_for_every_byte_that_clients_sent(tmp_path)
     assert report.to_frame()["bytes"].sum() == run.history.bytes_up.sum()
     assert report.disclosures == privacy_report(e).disclosures == run.privacy_report().disclosures
     assert "separate ε" in report["fair_thresholds statistics"].detail
-    assert report["fair_batch statistics"].seen_by == "the server"
+    assert report["fair_batch statistics"].seen_by == "the server, only as a sum over clients"
+    start = replace(run.events[0], settings=run.events[0].settings | {"revision": 6})
+    assert privacy_report(e, [start, *run.events[1:]])["fair_batch statistics"].seen_by == "the server"
     older = [replace(event, bytes_by_kind=None) if isinstance(event, RoundEnded) else event for event in run.events]
     assert privacy_report(e, older).disclosures == tuple(replace(entry, bytes=None) for entry in report.disclosures)
 

@@ -10,21 +10,21 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor
 
-from ...core.errors import BadInput
-from ...core.messages import TransferLog
-from ...core.random import seeds
-from ...core.round_state import Question
-from ...core.types import Cohort, Memory, Reply, State, payload_bytes
-from ...core.world import World
-from ..encode.secure_aggregation import record_keys
-from ..encode.secure_protocol import Session, unsigned
-from ..privatise.budget import Timing
-from .releases import Release
-from .sample_sums import sample_sums, width
-from .statistic import Sums
+from ..core.errors import BadInput
+from ..core.messages import TransferLog
+from ..core.random import seeds
+from ..core.round_state import Question
+from ..core.types import Cohort, Memory, Reply, State, payload_bytes
+from ..core.world import World
+from .encode.secure_aggregation import record_keys
+from .encode.secure_protocol import Session, unsigned
+from .fairness.releases import Release
+from .fairness.sample_sums import sample_sums, width
+from .fairness.statistic import Sums
+from .privatise.budget import Timing
 
 if TYPE_CHECKING:
-    from ...engine.plan import Plan
+    from ..engine.plan import Plan
 
 GRID = 2**26   # steps per bound of a masked value; 64 bits then hold the sum of 10^11 samples
 
@@ -92,7 +92,7 @@ def _for_clients(release: Release, plan: Plan, cohort: Cohort, values: Tensor) -
     weights = (e.aggregate.weigh(cohort.sizes) / e.aggregate.sensitivity).clamp(0, 1)
     means = values * (weights / cohort.sizes.clamp(min=1))[:, None]
     if e.privatise.noise_added_by == "clients":
-        from ..privatise.discrete_gaussian import discrete_gaussian
+        from .privatise.discrete_gaussian import discrete_gaussian
 
         steps = noise / release.statistic.bound * GRID / math.sqrt(max(len(cohort), 1))
         shares = discrete_gaussian(_keys(release, plan, cohort, cohort.ids), count, steps)
