@@ -250,8 +250,10 @@ def test_the_same_call_reuses_a_finished_sweep(scripts, unpacked, name):
 
 @pytest.mark.filterwarnings("ignore")
 @pytest.mark.parametrize("name", [name for name in ARCHIVES if "sweep" in name])
-def test_the_same_call_resumes_an_interrupted_sweep_from_its_stored_specs(scripts, unpacked, name):
+def test_the_same_call_resumes_an_interrupted_sweep_from_its_stored_specs(scripts, unpacked, name, monkeypatch):
     """A row that has begun keeps its experiment, also for the seeds that it lacks."""
+    # Those seeds are new runs, in which DP-SGD would draw other batches than the archive's.
+    monkeypatch.setattr("fedlab_widgets.parts.local.poisson_batches.draws_gaps", lambda world: False)
     unpacked(ARCHIVES[name])
     before = {folder: (lines(folder), fl.open_run(folder).status) for folder in runs_in("killed")}
     assert [status for _, status in before.values()].count("incomplete") == 1
