@@ -136,7 +136,7 @@ def no_forms_of_earlier_files():
 
 SMALL_LM = {"task.stride": 1000, "local.steps": 1}
 ACCURACY = {"evaluate.readings": ("accuracy",)}   # the disparity of several groups and ten classes takes seconds
-SHORTER = {"dp-fedavg": {"partition.clients": 200}, "fedpem": {"local.step": 8},   # else nothing is sent in two rounds
+SHORTER = {"fedpem": {"local.step": 8},   # else nothing is sent in two rounds
            "diffusion-experts": {"local.steps": 2, "net.rows": 50, "net.steps": 1, "net.router_steps": 4},
            "fedkseed-austen": SMALL_LM | {"net.steps": 2, "local.steps": 20}, "dp-opt": {"task.households": 400},
            "fedins": ACCURACY | {"task": "digits", "net.of.steps": 20}, "scalearn": ACCURACY | {"net.steps": 5},
@@ -147,7 +147,9 @@ SHORTER |= dict.fromkeys(("lora", "ffa-lora", "fedex-lora", "adapters", "prompt-
 SHORTER |= dict.fromkeys(("offsite", "crash"),
                          SMALL_LM | {"net.of.layers": 4, "net.kept": 1, "net.distil": 1, "net.rows": 20})
 SHORTER |= dict.fromkeys(("federated-mf", "graphhash", "g-rank"), {"task.min_visits": 15})
-SHORTER |= {"dp-fedavg-adaptive": {"partition.clients": 200}, "dp-sgd-local": {"partition.clients": 5},
+SHORTER |= dict.fromkeys(("dp-fedavg", "dp-fedavg-adaptive"),   # calibrating the noise takes seconds
+                         {"partition.clients": 200, "privatise.noise_multiplier": 1.0})
+SHORTER |= {"dp-sgd-local": {"partition.clients": 5, "local.noise_multiplier": 1.0},
             "distributed-dp": {"partition.clients": 20}, "local-dp": {"partition.clients": 30}}
 SHORTER |= dict.fromkeys(("ditto", "fedlc", "fedntd", "per-fedavg", "pfedme", "fedbabu", "fedrod", "fedala",
                           "lg-fedavg"), {"partition.clients": 6, "local.epochs": 1, "local.batch": 128})

@@ -140,7 +140,7 @@ def test_unknown_rejections_are_not_guessed(changes):
     ({"privatise": fl.Gaussian(noise_multiplier=0), "aggregate": PRIVATE}, set()),
     ({"privatise": "local_noise"}, {"clients"}),
     ({"privatise": "discrete_gaussian", "encode": "secure_sum", "aggregate": PRIVATE}, {"clients"}),
-    ({"local": "private_sgd"}, {"clients"}), ({"encode": "secure_sum"}, set())])
+    ({"local": fl.PrivateSGD(noise_multiplier=1.0)}, {"clients"}), ({"encode": "secure_sum"}, set())])
 def test_who_adds_noise(changes, noise):
     federation = Preview.federation(BASE.changed(**changes))
     assert (federation.noise, federation.masked) == (noise, "encode" in changes)

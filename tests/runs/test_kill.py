@@ -20,7 +20,8 @@ SCAFFOLD = fl.recipe("scaffold").changed(**{
 RECIPES = {
     "scaffold+top_k": SCAFFOLD,
     "fedadam": fl.recipe("fedadam").changed(**{"net.hidden": (8,), "rounds": 12, "local.steps": 5}),
-    "dp-fedavg": fl.recipe("dp-fedavg").changed(**{"net.hidden": (8,), "rounds": 12}),
+    "dp-fedavg": fl.recipe("dp-fedavg").changed(**{"privatise.noise_multiplier": 1.0, "net.hidden": (8,),
+                                                   "rounds": 12}),
     "local-only": fl.recipe("local-only").changed(**{
         "task": "digits", "partition": {"part": "iid", "clients": 10}, "net.hidden": (16,), "rounds": 40}),
 }

@@ -69,7 +69,7 @@ def test_the_gap_is_of_the_counts(run):
 
 
 def test_privacy_is_told_with_its_assumptions(tmp_path):
-    e = fl.recipe("dp-fedavg").changed(rounds=3)
+    e = fl.recipe("dp-fedavg").changed(rounds=3, **{"privatise.noise_multiplier": 1.0})
     run = fl.run(e, out=tmp_path / "run", progress=False)
     text = run.methods_text()
     assert f"epsilon is {run.history.epsilon.iloc[-1]:.3g} at delta = 1e-05" in text

@@ -204,7 +204,9 @@ def test_a_run_of_a_later_release_opens_as_it_was(scripts, unpacked, name):
         assert now["weights"] == pytest.approx(then["weights"], rel=1e-6, abs=1e-6)
         assert built(now["code"], scripts[LATER]) == run.experiment
         if not (name.startswith("0.5") and run.experiment.name == "fedper"):   # its recipe then named the layer "3.*"
-            assert built(then["code"], scripts[LATER]) == run.experiment
+            # Code that states no noise now gets the default target epsilon.
+            code = then["code"].replace("PrivateSGD(", "PrivateSGD(epsilon=None, ")
+            assert built(code, scripts[LATER]) == run.experiment
         if name >= "0.6":   # the JSON has not changed since
             assert json.loads(run.experiment.to_json()) == json.loads(Path(folder, "spec.json").read_text("utf-8"))
 

@@ -237,8 +237,8 @@ class MainChoices:
             return {"attack": None} if key == "attack" else {}
         if supplied := self.host.supplied(key).get(entry):
             return {key: supplied}
-        if key == "aggregate" and key in self.host.waiting and entry == self.host.experiment.aggregate.name:
-            return {key: self.host.experiment.aggregate}   # back from a conflict, with the weights that privacy needs
+        if key == "aggregate" and entry == self.host.experiment.aggregate.name:
+            return {key: self.host.experiment.aggregate}   # chosen again, it keeps the weights that privacy needs
         cls = cast("type[Part]", entry_of(key, entry))
         fields = _fields(begun(cls.slot, entry))
         if key == "attack" and self.host.experiment.attack is not None:

@@ -19,6 +19,7 @@ from ...experiments.labels import method_label, part_label, path_label, slot_lab
 from ...experiments.methods.recipes import is_method, recipe_named
 from ...experiments.methods.swap import METHOD
 from ...experiments.paths import value_at
+from ...experiments.privacy_choice import without_dp_sgd
 from ...experiments.recipes import BOOK
 from ...experiments.supplied import hidden_fields, is_supplied
 from ..form.user_code import current_version
@@ -29,7 +30,7 @@ COMMON = "Common"
 # Listed first, with values to begin with. Parts are given by their catalogue names.
 SUGGESTED = {METHOD: "fedavg, fedprox, scaffold", "partition.alpha": "0.1, 1, 10", "partition.clients": "5, 10, 20",
              "aggregate": "mean, median, trimmed_mean", "attack": "none, sign_flip, label_flip",
-             "privatise.epsilon": "1, 3, 8", "fairness": "none, reweigh, parity_penalty",
+             "privatise.epsilon": "1, 3, 8", "local.epsilon": "1, 3, 8", "fairness": "none, reweigh, parity_penalty",
              "encode": "update, top_k, sign", "local.lr": "0.01, 0.1, 0.5", "local.epochs": "1, 2, 5"}
 NO_SETTINGS = ("name", "seed", "evaluate", "probe")
 
@@ -102,7 +103,8 @@ def settings_of(e: Experiment) -> dict[str, Setting]:
     own = [*(cls for cls in catalogue("local").values() if not built_in_name(cls)), *known("local")]
     own += [e.local] if runs_user_code(e.local) and not e.local.corrections else []   # with the lab's settings
     found[METHOD] = Setting(METHOD, "Method", COMMON, {_label(each): each for each in own} | methods)
-    for path in ("partition.alpha", "privatise.epsilon"):
+    budget = "local.epsilon" if without_dp_sgd(e.local) else "privatise.epsilon"
+    for path in ("partition.alpha", budget):
         found.setdefault(path, Setting(path, path_label(e, path), COMMON, kinds=(float,)))
     return {path: Setting(**vars(found[path]) | {"group": COMMON}) for path in SUGGESTED if path in found} | {
         path: setting for path, setting in found.items() if path not in SUGGESTED}

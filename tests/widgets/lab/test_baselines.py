@@ -101,8 +101,8 @@ def test_the_plot_and_its_headline_show_the_recipes_metric(lab, name, field, col
 
 @pytest.mark.long
 @pytest.mark.parametrize("name, unit", [("dp-fedavg", "client"), ("dp-sgd-local", "sample"), ("fedavg", "")])
-def test_a_private_run_shows_epsilon_delta_and_the_unit(lab, name, unit):
-    run = trained(lab, fl.recipe(name).changed(task=fl.Digits(), partition=fl.IID(clients=10), rounds=2))
+def test_a_private_run_shows_epsilon_delta_and_the_unit(lab, name, unit, shortened):
+    run = trained(lab, shortened(name).changed(task=fl.Digits(), partition=fl.IID(clients=10)))
     shown, curve = lab.board._status["privacy"], [row["epsilon"] for row in lab.board.table()]
     lab.pages.chosen = "Privacy"
     assert "What the last run sent" in lab.pages.made["Privacy"].value

@@ -200,7 +200,7 @@ def test_an_entry_without_a_scenario_offers_its_recipe(screen):
 @pytest.mark.slow
 @pytest.mark.parametrize("task, choice", [
     *((task, {"privatise": name}) for task in ("adult", "digits") for name in ("gaussian", "adaptive_clip")),
-    ("adult", {"epsilon": 0.5})])
+    ("adult", {"epsilon": 0.5, "privatise": "gaussian"})])
 def test_the_advice_to_use_more_clients_helps(screen, tmp_path, task, choice):
     s = screen()
     few = s.set(task=task, **choice)
@@ -211,7 +211,8 @@ def test_the_advice_to_use_more_clients_helps(screen, tmp_path, task, choice):
     assert min(after) > max(before)
 
 
-@pytest.mark.parametrize("choice", [{"privatise": "local_noise"}, {"privatise": "correlated_noise"}, {"epsilon": 0.5}])
+@pytest.mark.parametrize("choice", [{"privatise": "local_noise"}, {"privatise": "correlated_noise"},
+                                    {"epsilon": 0.5, "privatise": "gaussian"}])
 def test_more_clients_are_not_advised_where_too_few_are_possible(screen, choice):
     s = screen(DIGITS.changed(rounds=30))
     s.set(**choice)

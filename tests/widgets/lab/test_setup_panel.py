@@ -15,6 +15,7 @@ from fedlab_widgets.widgets.form.main_choices import CAN_CONFLICT, MainChoices
 from fedlab_widgets.widgets.form.main_controls import controls
 from fedlab_widgets.widgets.form.partition_preview import Preview
 from fedlab_widgets.widgets.lab.scenes import scene_of
+from fedlab_widgets.widgets.sweep.sweep_settings import settings_of
 
 from ...grids import slow_except
 
@@ -49,6 +50,7 @@ def test_typing_epsilon_suits_the_clients_and_keeps_the_method(screen):
     s = screen(start := DIGITS.changed(local=fl.SGD(lr=0.3, steps=2), method=fl.FedProx()))
     assert s.lab.setup.menus["privatise"][1][0] == "private_sgd"
     assert s.set(epsilon=2) == start.changed(local=fl.PrivateSGD(lr=0.3, steps=2, epsilon=2), method=fl.FedProx())
+    assert settings_of(s.lab.experiment).keys() & {"local.epsilon", "privatise.epsilon"} == {"local.epsilon"}
     assert s.set(privatise="") == start
     e = s.set(clients=100, epsilon=2)
     assert (e.privatise, e.local) == (fl.Gaussian(epsilon=2), start.local)

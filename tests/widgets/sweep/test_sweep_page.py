@@ -19,7 +19,8 @@ def cells(e, path, text=None):
 
 @pytest.mark.parametrize("path", SUGGESTED)
 def test_the_suggested_values_are_different_experiments(path):
-    assert len(set(cells(fl.Experiment(), path).values())) == 3
+    e = fl.Experiment(local=fl.PrivateSGD()) if path == "local.epsilon" else fl.Experiment()
+    assert len(set(cells(e, path).values())) == 3
 
 
 @pytest.mark.parametrize("name", list(BOOK)[::9])
