@@ -101,7 +101,7 @@ def test_a_study_is_set_up_and_watched_without_scrolling_or_a_drawer(page):
     page.wait_for("b.dataset.state === 'stopped'")
     page.kernel("""assert lab.runner.experiment == fl.Experiment(
         partition=fl.Dirichlet(clients=20, alpha=0.1), aggregate=fl.Krum(), fairness=fl.ParityPenalty(),
-        privatise=fl.LocalNoise(epsilon=3.0), rounds=100)""")
+        local=fl.PrivateSGD(epsilon=3.0), rounds=100)""")
 
 
 @pytest.mark.slow
