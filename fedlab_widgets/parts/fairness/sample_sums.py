@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import partial
+from typing import Any
 
 import torch
 from torch import Tensor
@@ -65,9 +67,17 @@ def _pieces(statistic: Statistic, world: World, start: Tensor, ids: Tensor, most
 
 def _scored_alone(world: World, w: Tensor, indices: Tensor) -> Sample:
     """The samples `indices` [n], each loaded and scored as a batch of its own, as DP-SGD trains on them."""
-    model, each = world.module(w), []
-    for index in indices.split(1):
-        x, y = world.shards.batch(index)
+    model, shards = world.module(w), world.shards
+
+    def scored(x: Any, y: Tensor) -> tuple[Tensor, Tensor, Tensor]:
         outputs = plain_path.scores(world, call(model, map_tensors(torch.clone, x)))
-        each.append((y, world.shards.group[index], outputs, plain_path.sample_losses(world, outputs, y)))
-    return Sample(*map(torch.cat, zip(*each, strict=True)))
+        return y[0], outputs[0], plain_path.sample_losses(world, outputs, y)[0]
+
+    found = None
+    if isinstance(shards.x, Tensor):
+        with suppress(RuntimeError):   # some layers do not run under vmap
+            found = torch.vmap(scored)(*(values[:, None] for values in shards.batch(indices)))
+    if found is None:
+        found = map(torch.stack, zip(*(scored(*shards.batch(index)) for index in indices.split(1)), strict=True))
+    y, outputs, loss = found
+    return Sample(y, shards.group[indices], outputs, loss)

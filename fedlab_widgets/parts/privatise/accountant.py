@@ -245,7 +245,7 @@ def _composed(ledger, rounds, width):
     return epsilon if epsilon < HOPELESS else math.inf
 
 
-@lru_cache(maxsize=24)   # for all noise levels of DP-SGD; each up to some megabytes
+@lru_cache(maxsize=8)   # each up to some megabytes
 def _one_round(sampling, z, width=None):
     import dp_accounting as dp
     pld = dp.pld.privacy_loss_distribution

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import heapq
 import math
-from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import lru_cache, partial
+from itertools import groupby
 from typing import NamedTuple
 
 from .budget import TRAINING, Demand, StatisticsNoise, epsilon_of_cost, noise_for_target, single_release
+from .round_losses import RoundLoss, epsilon_after
 from .worst_client import worst_epsilon
 
 LEVELS = 12     # different noise multipliers at most, since each needs its own accountant
@@ -32,19 +34,36 @@ class SampleAccount:
     multipliers: Mapping[int, float]
     statistics: StatisticsNoise
     delta: float
+    has_target: bool = False
 
     def epsilon(self, clients: Iterable[tuple[int, int]], finished: bool) -> float:
         """The largest epsilon of these clients, each given by its size and the rounds that it participated in."""
         most = dict(sorted(clients))
-        alike = defaultdict(list)
-        for size, rounds in most.items():
-            _, rate, steps = self.workloads[size]
-            alike[self.multipliers[size], self.statistics.cost(rounds, last=finished)].append((rate, steps * rounds))
-        if any(z == 0 for _, z in self.statistics.multipliers):
+        if self.statistics.multipliers and not all(self.multipliers.values()):
             return math.inf
-        # The second term is for clients that have reported, but not trained.
-        return max((worst_epsilon(work, z, self.delta, cost) or epsilon_of_cost(cost, self.delta)
-                    for (z, cost), work in alike.items()), default=0.0)
+        if self.has_target or self.statistics.multipliers:
+            return self._largest(most, finished)
+        # One multiplier for all, with the accountant that stored runs have always reported.
+        work = [(self.workloads[size].rate, self.workloads[size].steps * rounds) for size, rounds in most.items()]
+        return worst_epsilon(work, max(self.multipliers.values()), self.delta)
+
+    def _largest(self, rounds: Mapping[int, int], finished: bool) -> float:
+        """Halve the group of sizes with the highest bound, until that bound is a client's own epsilon."""
+        each, other = self.statistics.cost(1, first=False, last=False), self.statistics.cost(0, last=finished)
+
+        def bounded(sizes: list[int]) -> tuple[float, list[int]]:
+            worst = RoundLoss(self.workloads[sizes[0]].rate, self.workloads[sizes[-1]].steps,
+                              self.multipliers[sizes[0]], each)
+            return -epsilon_after(worst, max(rounds[size] for size in sizes), other, self.delta), sizes
+
+        groups = sorted(bounded([*sizes]) for _, sizes in groupby(rounds, self.multipliers.get))
+        while groups:
+            bound, sizes = heapq.heappop(groups)
+            if len(sizes) == 1:
+                return -bound
+            heapq.heappush(groups, bounded(sizes[:len(sizes) // 2]))
+            heapq.heappush(groups, bounded(sizes[len(sizes) // 2:]))
+        return 0.0
 
     def breakdown(self, clients: list[tuple[int, int]], finished: bool) -> dict[str, float]:
         """The largest epsilon that training and each statistic would have alone."""
@@ -72,14 +91,19 @@ def with_target(workloads: tuple[Workload, ...], rounds: int, epsilon: float, de
     """The account in which a client that participates in every round spends epsilon. Raises ValueError for none."""
     once = single_release(epsilon, delta)
     statistics = StatisticsNoise.sharing(demands, once, once * math.sqrt(rounds))
-    cost, multipliers, correction = statistics.cost(rounds), {}, 1.0
+    account = SampleAccount({work.size: work for work in workloads}, {}, statistics, delta, has_target=True)
+
+    def spent(level: list[Workload], z: float) -> float:
+        trial = replace(account, multipliers={work.size: z for work in level})
+        return trial.epsilon([(work.size, rounds) for work in level], finished=True)
+
+    left, multipliers, correction = once**-2 - statistics.cost(rounds), {}, 1.0
     for level in _levels(workloads):
-        work = _in_all(level, rounds)
-        guess = max(_approximate(rate, steps, once**-2 - cost) for rate, steps in work)
-        z = noise_for_target(partial(worst_epsilon, work, delta=delta, other_cost=cost), epsilon, guess * correction)
-        multipliers |= {each.size: z for each in level}
+        guess = max(_approximate(rate, steps, left) for rate, steps in _in_all(level, rounds))
+        z = noise_for_target(partial(spent, level), epsilon, guess * correction)
+        multipliers |= {work.size: z for work in level}
         correction = z / guess
-    return SampleAccount({work.size: work for work in workloads}, multipliers, statistics, delta)
+    return replace(account, multipliers=multipliers)
 
 
 def _in_all(workloads: Iterable[Workload], rounds: int) -> list[tuple[float, int]]:

@@ -10,10 +10,10 @@ from .accountant import Everyone, Ledger, PoissonSampling, noise_multiplier_for
 Workload = tuple[float, int]   # a client's sampling rate, and its steps in the whole run
 
 
-def worst_epsilon(clients: Iterable[Workload], noise_multiplier: float, delta: float, other_cost: float = 0.0) -> float:
-    """The largest epsilon of any client, with few calls of the accountant. See `Ledger` for `other_cost`."""
+def worst_epsilon(clients: Iterable[Workload], noise_multiplier: float, delta: float) -> float:
+    """The largest epsilon of any client, with few calls of the accountant."""
     def worst(some: tuple[Workload, ...], known: float) -> float:
-        bound = Ledger(_sampling(some[0][0]), noise_multiplier, delta, other_cost).about(some[-1][1])
+        bound = Ledger(_sampling(some[0][0]), noise_multiplier, delta).about(some[-1][1])
         if len(some) == 1 or bound <= known:
             return max(bound, known)
         return worst(some[len(some) // 2:], worst(some[:len(some) // 2], known))

@@ -26,7 +26,7 @@ def client_epsilons(run) -> pd.DataFrame:
 
     With `local=fl.PrivateSGD()`, epsilon protects any one sample of the client, with Poisson sampling at rate
     q_k = batch / n_k over all its local steps, and includes any fairness statistics. It is an upper bound from a coarse
-    privacy loss distribution (within 0.2% in the cases checked); if more than 100 clients need different accountants,
+    privacy loss distribution (within 0.5% in the cases checked); if more than 100 clients need different accountants,
     q_k is rounded up by at most 2%. With `privatise=fl.LocalNoise()`, it protects all data of the client.
 
     The guarantee holds against the server, so client sampling gives no amplification. A client is charged for the

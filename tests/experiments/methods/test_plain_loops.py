@@ -72,6 +72,8 @@ REFUSED = {
     "FedBuff": {"secure", "sampling"}, "HeteroFL": SIMPLE_SGD | CODECS, "FjORD": SIMPLE_SGD | CODECS, "FedALA": DP,
     "FedDF": {"secure"}, "FedLC": DP, "FedRoD": OWN_STEPS, "PerFedAvg": OWN_STEPS, "PFedMe": OWN_STEPS,
     "PowerOfChoice": DP, "SplitFed": OWN_STEPS}
+# Under DP-SGD these run with noised statistics instead, which tests/parts/fairness checks.
+NOISED_STATISTICS = {"QFedAvg", "FairFed", "FedFB"}
 # These send no update that a codec could compress, and a warning says so.
 NO_EFFECT = {"LocalOnly": CODECS, "FedProto": CODECS}
 
@@ -184,6 +186,8 @@ def cases():
                  for setting in SETTINGS if setting not in COMBINED_ONLY - alone}
         marks |= dict.fromkeys(combinations(name), pytest.mark.long) | {(): ()}
         for settings in sorted(marks, key=len):
+            if name in NOISED_STATISTICS and "dp-sgd" in settings:
+                continue
             yield pytest.param(name, settings, id=f"{name}: {', '.join(settings) or 'sgd'}", marks=marks[settings])
 
 
