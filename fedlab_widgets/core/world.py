@@ -95,12 +95,12 @@ class World:
     stacking: Literal["", "by default", "on request"] = ""
     obstacle: str = ""
     private_by: str = ""                  # the name of the run's privacy mechanism, if it has one
-    releases: tuple[Release, ...] = ()    # the fairness statistics that are noised or masked
-    privacy_unit: str = ""                # what their noise protects: "sample" or "client"
     max_chunk: int | None = None          # on a GPU: the clients of a round, or as many as have room for their steps
     # If the data change over rounds: their current phase, and all of them before any change.
     phase: int | None = None
     original: tuple[Data, Shards] | None = None
+    releases: tuple[Release, ...] = ()    # the fairness statistics that are noised or masked
+    privacy_unit: str = ""                # what their noise protects: "sample" or "client"
 
     def __post_init__(self) -> None:
         # Users' parts may change the model or loss by `replace`, without `with_net` or `with_task`.

@@ -29,7 +29,7 @@ class QFFL(ClientLoss):
     is the aggregator's own weight. This gives the gradient of sum_k p_k F_k^(q + 1) / (q + 1). To account for its
     Lipschitz constant, the weighted mean of the updates u_k [D] is divided by 1 plus the weighted mean of q |u_k|^2 /
     (lr F_k), where lr is the client learning rate. q = 0 is plain averaging. Each client uploads 4 more bytes in
-    float32. Under DP-SGD the step is not divided: an update's norm is mostly noise, and clipping bounds the gradients.
+    float32. Under DP-SGD an update's norm is mostly noise, so the divisor is 1 + q.
 
     Raises BadInput for q outside 0 to 20, with an aggregator that ignores weights or returns a model per client, with
     secure aggregation, and with local training other than SGD, whose updates are not sums of gradients. Source:
@@ -48,9 +48,8 @@ class QFFL(ClientLoss):
 
     def misfits(self, e: Any) -> Iterator[str]:
         yield from super().misfits(e)
-        if privacy_unit(e) == "sample":
-            return
-        if not e.local.sums_gradients or any(c.rescales for c in e.local.corrections):
+        reads_norms = privacy_unit(e) != "sample"
+        if reads_norms and (not e.local.sums_gradients or any(c.rescales for c in e.local.corrections)):
             yield Problem(f"fairness = qffl estimates gradient norms from the updates, but local = {e.local.name} "
                           "does not send sums of gradients",
                           "set local to 'sgd' without normalise_steps, or fairness to 'term'", "local")
@@ -62,8 +61,13 @@ class QFFL(ClientLoss):
         return shares * losses.clamp(min=1e-10) ** self.q, mine
 
     def stages(self, e: Experiment) -> Iterator[Stage]:
-        if privacy_unit(e) != "sample":
+        if privacy_unit(e) == "sample":
+            yield Stage(Point.AGGREGATE, self._divide, Order.FIRST)
+        else:
             yield from damping_stages(lambda ctx: self.damping(ctx.scratch["answers"][:, 0]))
+
+    def _divide(self, blocks: dict[str, Tensor], ctx: RoundContext) -> dict[str, Tensor]:
+        return blocks | {"update": blocks["update"] / (1 + self.q)}
 
     def damping(self, losses: Tensor) -> Tensor:
         """The coefficient [C] of each client's squared update norm in the estimate of the Lipschitz constant."""
@@ -77,7 +81,8 @@ class QFFL(ClientLoss):
                 "an estimate of the Lipschitz constant (q-FedAvg, Li et al., 2020a)")
 
     def private_phrase(self) -> str:
-        return f"clients were weighted by their loss to the power of {self.q:g} (following q-FFL, Li et al., 2020a)"
+        return (f"clients were weighted by their loss to the power of {self.q:g}, and the server step was divided by "
+                f"{1 + self.q:g} (following q-FFL, Li et al., 2020a)")
 
 
 def damping_stages(damping: Callable[[RoundContext], Any]) -> Iterator[Stage]:

@@ -73,7 +73,7 @@ def _scored_alone(world: World, w: Tensor, indices: Tensor) -> Sample:
         outputs = plain_path.scores(world, call(model, map_tensors(torch.clone, x)))
         return y[0], outputs[0], plain_path.sample_losses(world, outputs, y)[0]
 
-    found = None
+    found: Any = None
     if isinstance(shards.x, Tensor):
         with suppress(RuntimeError):   # some layers do not run under vmap
             found = torch.vmap(scored)(*(values[:, None] for values in shards.batch(indices)))

@@ -97,7 +97,7 @@ def with_target(workloads: tuple[Workload, ...], rounds: int, epsilon: float, de
         trial = replace(account, multipliers={work.size: z for work in level})
         return trial.epsilon([(work.size, rounds) for work in level], finished=True)
 
-    left, multipliers, correction = once**-2 - statistics.cost(rounds), {}, 1.0
+    left, multipliers, correction = once**-2 - statistics.cost(rounds), dict[int, float](), 1.0
     for level in _levels(workloads):
         guess = max(_approximate(rate, steps, left) for rate, steps in _in_all(level, rounds))
         z = noise_for_target(partial(spent, level), epsilon, guess * correction)

@@ -37,10 +37,10 @@ def save_model(model: FinalModel, folder: Path, run: Run) -> Path:
     """See `Run.save_model`."""
     about = {"model": model.description, "round": model.round, "kind": model.kind, "labels": model.labels}
     if spent := guarantee(run):
-        about["privacy"] = {"guarantee": str(spent), "covers": spent.covers, "caveats": spent.caveat_kinds}
+        about["privacy"] = privacy = {"guarantee": str(spent), "covers": spent.covers, "caveats": spent.caveat_kinds}
         if model.unshared:
-            about["privacy"] |= {"guarantee": "none: this model was fitted to its client's samples and may reveal them",
-                                 "covers": f"not this model; the run's ε covers only {spent.covers}"}
+            privacy |= {"guarantee": "none: this model was fitted to its client's samples and may reveal them",
+                        "covers": f"not this model; the run's ε covers only {spent.covers}"}
 
     def fill(draft: Path) -> None:
         if (found := _write_language_model(model, draft)) is None:

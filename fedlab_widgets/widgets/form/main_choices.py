@@ -19,6 +19,7 @@ from ...experiments.methods.swap import METHOD, swap
 from ...experiments.paths import value_at
 from ...experiments.privacy_choice import are_few, budget_of, dp_sgd_settings, with_dp_sgd, without_dp_sgd
 from ...experiments.remedies import remedies, taken_out
+from ...parts.local.base import Local
 from ...parts.schedule.samplers import Fixed, InTurn, Poisson
 from .conflict import Conflict, conflict_of, loss_of, method_conflict, parties, slots_text
 from .fields import begun
@@ -151,7 +152,7 @@ class MainChoices:
         now, waiting = self.host.experiment, self.waiting()
         if in_setting(now.local) or waiting.get("privatise") != "private_sgd":
             return None
-        local = with_dp_sgd(setting_of(now.local, USUAL.local), epsilon=waiting["epsilon"])
+        local = with_dp_sgd(cast(Local, setting_of(now.local, USUAL.local)), epsilon=waiting["epsilon"])
         new = self.host.tried({METHOD: USUAL.method, "local": local, "privatise": None, "fairness": now.fairness,
                                "aggregate": now.aggregate})[0]
         return new if new and self.checks.runs(new) else None
