@@ -171,13 +171,18 @@ def _fairness(s):
     found = [Call("rows", lambda e, c: p.rows(c["world"], e["y"], e["group"], e["told"]), batch, {"world": world}),
              Call("penalty", lambda e, c: p.penalty(
                  c["world"], e["outputs"], e["y"], e["group"], e["share"], e["told"]), batch, {"world": world})]
+
+    def reply(e, c):
+        given = p.reply(c["world"], e["answers"], e["shares"], e["mine"])
+        return replace(given, told=given.told.expand(len(e["answers"]), -1)) if len(given.told) == 1 else given
+
     if has_statistics(p, world.privacy_unit):
         start, mine = s.weights(), s.state.memory["fairness"].under("0").of(s.ids)
         answers = p.answer(world, start, s.ids)
         shares = (torch.arange(len(s.ids)) + 1.0).double() / len(s.ids)
         found += [Call("answer", lambda e, c: p.answer(c["world"], e["start"], e["ids"]),
                        {"start": start, "ids": s.ids}, {"world": world}),
-                  Call("reply", lambda e, c: p.reply(c["world"], e["answers"], e["shares"], e["mine"]),
+                  Call("reply", reply,
                        {"answers": answers, "shares": shares, "mine": mine}, {"world": world}, "joint", False)]
     return found
 

@@ -65,6 +65,11 @@ def release_problems(plan: Plan) -> Iterator[Problem]:
         if release.unit == "sample" and implements(part, "rows") and world.data.kind != "classification":
             yield Problem(f"{who} weights samples, which DP-SGD can bound only by group and class, and task = "
                           f"{world.task.name} has no classes", "remove one of them", "fairness local")
+        capped = getattr(plan.participation.sampling, "cap", None)
+        if capped and release.unit == "client" and release.demand.timing is Timing.EACH:
+            yield Problem(f"{who} makes clients send a second message in every round, which the accountant of a capped "
+                          "Poisson cohort does not cover", "clear schedule.sampler.cap", "fairness schedule.sampler",
+                          [{"schedule.sampler.cap": None}])
         try:
             values = width(statistic, world)
         except RuntimeError as error:

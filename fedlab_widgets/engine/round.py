@@ -31,6 +31,7 @@ from ..core.threads import deterministic_kernels, stay_on_one_thread
 from ..core.types import Cohort, Interrupted, State, Stop, Tables, View, never
 from ..core.user_code.user_errors import located, user_traceback
 from ..experiments.experiment import Experiment
+from ..parts.local.unshared import NOTHING_SENT
 from ..parts.partition.changing import begins_phase, changing, in_round
 from .answers import answered
 from .architectures.plans import run_each
@@ -271,7 +272,7 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
     start = replace(started(driver.plan, state, settings or {}), federation=federation_record(driver.plan))
     monitor.observe(start)
     yield start, None
-    kinds = {text: kind for kind, text in planned_caveats(e, plan.world.revision)}
+    kinds = {text: kind for kind, text in (NOTHING_SENT, *planned_caveats(e, plan.world.revision))}
     yield from ((Warned(0, str(note), caveat=kinds.get(note, "")), None) for note in plan.notes)
     marked = {event.topic for event in known if isinstance(event, Warned) and event.round <= state.round}
     # Reversed, because a round's slow metrics follow its others in a second event.

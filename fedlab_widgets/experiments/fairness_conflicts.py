@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 from ..core.spec.problem import Problem
 from ..parts.fairness.base import Fairness, couples_samples, sends_statistics, statistic_of
 from ..parts.fairness.releases import Release, accounts_for_statistics, mechanisms, releases_of
-from ..parts.privatise.budget import Timing
 
 if TYPE_CHECKING:
     from .experiment import Experiment
@@ -65,8 +64,4 @@ def _unsound(e: Experiment, release: Release) -> tuple[str, str] | None:
         return None
     if e.privatise is not None and e.privatise.noise_added_by == "clients" and e.encode.sums and not release.masked:
         return f"encode = {e.encode.name} cannot mask its statistics", "set encode to 'secure_sum'"
-    capped = getattr(e.participation(10**7).sampling, "cap", None)
-    if capped and release.demand.timing is Timing.EACH:
-        return ("the accountant of a capped Poisson cohort covers one message per round, and clients send two",
-                "clear schedule.sampler.cap")
     return None

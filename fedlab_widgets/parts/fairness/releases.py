@@ -78,8 +78,10 @@ def releases_of(e: Experiment, revision: int = REVISION) -> tuple[Release, ...]:
         summed = not (part.stays or statistic.per_client)
         if unit == "sample":   # even a statistic that stays local lets one sample change the others' gradients
             released = not (part.stays and part.decides)
-        else:
-            released = summed and bool(unit or masks)
+        elif unit == "client":
+            released = summed
+        else:   # the sum of a single client could not be unmasked
+            released = summed and masks and not (part.decides and e.evaluate.clients == 1)
         if released:
             found.append((part, statistic, masks and summed))
     return tuple(Release(part, statistic, unit, masked,

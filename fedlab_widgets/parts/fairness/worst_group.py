@@ -66,7 +66,7 @@ class WorstGroup(Fairness):
     def reply(self, world: World, answers: Tensor, shares: Tensor, mine: Memory) -> Reply:
         rows, losses = answers.cpu().double().view(len(answers), -1, 2).sum(0).unbind(-1)
         weights, here = mine.shared["server weights"].clone(), rows > 0
-        if here.any():
+        if weights[here].sum() > 0:
             due = rows[here] / rows.sum()
             share = weights[here] * due
             weights[here] = onto_simplex(share / share.sum() + self.step * losses[here] / rows[here]) / due

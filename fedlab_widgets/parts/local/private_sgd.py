@@ -18,6 +18,7 @@ from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import OMIT_DEFAULT, part, slots
 from ...core.spec.problem import Problem, refuse
 from ...core.spec.scenario import Scenario
+from ...core.user_code.user_objects import user_defines
 from ...core.world import World
 from ..correct.base import Correct
 from ..fairness.base import Fairness, couples_samples, declares_dp_sgd, sends_statistics
@@ -37,6 +38,7 @@ from .plain_loop import Backward, ClientRound, client_by_client, packed, unpacke
 from .poisson_batches import loads_alone, poisson_steps
 from .private_loop import PrivateRound
 from .step_loop import Batch, clipped
+from .unshared import NOTHING_SENT
 
 PER_CLIENT = 7   # the revision from which a target epsilon is calibrated for each client
 
@@ -104,7 +106,7 @@ class PrivateSGD(Optimiser):
         steps = self.steps_of(sizes, int(sizes.max()))
         workloads = tuple(Workload(size, min(self.batch / size, 1.0), count)
                           for size, count in zip(sizes.tolist(), steps.tolist(), strict=True))
-        if self.epsilon is None or not (per_client or demands):
+        if self.epsilon is None or not (per_client or demands) or user_defines(self, "calibrated"):
             return with_noise(workloads, rounds, self.calibrated(sizes, rounds).noise_multiplier, self.delta, demands)
         try:
             return with_target(workloads, rounds, self.epsilon, self.delta, demands)
@@ -244,7 +246,7 @@ class PrivateSGD(Optimiser):
                    "mechanism that publishes a sample could satisfy it; choose a delta below "
                    f"{1 / int(sizes.max()):.2g}")
         if plan.local_training is not plan.experiment.local:
-            yield "clients send nothing, so their models are trained without noise, and no epsilon covers them"
+            yield NOTHING_SENT.text
         source = "derived from the seed, so it demonstrates the mechanism but gives no real protection"
         if plan.world.task.at_sites:
             source = "each site's secret, and site_epsilon is the largest total that their ledgers last reported"
@@ -293,6 +295,7 @@ class PrivateSGD(Optimiser):
         return poisson_steps(context, self.batch, self.steps_of(sizes, world.shards.largest)), backward, None
 
     def phrase(self):
+        span = f" over the first {self.budget_rounds:,} rounds" if self.budget_rounds else ""
         return (f"{self.epochs} epoch" if self.epochs else f"{self.steps} step") + "s" * (
             (self.epochs or self.steps) != 1
         ) + (
@@ -300,7 +303,7 @@ class PrivateSGD(Optimiser):
             f"learning rate of {self.lr:g}{self._schedule_phrase()}, per-sample gradients clipped to norm "
             f"{self.clip:g}, and "
         ) + (f"a noise multiplier of {self.noise_multiplier:g}" if self.epsilon is None else
-             f"noise calibrated to an epsilon of at most {self.epsilon:g} for every client") + "".join(
+             f"noise calibrated to an epsilon of at most {self.epsilon:g} for every client{span}") + "".join(
             f", with {correct.phrase()}" for correct in self.corrections)
 
 

@@ -6,6 +6,7 @@ that is sent may depend on it. Local layers that are trained together with trans
 
 from __future__ import annotations
 
+from ...core.spec.guarantee import Caveat
 from ...core.world import World
 from .base import Local
 from .optimiser import Optimiser
@@ -14,6 +15,8 @@ from .sgd import SGD
 UNSHARED_WITHOUT_NOISE = 7   # the first revision of training with this rule
 # What `Part.disclosures` yields for such models.
 UNSHARED_MODELS = "personalised models", "models fitted to a client's samples, which it does not send", "each client"
+NOTHING_SENT = Caveat("trained without noise", "clients send nothing, so their models are trained without noise, and "
+                                               "no ε covers them")
 
 
 def unshared_training(local: Local, world: World) -> Local:

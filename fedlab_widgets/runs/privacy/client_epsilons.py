@@ -11,6 +11,7 @@ import torch
 from ...core.errors import BadInput
 from ...engine.build_world import rows_of
 from ...engine.privacy_record import PrivacyRecord
+from ...parts.local.unshared import NOTHING_SENT
 from ...parts.privatise.local_ledger import LocalLedger
 from .privacy_guarantees import privacy_guarantees
 
@@ -97,7 +98,7 @@ def _of_rows(local, account, record, table, unit):
         else:
             spent.append(0.0)
     table = table.assign(q=q, steps=steps, delta=local.delta, epsilon=spent,
-                         noise_multiplier=table.rows.map(account.multipliers))
+                         noise_multiplier=0.0 if NOTHING_SENT in record.caveats else table.rows.map(account.multipliers))
     return _signed(table, f"any one {unit} of the client, against the server")
 
 

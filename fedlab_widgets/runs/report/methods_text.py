@@ -19,7 +19,9 @@ from ...core.spec.part import Spec, parts_in
 from ...core.text import listed, span
 from ...disparity.reading import Rate, other_pairs, read, signed, wilson
 from ...engine.forecast import size
+from ...engine.privacy_record import PrivacyRecord
 from ...parts.fairness.releases import fairness_phrase
+from ...parts.local.unshared import NOTHING_SENT, without_noise
 from ...parts.privatise.correlated_noise import CorrelatedNoise
 from ...parts.schedule.samplers import Full
 from ..privacy.participation import verify_participation
@@ -89,6 +91,8 @@ def _sites(run):
 
 def _setup(run, start):
     e, clients = run.experiment.as_it_works(), _clients(run, start)
+    if e.local.protected_unit and NOTHING_SENT in PrivacyRecord(run.experiment, run.events).caveats:
+        e = e.model_copy(update={"local": without_noise(e.local)})
     yield f"We used {e.task.phrase()}; the test set has {start.test_rows:,} samples."
     if clients == 1:
         yield f"A single client held all other data, {_held(start)}."

@@ -12,6 +12,7 @@ from ...core.spec.part import parts_in
 from ...engine.carry_over import with_budget_rounds
 from ...experiments.experiment import Experiment
 from ...parts.fairness.releases import demands_of, releases_of
+from ...parts.privatise.budget import Timing
 from .placement import last_settings
 
 
@@ -32,7 +33,7 @@ def extended(experiment: Experiment, rounds: int, events: Sequence[Event]) -> Ex
                        f"rounds={e.rounds + 10} for 10 more")
     if rounds == e.rounds:
         return e
-    if demands_of(releases_of(e)) and e.privatise is not None:
+    if any(e.privatise is not None or demand.timing is Timing.LAST for demand in demands_of(releases_of(e))):
         raise BadInput(f"rounds = {rounds}: this run cannot be extended, because its privacy budget was divided "
                        f"between training and fairness for {e.rounds} rounds; start a new run with "
                        f"experiment.changed(rounds={rounds})")

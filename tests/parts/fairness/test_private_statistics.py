@@ -13,6 +13,7 @@ from fedlab_widgets.engine.forecast import expected_bytes
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.parts.fairness.linear_penalty import linear_penalty, parity_prices
 from fedlab_widgets.parts.fairness.sample_sums import sample_sums
+from fedlab_widgets.parts.local.unshared import NOTHING_SENT
 
 from .private_settings import BOUNDED, PAIRS, ROUNDS, TIMES, experiment, planned
 
@@ -56,6 +57,31 @@ def test_a_users_mitigation_runs_with_and_without_privacy(mechanism, covered, tm
     entry = done.privacy_report()["balance_groups statistics"]
     assert entry.covered == covered
     assert entry.bytes == 6 * 2 * (8 if mechanism == "distributed" else 4) * (1 if mechanism else ROUNDS)
+
+
+@pytest.mark.long
+def test_a_users_mitigation_keeps_the_contracts():
+    fl.check_part(balancing())
+
+
+def test_a_statistic_of_the_last_round_is_not_released_again(tmp_path):
+    class Afterwards(fl.Fairness):
+        decides = True
+
+        def declare_statistic(self, unit):
+            return fl.Statistic(count)
+
+        def reply(self, world, answers, shares, mine):
+            return fl.ServerReply(answers.new_zeros(1, 4))
+
+    done = fl.run(experiment("dp-sgd", Afterwards()), out=tmp_path / "run", progress=False)
+    with pytest.raises(fl.BadInput):
+        done.resume(rounds=ROUNDS + 1)
+
+
+def test_noise_may_hide_every_group_that_still_has_a_weight():
+    state = fl.PartState(shared={"server weights": torch.tensor([0.0, 2.0], dtype=torch.float64)})
+    assert fl.WorstGroup().reply(None, torch.tensor([[9.0, 3.0, 0.0, 0.0]]), None, state).told.tolist() == [[0, 2]]
 
 
 def test_the_engine_enforces_the_declared_bound():
@@ -113,7 +139,7 @@ def test_a_subclass_does_not_inherit_the_declaration_of_what_it_replaces():
 def test_what_no_accountant_covers_is_refused(mechanism, fairness, changes):
     without = experiment(mechanism, (), **changes)
     with pytest.raises(fl.BadInput):
-        without.changed(fairness=fairness)
+        planned(without.changed(fairness=fairness))
 
 
 def test_dp_sgd_accepts_every_aggregator_that_a_mitigation_does():
@@ -201,6 +227,13 @@ def test_a_model_gets_no_noise_only_if_nothing_leaves_its_client():
     private, noisier = (fl.PrivateSGD(noise_multiplier=z, steps=3) for z in (5.0, 50.0))
     assert torch.equal(models((), private), models((), fl.SGD(steps=3)))
     assert not torch.equal(models("fair_thresholds", private), models("fair_thresholds", noisier))
+
+
+def test_a_run_that_took_no_noisy_step_says_so(tmp_path):
+    done = fl.run(experiment("dp-sgd", (), method="local-only"), out=tmp_path / "run", progress=False)
+    assert NOTHING_SENT in fl.privacy_guarantees(done)[0].caveats
+    assert done.experiment.local.phrase() not in done.methods_text()
+    assert (fl.client_epsilons(done).noise_multiplier == 0).all()
 
 
 def on_adult(folder, seeds, **fields):
