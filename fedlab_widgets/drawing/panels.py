@@ -55,7 +55,7 @@ def plotly_above_panels(main: Chart, panels: Mapping[str, Chart]) -> go.Figure:
     figure.add_annotation(text=f"<span style='font-size:0.9em'>{notes}</span>", x=1, y=0, xanchor="right",
                           yanchor="top", yshift=-BELOW - ROW, align="right", font_color=SOFT)
     figure.update_annotations(xref="paper", yref="paper", showarrow=False)
-    figure.update_layout(height=620, margin_b=BELOW + 3 * ROW + 4, yaxis_domain=[0.54, 1], hovermode="closest")
+    figure.update_layout(height=620, margin_b=BELOW + 4 * ROW, yaxis_domain=[0.54, 1], hovermode="closest")
     return keys(figure, 700, figure.layout.height, 13)
 
 

@@ -35,8 +35,12 @@ class Change(NamedTuple):
 
     @property
     def sampling_variance(self) -> float:
-        """A lower bound: a net change of d means that at least that fraction of the predictions changed."""
-        return abs(self.mean) * (1 - abs(self.mean)) / max(self.samples, 1)
+        """A lower bound: a net change of d means that at least that fraction of the predictions changed.
+
+        Two changed and two unchanged samples are added, so that no change in a small group is not taken as certain.
+        """
+        changed = (abs(self.mean) * self.samples + 2) / (self.samples + 4)
+        return changed * (1 - changed) / (self.samples + 4)
 
     @property
     def margin(self) -> float:

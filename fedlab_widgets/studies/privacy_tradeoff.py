@@ -133,7 +133,7 @@ class PrivacyTradeoff:
             Example: `tradeoff.groups().query("metric == 'recall'")`.
         """
         rows = [(*names, *key, change.mean, change.mean - change.margin, change.mean + change.margin,
-                 round(change.samples))
+                 int(change.samples))
                 for names in self._scores if names[1] != NO_PRIVACY for key, change in self._changes(*names).items()]
         return pd.DataFrame(rows, columns=[*AXES, "metric", "group", "change", "low", "high", "samples"])
 

@@ -48,7 +48,7 @@ def gap_chart(found: PrivacyTradeoff) -> Chart:
             for i, level in enumerate((NO_PRIVACY, *found.design.epsilons))}
     marks: list[Mark] = [*keys.values()]
     for i, mitigation in enumerate((WITHOUT, WITH)):
-        rows = table[table.mitigation == mitigation]
+        rows = table[table.mitigation == mitigation][::-1]   # so that nothing covers the run without privacy
         marks.append(Line([*rows.x], [*rows.y], 1.5, name=translate(mitigation), hover=False, **style(i)))
         for level, x, dx, y, dy in zip(rows.privacy, rows.x, rows.dx, rows.y, rows.dy, strict=True):
             bars = [((max(x - dx, 0), y), (x + dx, y)), ((x, y - dy), (x, y + dy))]
@@ -74,12 +74,16 @@ def group_charts(found: PrivacyTradeoff, metric: str) -> dict[str, Chart]:
     """Each group's change at each level, without and with the mitigation, on a common axis."""
     table, levels, groups = found.groups(), [*found.design.epsilons], _largest_groups(found)
     table = table[(table.metric == metric) & table.group.isin(groups)].dropna(subset=["change"])
+    small, table = table.group[table.samples < FEW].unique(), table[table.samples >= FEW]
+    groups = [group for group in groups if group in table.group.values]
     ticks = [(i, translate(level).replace(" ", "\n") if level == CLIPPING else numerals(f"{epsilon:g}"))
              for i, (level, epsilon) in enumerate(found.design.epsilons.items())]
     across = Axis((-0.5, len(levels) - 0.5), "ε", ticks)
     up = Axis.around(100 * table[["change", "low", "high"]].to_numpy(float).ravel(),
                      translate("Change in {metric} (points)", metric=translate(metric)), zero=True)
     note = translate("Change from no privacy, with 95% intervals.") if table.low.notna().any() else ""
+    if len(small):   # without an interval, they would look the most certain
+        note += "\n" + translate("Groups too small to show: {n}.", n=len(small))
     charts = {}
     for mitigation, title in ((WITHOUT, translate("Without mitigation")), (WITH, translate("With mitigation"))):
         marks: list[Mark] = [Segments([((across.limits[0], 0), (across.limits[1], 0))], colour="soft")]
@@ -132,7 +136,7 @@ def _caveats(found: PrivacyTradeoff) -> Iterator[str]:
         yield translate("A smaller gap with privacy need not be due to it: a mitigation may use another algorithm "
                         "there, which also changes who pays.")
     if len(small := groups.group[groups.samples < FEW].unique()):
-        yield translate("Rates measured on fewer than {n} samples are not judged: {groups}.", n=FEW,
+        yield translate("Rates measured on fewer than {n} samples are left out: {groups}.", n=FEW,
                         groups=", ".join(_group(found, group) for group in small))
     if groups.group.nunique() > MOST_GROUPS:
         yield translate("All groups are compared, and the {n} largest are shown.", n=MOST_GROUPS)
@@ -146,12 +150,12 @@ def _caveats(found: PrivacyTradeoff) -> Iterator[str]:
 def _listed(found: PrivacyTradeoff, changes: Mapping[Key, Change], metric: str) -> str:
     texts = []
     for group in _largest_groups(found):
-        if (change := changes[metric, group]).by_seed:
+        if (change := changes[metric, group]).by_seed and change.samples >= FEW:
             text = f"{100 * change.mean:+z.1f}".replace("-", "−")
             if not math.isnan(change.margin):
                 text += f" ± {100 * change.margin:.1f}"
             texts.append(f"{_group(found, group)} {numerals(text)}")
-    return translate("{values} points", values=", ".join(texts))
+    return translate("{values} points", values=", ".join(texts)) if texts else translate("too few samples")
 
 
 def _largest_groups(found: PrivacyTradeoff) -> list[str]:

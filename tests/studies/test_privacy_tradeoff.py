@@ -44,7 +44,7 @@ def test_the_numbers_are_those_of_separate_runs(found, tmp_path):
 def test_the_figure_draws_the_tables_and_names_stay_text(found):
     traces, table = found.figure().figure.data, found.table().query(f"mitigation == '{WITH}'")
     path = next(trace for trace in traces if trace.name == WITH)
-    assert [*path.x, *path.y] == pytest.approx([*100 * table.gap, *100 * table.accuracy])
+    assert [*path.x[::-1], *path.y[::-1]] == pytest.approx([*100 * table.gap, *100 * table.accuracy])
     changes = found.groups().query("group == 'b' and metric == 'recall'").change
     assert [trace.y[0] for trace in traces if trace.name == "b"] == pytest.approx([*100 * changes])
     assert "&lt;a&gt;" in (html := found._repr_html_()) and "<a>" not in html
@@ -100,6 +100,11 @@ def test_the_mitigation_and_the_gap_follow_each_other():
     assert Design.of(small(privatise=fl.LocalNoise())).mitigations == (fl.ParityPenalty(),)
 
 
+def test_a_tiny_group_is_in_the_table_but_not_in_the_figure(tmp_path):
+    found = fl.privacy_tradeoff(small(groups=["a", "b"] * 10 + ["tiny"]), [math.inf], seeds=1, out=tmp_path, workers=1)
+    assert {*found.groups().group} - {trace.name for trace in found.figure().figure.data} == {"tiny"}
+
+
 def test_a_mitigation_between_clients_needs_no_groups(tmp_path):
     found = fl.privacy_tradeoff(small(groups=(), fairness=fl.AFL()), [math.inf], seeds=1, out=tmp_path, workers=1)
     runs = found.sweep.data
@@ -135,6 +140,7 @@ def test_a_group_is_named_only_beyond_noise():
     assert not named([0.1] * 3, [0.3] * 3)                  # nobody loses
     assert not named([-0.02] * 3, none, samples=50)         # the same one sample in every seed
     assert not named([-0.9] * 3, none, samples=10)
+    assert Change(dict(enumerate(none)), 25).margin > 0.05
 
 
 def test_equal_losses_rarely_name_a_group():
