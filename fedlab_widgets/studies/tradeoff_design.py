@@ -17,6 +17,7 @@ from ..engine.plan import Plan
 from ..experiments.changes import OPTIMISER
 from ..experiments.experiment import Experiment
 from ..experiments.paths import paths_of, value_at
+from ..experiments.privacy_choice import dp_sgd_settings, without_dp_sgd
 from ..experiments.remedies import remedies, taken_out
 from ..parts.evaluate.accuracy import Accuracy
 from ..parts.evaluate.gaps import Gaps
@@ -24,14 +25,13 @@ from ..parts.fairness.fair_thresholds import FairThresholds
 from ..parts.fairness.parity_penalty import ParityPenalty
 from ..parts.fairness.reweigh import Reweigh
 from ..parts.local.private_sgd import PrivateSGD
-from ..parts.local.sgd import SGD
 from ..parts.local.unshared import without_noise
 from ..runs.session import ready
 
 NO_PRIVACY, CLIPPING = "no privacy", "clipping only"
 WITHOUT, WITH = "without mitigation", "with mitigation"
 CLIENTS = "clients"   # the criterion of fairness between clients
-USUAL_EPSILON = 3.0
+USUAL_EPSILON = PrivateSGD.model_fields["epsilon"].default
 
 
 @dataclass(frozen=True, eq=False)
@@ -91,11 +91,10 @@ def _mechanism(e: Experiment) -> tuple[str, Part, Part | None]:
         return "privatise", e.privatise, None
 
     fix = f"set {path}=fl.PrivateSGD(...), or choose a mechanism under privatise"
-    if type(optimiser) not in (SGD, PrivateSGD):
+    if (plain := without_dp_sgd(optimiser)) is not None:
+        return path, optimiser, plain
+    if not (shared := dp_sgd_settings(optimiser)):
         raise BadInput(f"{path} = {optimiser.name} cannot be trained both with and without DP-SGD; {fix}")
-    if optimiser.protected_unit:
-        return path, optimiser, without_noise(optimiser)
-    shared = {name: value for name, value in optimiser if name in PrivateSGD.model_fields and value is not None}
     private = PrivateSGD(**shared)
     plain = without_noise(private)
     for name, value in optimiser:

@@ -131,6 +131,8 @@ def _caveats(found: PrivacyTradeoff) -> Iterator[str]:
     if found.metric.higher_is_better and len(useless):
         yield translate("Some models are close to or below a constant prediction, so their gaps mean little: {levels}.",
                         levels=", ".join(_level(found, level) for level in useless))
+    if found.design.experiment.own_models:
+        yield translate("Clients are evaluated with their own models, and ε covers only what they send.")
     plain, *private = table.gap[table.mitigation == WITH]
     if any(gap < plain - VISIBLE for gap in private):
         yield translate("A smaller gap with privacy need not be due to it: a mitigation may use another algorithm "
