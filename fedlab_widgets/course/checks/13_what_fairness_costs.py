@@ -36,7 +36,7 @@ def threshold_for(answer: Callable[[np.ndarray, float], Any]) -> str | None:
 
 def parity_penalty(answer: Callable) -> str | None:
     """Compare the value and gradient of `parity_penalty(logits, group, weight)` with the built-in penalty."""
-    two_groups: Any = SimpleNamespace(data=SimpleNamespace(groups=(0, 1)))   # all that it needs of a run
+    two_groups: Any = SimpleNamespace(releases=(), data=SimpleNamespace(groups=(0, 1)))   # all that it needs of a run
     logits = torch.tensor([[0.0, 2.0], [1.0, -1.0], [0.5, 1.0], [2.0, 0.0], [-1.0, 0.0]])
     for groups, weight in ([1, 0, 1, 0, 0], 5.0), ([0, 1, 1, 1, 0], 2.0), ([1, 1, 1, 1, 1], 5.0):
         group, ours, theirs = torch.tensor(groups), logits.clone().requires_grad_(), logits.clone().requires_grad_()
