@@ -97,8 +97,8 @@ def _of_rows(local, account, record, table, unit):
             spent.append(rounded.epsilon([(size, rounds)], finished))
         else:
             spent.append(0.0)
-    table = table.assign(q=q, steps=steps, delta=local.delta, epsilon=spent,
-                         noise_multiplier=0.0 if NOTHING_SENT in record.caveats else table.rows.map(account.multipliers))
+    noise = 0.0 if NOTHING_SENT in record.caveats else table.rows.map(account.multipliers)
+    table = table.assign(q=q, steps=steps, delta=local.delta, epsilon=spent, noise_multiplier=noise)
     return _signed(table, f"any one {unit} of the client, against the server")
 
 
