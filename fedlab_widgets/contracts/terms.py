@@ -9,6 +9,7 @@ from dataclasses import replace
 import torch
 from torch import Tensor, nn
 
+from ..core.accounting.accountant import Everyone, FixedSampling, InTurnSampling, PoissonSampling
 from ..core.layout import Columns
 from ..core.random import seeds
 from ..core.round_state import Round
@@ -21,7 +22,6 @@ from ..parts.fairness.base import has_statistics
 from ..parts.legacy import participation_of
 from ..parts.network import Instant
 from ..parts.network.traffic import finish_times
-from ..parts.privatise.accountant import Everyone, FixedSampling, InTurnSampling, PoissonSampling
 from .calls import Setting, combined, need_separate_train, seen, spaces, value_of
 from .declared import variants
 from .rules import Broken, contract, difference, need

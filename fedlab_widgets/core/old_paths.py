@@ -129,6 +129,7 @@ _MOVED = {
     ("parts.net", "contrib.personalisation"): "adapter_pool soft_mask",
     ("parts.net", "contrib.trees"): "leaf_steps oblique_forest quantile_bins tree_cache tree_ensemble",
     ("parts.network", "contrib.hierarchical"): "aggregator_tree leaf_spine",
+    ("parts.privatise", "core.accounting"): "accountant local_ledger worst_client zcdp_ledger",
     ("parts.schedule", "contrib.client_selection"):
         "adaptive_sampling election learning_curves majority_group multiwinner",
     ("parts.schedule", "contrib.decentralised"): "address_books modest",

@@ -219,6 +219,11 @@ class World:
         return self.traced.layers if self.traced else self.conv_net
 
     @property
+    def separates_samples(self) -> bool:
+        """Whether the loading, the model and the loss are known to treat the samples of a batch independently."""
+        return (self.stack is not None or self.layers is not None) and isinstance(self.shards.x, Tensor)
+
+    @property
     def is_mlp(self) -> bool:
         """Whether the model runs as linear layers, with or without dropout."""
         return (self.traced.stack if self.traced else self.stack) is not None

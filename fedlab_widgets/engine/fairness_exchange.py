@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 import torch
 from torch import Tensor
 
+from ..core.accounting.budget import Timing
 from ..core.round_state import Round
 from ..core.types import Memory, Reply, payload_bytes
 from ..core.world import World
 from ..parts.fairness.base import Fairness, message_kinds
 from ..parts.fairness.releases import Release, release_for
 from ..parts.private_release import all_clients, released, reply_to_total
-from ..parts.privatise.budget import Timing
 
 if TYPE_CHECKING:
     from .executors import Remote

@@ -9,6 +9,7 @@ from tempfile import gettempdir
 import torch
 
 from ..core import client_table
+from ..core.accounting.accountant import relation_text
 from ..core.errors import BadInput
 from ..core.spec.part import parts_in
 from ..core.stages import Point
@@ -19,7 +20,6 @@ from ..core.user_code.user_objects import runs_user_code, user_defines
 from ..core.world import World
 from ..experiments.experiment import Experiment
 from ..parts.contributions import own_messages
-from ..parts.privatise.accountant import relation_text
 from . import memory_check, transfers
 from .build_world import world_on
 from .client_side import train_chunk

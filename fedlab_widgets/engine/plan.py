@@ -11,6 +11,7 @@ from typing import Any, ClassVar
 import torch
 from torch import Tensor, nn
 
+from ..core.accounting.accountant import Ledger
 from ..core.errors import BadInput
 from ..core.evaluation.reuse import TestResults
 from ..core.layout import Columns, named_tensors
@@ -29,16 +30,15 @@ from ..experiments.experiment import Experiment, misfits
 from ..parts.attack.base import Attack
 from ..parts.contributions import dropped_stages, side_messages
 from ..parts.encode.update import Update
+from ..parts.fairness.releases import ledger_of
 from ..parts.local.base import Local
 from ..parts.local.unshared import unshared_training
 from ..parts.network.traffic import Traffic
 from ..parts.personalise.base import unseen_clients
 from ..parts.privacy_conflicts import privacy_conflicts
-from ..parts.privatise.accountant import Ledger
 from ..parts.schedule.participation import Participation
-from . import buffers, fairness_exchange, transfers, wire
+from . import buffers, transfers, wire
 from .pipeline import Pipeline
-from .release_checks import ledger_of, release_problems, release_warnings
 from .scoring import Samples, score
 
 CHUNK_BYTES = 8 * 2**20   # of the clients' models that are built at once for evaluation
@@ -257,8 +257,12 @@ def checked(plan: Plan, stored: bool) -> Plan:
     e, world, notes = plan.experiment, plan.world, plan.notes
     found = collected([("net", partial(buffers.incompatibilities, plan)), ("local", partial(_batch_problems, plan)),
                        ("local", partial(e.local.trial_problems, plan)),
-                       *((path, partial(part.problems_with_data, plan)) for path, part in plan.parts()),
-                       ("", partial(release_problems, plan))])
+                       *((path, partial(part.problems_with_data, plan)) for path, part in plan.parts())])
+    if world.releases and not found:
+        from .release_checks import release_problems, release_warnings  # imports parts that other runs do not need
+
+        found = collected([("", partial(release_problems, plan))])
+        notes += tuple(release_warnings(plan))
     privacy = collected([("", partial(_privacy_problems, plan))], failing=bool(found))
     privacy += [problem for problem in found if isinstance(problem, PrivacyProblem)]
     found = [problem for problem in found if problem not in privacy]
@@ -270,7 +274,6 @@ def checked(plan: Plan, stored: bool) -> Plan:
                   "schedule.unseen, evaluate.clients or evaluate.validation",)
     Pipeline.of(e)   # refuses stages and messages that cannot work
     notes += tuple(remark for _, part in plan.parts() for remark in part.remarks(plan))
-    notes += tuple(release_warnings(plan))
     return replace(plan, notes=(*notes, *(caveat.text for caveat in planned_caveats(e, world.revision))))
 
 
@@ -397,7 +400,10 @@ def _initial_state(plan: Plan, clock: bool) -> State:
         memory["personalise"] = Memory() if e.personalise is None else e.personalise.init(world)
         if e.task.at_sites:
             memory[SITE_UPDATES[0]] = Memory({SITE_UPDATES[1]: Table(world.clients, torch.zeros(1, dtype=torch.int64))})
-        memory["fairness"] = fairness_exchange.initial_state(world)
+        if e.fairness:
+            from .fairness_exchange import initial_state  # imports parts that other runs do not need
+
+            memory["fairness"] = initial_state(world)
         for stage in (stage for stages in plan.pipeline.stages.values() for stage in stages):
             if stage.init is not None:
                 own = stage.init(plan).prefixed(stage.prefix[:-1]) if stage.prefix else stage.init(plan)

@@ -18,11 +18,10 @@ from ..core.user_code.outside_state import ADVICE
 from ..core.world import REVISION
 from ..experiments.experiment import Experiment
 from ..experiments.supplied import is_supplied
-from ..parts.fairness.releases import demands_of, releases_of
+from ..parts.fairness.releases import demands_of, ledger_of, releases_of
 from ..parts.partition.natural import Natural
 from ..parts.task.preprocessing import data_dependent_steps
 from .build_world import TEST_SCALING, cpu_world, rows_of, trained_task, trains_privately
-from .release_checks import ledger_of
 
 ORDER = ("privatise", "local", "encode", "fairness", "evaluate")   # differential privacy of the training first
 BRANCH = Caveat(SHARED_NOISE, "ε covers this branch with the rounds before it, but not its parent's later rounds; both "

@@ -1,4 +1,4 @@
-"""What is known about released statistics before a run, from public sizes: their accountant, bytes and problems."""
+"""What is known about released statistics before a run, from public sizes: their bytes, errors and noise."""
 
 from __future__ import annotations
 
@@ -6,31 +6,18 @@ import math
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
+from ..core.accounting.budget import Timing
 from ..core.spec.problem import Problem
 from ..core.user_code.user_objects import implements
 from ..parts.encode.secure_aggregation import KEYS_DOWN, KEYS_UP, key_bytes
-from ..parts.fairness.releases import Release, demands_of, releases_of
+from ..parts.fairness.releases import Release
 from ..parts.fairness.sample_sums import width
 from ..parts.private_release import deviation, expected_weight, upload_bytes
-from ..parts.privatise.budget import Timing
-from ..parts.privatise.joint_ledger import with_statistics
 
 if TYPE_CHECKING:
     from .plan import Plan
 
 NOISY = 0.05   # noise, as a fraction of all that is counted, from which the user is warned
-
-
-def ledger_of(e: Any, clients: int) -> Any:
-    """The accountant of an experiment's `privatise`, with any statistics; None without a mechanism."""
-    if e.privatise is None:
-        return None
-    known = e.participation(clients)
-    alone = e.privatise.ledger(known.sampling, len(known.eligible), e.rounds)
-    if not (demands := demands_of(releases_of(e))):
-        return alone
-    target = e.privatise.epsilon if e.privatise.noise_multiplier is None else None
-    return with_statistics(alone, target, demands, e.rounds)
 
 
 def with_releases(plan: Plan, sizes: dict[str, float], invited: float, participants: float) -> dict[str, float]:

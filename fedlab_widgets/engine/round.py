@@ -40,7 +40,6 @@ from .completed import Completed, Uploads
 from .early_stopping import Monitor
 from .evaluation import measure, readings, slow_readings, started
 from .executors import Absent, Executor, PlaceLost, TooBig, short_of_memory
-from .fairness_exchange import query_fairness
 from .federation_record import exchange_record, federation_record
 from .plan import Plan
 from .privacy_record import planned_caveats
@@ -120,7 +119,10 @@ def select_clients(plan: Plan, state: State, executor: Executor, stop: Stop, mos
         try:
             with executor.shrinking(len(cohort)):
                 round.run(Point.COHORT, cohort)
-                query_fairness(round, executor.remote)
+                if plan.experiment.fairness:
+                    from .fairness_exchange import query_fairness  # imports parts that other runs do not need
+
+                    query_fairness(round, executor.remote)
             if executor.remote:
                 executor.remote.updates(round)
             return round

@@ -16,7 +16,6 @@ from ..parts.local.base import Local
 from ..parts.network.base import HEAD_START, phases
 from ..parts.network.traffic import finish_times, line_keys
 from . import buffers, wire
-from .release_checks import with_releases
 
 if TYPE_CHECKING:
     from .plan import Plan
@@ -71,7 +70,11 @@ def forecast_bytes(plan: Plan, state: State, invited: float, participants: float
 
     messages = plan.pipeline.messages.values()
     expected = {m.kind: m.expected(run) if m.expected else standard.get(m.kind, 0.0) for m in messages}
-    return with_releases(plan, expected, invited, participants), all(map(exact, messages))
+    if world.releases:
+        from .release_checks import with_releases  # imports parts that other runs do not need
+
+        expected = with_releases(plan, expected, invited, participants)
+    return expected, all(map(exact, messages))
 
 
 def total(plan: Plan, sizes: dict[str, float], direction: Direction) -> float:

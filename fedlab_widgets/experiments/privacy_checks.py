@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from ..core.accounting.accountant import PoissonSampling
 from ..core.spec.part import Part, parts_in
 from ..core.spec.problem import Problem
 from ..parts.encode.secure_sum import SecureSum
 from ..parts.partition.reuse import Reuse
-from ..parts.privatise.accountant import PoissonSampling
 from ..parts.privatise.discrete_gaussian import DiscreteGaussian
 
 if TYPE_CHECKING:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor
 
+from ..core.accounting.budget import Timing
 from ..core.errors import BadInput
 from ..core.messages import TransferLog
 from ..core.random import seeds
@@ -21,7 +22,6 @@ from .encode.secure_protocol import Session, unsigned
 from .fairness.releases import Release
 from .fairness.sample_sums import sample_sums, width
 from .fairness.statistic import Sums
-from .privatise.budget import Timing
 
 if TYPE_CHECKING:
     from ..engine.plan import Plan

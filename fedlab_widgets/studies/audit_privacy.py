@@ -10,6 +10,7 @@ import torch
 from torch import Tensor
 from torch.nn.functional import normalize
 
+from ..core.accounting.accountant import Everyone, InTurnSampling, suggested_delta
 from ..core.errors import BadInput
 from ..core.random import seeds
 from ..core.threads import one_thread
@@ -17,7 +18,6 @@ from ..core.types import VALUES, Cohort, Memory
 from ..engine.plan import Plan, begin
 from ..engine.server_side import combine
 from ..experiments.experiment import Experiment
-from ..parts.privatise.accountant import Everyone, InTurnSampling, suggested_delta
 from ..runs.privacy.privacy_guarantees import privacy_guarantees
 from ..runs.quick_try import cut
 from ..runs.session import ready

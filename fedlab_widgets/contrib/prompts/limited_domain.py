@@ -8,16 +8,16 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
+from ...core.accounting.accountant import Everyone, PoissonSampling
+from ...core.accounting.zcdp_ledger import least_noise
 from ...core.errors import BadInput
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import Cohort, Kind, Memory, State, View
 from ...core.world import World
-from ...parts.privatise.accountant import Everyone, PoissonSampling
 from ...parts.privatise.base import Privatise
 from ...parts.privatise.clipping import OUTSIDE
-from ...parts.privatise.zcdp_ledger import least_noise
 from .text_prompt import TextPrompt
 from .token_vote import TokenVote
 from .vote_ledger import VoteLedger

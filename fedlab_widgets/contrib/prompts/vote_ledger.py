@@ -17,7 +17,7 @@ from typing import Any
 
 import numpy as np
 
-from ...parts.privatise.accountant import HOPELESS
+from ...core.accounting.accountant import HOPELESS
 
 BINS = 249.999   # within the largest loss of one vote, which so ends just inside one; others are rounded up
 

@@ -9,6 +9,7 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
+from ...core.accounting.zcdp_ledger import ZCDPLedger, least_noise
 from ...core.errors import BadInput
 from ...core.random import seeds
 from ...core.spec.guarantee import Guarantee
@@ -18,7 +19,6 @@ from ...core.types import Kind, Memory
 from ...core.world import World
 from ...parts.privatise.base import Privatise
 from ...parts.privatise.clipping import OUTSIDE
-from ...parts.privatise.zcdp_ledger import ZCDPLedger, least_noise
 from . import EXAMPLE
 from .marginal_counts import MarginalCounts
 from .row_ledger import RowLedger

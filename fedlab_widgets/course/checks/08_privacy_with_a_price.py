@@ -7,9 +7,9 @@ from collections.abc import Callable
 import numpy as np
 import torch
 
+from ...core.accounting.accountant import Everyone, Ledger
 from ...core.types import Memory
 from ...parts.aggregate.mean import Mean
-from ...parts.privatise.accountant import Everyone, Ledger
 from ...parts.privatise.gaussian import Gaussian
 from ..expect import as_array, close, expect, in_short
 

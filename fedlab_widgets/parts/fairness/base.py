@@ -11,7 +11,6 @@ from ...core.types import Memory, Reply
 from ...core.user_code.user_objects import implements
 from ...core.world import World
 from ..legacy import LegacyFairness
-from .sample_sums import sample_sums
 from .statistic import Statistic, Sums
 
 
@@ -66,6 +65,8 @@ class Fairness(LegacyFairness):
         Returns:
             The statistics, [C, A].
         """
+        from .sample_sums import sample_sums
+
         if (statistic := self.declare_statistic(world.privacy_unit)) is None:
             raise NotImplementedError(f"{type(self).__name__} requests client statistics but does not implement answer")
         exact = sample_sums(statistic, world, start, ids, clip=False)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ...core.accounting.budget import Demand, Timing
 from ...core.messages import Protection
 from ...core.world import REVISION, World
 from ..partition.changing import changing
-from ..privatise.budget import Demand, Timing
 from .base import Fairness, message_kinds, statistic_of
 from .statistic import Statistic
 
@@ -99,6 +99,20 @@ def _timing(e: Experiment, part: Fairness, statistic: Statistic, unit: str) -> T
 def demands_of(releases: tuple[Release, ...]) -> tuple[Demand, ...]:
     """What the noised ones among these releases ask of the privacy budget."""
     return tuple(release.demand for release in releases if release.unit)
+
+
+def ledger_of(e: Experiment, clients: int) -> Any:
+    """The accountant of an experiment's `privatise`, with any statistics; None without a mechanism."""
+    if e.privatise is None:
+        return None
+    known = e.participation(clients)
+    alone = e.privatise.ledger(known.sampling, len(known.eligible), e.rounds)
+    if not (demands := demands_of(releases_of(e))):
+        return alone
+    from ...core.accounting.joint_ledger import with_statistics
+
+    target = dict(e.privatise)["epsilon"]
+    return with_statistics(alone, target, demands, e.rounds)
 
 
 def release_for(part: Fairness, world: World) -> Release | None:

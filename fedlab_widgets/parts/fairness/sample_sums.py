@@ -46,9 +46,7 @@ def width(statistic: Statistic, world: World) -> int:
 
 def _pieces(statistic: Statistic, world: World, start: Tensor, ids: Tensor, most: int = ROWS) -> Iterator[Piece]:
     shards = world.shards
-    # Traced layers are known to treat the samples of a batch separately. Any other model, loss or collate_fn may not.
-    separable = (world.stack is not None or world.layers is not None) and isinstance(shards.x, Tensor)
-    if not statistic.once and (separable or world.privacy_unit != "sample"):
+    if not statistic.once and (world.separates_samples or world.privacy_unit != "sample"):
         for look in looks(world, start, ids):
             there = look.there.cpu().nonzero(as_tuple=True)
             fields = look.y, look.group, look.outputs, world.losses(look.outputs, look.y)

@@ -9,6 +9,9 @@ from pydantic import Field
 from torch import Tensor
 
 from ...core import mixed_precision
+from ...core.accounting.budget import Demand
+from ...core.accounting.sample_account import SampleAccount, Workload, with_noise, with_target
+from ...core.accounting.worst_client import noise_for_worst
 from ...core.data.lazy_inputs import LazyInputs
 from ...core.errors import BadInput
 from ...core.random import seeds
@@ -23,10 +26,7 @@ from ...core.world import World
 from ..correct.base import Correct
 from ..fairness.base import Fairness, couples_samples, declares_dp_sgd, sends_statistics
 from ..fairness.releases import accounts_for_statistics, demands_of
-from ..privatise.budget import Demand
 from ..privatise.clipping import OUTSIDE
-from ..privatise.sample_account import SampleAccount, Workload, with_noise, with_target
-from ..privatise.worst_client import noise_for_worst
 from ..shared_scenarios import DIGITS
 from ..task.preprocessing import pooled_statistics
 from .base import POLL

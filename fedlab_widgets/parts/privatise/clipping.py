@@ -5,8 +5,8 @@ from typing import Any
 
 from torch import Tensor
 
+from ...core.accounting.accountant import Ledger, noise_multiplier_for, suggested_delta
 from ...core.errors import BadInput
-from .accountant import Ledger, noise_multiplier_for, suggested_delta
 
 OUTSIDE = ("the losses, accuracies, per-client metrics and lists of participants that the lab records have no noise: "
            "epsilon does not cover them")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass, replace
 
-from .accountant import LEAST_NOISE, _require, _require_whole
+from ...core.accounting.accountant import LEAST_NOISE, _require, _require_whole
 from .prefix_sum_noise import MECHANISMS, sensitivities
 
 

@@ -3,6 +3,7 @@ from typing import Any, Literal
 import torch
 from pydantic import Field
 
+from ...core.accounting.accountant import Everyone, InTurnSampling, suggested_delta
 from ...core.errors import BadInput
 from ...core.random import seeds
 from ...core.spec.former_default import UNIT_NOISE
@@ -10,7 +11,6 @@ from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import Memory
 from ..correct.dynamic_regulariser import DynamicRegulariser
-from .accountant import Everyone, InTurnSampling, suggested_delta
 from .base import Privatise
 from .clipping import central_notes, cut
 from .correlated_ledger import RunLedger

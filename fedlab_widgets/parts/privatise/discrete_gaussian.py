@@ -9,6 +9,8 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
+from ...core.accounting.accountant import FixedSampling, PoissonSampling, suggested_delta
+from ...core.accounting.zcdp_ledger import ZCDPLedger, least_noise
 from ...core.errors import BadInput
 from ...core.random import seeds
 from ...core.spec.former_default import UNIT_NOISE
@@ -17,12 +19,10 @@ from ...core.spec.part import part
 from ...core.spec.problem import PrivacyProblem, Problem
 from ...core.stages import Stage
 from ..shared_scenarios import PRIVATE, client_privacy
-from .accountant import FixedSampling, PoissonSampling, suggested_delta
 from .base import Privatise
 from .clipping import OUTSIDE, cut, weak_settings
 from .noise_shares import summand_stage
 from .quantisation import rounded_norm_bound
-from .zcdp_ledger import ZCDPLedger, least_noise
 
 DEVIATIONS = 6   # of a coordinate of the noisy sum that the modulus must hold: exceeded less than once in 10^7
 COARSEST = 30   # deviation of one client's noise in steps: a sum of such noises is one again, to e^-8000

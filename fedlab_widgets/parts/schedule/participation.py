@@ -44,7 +44,7 @@ class Participation:
     Args:
         eligible: The IDs that may ever participate: `range(clients)` for all, or an ascending tuple.
         rate: The probability that an eligible client reports in a round, allowing for dropout.
-        sampling: The sampling scheme for the privacy accountant (see `privatise.accountant`), or None if none applies.
+        sampling: The sampling scheme for the privacy accountant (see `core.accounting`), or None if none applies.
         exact: Whether every round has the same, known number of clients, so that communication forecasts are exact.
         invited: The expected number of clients that download the model in a round. By default, those that report.
         reports: Computes `participants` from the `World`, where `rate` does not determine it.

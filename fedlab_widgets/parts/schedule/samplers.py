@@ -1,9 +1,9 @@
 import torch
 from pydantic import Field
 
+from ...core.accounting.accountant import Everyone, FixedSampling, InTurnSampling, PoissonSampling
 from ...core.random import seeds
 from ...core.spec.part import part
-from ..privatise.accountant import Everyone, FixedSampling, InTurnSampling, PoissonSampling
 from .base import Sampler
 from .participation import Participation
 

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 
 import torch
 
+from ...core.accounting.local_ledger import LocalLedger
 from ...core.errors import BadInput
 from ...engine.build_world import rows_of
 from ...engine.privacy_record import PrivacyRecord
 from ...parts.local.unshared import NOTHING_SENT
-from ...parts.privatise.local_ledger import LocalLedger
 from .privacy_guarantees import privacy_guarantees
 
 if TYPE_CHECKING:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from ...core.accounting.accountant import Everyone, InTurnSampling
 from ...core.errors import BadInput
-from ...parts.privatise.accountant import Everyone, InTurnSampling
 
 
 def verify_participation(run) -> str:

@@ -6,13 +6,13 @@ import warnings
 from collections.abc import Sequence
 from numbers import Integral
 
+from ...core.accounting.budget import Timing
 from ...core.errors import BadInput
 from ...core.events import Event, Started, Stopped
 from ...core.spec.part import parts_in
 from ...engine.carry_over import with_budget_rounds
 from ...experiments.experiment import Experiment
 from ...parts.fairness.releases import demands_of, releases_of
-from ...parts.privatise.budget import Timing
 from .placement import last_settings
 
 

@@ -13,10 +13,10 @@ from fedlab_widgets.contracts import toy
 from fedlab_widgets.contrib import prompts
 from fedlab_widgets.contrib.prompts.frozen_models import Shipped, frozen_model
 from fedlab_widgets.contrib.prompts.vote_ledger import VoteLedger
+from fedlab_widgets.core.accounting.accountant import PoissonSampling
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.types import Memory
 from fedlab_widgets.engine.plan import begin
-from fedlab_widgets.parts.privatise.accountant import PoissonSampling
 from fedlab_widgets.runs.privacy.privacy_account import account
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")   # the notes before a run

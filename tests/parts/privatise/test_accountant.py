@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from fedlab_widgets.parts.privatise import accountant
-from fedlab_widgets.parts.privatise.accountant import (
+from fedlab_widgets.core.accounting import accountant
+from fedlab_widgets.core.accounting.accountant import (
     Everyone,
     FixedSampling,
     Ledger,

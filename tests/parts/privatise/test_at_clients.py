@@ -11,6 +11,8 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.accounting.accountant import Everyone, Ledger, PoissonSampling
+from fedlab_widgets.core.accounting.local_ledger import LocalLedger, local_multiplier_for
 from fedlab_widgets.core.fast.batched_mlp import errors
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.types import Memory, never
@@ -20,8 +22,6 @@ from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.engine.server_side import combine
 from fedlab_widgets.parts.local.clipped_gradients import clipped_sum, gradient_norms
-from fedlab_widgets.parts.privatise.accountant import Everyone, Ledger, PoissonSampling
-from fedlab_widgets.parts.privatise.local_ledger import LocalLedger, local_multiplier_for
 
 ORACLE = json.loads((Path(__file__).parents[2] / "oracles" / "privacy.json").read_text())
 DP = fl.Mean(weights="uniform", denominator="expected")

@@ -8,13 +8,13 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.accounting.accountant import Everyone, InTurnSampling, Ledger, PoissonSampling
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.types import Memory, never
 from fedlab_widgets.engine.executors import Stacked
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.privatise import CorrelatedNoise
-from fedlab_widgets.parts.privatise.accountant import Everyone, InTurnSampling, Ledger, PoissonSampling
 from fedlab_widgets.parts.privatise.correlated_ledger import RunLedger
 from fedlab_widgets.parts.privatise.noise_tree_view import tree
 from fedlab_widgets.parts.privatise.prefix_sum_noise import sensitivities, variances

@@ -9,10 +9,10 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import plan_of
+from fedlab_widgets.core.accounting.zcdp_ledger import ZCDPLedger
 from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.parts.privatise.discrete_gaussian import discrete_gaussian
-from fedlab_widgets.parts.privatise.zcdp_ledger import ZCDPLedger
 
 ORACLE = json.loads((Path(__file__).parents[2] / "oracles/privacy.json").read_text("utf-8"))["zcdp_to_approx_dp_table"]
 KEYS = seeds.keys(1, "noise", 0, torch.arange(20))

@@ -9,8 +9,8 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import plan_of, run
+from fedlab_widgets.core.accounting.accountant import Everyone, FixedSampling, PoissonSampling
 from fedlab_widgets.core.random import seeds
-from fedlab_widgets.parts.privatise.accountant import Everyone, FixedSampling, PoissonSampling
 from fedlab_widgets.parts.privatise.quantisation import conditionally_rounded, rotated, rounded_norm_bound
 
 KEYS = seeds.keys(0, "test", 0, torch.arange(2000))

@@ -6,12 +6,12 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.accounting.accountant import Everyone, FixedSampling, Ledger, PoissonSampling
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.types import Memory, never
 from fedlab_widgets.engine.executors import Stacked
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
-from fedlab_widgets.parts.privatise.accountant import Everyone, FixedSampling, Ledger, PoissonSampling
 
 KEY = seeds.keys(0, "privacy noise", 1, 0)
 NOTHING = Memory()

@@ -24,6 +24,7 @@ from fedlab_widgets.contrib.label_privacy import bag_sgd
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
 from fedlab_widgets.parts import private_release
+from fedlab_widgets.parts.contributions import side_messages
 from fedlab_widgets.parts.local import private_loop
 from fedlab_widgets.parts.privatise.discrete_gaussian import displaces
 
@@ -174,12 +175,13 @@ def dp_sgd(plan, seen):
         yield
 
 
-def statistics(seen):
+def statistics(seen, kinds):
     """The statistics of fairness parts. Both runs get the same uneven table, so that the mitigation acts."""
     def recording(noised, sensitivity):
         def step(release, plan, cohort, values):
             sums, noise = (noised(release, plan, cohort, each) for each in (values, torch.zeros_like(values)))
             seen.append((sums.values - noise.values) / (release.statistic.bound * sensitivity(plan)))
+            kinds.add(release.demand.name)
             uneven = 1 + torch.arange(sums.values.numel()).view_as(sums.values).double() * 5 % 7
             return sums._replace(values=3 * sums.deviation * uneven)
 
@@ -299,13 +301,14 @@ def moved(mechanism, changes, stored=False):
         plan = prepare(e, world_of(e, torch.device("cpu")), stored=stored)
     except fl.BadInput:
         return None
-    inputs, models = [], []
+    inputs, models, noised = [], [], set()
     for each, context in ((plan, nullcontext()), neighbour(plan)):
         inputs.append([])
-        with context, step(each, inputs[-1]), statistics(inputs[-1]):
+        with context, step(each, inputs[-1]), statistics(inputs[-1], noised):
             state = run(each, e.rounds, executor=fl.Stacked(chunk=16, workers=1))[0]
         decided = state.memory["fairness"].shared.values() if plan.world.releases else ()   # such as thresholds
         models.append(torch.cat([state.model, *(values.flatten() for values in decided)]))
+    assert {m.kind for m in side_messages(e) if m.declared_by.startswith("fairness")} <= noised, "it is sent exactly"
     assert torch.equal(*models), "the model depends on the data beside the mechanism"
     differences = [(torch.as_tensor(a) - torch.as_tensor(b)).double().flatten().norm(order)
                    for a, b in zip(*inputs, strict=True)]

@@ -4,12 +4,12 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.accounting.accountant import Everyone, FixedSampling, PoissonSampling
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.executors import Stacked
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
-from fedlab_widgets.parts.privatise.accountant import Everyone, FixedSampling, PoissonSampling
 
 TEN = tuple((1.0, i % 3, i) for i in range(10))   # ten clients with one row each
 

@@ -6,9 +6,9 @@ import pytest
 from dp_accounting import get_epsilon_gaussian
 
 import fedlab_widgets as fl
-from fedlab_widgets.parts.privatise.accountant import InTurnSampling, Ledger, PoissonSampling
+from fedlab_widgets.core.accounting.accountant import InTurnSampling, Ledger, PoissonSampling
+from fedlab_widgets.core.accounting.local_ledger import LocalLedger
 from fedlab_widgets.parts.privatise.correlated_ledger import RunLedger
-from fedlab_widgets.parts.privatise.local_ledger import LocalLedger
 from fedlab_widgets.runs.privacy.privacy_account import joint_epsilon
 
 

@@ -104,7 +104,7 @@ def test_the_quick_check_does_not_calibrate_noise_but_an_extreme_target_is_check
     mean = fl.Mean(weights="uniform", denominator="expected")
     private = DIGITS.changed(privatise=fl.Gaussian(epsilon=3), aggregate=mean)
     assert verdict.verdict_of(private.changed(**{"privatise.epsilon": 9999})).problems
-    monkeypatch.setattr("fedlab_widgets.parts.privatise.accountant._calibrated", None)
+    monkeypatch.setattr("fedlab_widgets.core.accounting.accountant._calibrated", None)
     assert not verdict.verdict_of(private).problems
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Any
 
-from ...core.errors import BadInput
+from ..errors import BadInput
 from .accountant import LEAST_NOISE
 from .budget import TRAINING, Demand, StatisticsNoise, epsilon_of_cost, noise_for_target, single_release
 
