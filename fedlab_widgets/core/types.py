@@ -191,12 +191,14 @@ class Reply:
         factor: A factor [C] on each client's aggregation weight.
         memory: The state to keep.
         damping: Only for parts that use the legacy hooks; see `parts.legacy`.
+        warning: Why the mitigation cannot act in full, or "". The run shows it once, and a sweep marks the row.
     """
 
     told: Tensor
     factor: Tensor | float = 1.0
     memory: Memory = field(default_factory=Memory)
     damping: Tensor | float = 0.0
+    warning: str = ""
 
 
 @dataclass(frozen=True)

@@ -9,10 +9,11 @@ import torch
 from torch import Tensor
 
 from ..core.accounting.budget import Timing
+from ..core.events import Warned
 from ..core.round_state import Round
 from ..core.types import Memory, Reply, payload_bytes
 from ..core.world import World
-from ..parts.fairness.base import Fairness, message_kinds
+from ..parts.fairness.base import PARTIAL, Fairness, message_kinds
 from ..parts.fairness.releases import Release, release_for
 from ..parts.private_release import all_clients, released, reply_to_total
 
@@ -51,6 +52,8 @@ def query_fairness(round: Round, remote: Remote | None = None) -> None:
         if answers is None:
             continue
         reply = _reply(round, i, part, answers)
+        if reply.warning:
+            round.warnings.append(Warned(cohort.round, reply.warning, mark=PARTIAL))
         told.append(reply.told.expand(len(cohort), -1).to(world.device, world.dtype))
         factor = factor * reply.factor
         round.update("fairness", reply.memory.prefixed(i))

@@ -47,7 +47,8 @@ def _with_former_noise(cell: Experiment, folders: Collection[Path]) -> Experimen
     """Where a mechanism has its default epsilon or its recipe's, the noise multiplier that it had in their place."""
     changes = {}
     for path, part in paths_of(cell):
-        if not (former := part.former_default):
+        former = part.former_default
+        if not former or not (stored := next(_earlier_specs(folders, before=TARGET_BY_DEFAULT), None)):
             continue
         from ..experiments.recipes import BOOK  # imports every part
 
@@ -55,10 +56,9 @@ def _with_former_noise(cell: Experiment, folders: Collection[Path]) -> Experimen
         defaults = [type(part).model_fields[former.successor].default]
         if cell.name in BOOK and has_path(BOOK[cell.name].experiment, target):
             defaults.append(value_at(BOOK[cell.name].experiment, target))
-        if value_at(cell, noise) is None and value_at(cell, target) in defaults:
-            stored = next(_earlier_specs(folders, before=TARGET_BY_DEFAULT), None)
-            if stored and has_path(stored, noise) and value_at(stored, noise) == former.value:
-                changes[noise] = former.value
+        at_default = value_at(cell, noise) is None and value_at(cell, target) in defaults
+        if at_default and has_path(stored, noise) and value_at(stored, noise) == former.value:
+            changes[noise] = former.value
     return cell.changed(**changes) if changes else cell
 
 

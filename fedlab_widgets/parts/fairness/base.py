@@ -13,6 +13,8 @@ from ...core.world import World
 from ..legacy import LegacyFairness
 from .statistic import Statistic, Sums
 
+PARTIAL = "is only partly mitigated"   # how a sweep marks a run in which a reply has a warning
+
 
 class Fairness(LegacyFairness):
     """Base class of fairness mitigations, which reweight samples or clients, add penalties or adjust predictions.

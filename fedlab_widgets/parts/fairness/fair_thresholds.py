@@ -20,6 +20,7 @@ from ..shared_scenarios import group_fairness
 from .base import Fairness, message_kinds
 from .forward_pass import looks
 from .group_losses import good_label, problems_with_groups
+from .noisy_counts import hidden_groups
 from .post_processing import OFFSETS, final_messages, final_stages
 from .releases import privacy_unit
 from .score_histograms import ScoreHistogram
@@ -158,11 +159,12 @@ class FairThresholds(Fairness):
         good = good_label(world)
         counts = answers.cpu().double().view(len(answers), len(world.data.groups), 2, -1)   # 1: the favourable label
         cut = self.cuts(counts.sum(0, keepdim=True) if self.scope == "global" else counts)
+        warning = ""
         if world.privacy_unit and not self.stays:
-            cut = self._histogram(world.privacy_unit).probability(cut)
+            cut, warning = self._histogram(world.privacy_unit).probability(cut), hidden_groups(world, answers)
         added = torch.zeros(*cut.shape, 2, dtype=torch.float64)
         added[..., good] = 1 - 2 * cut if _one_probability(world) else -cut.logit(1e-6)
-        return Reply(added.flatten(1).expand(len(answers), -1).to(answers))
+        return Reply(added.flatten(1).expand(len(answers), -1).to(answers), warning=warning)
 
     def cuts(self, counts: Tensor) -> Tensor:
         """Compute thresholds [K, G] from score histograms [K, G, 2, bins], with the favourable label second."""

@@ -7,6 +7,7 @@ import math
 import torch
 from torch import Tensor
 
+from ...core.text import listed
 from ...core.world import World
 from .statistic import Sample, Sums, in_cell
 
@@ -21,6 +22,16 @@ def by_group(world: World, sums: Sums) -> Tensor:
 
 def _measured(cells: Tensor, deviation: float) -> Tensor:
     return cells * (cells.sum(-1, keepdim=True) > CLEAR * deviation * math.sqrt(cells.shape[-1]))
+
+
+def hidden_groups(world: World, answers: Tensor) -> str:
+    """A warning about the groups that `by_group` has emptied in all rows [R, A], or ""."""
+    measured = answers.reshape(len(answers), len(world.data.groups), -1).abs().sum((0, 2)).tolist()
+    names = [repr(name) for name, total in zip(world.data.groups, measured, strict=True) if not total]
+    if not names:
+        return ""
+    return (f"the privacy noise hides the counts of {listed(names)}, so the mitigation leaves them as they are; use a "
+            "larger epsilon or more data, or merge small groups")
 
 
 def label_term(world: World, sample: Sample) -> Tensor:

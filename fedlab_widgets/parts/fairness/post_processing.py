@@ -13,7 +13,7 @@ from ...core.messages import Message, RunInfo
 from ...core.stages import Point, Stage
 from ...core.types import Memory, chunks_of, payload_bytes
 from ..private_release import all_clients, released, reply_to_total
-from .base import message_kinds
+from .base import PARTIAL, message_kinds
 from .releases import release_for
 
 if TYPE_CHECKING:
@@ -47,6 +47,8 @@ def final_stages(part: Any) -> Iterator[Stage]:
         else:
             sizes = world.shards.train[ids].double()
             reply = part.reply(world, answers, sizes / sizes.sum(), Memory())
+        if reply.warning:
+            ctx.warn(reply.warning, PARTIAL)
         ctx.state[OFFSETS] = offsets = reply.told.expand(len(ids), -1).contiguous()
         if not part.stays:
             ctx.transfers.record(down, payload_bytes(offsets[0].numel(), world.dtype), ids)

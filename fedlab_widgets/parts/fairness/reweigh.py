@@ -76,9 +76,10 @@ class Reweigh(Fairness):
         n = n if self.scope == "local" else n.sum(0, keepdim=True)
         due = n.sum(2, keepdim=True) * n.sum(1, keepdim=True) / n.sum((1, 2), keepdim=True).clamp(min=1)
         weights = torch.where(n > 0, due / n.clamp(min=1), 0.0)
+        warning = ""
         if world.privacy_unit and release_for(self, world):
-            weights = noisy_counts.independence_weights(n)
-        return Reply(weights.flatten(1).to(answers).expand(len(answers), -1))
+            weights, warning = noisy_counts.independence_weights(n), noisy_counts.hidden_groups(world, answers)
+        return Reply(weights.flatten(1).to(answers).expand(len(answers), -1), warning=warning)
 
     def rows(self, world, y, group, told):
         cell = group * len(world.data.labels) + y

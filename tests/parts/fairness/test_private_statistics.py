@@ -11,6 +11,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.engine.forecast import expected_bytes
 from fedlab_widgets.engine.plan import begin, prepare
+from fedlab_widgets.parts.fairness.base import PARTIAL
 from fedlab_widgets.parts.fairness.linear_penalty import linear_penalty, parity_prices
 from fedlab_widgets.parts.fairness.sample_sums import sample_sums
 from fedlab_widgets.parts.local.unshared import NOTHING_SENT
@@ -77,6 +78,14 @@ def test_a_statistic_of_the_last_round_is_not_released_again(tmp_path):
     done = fl.run(experiment("dp-sgd", Afterwards()), out=tmp_path / "run", progress=False)
     with pytest.raises(fl.BadInput):
         done.resume(rounds=ROUNDS + 1)
+
+
+@pytest.mark.parametrize("fairness", ["reweigh", "fair_thresholds"])
+def test_groups_that_noise_hides_are_reported_once(fairness, tmp_path):
+    for noise, warnings in ((0.0, 0), (300.0, 1)):
+        e = experiment("dp-sgd", fairness, **{"local.noise_multiplier": noise})
+        done = fl.run(e, out=tmp_path / str(warnings), progress=False)
+        assert [getattr(event, "mark", "") for event in done.events].count(PARTIAL) == warnings
 
 
 def test_noise_may_hide_every_group_that_still_has_a_weight():
