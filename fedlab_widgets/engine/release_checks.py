@@ -65,7 +65,8 @@ def release_problems(plan: Plan) -> Iterator[Problem]:
             yield Problem(f"{who} has a statistic whose term does not run under torch.vmap ({error!s:.120})",
                           "use torch.where instead of `if`, and no .item() or in-place writes", "fairness")
             continue
-        if not part.decides and part.asks(world) != values and not (statistic.estimate and part.asks(world)):
+        in_rounds = release.demand.timing is not Timing.LAST
+        if in_rounds and part.asks(world) != values and not (statistic.estimate and part.asks(world)):
             yield Problem(f"{who} has a statistic of {values} values, but its `asks` returns {part.asks(world)}",
                           f"return {values} from `asks`", "fairness")
 

@@ -26,7 +26,7 @@ from ..engine.round import Driver
 from ..experiments.experiment import Experiment
 from .session import folder_for, placed
 from .store import event_log
-from .store.extension import extended
+from .store.extension import extended, with_same_noise
 from .store.folder_lock import new_folder
 from .store.lineage import branchings, changes_between, experiment_in
 from .store.placement import last_settings
@@ -121,7 +121,8 @@ def with_changes(parent: Run, round: int, changes: Mapping[str, Any], device: st
     base = lineage.experiment(round + 1)
     if base.is_private and "rounds" in changes:
         with suppress(BadInput):   # `create` says why a run cannot continue
-            base = extended(base, changes["rounds"], events)   # keeps the noise of a target epsilon
+            resized = with_same_noise if changes["rounds"] in range(base.rounds) else extended
+            base = resized(base, changes["rounds"], events)   # keeps the noise of a target epsilon
     return lineage, base.changed(**changes) if changes else base
 
 

@@ -31,7 +31,7 @@ def private(**fields):
     (private(), ["privatise = gaussian", "aggregate = mean", "aggregate.weights", "aggregate.denominator"]),
     (private(aggregate=UNIFORM), ["privatise = gaussian", "aggregate.denominator"]),
     (private(aggregate=fl.Mean(denominator="expected")), ["privatise = gaussian", "aggregate.weights"]),
-    (private(aggregate=fl.Median()), ["privatise = gaussian", "aggregate = median", '"denominator":"expected"']),
+    (private(aggregate=fl.Median()), ["privatise = gaussian", "aggregate = median", "DP-SGD"]),
 ])
 def test_misfits_are_named_with_the_way_out(refused, make, words):
     refused(make, *words)

@@ -161,9 +161,9 @@ FTRL = CENTRAL | {"privatise": fl.CorrelatedNoise(noise_multiplier=1.0),
 @pytest.mark.parametrize(("private", "changes"), [
     (CENTRAL, {"privatise.noise_multiplier": 2.0}), (CENTRAL, {"privatise": None}), (CENTRAL, POISSON),
     (CENTRAL, {"privatise.delta": 1e-3}), (CENTRAL, {"schedule.clients": (0, 1, 2)}),
-    (TARGET, {"rounds": 3}), (TARGET, {"privatise.epsilon": 1.0}), (DP_SGD, {"local.batch": 8}),
+    (TARGET, {"privatise.epsilon": 1.0}), (DP_SGD, {"local.batch": 8}),
     (DP_SGD, {"local.epochs": 2}), (DP_SGD, {"local.noise_multiplier": 2.0}), (DP_SGD, {"local": fl.SGD()}),
-    (DP_SGD, {"schedule.clients": (0, 1)}), ({"local": fl.PrivateSGD(epsilon=3.0)}, {"rounds": 3}),
+    (DP_SGD, {"schedule.clients": (0, 1)}),
     (FTRL, {"privatise.clip": 0.1}), (FTRL, {"rounds": 9}), (TABLES, {"evaluate.every": 2}),
     (TABLES, {"evaluate.readings.1.epsilon": 0.1}), ({"encode": fl.SecureSum()}, {"encode": "update"}),
     ({"privatise": fl.LocalNoise(noise_multiplier=1.0)}, {"privatise": None})])
@@ -171,6 +171,14 @@ def test_a_change_of_the_privacy_account_is_refused(private, changes):
     parent = fl.run(SMALL.changed(rounds=4, **private), **after(2))
     with pytest.raises(CannotContinue):
         parent.branch(**changes)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("private", [TARGET, {"local": fl.PrivateSGD(epsilon=3.0)}])
+def test_fewer_rounds_keep_the_noise_of_a_target_epsilon(private):
+    parent = fl.run(SMALL.changed(rounds=4, **private))
+    columns = ["epsilon", "update_norm"]
+    assert parent.branch(2, rounds=3).history[columns].equals(parent.history[columns].head(3))
 
 
 def test_more_rounds_keep_the_noise_of_a_target_epsilon():

@@ -1,8 +1,8 @@
 """How training and released statistics share one epsilon.
 
-Gaussian mechanisms with the noise multipliers z_i compose exactly to one with 1 / z^2 = sum 1 / z_i^2 (Dong et al.,
-2022), so 1 / z^2 is the *cost* of a release. A statistic gets its share of the cost that the whole budget would allow.
-Training then gets the least noise with which the composition of both meets the target.
+Gaussian mechanisms with noise multipliers z_i compose exactly to one with 1 / z^2 = sum 1 / z_i^2, so 1 / z^2 is the
+*cost* of a release. A statistic gets its share of the cost that the whole budget would allow. Training then gets the
+least noise with which the composition of both meets the target.
 """
 
 from __future__ import annotations

@@ -61,6 +61,8 @@ class Privatise(LegacyPrivatise):
         else:
             mechanism, covers = "local DP", "every update that a client sends"
             assumes = "no server is trusted; participation and the clients' sample counts are public"
+        if record.demands:
+            covers += " and the server's replies to fairness statistics"
         relation = "none: no noise is added" if ledger is None else relation_text(ledger.relation)
         yield Guarantee(mechanism, self.protected_unit, self.slot, relation, covers, assumes,
                         start.settings["delta"] if start else ledger.delta, spent,

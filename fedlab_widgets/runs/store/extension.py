@@ -46,11 +46,18 @@ def extended(experiment: Experiment, rounds: int, events: Sequence[Event]) -> Ex
         raise BadInput(f"rounds = {rounds}: this run cannot be extended, because its last private evaluation was off "
                        f"the interval evaluate.every = {e.evaluate.every} and would not be accounted for; start a new "
                        "run")
+    return with_same_noise(e, rounds, events)
+
+
+def with_same_noise(experiment: Experiment, rounds: int, events: Sequence[Event]) -> Experiment:
+    """The experiment with another number of rounds, and the noise that was calibrated for its own."""
+    e = with_budget_rounds(experiment)
     changes: dict[str, float] = {"rounds": int(rounds)}
     target, noise = getattr(e.privatise, "epsilon", None), last_settings(events).get("noise_multiplier")
     if target is not None and noise is not None and hasattr(e.privatise, "noise_multiplier"):
         # Calibrating again would account for the recorded rounds with more noise than they had.
         changes["privatise.noise_multiplier"] = noise
-        warnings.warn(f"privatise.epsilon = {target:g} was the budget for {e.rounds} rounds; the noise multiplier "
-                      f"stays at {noise:.4g}, so further rounds spend more than that", stacklevel=3)
+        if rounds > e.rounds:
+            warnings.warn(f"privatise.epsilon = {target:g} was the budget for {e.rounds} rounds; the noise multiplier "
+                          f"stays at {noise:.4g}, so further rounds spend more than that", stacklevel=4)
     return e.changed(**changes)

@@ -236,7 +236,8 @@ def test_the_code_of_the_form_makes_the_same_experiment(lab):
 @pytest.mark.long
 def test_what_a_run_warns_of_is_said_once(lab):
     lab.form.show(fl.recipe("dp-fedavg").changed(**{"task": fl.Digits(), "partition": fl.IID(clients=5),
-                                                            "rounds": 3, "privatise.delta": 0.5}))
+                                                    "rounds": 3, "privatise.delta": 0.5,
+                                                    "privatise.noise_multiplier": 1.0}))
     lab.start()
     run = asyncio.run(lab.wait(60))
     assert "delta" in lab._warned.value
