@@ -6,7 +6,7 @@ from pydantic import Field
 from torch import Tensor
 
 from ...core.spec.part import part
-from ...core.types import Memory, Table
+from ...core.types import Memory, Reply, Table
 from ...core.world import World
 from ..no_effect import single_client, switched_off
 from ..shared_scenarios import client_fairness
@@ -22,6 +22,9 @@ class AFL(ClientLoss):
     k's mean loss (nats per sample) under the model it received. They start at the aggregator's own weights. Absent
     clients keep their weights, and participants redistribute their combined weight; if that is zero, the aggregator's
     weights are used. rate = 0 is plain averaging. Each client uploads 4 more bytes in float32.
+
+    Under DP-SGD, clipped gradients do not shrink as a client is served better, and lambda would oscillate. It therefore
+    moves halfway back to the aggregator's weights before each update.
 
     Raises BadInput for a rate outside 0 to 10, with an aggregator that ignores weights, and with secure aggregation.
     Source: Mohri et al. (2019). Differs: the paper returns the average model over all rounds and applies lambda one
@@ -39,6 +42,13 @@ class AFL(ClientLoss):
     def init(self, world: World) -> Memory:
         return Memory({"factor": Table(world.clients, torch.ones(1, dtype=torch.float64))})   # lambda over the share
 
+    declare_statistic = ClientLoss.declare_statistic   # it holds for the reply below too
+
+    def reply(self, world: World, answers: Tensor, shares: Tensor, mine: Memory) -> Reply:
+        if world.privacy_unit == "sample":
+            mine = mine | Memory({"factor": (1 + mine.own["factor"]) / 2})
+        return super().reply(world, answers, shares, mine)
+
     def due(self, losses: Tensor, shares: Tensor, mine: Memory) -> tuple[Tensor, Memory]:
         before = shares * mine.own["factor"][:, 0]
         due = onto_simplex((before + self.rate * losses).masked_fill(shares == 0, -1e300), float(before.sum()))
@@ -52,3 +62,6 @@ class AFL(ClientLoss):
     def phrase(self) -> str:
         return ("the client weights were updated by projected gradient ascent on the client losses, with learning rate "
                 f"{self.rate:g} (following AFL, Mohri et al., 2019)")
+
+    def private_phrase(self) -> str:
+        return f"{self.phrase()}, and moved halfway back to their initial values before each update"

@@ -88,6 +88,13 @@ def test_groups_that_noise_hides_are_reported_once(fairness, tmp_path):
         assert [getattr(event, "mark", "") for event in done.events].count(PARTIAL) == warnings
 
 
+def test_private_afl_settles_before_one_client_has_all_the_weight():
+    world, state = planned(experiment("dp-sgd", "afl")).world, fl.PartState({"factor": torch.ones(2, 1).double()})
+    for _ in range(30):
+        state = fl.AFL().reply(world, torch.tensor([[0.0], [2.0]]), torch.full((2,), 0.5).double(), state).memory
+    assert state.own["factor"].flatten().tolist() == pytest.approx([0.6, 1.4])
+
+
 def test_noise_may_hide_every_group_that_still_has_a_weight():
     state = fl.PartState(shared={"server weights": torch.tensor([0.0, 2.0], dtype=torch.float64)})
     assert fl.WorstGroup().reply(None, torch.tensor([[9.0, 3.0, 0.0, 0.0]]), None, state).told.tolist() == [[0, 2]]
