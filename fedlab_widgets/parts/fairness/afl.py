@@ -6,7 +6,7 @@ from pydantic import Field
 from torch import Tensor
 
 from ...core.spec.part import part
-from ...core.types import Memory, Reply, Table
+from ...core.types import Memory, Table
 from ...core.world import World
 from ..no_effect import single_client, switched_off
 from ..shared_scenarios import client_fairness
@@ -40,17 +40,14 @@ class AFL(ClientLoss):
     rate: float = Field(0.1, ge=0, le=10, description="learning rate of the client weights")
 
     def init(self, world: World) -> Memory:
-        return Memory({"factor": Table(world.clients, torch.ones(1, dtype=torch.float64))})   # lambda over the share
-
-    declare_statistic = ClientLoss.declare_statistic   # it holds for the reply below too
-
-    def reply(self, world: World, answers: Tensor, shares: Tensor, mine: Memory) -> Reply:
-        if world.privacy_unit == "sample":
-            mine = mine | Memory({"factor": (1 + mine.own["factor"]) / 2})
-        return super().reply(world, answers, shares, mine)
+        factor = Table(world.clients, torch.ones(1, dtype=torch.float64))   # lambda over the share
+        damped = {"server decay": torch.tensor(0.5, dtype=torch.float64)} if world.privacy_unit == "sample" else {}
+        return Memory({"factor": factor}, damped)
 
     def due(self, losses: Tensor, shares: Tensor, mine: Memory) -> tuple[Tensor, Memory]:
         before = shares * mine.own["factor"][:, 0]
+        if "server decay" in mine.shared:
+            before = before.lerp(shares, float(mine.shared["server decay"]))
         due = onto_simplex((before + self.rate * losses).masked_fill(shares == 0, -1e300), float(before.sum()))
         factor = torch.where(shares > 0, due / shares, mine.own["factor"][:, 0])
         return due, Memory({"factor": factor[:, None]})

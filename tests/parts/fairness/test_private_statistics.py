@@ -89,9 +89,10 @@ def test_groups_that_noise_hides_are_reported_once(fairness, tmp_path):
 
 
 def test_private_afl_settles_before_one_client_has_all_the_weight():
-    world, state = planned(experiment("dp-sgd", "afl")).world, fl.PartState({"factor": torch.ones(2, 1).double()})
+    world = planned(experiment("dp-sgd", "afl")).world
+    state = fl.AFL().init(world).of(torch.arange(2))
     for _ in range(30):
-        state = fl.AFL().reply(world, torch.tensor([[0.0], [2.0]]), torch.full((2,), 0.5).double(), state).memory
+        state |= fl.AFL().reply(world, torch.tensor([[0.0], [2.0]]), torch.full((2,), 0.5).double(), state).memory
     assert state.own["factor"].flatten().tolist() == pytest.approx([0.6, 1.4])
 
 
