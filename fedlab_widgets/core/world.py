@@ -46,7 +46,8 @@ if TYPE_CHECKING:
 # personalised models are evaluated in chunks; boosted trees sum a client's samples in a fixed order.
 # 7: DP-SGD calibrates a target epsilon per client, draws batches by their gaps and computes linear layers in C; models
 # that stay on their client are trained without its noise; secure aggregation also hides fairness statistics.
-REVISION = 7
+# 8: validation samples are stratified, and hooks that name the default generator of torch draw seeded numbers.
+REVISION = 8
 TRIAL_BATCH = 4
 # The fields of a world that hold a fast path, or None. Each is valid for one model, and the explicit forward and
 # backward passes also for one loss. `stacks`, `vmaps` and `stacking` only say how clients are batched.
