@@ -135,11 +135,23 @@ def scaling(y: np.ndarray) -> dict[str, tuple[float, ...]]:
             "target_std": tuple(np.where(np.ptp(y, axis=0) > 0, y.std(0), 1).tolist())}
 
 
-def favourable_index(favourable: Any, labels: tuple[str, ...]) -> int | None:
-    if favourable is None:
-        return 1 if len(labels) == 2 else None
-    if (label := match(favourable, labels)) is None:
-        raise BadInput(f"favourable = {favourable!r} is not a valid label; " + (
+def named_classes(favourable: Any, positive: Any, labels: tuple[str, ...]) -> dict[str, Any]:
+    """The task's fields `favourable` and `positive`, as indices of the labels."""
+    fields = {"favourable": class_index("favourable", favourable, labels),
+              "positive": class_index("positive", positive, labels)}
+    if len(labels) == 2:   # with more classes, naming a favourable one must not replace the macro average
+        if positive is None:
+            fields["positive"] = fields["favourable"]
+        if favourable is None:
+            fields["favourable"] = 1
+    return fields
+
+
+def class_index(argument: str, value: Any, labels: tuple[str, ...]) -> int | None:
+    if value is None:
+        return None
+    if (label := match(value, labels)) is None:
+        raise BadInput(f"{argument} = {value!r} is not a valid label; " + (
             f"the labels are {', '.join(labels[:10])}" if labels else "it applies to classification only"))
     return labels.index(label)
 

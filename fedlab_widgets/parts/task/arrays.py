@@ -137,7 +137,8 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
                 test: Any = None, validation: float = 0.2, kind: str | None = None, loss: Any = None,
                 metrics: Any = None, higher_is_better: bool | None = None, scale_targets: bool | None = None,
                 output: Any = None, probabilities: bool | None = None, class_axis: int | None = None,
-                unlabelled: Any = None, split_by_time: Any = None, split_by_id: Any = None) -> Arrays:
+                unlabelled: Any = None, split_by_time: Any = None, split_by_id: Any = None,
+                positive: Any = None) -> Arrays:
     """Create a task from arrays or tensors.
 
     Class labels, groups and clients may be numbers or strings. Their sorted values become their names; an ordered
@@ -173,13 +174,14 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
             the test set and each client's validation samples. False confirms that a random split is right.
         split_by_id: The ID of each sample, such as its patient, or True for equal features. Each ID is in only one of
             the training, validation and test sets. False confirms that a random split is right.
+        positive: The class that precision, recall and F1 score. Of two classes, by default `favourable`.
 
     Returns:
         The task, for `fl.Experiment(task=...)`.
 
     Raises:
         BadInput: For unequal lengths, missing values, fewer than 10 samples, a single class, or an unknown
-            `favourable`.
+            `favourable` or `positive`.
 
     Example:
         >>> import numpy as np
@@ -241,8 +243,9 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
         warnings.warn(f"{name}: X contains values up to {far:,.0f}, and unscaled features train poorly; standardise "
                       "them with X = (X - X.mean(0)) / X.std(0), or use fl.from_frame, which does so"
                       + " (token IDs need no scaling)" * integer, stacklevel=3)
-    task = task_of(rows, names, name, keep_rows, array_fields.favourable_index(favourable, names["y"]),
-                   ("all",) if group is None else names["group"], validation=validation, integer_inputs=integer,
+    task = task_of(rows, names, name, keep_rows, groups=("all",) if group is None else names["group"],
+                   **array_fields.named_classes(favourable, positive, names["y"]),
+                   validation=validation, integer_inputs=integer,
                    test_share=splits.share_of(test), appended=len(rows["x"]) - len(x),
                    used="" if used.all() else splits.packed(used), **fields)
     if names != untidy[1]:

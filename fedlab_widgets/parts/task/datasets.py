@@ -19,7 +19,7 @@ from ...core.spec.keywords import keyword_hints
 from ...core.spec.part import part
 from ...core.user_code.user_objects import UserObject
 from ...readers import splits
-from .array_fields import favourable_index, scaling
+from .array_fields import named_classes, scaling
 from .base import Batching
 from .dataset_contents import Contents, Request
 from .objective import Options
@@ -84,7 +84,8 @@ class Datasets(UserObject, Supervised):
         if given.sha256 != self.sha256 and (earlier := given.value.request.as_earlier):
             with suppress(BadInput), warnings.catch_warnings(action="ignore"):
                 given = found if (found := earlier()).sha256 == self.sha256 else given
-        given = given.model_copy(update={"disjoint_test": self.disjoint_test})   # a run keeps the split it began with
+        # A run keeps the split and the positive class that it began with.
+        given = given.model_copy(update={"disjoint_test": self.disjoint_test, "positive": self.positive})
         differing = [name for name, value in self if name not in ("title", "code_sha256", "objective")
                      and value != getattr(given, name)] + ["loss"] * (not self.objective and bool(given.objective))
         if differing:
@@ -108,7 +109,7 @@ def from_datasets(data: Any, test: Any = None, *, validation: float = 0.2, kind:
                   target: int | str | None = None, group: Any = None, test_group: Any = None, client: Any = None,
                   favourable: Any = None, collate_fn: Callable | None = None, scale_targets: bool | None = None,
                   name: str = "my data", unlabelled: Any = None, split_by_time: Any = None,
-                  split_by_id: Any = None) -> Datasets:
+                  split_by_id: Any = None, positive: Any = None) -> Datasets:
     """Create a task from one Dataset, or from one Dataset or DataLoader per client.
 
     Samples are `x`, `(x, y)`, `(x1, x2, y)` or dicts. They are read once now, for labels and a fingerprint, and then
@@ -152,6 +153,7 @@ def from_datasets(data: Any, test: Any = None, *, validation: float = 0.2, kind:
         unlabelled: The label of samples that have none, such as -1, as in `from_arrays`.
         split_by_time: As in `from_arrays`, or a field. The test set is each client's latest samples.
         split_by_id: As in `from_arrays`, or a field.
+        positive: The class that precision, recall and F1 score. Of two classes, by default `favourable`.
 
     Returns:
         The task, for `fl.Experiment(task=...)`.
@@ -166,7 +168,7 @@ def from_datasets(data: Any, test: Any = None, *, validation: float = 0.2, kind:
         >>> task.kind, task.clients, task.shape
         ('classification', ('north', 'south'), (40, 3))
     """
-    options = Options(kind, loss, metrics, higher_is_better, output, probabilities, class_axis)
+    options = Options(kind, loss, metrics, higher_is_better, output, probabilities, class_axis, positive)
     settings = Datasets(title=name, validation=validation, test_share=splits.share_of(test))   # before the slow pass
     request = Request(data, None if splits.is_share(test) else test, options, classes, inputs, target, group,
                       test_group, client, collate_fn, split_by_time, split_by_id, unlabelled)
@@ -187,7 +189,7 @@ def _task(request: Request, settings: Datasets, test: Any, favourable: Any, scal
     fields = dict(settings) | contents.fields | (NO_TARGETS if contents.source.format.target is None else
                                                  options.fields(contents.kind, contents.fields["target_dims"]))
     labels = fields["labels"] or tuple(map(str, range(fields["width"])))
-    fields["favourable"] = favourable_index(favourable, labels if contents.kind == "classification" else ())
+    fields |= named_classes(favourable, options.positive, labels if contents.kind == "classification" else ())
     if contents.kind == "regression":
         fields |= _scaling(contents, settings.test_share, scale_targets)
     for note in dict.fromkeys([*(notes or doubts), *contents.notes]):

@@ -24,7 +24,7 @@ from ...readers.images.picture_layout import KINDS
 from ...readers.images.pictures import File, Pictures, ReadOptions, name_of
 from ...readers.report import REPORTS
 from ...readers.unlabelled import is_unlabelled, marker_notes
-from .array_fields import check_test_classes
+from .array_fields import check_test_classes, class_index
 from .arrays import Arrays, earlier_read_as, rows_of, task_of
 from .objective import Options
 from .supervised import NO_TARGETS
@@ -34,7 +34,7 @@ LARGEST_SIDE = 1024  # pixels
 TABLES = {".csv", ".tsv", ".data", ".xls", ".xlsx", ".parquet"}
 
 
-@keyword_hints("loss", "metrics")
+@keyword_hints("loss", "metrics", "positive")
 def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, colour: bool | None = None,
                 name: str | None = None, keep_rows: bool = False, *, test: str | Path | float | None = None,
                 validation: float = 0.2, label: Any = None, client: str | None = None, bits: int | None = None,
@@ -64,7 +64,7 @@ def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, col
         client: The column of Parquet files that names each image's client.
         bits: The bits in use in 16-bit images, 8 to 16. By default, those that the brightest pixel needs.
         unlabelled: The label or folder name of images that have no class, such as -1, as in `from_arrays`.
-        **options: `loss`, `metrics`, `higher_is_better`, `output` and `probabilities`, as in `from_datasets`.
+        **options: `loss`, `metrics`, `positive`, `higher_is_better`, `output`, `probabilities`; see `from_datasets`.
 
     Returns:
         The task, for `fl.Experiment(task=...)`.
@@ -120,7 +120,8 @@ def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, col
              "validation": None if validation == 0.2 else validation, "unlabelled": unlabelled}
     how = "".join(f", {key}={value!r}" for key, value in given.items() if value is not None)
     how += "".join(f", {key}={key}" for key in options)
-    return task.model_copy(update={"made_by": f"fl.from_folder({folder.name!r}{how})"})
+    return task.model_copy(update={"made_by": f"fl.from_folder({folder.name!r}{how})",
+                                   "positive": class_index("positive", options.get("positive"), task.labels)})
 
 
 def _labelled(found: Pictures, unlabelled: Any) -> Pictures:

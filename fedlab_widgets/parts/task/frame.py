@@ -142,7 +142,7 @@ class Plan:
         return x
 
 
-@keyword_hints("loss", "metrics")
+@keyword_hints("loss", "metrics", "positive")
 def from_frame(frame: Any, outcome=None, favourable=None, sensitive=None, client=None, exclude: Sequence = (),
                missing: str = "category", withhold: bool = True, name: str = "my data",
                keep_rows: bool = False, *, test: Any = None, validation: float = 0.2, kind: str | None = None,
@@ -186,7 +186,7 @@ def from_frame(frame: Any, outcome=None, favourable=None, sensitive=None, client
         join: For vertical FL, the ID column on which the frames of several parties are joined, or {party: column}.
             False stacks them as clients even if they share IDs.
         how: "inner" keeps the IDs that all parties have, and "left" all of the party with the outcome.
-        **options: `loss`, `metrics`, `higher_is_better`, `output` and `probabilities`, as in `from_datasets`.
+        **options: `loss`, `metrics`, `positive`, `higher_is_better`, `output`, `probabilities`; see `from_datasets`.
 
     Returns:
         The task, for `fl.Experiment(task=...)`.
@@ -217,7 +217,8 @@ def from_frame(frame: Any, outcome=None, favourable=None, sensitive=None, client
     return made_by(task, "fl.from_frame(frames, " if several else "fl.from_frame(frame, ", choices | joining, name)
 
 
-@keyword_hints("name", "test", "validation", "sensitive", "client", "favourable", "exclude", "loss", "metrics")
+@keyword_hints("name", "test", "validation", "sensitive", "client", "favourable", "exclude", "loss", "metrics",
+               "positive")
 def from_file(path: Any, outcome=None, **choices) -> Arrays:
     """Create a task from a CSV, Excel or Parquet file, or from one such file per client.
 

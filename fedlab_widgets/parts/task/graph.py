@@ -18,7 +18,7 @@ from .arrays import Arrays, from_arrays
 STEPS = 2   # how far a node sees, as through the two layers of the usual graph convolutional net
 
 
-@keyword_hints("group", "favourable", "loss", "metrics")
+@keyword_hints("group", "favourable", "loss", "metrics", "positive")
 def from_graph(edges: Any, features: Any, labels: Any, client: Any, name: str = "my graph", *, test: Any = None,
                validation: float = 0.2, neighbours: int | None = None, **options: Any) -> Arrays:
     """Create a node classification task from a graph that is split into one subgraph per client.

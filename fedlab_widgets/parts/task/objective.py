@@ -63,7 +63,7 @@ class Options:
 
     def __init__(self, kind: str | None = None, loss: Any = None, metrics: Any = None,
                  higher_is_better: bool | None = None, output: Any = None, probabilities: bool | None = None,
-                 class_axis: int | None = None):
+                 class_axis: int | None = None, positive: Any = None):
         if kind not in (None, *SUPERVISED_KINDS):
             raise BadInput(f"kind = {kind!r} must be one of {', '.join(SUPERVISED_KINDS)}.")
         if loss is not None and (isinstance(loss, type) or not callable(loss)):
@@ -74,7 +74,7 @@ class Options:
                           stacklevel=4)
         self.loss, self.metrics, self.output = criteria.as_module(loss), _by_name(metrics), output
         self.named = [named(metric) for metric in self.metrics.values() if isinstance(metric, str)]
-        self.higher_is_better, self.class_axis = higher_is_better, class_axis
+        self.higher_is_better, self.class_axis, self.positive = higher_is_better, class_axis, positive
         self.probabilities = isinstance(self.loss, nn.BCELoss) if probabilities is None else probabilities
         ignored = getattr(loss, "ignore_index", getattr(loss, "keywords", {}).get("ignore_index"))
         self.ignore_index = IGNORE if ignored is None else ignored

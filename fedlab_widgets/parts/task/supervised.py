@@ -18,6 +18,7 @@ from ...core.data.metrics import Metric, named
 from ...core.data.model_io import main_output
 from ...core.data.targets import IGNORE, AllTokens, elementwise, widened
 from ...core.errors import BadInput
+from ...core.spec.part import OMIT_DEFAULT
 from ...core.spec.problem import Problem
 from ...core.user_code.module_copy import copy_module
 from ...readers.splits import TEST_SHARE
@@ -61,6 +62,8 @@ class Supervised(Classification):
     probabilities: bool = Field(False, description="whether the model returns probabilities instead of logits")
     class_axis: Literal[1, -1] | None = Field(None, description="axis of the classes in per-token outputs")
     ignore_index: int = Field(IGNORE, description="target value of pixels or tokens that are ignored")
+    positive: int | None = Field(None, ge=0, description="the class that precision, recall and F1 score",
+                                 json_schema_extra=OMIT_DEFAULT)
 
     @property
     def outputs(self) -> int:
@@ -103,7 +106,7 @@ class Supervised(Classification):
     def data_fields(self) -> dict[str, Any]:
         """The fields of `Data` that follow from the settings."""
         same = ("kind", "groups", "favourable", "validation", "width", "probabilities", "class_axis", "ignore_index",
-                "target_mean", "target_std")
+                "target_mean", "target_std", "positive")
         classes = max(self.outputs, 2) if self.kind in ("classification", "segmentation") else self.outputs
         return {name: getattr(self, name) for name in same} | {
             "client_names": self.clients, "labels": self.labels or tuple(map(str, range(classes)))}

@@ -70,7 +70,8 @@ class Texts(TextTask, arrays.Arrays):
 
     def load(self) -> Data:
         return data_of(arrays.rows_of(self), self.tokenizer, labels=self.labels, groups=self.groups,
-                       client_names=self.clients, favourable=self.favourable, validation=self.validation)
+                       client_names=self.clients, favourable=self.favourable, validation=self.validation,
+                       positive=self.positive)
 
     def phrase(self) -> str:
         goal = ("to classify them" if not self.models_language else
@@ -81,7 +82,8 @@ class Texts(TextTask, arrays.Arrays):
 
 def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep_rows: bool, test: Any,
                    validation: float, context: int | None, encoding: str | None = None, names: Any = None,
-                   end_token: bool = False, favourable: Any = None, metrics: Any = None, **unknown: Any) -> Texts:
+                   end_token: bool = False, favourable: Any = None, metrics: Any = None, positive: Any = None,
+                   **unknown: Any) -> Texts:
     """See `from_texts`."""
     context, tokenizer = CONTEXT if context is None else context, portable_name("tokenizer", tokenizer)
     if unknown:
@@ -92,9 +94,9 @@ def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep
                             ("names", names)):
         if value is not None and not (isinstance(value, (list, tuple)) and all(isinstance(v, str) for v in value)):
             raise BadInput(f"{argument} = {value!r:.40} is not valid; give a list of column names")
-    if columns.labels is None and (metrics is not None or favourable is not None):
-        raise BadInput("metrics and favourable need labels; language modelling always records perplexity, loss and "
-                       "next-token accuracy")
+    if columns.labels is None and any(value is not None for value in (metrics, favourable, positive)):
+        raise BadInput("positive, metrics and favourable need labels; language modelling always records perplexity, "
+                       "loss and next-token accuracy")
     texts, test, share = _reusable(texts), _reusable(test), splits.share_of(test)
     columns = Columns(*map(_reusable, columns))
     corpus = read_corpus(texts, columns, test, Format(encoding, names))
@@ -102,7 +104,7 @@ def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep
     fields: dict[str, Any] = {"kind": "language", "metrics": ("perplexity", "accuracy")}
     if labels := codes.get("labels", ()):
         fields = Options(metrics=metrics).fields("classification", 0)
-        fields["favourable"] = array_fields.favourable_index(favourable, labels)
+        fields |= array_fields.named_classes(favourable, positive, labels)
         if not report.random_test:
             array_fields.check_test_classes(rows["labels"], rows["test"], labels)
     for note in report.warnings:
@@ -133,7 +135,7 @@ def _reusable(value: Any) -> Any:
     return list(value) if isinstance(value, Iterator) else value
 
 
-@keyword_hints("group", "favourable", "metrics")
+@keyword_hints("group", "favourable", "metrics", "positive")
 def from_texts(texts: Any, labels: Any = None, client: Any = None, name: str = "my texts", keep_rows: bool = True, *,
                tokenizer: str | os.PathLike[str] | None = None, responses: Any = None,
                column: str | Sequence[str] | None = None, context: int | None = None, test: Any = None,
@@ -179,9 +181,9 @@ def from_texts(texts: Any, labels: Any = None, client: Any = None, name: str = "
         test: The fraction of the samples to split off (default 0.2), a boolean mask, or texts in the same form as
             `texts`. If labels, responses or groups were given as lists, a tuple such as `(texts, labels)`.
         validation: The fraction of each client's samples that is held out; may be 0.
-        **options: `group`, as values or a column; `favourable`, `metrics` and `unlabelled` for classification, as in
-            `from_arrays`; the `encoding` of files; `names`, the columns of tables without a header; and
-            `end_token=True`, which appends the end-of-text token to each plain text.
+        **options: `group`, as values or a column; `favourable`, `positive`, `metrics` and `unlabelled` for
+            classification, as in `from_arrays`; the `encoding` of files; `names`, the columns of tables without a
+            header; and `end_token=True`, which appends the end-of-text token to each plain text.
 
     Returns:
         The task, for `fl.Experiment(task=...)`.
