@@ -7,21 +7,36 @@ from collections.abc import Iterable
 
 from ..core.errors import BadInput
 from ..core.events import Branched, Evaluated, Event, RoundEnded, Started, Stopped
-from ..experiments.experiment import Evaluation
+from ..core.world import REVISION
+from ..experiments.experiment import Evaluation, Experiment
+from ..parts.partition.changing import changing
 
 OF_PRIMARY = ("mean_client", "worst_client", "best_client", "worst_group")
+ON_VALIDATION = (*OF_PRIMARY, "group_gap", "parity_gap", "opportunity_gap", "odds_gap", "global_disparity",
+                 "local_disparity", "unique", "redundant", "masked", "gain_mean", "gain_worst", "gain_best",
+                 "gain_share")
+
+
+def selects_model(settings: Evaluation) -> bool:
+    """Whether the best model is kept, and chosen on validation samples. A choice on the test set would inflate it."""
+    return settings.keeps_best and settings.monitor in ON_VALIDATION
 
 
 class Monitor:
-    """A function of a run's events, so a resumed run rebuilds it from its record and decides the same."""
+    """A function of a run's events, so a resumed run rebuilds it from its record and decides the same.
 
-    def __init__(self, settings: Evaluation, events: Iterable[Event] = ()):
+    If the data of `experiment` change, each phase has its own best round, and only the last phase can end early.
+    """
+
+    def __init__(self, settings: Evaluation, events: Iterable[Event] = (), experiment: Experiment | None = None):
         self.settings, self.metric, self.sign = settings, settings.monitor or "", 1
         self.best_round: int | None = None
         self.verdict: str | None = None   # why training should end now
         self._best = self._reference = -math.inf
         self._waited, self._evaluated, self._training = 0, 0, dict[str, float | None]()
-        self._clients = 0
+        self._clients, self._phase, self._reached = 0, 0, False
+        self._changing = changing(experiment.partition) if experiment else None
+        self._rounds = experiment.rounds if experiment else 0
         for event in events:
             self.observe(event)
 
@@ -33,6 +48,8 @@ class Monitor:
                 raise BadInput(f"evaluate.monitor = {self.metric!r} needs validation samples, but the clients have "
                                "none; create the task with validation above 0, or monitor a test metric")
             self.sign = 1 if self._higher_is_better(event) else -1
+            if event.settings.get("revision", 0 if event.settings else REVISION) < 8:
+                self._changing = None
         elif isinstance(event, RoundEnded):
             self._training = {"train_loss": event.train_loss, **(event.training or {})}
         elif isinstance(event, Evaluated) and event.round > self._evaluated:
@@ -60,16 +77,22 @@ class Monitor:
                            "set evaluate.mode to 'min' or 'max'")
         return start.settings["directions"][self.metric]
 
+    def _phase_of(self, round: int) -> int:
+        return self._changing.phase(round) if self._changing else 0
+
     def _score(self, round: int, value: float) -> None:
         score, settings = self.sign * value, self.settings
-        reached_before = settings.target is not None and self._best >= self.sign * settings.target
+        if self._phase_of(round) != self._phase:
+            self._phase, self._best, self._reference = self._phase_of(round), -math.inf, -math.inf
+        may_stop = self._phase == self._phase_of(self._rounds)
         if score > self._best:
             self._best, self.best_round = score, round
         self._waited += 1
         if score > self._reference + settings.min_delta:
             self._reference, self._waited = score, 0
-        if settings.target is not None and score >= self.sign * settings.target and not reached_before:
+        if settings.target is not None and score >= self.sign * settings.target and not self._reached:
+            self._reached = True
             self.verdict = f"{self.metric} reached the target {settings.target:g} in round {round}"
-        elif settings.patience is not None and self._waited >= settings.patience:
+        elif settings.patience is not None and self._waited >= settings.patience and may_stop:
             self.verdict = (f"stopped early: {self.metric} did not improve for {self._waited} "
                             f"evaluation{'s' * (self._waited > 1)}; the best round was {self.best_round}")

@@ -54,10 +54,8 @@ def measure(plan: Plan, state: State, map_blocks: MapBlocks | None = None) -> Ta
                       and world.task.scoring(data) == (named("accuracy"),) and not _has_extra_outputs(world, state))
     scorer: Scorer = _count if counts_suffice else partial(score, round=state.round, confusion=confusion,
                                                            map_blocks=None if modules else map_blocks)
-    included = have_trained(plan, state, panel)   # an untrained model says nothing about the method
+    included = scored_clients(plan, state)
     unseen = {} if e.adaptation_steps is None else unseen_metrics(plan, state)
-    if unseen:   # early stopping and tuning read the other metrics
-        included &= ~is_unseen(world, panel)
     own, test = _of_clients(plan, state, included, scorer)
     found = {"counts": own.counts, "losses": own.losses, "test_counts": test.counts.sum(0),
              "test_loss": float(test.losses.sum())}
@@ -82,8 +80,7 @@ def _of_clients(plan: Plan, state: State, included: Tensor, scorer: Scorer) -> t
         reader, model = plan.predictors(state, panel)
         return (scorer(reader, model, Samples.held_out(world, panel, included), metrics[:1], added=added),
                 scorer(reader, model, _test_set(world, 1), metrics, added=added))
-    tested = included & ~plan.lying(panel)   # nobody is served by the models of malicious clients
-    tested = tested if tested.any() else included
+    tested = tested_clients(plan, included)
     validation, testing = Series(plan.experiment.own_models), Series(int(tested.sum()) > 1 or world.revision >= 6)
     known, own, test = plan.test_results, [], []
     # Without validation samples, a group's metric is computed from the pooled test predictions of all models.
@@ -173,6 +170,24 @@ def _scores(world: World, own: Scored, test: Scored, shared: list[Scored], valid
 
 def _correct(counts: Tensor) -> Tensor:
     return counts.diagonal(dim1=-2, dim2=-1).sum((-1, -2))
+
+
+def scored_clients(plan: Plan, state: State) -> Tensor:
+    """Which evaluation clients [K] the client metrics cover. Only the setting decides, so methods can be compared."""
+    scored = torch.ones(len(plan.panel), dtype=torch.bool)
+    if plan.world.revision < 8:
+        scored = have_trained(plan, state, plan.panel)
+    if plan.experiment.adaptation_steps is not None:   # unseen clients must not steer early stopping and tuning
+        scored &= ~is_unseen(plan.world, plan.panel)
+    return scored
+
+
+def tested_clients(plan: Plan, scored: Tensor) -> Tensor:
+    """Whose personalised models [K] are averaged on the test set: those of the honest clients that may train."""
+    if plan.world.revision >= 8:
+        scored = scored & ~is_unseen(plan.world, plan.panel)
+    honest = scored & ~plan.lying(plan.panel)
+    return honest if honest.any() else scored
 
 
 def have_trained(plan: Plan, state: State, ids: Tensor) -> Tensor:

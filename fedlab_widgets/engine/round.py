@@ -270,7 +270,7 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
     `known` are the events recorded so far. With `observe`, or if the best model is kept, `Completed` ends each round.
     """
     e, driver = plan.experiment, Driver(plan, state, executor, stop)
-    monitor = Monitor(e.evaluate, (event for event in known if getattr(event, "round", 0) <= state.round))
+    monitor = Monitor(e.evaluate, (event for event in known if getattr(event, "round", 0) <= state.round), e)
     start = replace(started(driver.plan, state, settings or {}), federation=federation_record(driver.plan))
     monitor.observe(start)
     yield start, None

@@ -146,7 +146,7 @@ def create(lineage: Lineage, round: int, new: Experiment, out: str | Path | None
     if changes:
         check_plans(lineage.plan(round)[0], plan, round)
     states = {SNAPSHOT: lineage.state(round, plan, stop)}
-    if new.evaluate.keeps_best and (best := Monitor(new.evaluate, known).best_round):
+    if new.evaluate.keeps_best and (best := Monitor(new.evaluate, known, new).best_round):
         states[BEST] = states[SNAPSHOT] if best == round else lineage.state(best, plan, stop)
     known.append(replace(point, federation=federation_record(plan)))
     if not lineage.repeated:

@@ -22,7 +22,7 @@ from ..core.user_code.cpu_only import cpu_only
 from ..core.user_code.user_objects import UserObject, refreshed
 from ..core.watched import finished
 from ..disparity.predictions import Predictions
-from ..engine.early_stopping import Monitor
+from ..engine.early_stopping import Monitor, selects_model
 from ..engine.evaluation import accuracies
 from ..engine.executors import Executor
 from ..engine.plan import begin
@@ -139,7 +139,24 @@ class Run:
     @property
     def best_round(self) -> int | None:
         """The round with the best value of `evaluate.monitor`, by default the primary metric."""
-        return Monitor(self.experiment.evaluate, self.events).best_round
+        return Monitor(self.experiment.evaluate, self.events, self.experiment).best_round
+
+    @cached_property
+    def selected_round(self) -> int | None:
+        """`best_round` if `patience` or `keep_best` chose its model on validation samples, and otherwise None."""
+        with suppress(BadInput):   # a custom part that is not defined in this process
+            if selects_model(self.experiment.evaluate):
+                return self.best_round
+        return None
+
+    @cached_property
+    def reported(self) -> dict[str, Any]:
+        """The entry of `rows` that summaries and tables report: of `selected_round`, or else of the last evaluation.
+
+        It is empty before the first evaluation. Example: `run.reported["accuracy"]`.
+        """
+        last = max((event.round for event in self.events if isinstance(event, Evaluated)), default=None)
+        return next((row for row in self.rows if row["round"] == (self.selected_round or last)), {})
 
     @cached_property
     def history(self):

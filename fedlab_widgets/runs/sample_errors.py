@@ -20,7 +20,7 @@ from ..core.user_code.cpu_only import cpu_only
 from ..core.world import World
 from ..disparity.slices import NOT_PRIVATE, SampleErrors, Slices, discover
 from ..engine.build_world import rows_of
-from ..engine.evaluation import have_trained
+from ..engine.evaluation import scored_clients
 from ..engine.plan import Plan
 from ..parts.partition.natural import client_names
 from ..parts.task.recommendation import Recommendation
@@ -95,7 +95,7 @@ def sample_errors(run: Run, on: str | None, attributes: pd.DataFrame | None) -> 
 def _validation_samples(plan: Plan, state: State, personal: bool) -> tuple[Tensor, Tensor]:
     """Rows of the shards, and the client of each. Clients that share their samples are counted once."""
     shards = plan.world.shards
-    ids = plan.panel[have_trained(plan, state, plan.panel)] if personal else torch.arange(shards.clients)
+    ids = plan.panel[scored_clients(plan, state)] if personal else torch.arange(shards.clients)
     ids = ids[shards.rows[ids] > shards.train[ids]]
     ids = ids[np.sort(np.unique(shards.offsets[ids].numpy(), return_index=True)[1])]
     rows, place = shards.held_out(ids)

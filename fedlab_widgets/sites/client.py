@@ -13,7 +13,7 @@ from ..core.client_table import Table
 from ..core.types import Memory, State, never
 from ..engine.build_world import cpu_world
 from ..engine.client_side import train_chunk
-from ..engine.evaluation import have_trained, measure
+from ..engine.evaluation import measure
 from ..engine.plan import SITE_UPDATES, begin, prepare
 from ..experiments.experiment import Experiment
 from ..parts.task.site_tables import SiteTables
@@ -61,9 +61,9 @@ class SiteClient:
         return replace(state, model=sent["model"], memory=memory, round=round)
 
     def evaluate(self, state: State) -> Tensors:
-        tables, trained = measure(self.plan, state), have_trained(self.plan, state, self.ids)[0]
-        found = {"counts": tables.counts[0], "loss": tables.losses[0], "test_counts": tables.test_counts * trained,
-                 "test_loss": torch.tensor(tables.test_loss, dtype=torch.float64) * trained}
+        tables = measure(self.plan, state)
+        found = {"counts": tables.counts[0], "loss": tables.losses[0], "test_counts": tables.test_counts,
+                 "test_loss": torch.tensor(tables.test_loss, dtype=torch.float64)}
         if tables.shared is not None:
             correct = round(tables.shared_test * int(tables.test_counts.sum()))
             found |= {"shared": tables.shared[0], "shared_test": torch.tensor(correct)}

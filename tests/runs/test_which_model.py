@@ -43,11 +43,11 @@ def test_where_everybody_learns_alone_somebody_must_be_named(runs, refused):
     assert right(run, client=1) > 0.7
 
 
-def test_clients_that_never_trained_count_in_no_figure(runs):
+def test_clients_that_may_not_train_are_scored_but_have_no_model_for_the_test_set(runs):
     run = runs["two of four"]
     last, each = run.history.iloc[-1], run.clients.accuracy
-    assert each.isna().tolist() == [True, False, True, False]
-    assert last.mean_client == pytest.approx(each.mean()) and last.worst_client == each.min() > 0.7
+    assert each.notna().all()
+    assert last.mean_client == pytest.approx(each.mean()) and last.worst_client == each.min()
     assert last.accuracy == pytest.approx((right(run, client=1) + right(run, client=3)) / 2)
 
 

@@ -39,12 +39,17 @@ def headline_of(experiment: Experiment, events: Sequence[Event] = (), metric: Pr
         >>> headline_of(fl.recipe("ditto")).label
         'Personalised accuracy'
     """
+    return _headline(experiment, events, metric, experiment.adaptation_steps is not None)
+
+
+def _headline(experiment: Experiment, events: Sequence[Event], metric: PrimaryMetric | None,
+              of_unseen: bool) -> Headline:
     start = next((event for event in events if isinstance(event, Started)), None)
     metric = PrimaryMetric.of([start]) if start else metric or PrimaryMetric()
     on_test_set = Headline(metric.name, metric.title, ON_TEST_SET, metric.higher_is_better,
                            "percent" if metric.in_percent else "number")
     declared = list(_declared(experiment))
-    if experiment.adaptation_steps is not None:
+    if of_unseen:
         unseen = replace(on_test_set, column="unseen_client", about=ON_UNSEEN,
                          label=translate("{metric} of unseen clients", metric=metric.title),
                          beside=replace(on_test_set, column="unseen_zero_shot", label="Before adaptation", about=""))
@@ -61,8 +66,9 @@ def headline_of(experiment: Experiment, events: Sequence[Event] = (), metric: Pr
 
 def headlines_of(experiment: Experiment, events: Sequence[Event] = (),
                  metric: PrimaryMetric | None = None) -> list[Headline]:
-    """`headline_of`, and then the method's own headline, which that of an attack would hide."""
-    return [headline_of(each, events, metric) for each in (experiment, experiment.model_copy(update={"attack": None}))]
+    """`headline_of`, and then the method's own headline, which that of an attack or of unseen clients would hide."""
+    return [headline_of(experiment, events, metric),
+            _headline(experiment.model_copy(update={"attack": None}), events, metric, of_unseen=False)]
 
 
 def personalises(headlines: Iterable[Headline]) -> bool:

@@ -43,6 +43,8 @@ COSTS = {"loss": "Test loss", "epsilon": "Privacy spent (ε)", "megabytes": "Com
          **{f"{kind}_disparity": f"{kind.capitalize()} disparity (bits)" for kind in ("global", "local")},
          **{atom + suffix: f"{atom.capitalize()} disparity{note} (bits)" for atom in ("unique", "redundant", "masked")
             for suffix, note in (("", ""), ("_corrected", ", bias-corrected"))}}
+TOTALS = {"round", "epsilon", "site_epsilon", "tables_epsilon", "megabytes", "upload_mb", "download_mb", "seconds",
+          "simulated", "time", "trips"}
 NO_METRICS = {"round", "bytes_up", "bytes_down",
               *(f"{atom}_{end}" for atom in ("unique", "redundant", "masked") for end in ("lo", "hi"))}
 
@@ -143,9 +145,16 @@ def curve(run: Run, name: str) -> list[float]:
     return _curves(run).get(name, [math.nan] * len(run.rows))
 
 
+def reported_value(run: Run, name: str, values: Sequence[float]) -> float:
+    """A curve's value in the round of `run.reported`. Costs cover all rounds, as selecting a model needed them all."""
+    if name not in TOTALS and (run.selected_round or name in run.reported):
+        return next((value for row, value in zip(run.rows, values, strict=False) if row is run.reported), math.nan)
+    return last_of(values)
+
+
 def final_values(run: Run) -> dict[str, float]:
-    """The last value of each metric that the run has."""
-    values = {name: last_of(values) for name, values in _curves(run).items()}
+    """The `reported_value` of each metric that has one."""
+    values = {name: reported_value(run, name, values) for name, values in _curves(run).items()}
     if (spent := guarantee(run)) and spent.epsilon is not None:
         values["epsilon"] = spent.epsilon
     return {name: value for name, value in values.items() if not math.isnan(value)}
