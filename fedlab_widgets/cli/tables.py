@@ -105,7 +105,8 @@ def _reading(run: Run, last) -> list[str]:
     start = next(e for e in run.events if isinstance(e, Started))
     lines = [*headline.made(run), headline.result(run, last)]
     metric = PrimaryMetric.of(run.events)
-    if metric.is_class_accuracy and headline_of(run.experiment, run.events).about != ON_TEST_SET:
+    tested = metric.is_class_accuracy and not math.isnan(last.accuracy)
+    if tested and headline_of(run.experiment, run.events).about != ON_TEST_SET:
         lines.append(f"Accuracy on {start.test_rows:,} test samples: {100 * last.accuracy:.1f}% (majority class "
                      f"{100 * start.majority:.1f}%).")
     counts, clients = run.counts(), run.clients

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import json
 import math
+from collections.abc import Sequence
 from dataclasses import dataclass, field, is_dataclass, replace
 from typing import Any, ClassVar
 
@@ -17,6 +18,7 @@ class Event:
     """Base of all events. `measured` names the fields that a repetition of the round need not reproduce."""
 
     measured: ClassVar[tuple[str, ...]] = ()
+    optional: ClassVar[tuple[str, ...]] = ()   # fields that are not written while they are empty
 
     def to_json(self) -> str:
         return json.dumps({"event": type(self).__name__, **_plain(self)}, allow_nan=False,
@@ -170,6 +172,7 @@ class Warned(Event):
     chunk: int | None = None   # clients side by side from here on, where memory was short
     mark: str = ""             # a clause for the run's row in a comparison, such as "ignores the optimiser"
     caveat: str = ""           # the kind of `Caveat`, if the warning qualifies the run's privacy guarantee
+    optional: ClassVar = ("mark", "caveat")
 
     @property
     def topic(self) -> str:
@@ -184,6 +187,18 @@ class Stopped(Event):
     round: int
     reason: str
     detail: str | None = None   # why a run finished early
+    metrics: dict[str, float | None] | None = None   # see `evaluation_at_stop`
+    optional: ClassVar = ("metrics",)
+
+
+def evaluation_at_stop(events: Sequence[Event]) -> Evaluated | None:
+    """The metrics that personalised models got because the run was stopped.
+
+    They lapse with the next round, so that a resumed run has the history of an uninterrupted one.
+    """
+    done = next((event.round for event in reversed(events) if isinstance(event, RoundEnded)), 0)
+    return next((Evaluated(done, event.metrics) for event in reversed(events)
+                 if isinstance(event, Stopped) and event.metrics and event.round == done), None)
 
 
 @dataclass(frozen=True)
@@ -216,7 +231,8 @@ def _plain(value: Any) -> Any:
     if isinstance(value, float):
         return value if math.isfinite(value) else None
     if is_dataclass(value):
-        value = {name: field for name, field in vars(value).items() if name not in ("mark", "caveat") or field}
+        optional = getattr(value, "optional", ())
+        value = {name: field for name, field in vars(value).items() if name not in optional or field}
     if isinstance(value, dict):
         return {k: _plain(v) for k, v in value.items()}
     if isinstance(value, (list, tuple)):

@@ -39,10 +39,10 @@ Scorer = Callable[..., Scored]   # like `score`, without its `round` and `confus
 
 
 @torch.no_grad()
-def measure(plan: Plan, state: State, map_blocks: MapBlocks | None = None) -> Tables:
+def measure(plan: Plan, state: State, map_blocks: MapBlocks | None = None, test_each: bool = True) -> Tables:
     """Held-out and test tables of the panel's clients [K]; each client's own model where it has one.
 
-    `map_blocks` is as in `scoring.score`.
+    `map_blocks` is as in `scoring.score`. Without `test_each`, no personalised model is scored on the test set.
     """
     plan = in_round(plan, state.round)
     e, world, data, panel = plan.experiment, plan.world, plan.world.data, plan.panel
@@ -56,13 +56,13 @@ def measure(plan: Plan, state: State, map_blocks: MapBlocks | None = None) -> Ta
                                                            map_blocks=None if modules else map_blocks)
     included = scored_clients(plan, state)
     unseen = {} if e.adaptation_steps is None else unseen_metrics(plan, state)
-    own, test = _of_clients(plan, state, included, scorer)
+    own, test = _of_clients(plan, state, included, scorer, test_each)
     found = {"counts": own.counts, "losses": own.losses, "test_counts": test.counts.sum(0),
              "test_loss": float(test.losses.sum())}
     shared = []
     if e.local.has_global_model and (e.personalised or e.distribute.keeps_models) and not plan.architectures:
         shared = [scorer(world, state.model[None], samples, recorded_metrics(world)[:1])
-                  for samples in (Samples.held_out(world, panel, included), _test_set(world, 1))]
+                  for samples in (Samples.held_out(world, panel, included), Samples.test_set(world, 1))]
         if shared[0].counts.numel():
             found |= {"shared": _correct(shared[0].counts),
                       "shared_test": int(_correct(shared[1].counts)) / max(len(data.test_y), 1)}
@@ -73,39 +73,33 @@ def measure(plan: Plan, state: State, map_blocks: MapBlocks | None = None) -> Ta
                   own=plan.figures(state) | unseen)
 
 
-def _of_clients(plan: Plan, state: State, included: Tensor, scorer: Scorer) -> tuple[Scored, Scored]:
+def _of_clients(plan: Plan, state: State, included: Tensor, scorer: Scorer, test_each: bool) -> tuple[Scored, Scored]:
     """The results of the clients' models on their validation samples, and on the test set."""
     world, panel, added, metrics = plan.world, plan.panel, plan.logit_offsets(state), recorded_metrics(plan.world)
-    if len(panel) == 1 or not (plan.experiment.own_models or added is not None and bool((added != added[0]).any())):
+    if predict_alike(plan, added):
         reader, model = plan.predictors(state, panel)
         return (scorer(reader, model, Samples.held_out(world, panel, included), metrics[:1], added=added),
-                scorer(reader, model, _test_set(world, 1), metrics, added=added))
-    tested = tested_clients(plan, included)
+                scorer(reader, model, Samples.test_set(world, 1), metrics, added=added))
+    tested = tested_clients(plan, included) & test_each
     validation, testing = Series(plan.experiment.own_models), Series(int(tested.sum()) > 1 or world.revision >= 6)
-    known, own, test = plan.test_results, [], []
-    # Without validation samples, a group's metric is computed from the pooled test predictions of all models.
-    pooled = scorer is not _count and len(world.data.groups) > 1 and not _validates(world, panel[included])
-    known.enabled &= world.revision >= 6 and not pooled
-
-    def on_test_set(at: list[int]) -> list[Scored]:
-        whole = len(models) == 1 or at == [*range(len(models))]
-        chosen = models if whole else models[upload(torch.tensor(at), models.device)]
-        return scorer(reader, chosen, _test_set(world, len(at)), metrics, series=testing,
-                      added=None if offsets is None else offsets[at]).split()
-
+    own, test = [], []
     for some in plan.chunks(len(panel)):
         ids, offsets = panel[some], None if added is None else added[some]
         reader, models = plan.predictors(state, ids)
-        keys = known.keys(reader, models, offsets, len(ids))
         samples = Samples.held_out(world, ids, included[some])
         own.append(scorer(reader, models, samples, metrics[:1], added=offsets, series=validation))
-        test += known.get({at: keys[at] for at in tested[some].nonzero()[:, 0].tolist()}, on_test_set)
-        stale = known.contradicted(ids, keys, own[-1].losses) and scorer is not _count and not validation.random
-        if known.enabled and (testing.random or stale):   # the results depend on more than the models
-            known.enabled = False
-            return _of_clients(plan, state, included, scorer)
-    known.prune()
-    return Scored.joined(own), Scored.joined(test or [scorer(world, state.model[None], _test_set(world, 0), metrics)])
+        if len(at := tested[some].nonzero()[:, 0]):
+            chosen = models if len(models) in (1, len(at)) else models[upload(at, models.device)]
+            test.append(scorer(reader, chosen, Samples.test_set(world, len(at)), metrics, series=testing,
+                               added=None if offsets is None else offsets[at]))
+    test = test or [scorer(world, state.model[None], Samples.test_set(world, 0), metrics)]
+    return Scored.joined(own), Scored.joined(test)
+
+
+def predict_alike(plan: Plan, offsets: Tensor | None) -> bool:
+    """Whether all evaluation clients have the same model and the same `Plan.logit_offsets`."""
+    own_thresholds = offsets is not None and bool((offsets != offsets[0]).any())
+    return len(plan.panel) == 1 or not (plan.experiment.own_models or own_thresholds)
 
 
 def _validates(world: World, ids: Tensor) -> bool:
@@ -130,18 +124,11 @@ def _has_extra_outputs(world: World, state: State) -> bool:
         world.read(state.model, world.shards.x[:2]).shape[1:].numel() > len(world.data.labels))
 
 
-def _test_set(world: World, models: int) -> Samples:
-    """The test set, once for each model."""
-    data, n = world.data, len(world.data.test_y)
-    return Samples(data.test_x, data.test_y, data.test_group, torch.arange(n).repeat(models),
-                   torch.arange(models).repeat_interleave(n), models)
-
-
 def _count(world: World, models: Tensor, samples: Samples, _metrics: object, added: Tensor | None = None,
            series: Series | None = None) -> Scored:
     """A faster `score` for accuracy alone, which is read from the counts."""
     several = series is not None and series.several
-    # A model's test result must not depend on its place among the others, or it could not be reused.
+    # A model's test result must not depend on its place among the others.
     apart = several and world.revision >= 6 and samples.y is world.data.test_y
     models = models.expand(samples.owners, -1) if several else models
     return Scored(*_table(world, models, *samples, added, samples.owners if apart else 1), {}, {})

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from tempfile import gettempdir
 
 import torch
@@ -20,11 +20,13 @@ from ..core.user_code.user_objects import runs_user_code, user_defines
 from ..core.world import World
 from ..experiments.experiment import Experiment
 from ..parts.contributions import own_messages
+from ..parts.partition.changing import changing
 from . import memory_check, transfers
 from .build_world import world_on
 from .client_side import train_chunk
 from .evaluation import measure, readings, slow_readings
 from .executors import Executor, fitting
+from .personalised_tests import tests_always
 from .plan import Plan, begin, prepare
 from .privacy_record import PrivacyRecord
 from .round import SLOW_READINGS, exploded, select_clients
@@ -204,16 +206,21 @@ def _now(world: World) -> float:
 
 def _reading(plan: Plan, state: State) -> float:
     """Seconds of all readings of the run, from one of each; the first of a process loads libraries and is not timed."""
-    e, plan = plan.experiment, replace(plan)
-    plan.test_results.enabled = False   # before training all models are equal, which says nothing about later rounds
+    e, always = plan.experiment, tests_always(plan)
     for _ in range(2):
         start = time.perf_counter()
-        tables = measure(plan, state)
+        tables = measure(plan, state, test_each=always)
         readings(e, tables, 0)
         quick = time.perf_counter() - start
         slow_readings(e, tables, 0)
         slow = time.perf_counter() - start - quick
-    return quick * (e.rounds // e.evaluate.every + 1) + slow * (e.rounds // SLOW_READINGS + 1)
+    seconds = quick * (e.rounds // e.evaluate.every + 1) + slow * (e.rounds // SLOW_READINGS + 1)
+    if not always:
+        start = time.perf_counter()
+        measure(plan, state)
+        phases = part.phase(e.rounds) + 1 if (part := changing(e.partition)) else 1
+        seconds += phases * max(time.perf_counter() - start - quick, 0)
+    return seconds
 
 
 def _memory(plan: Plan, tables: list[client_table.Table], most: int, reports: float, chunk: int) -> int:

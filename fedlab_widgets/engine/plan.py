@@ -13,7 +13,6 @@ from torch import Tensor, nn
 
 from ..core.accounting.accountant import Ledger
 from ..core.errors import BadInput
-from ..core.evaluation.reuse import TestResults
 from ..core.layout import Columns, named_tensors
 from ..core.printing import spell_out_missing_characters
 from ..core.random import noise, seeds
@@ -93,11 +92,6 @@ class Plan:
             return e.local
         return unshared_training(e.local, self.world)
 
-    @cached_property
-    def test_results(self) -> TestResults:
-        """Of the last evaluation. A plan with other data is another object, and starts without any."""
-        return TestResults()
-
     @property
     def participants(self) -> float:
         """The expected number of clients that report in a round."""
@@ -175,9 +169,7 @@ class Plan:
             `plan.test_metric(plan.world.module(state.model))` is the global model's.
         """
         world = self.world.as_plain("another model is evaluated").with_net(model)
-        data, metric, count = world.data, world.task.scoring(world.data)[0], len(world.data.test_y)
-        samples = Samples(data.test_x, data.test_y, data.test_group, torch.arange(count),
-                          torch.zeros(count, dtype=torch.int64), 1)
+        metric, samples = world.task.scoring(world.data)[0], Samples.test_set(world)
         weights = world.layout.flatten(model, world.dtype, world.device)[None]
         return float(score(world, weights, samples, [metric], round=0, confusion=False).values[metric.name][0])
 

@@ -11,7 +11,8 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext, suppress
+from copy import copy
 from dataclasses import replace
 from functools import partial
 from typing import Any, TypeVar
@@ -31,6 +32,7 @@ from ..core.threads import deterministic_kernels, stay_on_one_thread
 from ..core.types import Cohort, Interrupted, State, Stop, Tables, View, never
 from ..core.user_code.user_errors import located, user_traceback
 from ..experiments.experiment import Experiment
+from ..parts.evaluate.accuracy import Accuracy
 from ..parts.local.unshared import NOTHING_SENT
 from ..parts.partition.changing import begins_phase, changing, in_round
 from .answers import answered
@@ -41,6 +43,7 @@ from .early_stopping import Monitor
 from .evaluation import measure, readings, slow_readings, started
 from .executors import Absent, Executor, PlaceLost, TooBig, short_of_memory
 from .federation_record import exchange_record, federation_record
+from .personalised_tests import tests_after, tests_always
 from .plan import Plan
 from .privacy_record import planned_caveats
 from .server_side import Aggregated, aggregate, commit, receive, step
@@ -200,12 +203,14 @@ class Driver:
         self.plan, self.state, self.executor, self.stop = replace(plan, world=world), state, executor, stop
         self._first, self.fallback = state.round + 1, ""   # `fallback` says why it has left an optimised path
         self.loaders = loader_workers(world.shards.x, plan.experiment.task.batching.workers)   # enter it around rounds
+        self.tested: set[int] = set()   # the rounds whose evaluation includes the test set
 
-    def advance(self, evaluate: bool = False, observe: bool = False) -> Iterator[Event]:
+    def advance(self, evaluate: bool = False, observe: bool = False, monitor: Monitor | None = None) -> Iterator[Event]:
         """Complete the next round and replace `state`. Raises Interrupted if `stop` says so.
 
         It yields a warning before each retry with a smaller chunk, and at the end the round's events, RoundEnded last.
         With `evaluate`, `tables` then holds its evaluation if one is due; with `observe`, `uploads` holds its updates.
+        That evaluation includes the test set if `monitor` will end the run with it, or keep its model.
         """
         self.tables: Tables | None = None
         number, collect = self.state.round + 1, partial(setattr, self, "uploads") if observe else None
@@ -224,13 +229,35 @@ class Driver:
             yield retry   # outside the handler, which would hold on to what did not fit
         if evaluate and self.plan.read_after(number):   # before the round is announced, as it can still be cancelled
             with _after_commit(), located(number, stage="during evaluation"):
-                self.tables = self._attempt(number, self._measure)
+                self.tables = self._attempt(number, partial(self._evaluate, monitor))
         yield from self.executor.remote.reported(events) if self.executor.remote else events
 
-    def _measure(self) -> Tables:
+    def metrics_at_stop(self) -> dict[str, Any] | None:
+        """Evaluate personalised models, with the test set, if the run stops before that was due."""
+        number = self.state.round
+        if number and number not in self.tested and not tests_always(self.plan):
+            # The checkpoint follows, so it must survive a cancellation, a lack of memory and the interpreter's exit.
+            with suppress(Interrupted, RuntimeError), determinism(self.plan):
+                return Accuracy().read(self._measure(test_each=True))
+        return None
+
+    def _evaluate(self, monitor: Monitor | None) -> Tables:
+        e, number = self.plan.experiment, self.state.round
+        if number not in self.tested and not tests_after(self.plan, number):
+            tables = self._measure(test_each=False)
+            if monitor is None or not e.evaluate.monitored:
+                return tables
+            ahead = copy(monitor)
+            ahead.observe(readings(e, tables, number))
+            if not (ahead.verdict or e.evaluate.keeps_best and ahead.best_round == number):
+                return tables
+        self.tested.add(number)
+        return self._measure(test_each=True)
+
+    def _measure(self, test_each: bool) -> Tables:
         if self.executor.remote:
             return self.executor.remote.measure(self.plan, self.state, self.stop)
-        return measure(self.plan, self.state, self.executor.crew.blocks if self.executor.crew else None)
+        return measure(self.plan, self.state, self.executor.crew.blocks if self.executor.crew else None, test_each)
 
     def _attempt(self, number: int, work: Callable[[], T]) -> T:
         """Do a step of a round. If an optimised path fails on a GPU in the first, use plain PyTorch from then on."""
@@ -279,11 +306,12 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
     marked = {event.topic for event in known if isinstance(event, Warned) and event.round <= state.round}
     # Reversed, because a round's slow metrics follow its others in a second event.
     history = {event.round: event.metrics for event in reversed(known) if isinstance(event, Evaluated)}
+    driver.tested = {number for number, metrics in history.items() if metrics.get("loss") is not None}
     with BackgroundMetrics() as background, driver.loaders:
         while state.round < e.rounds and not monitor.verdict:
             events = []
             try:
-                for event in driver.advance(evaluate=True, observe=observe):
+                for event in driver.advance(evaluate=True, observe=observe, monitor=monitor):
                     if driver.state.round == state.round:   # recorded at once, since the retry may end the process
                         yield event, None
                     elif not (topic := getattr(event, "topic", "")) or topic not in marked:
@@ -292,8 +320,10 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
             except (Interrupted, FloatingPointError) as end:
                 valid, done = None if isinstance(end, Abandoned) else driver.state, driver.state.round
                 yield from background.finish(valid)
-                yield (Stopped(state.round, "stopped") if isinstance(end, Interrupted) else
-                       Failed(done, str(end) or exploded(e, done + 1))), valid
+                if isinstance(end, Interrupted):
+                    yield Stopped(state.round, "stopped", metrics=driver.metrics_at_stop() if valid else None), valid
+                else:
+                    yield Failed(done, str(end) or exploded(e, done + 1)), valid
                 return
             state = driver.state
             yield from background.finish(None)
@@ -317,7 +347,7 @@ def _announced(driver: Driver, events: list[Event], monitor: Monitor, background
     if driver.tables is not None and (partition := changing(e.partition)):
         metrics, views = partition.metrics(driver.tables, history)
         history[state.round] = metrics
-        events = _with_views(events, state.round, views) if views else events
+        events = _with_views(events, state.round, views) if views and state.round in driver.tested else events
     yield from ((event, None) for event in events[:-1])
     if driver.tables is not None:
         yield ended, None

@@ -53,6 +53,13 @@ class Samples(NamedTuple):
         keep: Any = slice(None) if included is None else included[owner]
         return cls(shards.x, shards.y, shards.group, rows.cpu()[keep], owner[keep], len(ids))
 
+    @classmethod
+    def test_set(cls, world: World, models: int = 1) -> Samples:
+        """The test set, once for each model."""
+        data, n = world.data, len(world.data.test_y)
+        return cls(data.test_x, data.test_y, data.test_group, torch.arange(n).repeat(models),
+                   torch.arange(models).repeat_interleave(n), models)
+
 
 @dataclass(frozen=True)
 class Scored:
@@ -63,12 +70,6 @@ class Scored:
     losses: Tensor
     values: dict[str, np.ndarray]
     by_group: dict[str, float]
-
-    def split(self) -> list[Scored]:
-        """One result for each owner."""
-        return [Scored(self.counts[i:i + 1].clone(), self.losses[i:i + 1],
-                       {name: values[i:i + 1] for name, values in self.values.items()}, self.by_group)
-                for i in range(len(self.losses))]
 
     @staticmethod
     def joined(each: Sequence[Scored]) -> Scored:
@@ -86,7 +87,6 @@ class Series:
 
     several: bool = False   # whether there is more than one model in all
     blocks: int = 0         # so far; a block's number determines its random numbers
-    random: bool = False    # whether any were drawn
     groups: list[Scores] = field(default_factory=list)
 
 
@@ -161,15 +161,11 @@ def _batches(world: World, models: Tensor, samples: Samples, metrics: Sequence[M
     if world.device.type != "cpu":
         summarise = (data.kind != "classification" and not data.target_std and (by_group or len(data.groups) == 1)
                      and all(metric.streams for metric in metrics))
-        if series.several and blocks and not series.blocks and isinstance(x, LazyInputs):
-            with evaluator.seeded(blocks[0]):   # the loader's workers do not report their random numbers
-                x[blocks[0].rows].load()
         yield from chain.from_iterable(GpuEvaluation(evaluator, Scores(metrics, data) if summarise else None)(blocks))
     else:
         results = map_blocks(evaluator, blocks) if heavy and len(blocks) > 1 else map(evaluator, blocks)
         yield from chain.from_iterable(track(results, "evaluating", len(blocks)))
     series.blocks += len(blocks)
-    series.random |= evaluator.random
 
 
 def in_threads(evaluator: Evaluator, blocks: list[Block]) -> Iterator[list[Batch]]:
@@ -208,8 +204,7 @@ def baseline(world: World) -> float | None:
     if metric.key.startswith("roc_auc"):
         return 0.5
     if data.kind == "language" and len(y):
-        rows, model = torch.arange(len(y)), world.layout.flatten(world.net, world.dtype, world.device)
-        test_set = Samples(data.test_x, data.test_y, data.test_group, rows, torch.zeros_like(rows), 1)
+        test_set, model = Samples.test_set(world), world.layout.flatten(world.net, world.dtype, world.device)
         with suppress(Interrupted):   # a stopped run must still report its start
             return float(score(world, model[None], test_set, [metric], 0, False).values[metric.name][0])
     if not len(y) or not metric.streams or metric.key in FROM_LOSS:

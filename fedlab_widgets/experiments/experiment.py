@@ -119,12 +119,15 @@ class Evaluation(Spec):
                             description="learning rate of an unseen client's steps")
     adapt_shots: int | None = Field(None, ge=1, le=1_000_000, title="adaptation samples",
                                     description="training samples that an unseen client adapts on; all when empty")
+    test_personalised: Literal["end", "always"] = Field("end", description=(
+        "when personalised models are scored on the global test set: at the end of the run and of each task, or at "
+        "every evaluation"))
 
     @model_serializer(mode="wrap")
     def _without_unused(self, inner):
         """The JSON of earlier experiments, and fingerprints made from it, stay the same."""
         return {name: value for name, value in inner(self).items()
-                if not (name.startswith("adapt_") and value == Evaluation.model_fields[name].default)}
+                if not (name.startswith(("adapt_", "test_")) and value == Evaluation.model_fields[name].default)}
 
     @property
     def keeps_best(self) -> bool:
@@ -377,6 +380,8 @@ class Experiment(Spec):
         fields = {"schema": SCHEMA, **self.model_dump(mode="json")}
         if not self.deterministic:   # the JSON of earlier experiments, and fingerprints made from it, stay the same
             del fields["deterministic"]
+        if self.own_models:
+            fields["evaluate"]["test_personalised"] = self.evaluate.test_personalised
         if custom := custom_parts(self):   # a later version may have built-in parts of the same names
             fields[CUSTOM_PARTS] = custom
         return json.dumps(fields, indent=2, ensure_ascii=False)
@@ -416,7 +421,10 @@ class Experiment(Spec):
         if custom is not None and not (isinstance(custom, (list, tuple, set, frozenset))
                                        and all(isinstance(name, str) for name in custom)):
             raise BadInput(f'{CUSTOM_PARTS} = {custom!r:.60} is not valid; give a list of names such as ["task.cube"]')
-        return _validated(fields, SavedSpec(custom))
+        e = _validated(fields, SavedSpec(custom))
+        if e.own_models and "test_personalised" not in e.evaluate.model_fields_set:   # saved with the former default
+            return e.model_copy(update={"evaluate": e.evaluate.model_copy(update={"test_personalised": "always"})})
+        return e
 
     def to_python(self) -> str:
         """Return Python code that recreates the experiment, naming what differs from its recipe or the defaults."""

@@ -67,7 +67,10 @@ def bar(experiment: Experiment, done: int, wanted: bool | None) -> Iterator[Call
                 progress.update(task, completed=event.round)
                 since = time.monotonic()
             elif isinstance(event, Evaluated) and (value := event.metrics.get(metric.name)) is not None:
-                progress.update(task, note=_note(metric, value))
+                note, personalised = _note(metric, value), event.metrics.get("mean_client")
+                if math.isnan(value) and personalised is not None:
+                    note = f"mean client {metric.label} {metric.format(personalised)}"
+                progress.update(task, note=note)
 
         yield draw
         progress.refresh()   # a notebook is not shown the end by itself

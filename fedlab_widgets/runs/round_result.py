@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from functools import cached_property
 from pathlib import Path
 
@@ -37,8 +38,11 @@ class RoundResult:
         self.weights = (weights / weights.sum().clamp(min=torch.finfo(weights.dtype).tiny)).to(self._model)
 
     def __repr__(self) -> str:
-        names = dict.fromkeys((self._world.task.primary(self._world.data)[0], "loss", "train_loss"))
-        shown = "".join(f", {name} {value:.4g}" for name in names if (value := self.metrics.get(name)) is not None)
+        primary = self._world.task.primary(self._world.data)[0]
+        known = {name: value for name, value in self.metrics.items()
+                 if isinstance(value, float) and not math.isnan(value)}
+        names = dict.fromkeys((primary if primary in known else "mean_client", "loss", "train_loss"))
+        shown = "".join(f", {name} {known[name]:.4g}" for name in names if name in known)
         return f"<Round {self.round}: {len(self.clients)} clients{shown}>"
 
     @cached_property

@@ -12,7 +12,7 @@ import numpy as np
 import torch
 
 from ..core.errors import BadInput
-from ..core.events import Branched, Evaluated, Event, Failed, RoundEnded, Started, Stopped, views_in
+from ..core.events import Branched, Evaluated, Event, Failed, RoundEnded, Started, Stopped, evaluation_at_stop, views_in
 from ..core.net_kinds import named_for
 from ..core.spec.keywords import refuse_unknown
 from ..core.spec.part import parts_in
@@ -155,14 +155,16 @@ class Run:
 
         It is empty before the first evaluation. Example: `run.reported["accuracy"]`.
         """
-        last = max((event.round for event in self.events if isinstance(event, Evaluated)), default=None)
+        events = (*self.events, evaluation_at_stop(self.events))
+        last = max((event.round for event in events if isinstance(event, Evaluated)), default=None)
         return next((row for row in self.rows if row["round"] == (self.selected_round or last)), {})
 
     @cached_property
     def history(self):
         """A data frame with one row per round. Metrics are NaN in rounds without an evaluation.
 
-        - `accuracy`, `loss`: on the test set, after the round.
+        - `accuracy`, `loss`: on the test set, after the round. For personalised models, see
+          `evaluate.test_personalised`.
         - `mean_client`, `worst_client`, `best_client`, gaps and disparities: on the clients' validation samples.
         Disparities
           are plug-in estimates in bits.
@@ -190,7 +192,7 @@ class Run:
     def rows(self) -> list[dict[str, Any]]:
         """The rows of `history` as dictionaries, without importing pandas."""
         rows: dict[int, dict] = {}
-        for event in self.events:
+        for event in (*self.events, evaluation_at_stop(self.events)):
             if isinstance(event, RoundEnded):
                 rows.setdefault(event.round, {}).update(event.columns())
             elif isinstance(event, Evaluated):

@@ -316,7 +316,7 @@ def candidates(e: Experiment, fixed: tuple[str, ...] = ()) -> list[dict[str, Any
 def for_trial(e: Experiment, rounds: int) -> Experiment:
     """Evaluated every `rounds` rounds and never stopped early, so that all trials are compared at the same round."""
     evaluate = Evaluation(every=rounds, clients=e.evaluate.clients, validation=e.evaluate.validation,
-                          readings=(Accuracy(),))
+                          readings=(Accuracy(),), test_personalised="always")
     try:
         return e.changed(evaluate=evaluate)
     except BadInput:   # a part needs the evaluations in between

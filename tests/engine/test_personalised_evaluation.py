@@ -1,8 +1,8 @@
-"""Chunks and reused test results give what evaluating all clients' models at once gives."""
+"""Personalised models are evaluated in chunks, and on the test set only where the result is needed."""
 
-from dataclasses import replace
+import json
+from unittest.mock import patch
 
-import numpy as np
 import pytest
 import torch
 from torch import nn
@@ -12,9 +12,9 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
 from fedlab_widgets.core import client_table
 from fedlab_widgets.core.round_state import Round
-from fedlab_widgets.engine import evaluation
 from fedlab_widgets.engine import plan as plans
 from fedlab_widgets.engine.evaluation import measure, readings
+from fedlab_widgets.runs.store.stale import same_settings
 
 from ..gpu.stand_in import Card
 from ..grids import slow_except
@@ -22,7 +22,6 @@ from ..grids import slow_except
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 X = torch.randn(400, 5, generator=torch.Generator().manual_seed(0))
 Y, GROUP = (X[:, 0] + X[:, 1] > 0).long(), (X[:, 1] > 0).long()
-SCALE = [1.0]
 
 
 class AlwaysDropout(nn.Linear):
@@ -38,17 +37,6 @@ class Augmented(Dataset):
         return X[i] + torch.rand(()), int(Y[i])
 
 
-class Scaled(nn.Module):
-    """It has no tensors: what it predicts depends on an attribute and on a global variable."""
-
-    def __init__(self, factor):
-        super().__init__()
-        self.factor = np.array(factor)
-
-    def forward(self, x):
-        return x[:, :2] * float(self.factor) * SCALE[0]
-
-
 def setting(**changes):
     return fl.Experiment(task=fl.from_arrays(X, Y, group=GROUP), partition=fl.IID(clients=7), net=fl.MLP(hidden=(6,)),
                          schedule=fl.Lockstep(sampler=fl.Fixed(m=2)), rounds=2,
@@ -62,25 +50,15 @@ def metrics(plan, state):
 
 
 def check(plan):
-    at_once = replace(plan, world=replace(plan.world, revision=5))
     for state, _ in toy.each_round(plan, 2):
         found = metrics(plan, state)
-        assert found == pytest.approx(metrics(at_once, state), rel=1e-5, nan_ok=True)
-        np.testing.assert_equal(found, metrics(replace(plan), state), "a resumed run has nothing to reuse")
-    return state
+        with patch.object(plans, "CHUNK_BYTES", 2**30):
+            assert found == pytest.approx(metrics(plan, state), rel=1e-5, nan_ok=True)
 
 
 @pytest.fixture(autouse=True)
 def small_chunks(monkeypatch):
     monkeypatch.setattr(plans, "CHUNK_BYTES", 1)
-
-
-@pytest.fixture
-def passes(monkeypatch):
-    """The number of models in each pass over the test set."""
-    counts, original = [], evaluation._test_set
-    monkeypatch.setattr(evaluation, "_test_set", lambda world, n: counts.append(n) or original(world, n))
-    return counts
 
 
 @pytest.mark.parametrize("method", ["ditto", "apfl", "fedper", "local-only", "gossip", "fine-tuning", "per-fedavg"])
@@ -114,35 +92,48 @@ def test_on_a_gpu(name):
         check(toy.plan_of(e, "cuda"))
 
 
-@pytest.mark.parametrize("y", [Y, X[:, 0]], ids=["counted", "scored"])
-def test_only_changed_models_see_the_test_set(y, passes):
-    plan = toy.plan_of(setting(task=fl.from_arrays(X, y), method="ditto"))
-    for state, _ in toy.each_round(plan, 3):
-        passes.clear()
-        measure(plan, state)
-        assert sum(passes) == 2 + 1 + 1, "the participants', that of all who never trained, and the global model"
+def with_test_set(run):
+    return [row["round"] for row in run.rows if row.get(run.metric) is not None]
 
 
-def test_other_data_are_scored_again():
-    plan = toy.plan_of(setting(method="ditto"))
-    state, data = check(plan), plan.world.data
-    flipped = replace(plan, world=replace(plan.world, data=replace(data, test_y=1 - data.test_y)))
-    assert metrics(flipped, state)["accuracy"] == pytest.approx(1 - metrics(plan, state)["accuracy"])
+ENDS = {
+    "run": ({}, [4]),
+    "regression": ({"task": fl.from_arrays(X, X[:, 0], group=GROUP)}, [4]),
+    "tasks": ({"partition": fl.ClassIncremental(every=2, of=fl.IID(clients=3))}, [2, 4]),
+    "target": ({"evaluate.monitor": "mean_client", "evaluate.target": 0}, [1]),
+    "patience": ({"evaluate.monitor": "mean_client", "evaluate.patience": 2, "local.lr": 1e-9}, [1, 3]),
+    "test target": ({"evaluate.target": 2}, [1, 2, 3, 4]),
+    "no validation": ({"evaluate.validation": 0}, [1, 2, 3, 4]),
+}
 
 
-@pytest.mark.long
-def test_modules_are_compared_by_all_that_they_depend_on(passes, monkeypatch):
-    class Scales(fl.Method):
-        def personal(self, model, loader, client):
-            return Scaled(1 + client.id % 3)
+@pytest.mark.parametrize("name", ENDS)
+def test_the_test_set_is_scored_where_it_is_needed(name, tmp_path):
+    changes, rounds = ENDS[name]
+    e = setting(method="ditto", rounds=4).changed(**changes)
+    run = fl.run(e, tmp_path / "a")
+    always = fl.run(e.changed(**{"evaluate.test_personalised": "always"}), tmp_path / "b")
+    assert with_test_set(run) == rounds and len(with_test_set(always)) == len(run.rows)
+    assert run.reported | {"seconds": 0} == always.reported | {"seconds": 0}
+    assert run.history.mean_client.equals(always.history.mean_client)
 
-    plan = toy.plan_of(setting(method=Scales()))
-    state = check(plan)
-    passes.clear()
-    before = metrics(plan, state)
-    assert passes == [1], "the global model alone"
-    monkeypatch.setitem(globals(), "SCALE", [2.0])
-    assert before["loss"] != metrics(plan, state)["loss"] == metrics(replace(plan), state)["loss"]
+
+def test_a_stopped_run_is_scored_and_resumes_like_a_whole_one(tmp_path):
+    e = setting(method="ditto", rounds=4)
+    stopped = fl.run(e, tmp_path / "a", on_round=lambda result: result.round == 2)
+    short = fl.run(e.changed(rounds=2), tmp_path / "b")
+    assert stopped.reported["accuracy"] == short.reported["accuracy"] > 0
+    (short.path / "snapshot.safetensors").unlink()   # so that its former last round is computed again
+    assert with_test_set(stopped.resume()) == [4] and with_test_set(short.resume(rounds=4)) == [2, 4]
+
+
+def test_a_saved_spec_keeps_its_default():
+    e = setting(method="ditto")
+    saved = json.loads(e.to_json())
+    del saved["evaluate"]["test_personalised"]
+    earlier = fl.Experiment.from_json(json.dumps(saved))
+    assert fl.Experiment.from_json(e.to_json()) == e and earlier.evaluate.test_personalised == "always"
+    assert same_settings(earlier, e) and not same_settings(e, earlier)
 
 
 def test_large_client_states_wait_for_the_end_of_the_round_on_disk(monkeypatch):

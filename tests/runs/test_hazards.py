@@ -38,9 +38,7 @@ def test_the_package_knows_no_pickle():
     assert {name: found for name, text in sources.items() if (found := pickles(text))} == {
         "engine/workers/payload.py": ["pickle", "cloudpickle"], "engine/workers/shipment.py": ["cloudpickle"],
         "engine/workers/pool.py": ["joblib.externals.loky"], "engine/workers/inside.py": ["joblib.externals.loky"],
-        "core/data/read_ahead.py": ["joblib.externals.loky"], "parts/task/benchmarks/downloadable.py": ["np.load"],
-        "core/evaluation/reuse.py": ["pickle"]}
-    assert re.findall(r"\bpickle\.(\w+)", sources["core/evaluation/reuse.py"]) == ["Pickler"]   # only for a hash
+        "core/data/read_ahead.py": ["joblib.externals.loky"], "parts/task/benchmarks/downloadable.py": ["np.load"]}
     cache = sources["parts/task/benchmarks/downloadable.py"]   # reads plain arrays
     assert cache.count("np.load(") == cache.count("np.load(self.path, allow_pickle=False)") == 1
     assert {name for name, text in sources.items() if re.search(r"payload import.*unpack", text)} == {

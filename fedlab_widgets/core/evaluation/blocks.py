@@ -52,7 +52,6 @@ class Evaluator:
     test: bool
     round: int
     separate: bool   # whether each block is a single part, whose loss sees all that the model returns
-    random: bool = field(default=False, init=False)   # whether the model or the dataset has drawn a random number
     _modules: dict[int, tuple[int, nn.Module]] = field(default_factory=dict, init=False)   # by thread
 
     @property
@@ -94,10 +93,8 @@ class Evaluator:
         if not self.world.plain or self.world.traced:
             yield
             return
-        with self.world.seeded("evaluation", self.round, int(block.number[0])) as scope:
+        with self.world.seeded("evaluation", self.round, int(block.number[0])):
             yield
-            if self.separate and (scope.used_torch() or scope.used_shared()):
-                self.random = True
 
     def forward(self, model: Any, inputs: Any, count: int) -> Any:
         """The outputs for `count` samples, which are repeated if the model needs a fixed or a minimum batch size."""

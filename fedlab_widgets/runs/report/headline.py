@@ -27,9 +27,8 @@ if TYPE_CHECKING:
 
 
 def evaluated(run: Run) -> pd.DataFrame:
-    """The rows of the history that have a value of the primary metric."""
-    history = run.history
-    return history[history[run.metric].notna()] if run.metric in history else history[:0]
+    """The rows of the history that include the primary metric, even if it is undefined or only known by client."""
+    return run.history.loc[[run.metric in row for row in run.rows]]
 
 
 def early_stop(events: Sequence[Event]) -> str:

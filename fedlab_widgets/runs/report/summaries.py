@@ -10,7 +10,7 @@ from typing import NamedTuple
 import numpy as np
 
 from ...core.data.headline import Headline
-from ...core.events import Evaluated, Event, RoundEnded, Started
+from ...core.events import Evaluated, Event, RoundEnded, Started, evaluation_at_stop
 from ...core.language import numerals, translate
 from ...disparity.criteria import CRITERIA, RATES
 from ...disparity.group_gaps import FEW, Gap, Rate, too_small, wilson
@@ -48,6 +48,8 @@ def convergence_summary(experiment: Experiment, events: Sequence[Event]) -> Summ
     start, last = _start(events), last_evaluation(events, headline.column)
     if start is None or last is None:
         return Summary()
+    if (at_stop := evaluation_at_stop(events)) and headline.column in at_stop.metrics:
+        last = replace(last, round=at_stop.round, metrics=last.metrics | at_stop.metrics)
     logged = {event.round: event.training for event in events if isinstance(event, RoundEnded)}.get(last.round)
     last = replace(last, metrics=(logged or {}) | last.metrics)   # a headline's note may be a logged value
     label, value = translate(headline.label), headline.value(last.metrics)

@@ -61,6 +61,7 @@ class End:
         record = complete_lines(record)
         sent = BYTES.findall(record)
         readings: dict[str, float] = {}
+        at_stop: dict[str, float] = {}
         state, reason = "", ""
         stop = len(record) - 1
         while stop > 0 and not (state and readings):
@@ -78,9 +79,10 @@ class End:
                 event = json.loads(record[start:stop])
                 state = event.get("reason", "failed" if kind == [b"Failed"] else "incomplete")
                 reason = event.get("text", "")
+                at_stop = {k: v for k, v in event.get("metrics", {}).items() if v is not None}
             stop = start - 1
         return cls(state or "incomplete", reason, len(sent), sum(int(up) + int(down) for up, down in sent) / 1e6,
-                   max(map(float, SECONDS.findall(record)), default=0.0), readings, _metric(record),
+                   max(map(float, SECONDS.findall(record)), default=0.0), readings | at_stop, _metric(record),
                    tuple(parse(b"".join(BRANCHED.findall(record)))))
 
 

@@ -157,7 +157,14 @@ def _unknown(folder: Path, values: Mapping[str, Value]) -> list[str]:
 
 def same_settings(stored: Experiment, experiment: Experiment) -> bool:
     """Whether two experiments differ at most in the user's code, which `Reuse` compares."""
-    return _without_fingerprints(stored) == _without_fingerprints(experiment)
+    return _without_fingerprints(_tested_like(stored, experiment)) == _without_fingerprints(experiment)
+
+
+def _tested_like(stored: Experiment, experiment: Experiment) -> Experiment:
+    """A run that always tested its personalised models, as was once the default, also has their results at the end."""
+    if experiment.evaluate.test_personalised == "always":
+        return stored
+    return stored.model_copy(update={"evaluate": stored.evaluate.model_copy(update={"test_personalised": "end"})})
 
 
 def _superseded(folder: Path, cell: Experiment, values: Mapping[str, Value], conditions: Collection[str],
@@ -167,7 +174,7 @@ def _superseded(folder: Path, cell: Experiment, values: Mapping[str, Value], con
     edited = any(_key(name) not in record.changing for name in _differing(record, values))
     for run in _runs(folder):
         try:
-            stored = run.experiment
+            stored = _tested_like(run.experiment, cell)
         except BadInput:   # its class is gone, or no longer has these fields
             if conditions:
                 return True

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Sequence
 
-from ...core.events import Branched, Evaluated, Event, RoundEnded, Started
+from ...core.events import Branched, Evaluated, Event, RoundEnded, Started, Stopped
 from ...core.language import translate
 from ...experiments.experiment import Experiment
 from ...runs.quick_try import cut
@@ -116,7 +116,7 @@ class LiveFeed:
             self.board.change(self.board.runs()[0], label=translate(reference.label))
 
     def _summarise(self, events: Sequence[Event], fresh: Sequence[Event], made: Experiment, changed: bool) -> None:
-        if changed or any(isinstance(event, (Started, Evaluated)) for event in fresh):
+        if changed or any(isinstance(event, (Started, Evaluated, Stopped)) for event in fresh):
             self._headlines = convergence_summary(made, events), disparity_summary(made, events, self._criterion)
         rounds = sorted({event.round for event in fresh if isinstance(event, (RoundEnded, Evaluated)) and event.round})
         if rounds or len(events) == len(fresh):

@@ -1,0 +1,51 @@
+"""Evaluated rounds of personalised methods against FedAvg's: `fedlab bench personalised`."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+
+import numpy as np
+
+from ...core.threads import one_thread
+from ...engine.plan import begin
+from ...engine.round import Driver
+from ...experiments.experiment import Experiment
+from ...parts.net.mlp import MLP
+from ...parts.partition.iid import IID
+from ...parts.schedule.lockstep import Lockstep
+from ...parts.schedule.samplers import Fixed
+from ...parts.task.arrays import from_arrays
+from ...runs.session import ready
+
+METHODS = ("ditto", "apfl", "fedrod", "fine-tuning", "per-fedavg")
+
+
+def round_times(experiments: list[Experiment], repeats: int) -> np.ndarray:
+    """Mean CPU seconds of a round with its evaluation, for each experiment, apart from the first and last round.
+
+    The experiments take turns, so that a busy machine slows them alike.
+    """
+    runs = [ready(e.changed(rounds=repeats + 2), None, "cpu", workers=1) for e in experiments]
+    drivers = [Driver(plan, begin(plan), executor) for plan, executor in runs]
+    times = np.zeros((len(runs), repeats + 1))
+    with one_thread():
+        for repeat in range(repeats + 1):
+            for i, driver in enumerate(drivers):
+                began = time.process_time()
+                list(driver.advance(evaluate=True))
+                times[i, repeat] = time.process_time() - began
+    return times[:, 1:].mean(1)
+
+
+def lines(repeats: int = 4) -> Iterator[str]:
+    """Each method's cost in FedAvg rounds, by default and with the test set in every evaluation."""
+    x = np.random.default_rng(0).normal(size=(30_000, 256)).astype("float32")
+    y = x[:, :10].argmax(1)
+    fedavg = Experiment(task=from_arrays(x[5000:], y[5000:], test=(x[:5000], y[:5000])), net=MLP(hidden=(200,)),
+                        partition=IID(clients=100), schedule=Lockstep(sampler=Fixed(m=10)))
+    for method in METHODS:
+        e = fedavg.changed(method=method)
+        base, default, always = round_times([fedavg, e, e.changed(**{"evaluate.test_personalised": "always"})], repeats)
+        yield (f"{method}: {default / base:.1f} FedAvg rounds of {1000 * base:.0f} ms CPU; {always / base:.1f} with "
+               "test_personalised='always'")
