@@ -153,7 +153,7 @@ def full_precision(device: torch.device | None = None) -> Iterator[None]:
     owners = (backends.cuda.matmul, getattr(backends.cudnn, "conv", None), getattr(backends.cudnn, "rnn", None),
               getattr(backends.mkldnn, "matmul", None))
     switches: list[Any] = [owner for owner in owners if hasattr(owner, "fp32_precision")]   # since torch 2.9
-    with _process_wide("tf32") as undo:
+    with process_wide("tf32") as undo:
         for switch in switches:
             undo.callback(setattr, switch, "fp32_precision", switch.fp32_precision)
         # Reading the older switches raises unless they agree with the newer ones, and models do read them.
@@ -171,7 +171,7 @@ def full_precision(device: torch.device | None = None) -> Iterator[None]:
 @contextmanager
 def deterministic_kernels(warn_only: bool = False) -> Iterator[None]:
     """Make torch choose deterministic kernels. An operator without one raises, or with `warn_only` warns."""
-    with _process_wide("determinism") as undo:
+    with process_wide("determinism") as undo:
         enabled = torch.are_deterministic_algorithms_enabled()
         undo.callback(torch.use_deterministic_algorithms, enabled,
                       warn_only=torch.is_deterministic_algorithms_warn_only_enabled())
@@ -196,7 +196,7 @@ def is_deterministic() -> bool:
 
 
 @contextmanager
-def _process_wide(setting: str) -> Iterator[ExitStack]:
+def process_wide(setting: str) -> Iterator[ExitStack]:
     """A stack for what restores a setting of the process. It unwinds when the last of several threads leaves."""
     with _LOCK:
         _USERS[setting] += 1

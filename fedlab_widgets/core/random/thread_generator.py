@@ -4,6 +4,7 @@ The lab trains in a background thread while notebook cells run, and clients trai
 process-wide generator would mix their random streams. Instead, a dispatch key that is enabled per thread hands a
 private generator to the random operators; all other operators skip the key at no cost. `torch.manual_seed`,
 `torch.get_rng_state` and their relatives (used by activation checkpointing) address the same generator in that thread.
+For that, `torch.random` is patched while any thread has a private generator, and restored afterwards.
 """
 
 from __future__ import annotations
@@ -12,9 +13,12 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import cache
+from types import ModuleType
 from typing import Any
 
 import torch
+
+from ..threads import process_wide
 
 KEY = "TESTING_ONLY_GenericMode"   # the one key that torch leaves free for a thread-local mode
 # Every other random operator on the CPU is composed of these.
@@ -28,11 +32,23 @@ _INSTALLING = threading.Lock()
 _LIBRARIES: list[torch.library.Library] = []   # a registration ends when its library is collected
 
 
+def _current() -> torch.Generator:
+    return getattr(_THREAD, "generator", None) or torch.default_generator
+
+
 class _CurrentGenerator:
-    """Forwards to the calling thread's generator, or to torch's own if the thread has none."""
+    """What the functions of `torch.random` find in their global variable: it forwards to the thread's generator."""
 
     def __getattr__(self, name: str) -> Any:
-        return getattr(getattr(_THREAD, "generator", None) or torch.default_generator, name)
+        return getattr(_current(), name)
+
+
+class _RandomModule(ModuleType):
+    """Gives all other code a real generator, since torch's operators accept nothing else."""
+
+    @property
+    def default_generator(self) -> torch.Generator:
+        return _current()
 
 
 def supported() -> bool:
@@ -48,10 +64,19 @@ def as_default(generator: torch.Generator) -> Iterator[None]:
     """Make `generator` the default CPU generator of the calling thread. Requires `supported()`."""
     outer, _THREAD.generator = getattr(_THREAD, "generator", None), generator
     try:
-        with _C._IncludeDispatchKeyGuard(_C._dispatch_key_parse(KEY)):
+        with process_wide("generator") as undo, _C._IncludeDispatchKeyGuard(_C._dispatch_key_parse(KEY)):
+            if not isinstance(vars(torch.random)["default_generator"], _CurrentGenerator):
+                undo.callback(_restore)
+                torch.random.__class__ = _RandomModule
+                vars(torch.random)["default_generator"] = _CurrentGenerator()
             yield
     finally:
         _THREAD.generator = outer
+
+
+def _restore() -> None:
+    vars(torch.random)["default_generator"] = torch.default_generator
+    torch.random.__class__ = ModuleType
 
 
 @contextmanager
@@ -106,18 +131,20 @@ def _install() -> bool:
             drawn = torch.rand(2, device="cpu")
     except (AttributeError, RuntimeError, TypeError):   # these interfaces are private to torch and may change
         return False
-    vars(torch.random)["default_generator"] = _CurrentGenerator()
     return torch.equal(drawn, torch.rand(2, device="cpu", generator=torch.Generator().manual_seed(1)))
 
 
 def _with_generator(operator: Callable[..., Any], position: int) -> Callable[..., Any]:
-    key = _key_set()
+    key, default = _key_set(), _C.default_generator._cdata
 
     def kernel(*args: Any, **kwargs: Any) -> Any:
-        if len(args) <= position and kwargs.get("generator") is None:
+        given = args[position] if len(args) > position else kwargs.get("generator")
+        if given is None or given._cdata == default:   # `random_split` names the default generator
             on_cpu = (args[0].is_cpu if isinstance(args[0], torch.Tensor) else
                       all(device.type == "cpu" for device in _devices(*args, *kwargs.values())))
-            if on_cpu:
+            if on_cpu and len(args) > position:
+                args = (*args[:position], _current(), *args[position + 1:])
+            elif on_cpu:
                 kwargs["generator"] = getattr(_THREAD, "generator", None)
         with _C._ExcludeDispatchKeyGuard(key):
             return operator(*args, **kwargs)
