@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from ..parts.fairness.releases import Release
     from ..parts.network.traffic import Traffic
     from ..parts.task.base import Task
+    from .fast.weighted import Weighted
 
 # Raised when a correction changes how clients train. A run records it, and resumes with the one that it began with.
 # 1: DP-SGD loads each sample alone and keeps class weights; fast paths are checked at the run's batch sizes; the
@@ -51,7 +52,7 @@ REVISION = 8
 TRIAL_BATCH = 4
 # The fields of a world that hold a fast path, or None. Each is valid for one model, and the explicit forward and
 # backward passes also for one loss. `stacks`, `vmaps` and `stacking` only say how clients are batched.
-EXPLICIT_PASSES = ("stack", "conv_net", "decoder", "traced")
+EXPLICIT_PASSES = ("stack", "conv_net", "decoder", "traced", "weighted_passes")
 FAST_PATHS = (*EXPLICIT_PASSES, "channels_last")
 
 
@@ -102,6 +103,7 @@ class World:
     original: tuple[Data, Shards] | None = None
     releases: tuple[Release, ...] = ()    # the fairness statistics that are noised or masked
     privacy_unit: str = ""                # what their noise protects: "sample" or "client"
+    weighted_passes: Weighted | None = None   # on the plain path: for optimisers that apply class weights
 
     def __post_init__(self) -> None:
         # Users' parts may change the model or loss by `replace`, without `with_net` or `with_task`.
@@ -212,7 +214,7 @@ class World:
     @property
     def unoptimised(self) -> bool:
         """Whether the module runs exactly as it was written."""
-        return self.plain and self.traced is None and self.channels_last is None and not self.stacking
+        return self.plain and self.channels_last is None and not (self.traced or self.stacking or self.weighted_passes)
 
     @property
     def layers(self) -> ConvNet | None:

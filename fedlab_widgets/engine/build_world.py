@@ -40,7 +40,7 @@ from ..parts.net.base import Net
 from ..parts.partition.base import Partition, nested
 from ..parts.task.base import Task
 from . import hardware
-from .fast_path_checks import checked, for_gpu
+from .fast_path_checks import checked, for_class_weights, for_gpu
 from .kept_rows import KeptRows
 from .memory_check import for_weights
 from .model_outputs import with_activation, with_head
@@ -231,7 +231,7 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
                     sent=layout.columns((*patterns, *map(glob.escape, withheld)), outside=True),
                     rounds=e.rounds, fairness=e.fairness, eligible=e.participation(world.clients).eligible,
                     revision=revision, releases=releases_of(e, revision), privacy_unit=privacy_unit(e))
-    return for_gpu(world, e)
+    return for_gpu(for_class_weights(world, e), e)
 
 
 def world_on(experiment: Experiment, device: str | None, revision: int = REVISION, warm: bool = True) -> World:

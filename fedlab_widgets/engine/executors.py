@@ -171,6 +171,8 @@ class Stacked(Executor):
             raise BadInput(f"way = {self.way!r} is not allowed: use 'fused', 'vmap' or None")
 
     def settled(self, world):
+        if world.weighted_passes and world.weighted_passes.stacks and self.way != "vmap":
+            return Stacked(self.chunk or default_chunk(world), "fused", **_workers(self, world))
         if world.plain and not world.stacking:
             return OneByOne(self.workers).settled(world)
         fuses = world.stack is not None or world.decoder is not None
@@ -268,8 +270,10 @@ def fitting(world: World, chosen: Executor | None = None) -> tuple[Executor, str
     if world.plain and world.device.type != "cpu":
         why = "; ".join(dict.fromkeys([world.why, world.obstacle or ("as requested" if world.stacking else world.why)]))
         return OneByOne(None), f"{why}: plain PyTorch, one client at a time"
+    if world.weighted_passes and world.weighted_passes.stacks:
+        return Stacked(), f"{world.why}: fused forward and backward passes, clients stacked"
     if world.plain:
-        how = ("explicit forward and backward passes" if world.traced else
+        how = ("explicit forward and backward passes" if world.traced or world.weighted_passes else
                "plain PyTorch" if world.unoptimised else "PyTorch with channels-last weights")
         return OneByOne(None), f"{world.why}: {how}, one client at a time"
     if world.stack is not None:

@@ -19,6 +19,7 @@ from torch.overrides import TorchFunctionMode
 from ..core import plain_path
 from ..core.data.model_io import call
 from ..core.fast.stacked_module import SeededDropout, StackedModule
+from ..core.fast.weighted import WEIGHTED_PASSES
 from ..core.layout import named_tensors
 from ..core.random.rng import seeded
 from ..core.threads import full_precision
@@ -27,6 +28,7 @@ from ..core.world import World
 from ..experiments.experiment import Experiment
 from ..parts.correct.base import is_affine
 from ..parts.local.stacked_loop import Stackable, mask_generators
+from ..parts.local.weighted_loop import weighted_round
 from .chunk_size import max_chunk
 from .memory_check import values_per_sample
 from .model_probe import BATCH, HOOKS, LARGE, UNBATCHED, Trial
@@ -56,6 +58,17 @@ def checked(world: World, batches: Collection[Any], custom: bool) -> World:
         if custom and not why and not _agrees_at(world, _sizes(world, batches)):
             why = "the model's result for a sample depends on the rest of its batch"
     return world.as_plain(why) if why else world
+
+
+def for_class_weights(world: World, e: Experiment) -> World:
+    """The world without its weighted passes, unless the experiment's local training can use them."""
+    if world.weighted_passes is None:
+        return world
+    changes_loss = (world.data.probabilities or any(implements(f, "rows", "penalty") for f in e.fairness)
+                    or e.attack is not None and implements(e.attack, "poison"))
+    if world.revision < WEIGHTED_PASSES or changes_loss or weighted_round(e.local) is None:
+        return replace(world, weighted_passes=None)
+    return world
 
 
 def for_gpu(world: World, e: Experiment) -> World:

@@ -18,6 +18,7 @@ from ..core.fast.batched_mlp import Stack
 from ..core.fast.conv_net import ConvNet
 from ..core.fast.decoder import FusedDecoder
 from ..core.fast.tracing import LOG_SOFTMAX, Traced, as_stack, trace
+from ..core.fast.weighted import ClassWeights, WeighsClasses, Weighted
 from ..core.layout import Layout, named_tensors
 from ..core.random.rng import seeded
 from ..core.threads import full_precision
@@ -32,6 +33,7 @@ RANDOM, LARGE = "the model draws random numbers", "the model is too large to gai
 SERVER_BUFFERS, LAZY = "the model has buffers that the server updates", "the dataset is loaded batch by batch"
 HOOKS, STATEFUL = "the model has hooks", "the model keeps state between calls"
 UNUSED, UNBATCHED = "some parameters receive no gradient", "the model cannot be batched over clients"
+SINGLE_LOGIT, CUSTOM_LOSS = "the model returns a single logit", "the task has a custom loss or output"
 LARGEST = 4_000_000    # parameters of a user's model above which clients are not stacked ...
 UNTRIED = 32_000_000   # ... and above which it runs as written: a trial holds a dozen copies
 TOLERANCE = {torch.float32: 1e-4, torch.float64: 1e-9, torch.bfloat16: 0.1}   # relative to the norm of the result
@@ -73,9 +75,9 @@ def probed(world: World, custom: bool) -> World:
             SERVER_BUFFERS: bool(world.layout.server_buffers),
             LAZY: not isinstance(world.data.x, Tensor),
             RANDOM: random or shared,
-            "the model returns a single logit": single,
+            SINGLE_LOGIT: single,
             "the DataLoaders drop incomplete batches": world.task.batching.drop_last,
-            "the task has a custom loss or output": world.task.needs_whole_batch,
+            CUSTOM_LOSS: world.task.needs_whole_batch,
             HOOKS: hooks,
             "the model changes its inputs in place": versions != [t._version for t in tensors_in(x)],
             STATEFUL: custom and _has_changed(world.net, model),
@@ -86,8 +88,9 @@ def probed(world: World, custom: bool) -> World:
         min_batch = _min_batch(world, model) if custom or why else 1
         why = why or "the model cannot train on a single sample" * (min_batch > 1)
         traceable = learns and not (shared or world.mixed or min_batch > 1) and not any(
-            holds for reason, holds in reasons.items() if reason not in (RANDOM, LARGE))
-        layers = _traced_layers(world) if traceable else None
+            holds for reason, holds in reasons.items() if reason not in (RANDOM, LARGE, SINGLE_LOGIT, CUSTOM_LOSS))
+        other_loss = single or reasons[CUSTOM_LOSS]
+        layers = _traced_layers(world) if traceable and not other_loss else None
         if not why and (fast := _fast_paths(world, custom, learns, layers)):
             return fast
         world = replace(world, why=why or UNBATCHED, min_batch=min_batch)
@@ -103,6 +106,8 @@ def probed(world: World, custom: bool) -> World:
             traced = replace(world, traced=Traced(world.net, type(world.task), layers, as_stack(layers, world.layout)))
             if Trial(world, learns).agrees(traced):
                 return traced
+        if traceable and other_loss:
+            world = replace(world, weighted_passes=_weighted_passes(world))
         if hooks or shared or custom and _has_changed(world.net, model, tensors=False):
             return world
         allowed = allows_channels_last(world, *world.trial_batch())
@@ -228,6 +233,19 @@ def _traced_layers(world: World) -> ConvNet | None:
     return None if layers is None or likelihood and layers.layers[-1] != LOG_SOFTMAX else layers
 
 
+def _weighted_passes(world: World) -> Weighted | None:
+    """The model's layers, if they can be traced and the loss is their cross-entropy with class weights."""
+    weights = world.task.loss_weights(bool(world.logit_shape)) if isinstance(world.task, WeighsClasses) else None
+    if weights is None or world.shards.y.dtype != torch.int64 or world.shards.y.dim() != 1:
+        return None
+    layers = trace(world.net, world.layout, world.shards.x[:1], single_logit=bool(world.logit_shape))
+    if layers is None or world.task.output_spec.log_probabilities and layers.layers[-1] != LOG_SOFTMAX:
+        return None
+    weights = weights._replace(values=weights.values.detach().to(world.device, world.dtype))
+    passes = Weighted(Traced(world.net, type(world.task), layers, as_stack(layers, world.layout)), weights)
+    return passes if Trial(world, learns=True).agrees_weighted(passes.unweighted(world), weights) else None
+
+
 def _fast_paths(plain: World, custom: bool, learns: bool, layers: ConvNet | None) -> World | None:
     """The world with every optimisation that agrees with the plain path, or None if none is usable."""
     net, layout, task = plain.net, plain.layout, plain.task
@@ -282,6 +300,13 @@ class Trial:
             return all(self.is_close(a, b) for a, b in zip(self._results(world), self.expected, strict=True))
         return False
 
+    def agrees_weighted(self, world: World, weights: ClassWeights) -> bool:
+        """Whether a path gives the plain path's losses and gradients once the samples have these weights."""
+        with suppress(Exception):
+            found = self._gradient(world, weights.shares(self.share, self.y))
+            return all(map(self.is_close, found, self._gradient(self.plain, self.share)))
+        return False
+
     def is_close(self, found: Tensor, expected: Tensor) -> bool:
         """Whether two results are equal up to rounding."""
         return (found.shape == expected.shape and found.dtype == expected.dtype and (
@@ -291,6 +316,9 @@ class Trial:
         with torch.no_grad():
             results = [world.forward(self.w, self.x.clone()), world.read(self.w[1], self.x[1, :self.short].clone())]
         if self.learns:
-            with seeded(0, world.device, shared=False):   # every path gets the same dropout masks
-                results += world.gradient(self.w, self.x.clone(), self.y, self.share)
+            results += self._gradient(world, self.share)
         return results
+
+    def _gradient(self, world: World, share: Tensor) -> tuple[Tensor, Tensor]:
+        with seeded(0, world.device, shared=False):   # every path gets the same dropout masks
+            return world.gradient(self.w, self.x.clone(), self.y, share)

@@ -97,7 +97,11 @@ def errors(layers: list[Dense], w: Tensor, x: Tensor, y: Tensor,
 
 
 def top(outputs: Tensor, y: Tensor, share: Tensor) -> tuple[Tensor, Tensor]:
-    """The errors [C, B, K] of the outputs themselves, and the mean losses [C]."""
+    """The errors [C, B, K] of the outputs themselves, and the mean losses [C]. A single output is the logit of 1."""
+    if outputs.size(-1) == 1:
+        logit, target = outputs.squeeze(-1), y.to(outputs.dtype)
+        each = torch.binary_cross_entropy_with_logits(logit, target, None, None, 0)   # 0: no reduction
+        return ((logit.sigmoid() - target) * share).unsqueeze(-1), (each * share).sum(1)
     logs, picked = outputs.log_softmax(-1), y.unsqueeze(-1)
     losses = -(logs.gather(-1, picked).squeeze(-1) * share).sum(1)
     d = logs.exp_()

@@ -18,7 +18,7 @@ from torch import Tensor, nn
 from ..data.targets import IGNORE
 from ..kernels import Kernel, kernel
 from ..random.thread_generator import bernoulli_
-from .batched_mlp import AFTER, FEW_ROWS, add_penalty, pointwise, slope
+from .batched_mlp import AFTER, FEW_ROWS, add_penalty, pointwise, slope, top
 
 Weights = dict[Any, Tensor]   # a model's parameters by name, and in training its dropout masks by `Dropout.key`
 _OPS = torch.ops.aten
@@ -227,6 +227,9 @@ def cross_entropy(logits: Tensor, y: Tensor, share: Tensor) -> tuple[Tensor, Ten
 
     Few calls matter here: each releases the interpreter lock, and getting it back from another thread is slow.
     """
+    if logits.shape[1] == 1:
+        errors, loss = top(logits[None], y[None], share[None])
+        return errors[0], loss[0]
     logs = logits.log_softmax(1)
     losses, count = _OPS.nll_loss_forward(logs, y, None, 0, IGNORE)   # 0: no reduction
     d = _OPS.nll_loss_backward(share, logs, y, None, 0, IGNORE, count)

@@ -27,6 +27,7 @@ ACTIVATIONS = ("celu", "elu", "gelu", "hardsigmoid", "hardswish", "hardtanh", "l
                "silu", "softplus")
 POOLS = ("adaptive_avg_pool2d", "adaptive_max_pool2d", "avg_pool2d")
 LOG_SOFTMAX = Function("log_softmax", (1,), {})
+SQUEEZE = Reshape(())
 
 
 class Untraceable(Exception):
@@ -44,13 +45,14 @@ class Traced:
     stack: Stack | None   # the same, if all weights are in linear layers
 
 
-def trace(net: nn.Module, layout: Layout, sample: Tensor) -> ConvNet | None:
+def trace(net: nn.Module, layout: Layout, sample: Tensor, single_logit: bool = False) -> ConvNet | None:
     """The layers of a module without hooks.
 
     Args:
         net: The module, in its training mode. It is not modified.
         layout: Its trainable parameters, each of which must be used exactly once.
         sample: A batch [1, ...] with the shape, dtype and device of the inputs.
+        single_logit: Whether the module may end by reshaping its outputs [B, 1] to [B]. The layers leave that out.
 
     Returns:
         The layers, or None if the module does anything else, or if eval mode changes more than dropout.
@@ -64,7 +66,8 @@ def trace(net: nn.Module, layout: Layout, sample: Tensor) -> ConvNet | None:
         return None
     copy = shallow_copy(net)   # `forward` may store the stand-in in an attribute
     try:
-        training, evaluation = _layers(copy, layout, sample), _layers(copy.eval(), layout, sample)
+        training = _layers(copy, layout, sample, single_logit)
+        evaluation = _layers(copy.eval(), layout, sample, single_logit)
     except Exception:   # a user's code can fail on the stand-in in any way
         return None
     same = [layer for layer in training if not isinstance(layer, Dropout)] == evaluation
@@ -99,14 +102,17 @@ def as_stack(net: ConvNet, layout: Layout) -> Stack | None:
     return Stack(tuple(dense), tuple(rates), logarithms)
 
 
-def _layers(net: nn.Module, layout: Layout, sample: Tensor) -> list[Layer]:
+def _layers(net: nn.Module, layout: Layout, sample: Tensor, single_logit: bool) -> list[Layer]:
     recorder = _Recorder(dict(net.named_parameters()), torch.zeros_like(sample))
     with torch.enable_grad(), recorder:
         outputs = net(recorder.latest)
-    if (recorder.failed or outputs is not recorder.latest or recorder.value.dim() != 2
+    squeezed = single_logit and recorder.layers[-1] == SQUEEZE
+    if (recorder.failed or outputs is not recorder.latest or recorder.value.dim() != (1 if squeezed else 2)
             or sorted(recorder.used) != sorted(layout.names)):
         raise Untraceable
-    return recorder.layers
+    if not single_logit and recorder.squeezes:
+        raise Untraceable
+    return recorder.layers[:-1] if squeezed else recorder.layers
 
 
 class _Opaque:
@@ -154,6 +160,7 @@ class _Recorder(TorchFunctionMode):
         self.names = {id(weight): name for name, weight in weights.items()}
         self.layers: list[Layer] = []
         self.used: list[str] = []
+        self.squeezes = False
         self.value, self.latest = sample, _Activation(self, sample)
         self.failed = self.busy = False   # `failed` outlasts a try block in the user's code
 
@@ -188,6 +195,9 @@ class _Recorder(TorchFunctionMode):
             return getattr(self, f"_{name}")(*args, **kwargs)
         if name in ("view", "reshape", "flatten"):
             return self._reshape(name, *args, **kwargs)
+        if name == "squeeze" and x.shape == (1, 1) and [*args, *kwargs.values()] in ([], [1], [-1]):
+            self.squeezes = True
+            return SQUEEZE
         if name in ACTIVATIONS or name in POOLS and x.dim() == 4:
             return _function(name, *args, **kwargs)
         if name == "contiguous" or name in ("float", "to") and getattr(x, name)(*args, **kwargs) is x:

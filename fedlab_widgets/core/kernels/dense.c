@@ -90,6 +90,14 @@ static int blocks_descend(Client c, long N, const Block *k, long B, real *x, rea
     return 0;
 }
 
+// `top`, where a single logit z stands for the two logits (0, z).
+static real top_or_binary(long K, const real *out, long label, real share, real *d) {
+    if (K > 1) return top(K, out, label, share, d);
+    real logits[2] = {0, out[0]}, errors[2] = {NAN, NAN}, loss = top(2, logits, label, share, errors);
+    d[0] = errors[1];
+    return loss;
+}
+
 // `fused_sgd.steps` with N blocks and L layers: w, push, speed [C, P]; rows, share [T, C, batch]; alive [T, C];
 // masks as from `Stack.masks`, of M masked inputs in all.
 int steps(long L, const Dense *layers, long T, long C, long batch, long P, real *w, const real *x, const long *y,
@@ -119,8 +127,8 @@ int steps(long L, const Dense *layers, long T, long C, long batch, long P, real 
             pointwise(its.after, B, its.outputs, seen + at[l + 1]);
         }
         real sum = 0;
-        FOR(b, B) sum += top(K, seen + at[L] + b * whole(K), y[rows[first + b]], share[first + b],
-                             errors + at[L] + b * whole(K));
+        FOR(b, B) sum += top_or_binary(K, seen + at[L] + b * whole(K), y[rows[first + b]], share[first + b],
+                                       errors + at[L] + b * whole(K));
         loss[i] += sum, taken[i] += 1;
         for (long l = L - 1; l >= 0; l--) {
             slope(layers[l].after, B * whole(layers[l].outputs), seen + at[l + 1], errors + at[l + 1]);

@@ -9,6 +9,7 @@ from .adam_loop import Adam
 from .flat_loop import FlatRound
 from .plain_loop import client_by_client
 from .stacked_loop import StackedRound
+from .weighted_loop import WeightedRound
 
 
 @part
@@ -51,6 +52,9 @@ class AdamW(Adam):
         if world.plain and type(self).step is Adam.step:   # torch's optimiser would skip an overridden step
             return client_by_client(self._train_plain, world, start, cohort, mine, keys, tamper, stop)
         return FlatRound(self, world, start, cohort, mine, keys, tamper, stop).train()
+
+    def _weighted_round(self) -> type[WeightedRound]:
+        return WeightedRound
 
     def train_stacked(self, world, start, cohort, mine, keys, tamper, stop):
         return StackedRound(self, world, start, cohort, mine, keys, tamper, stop).train()

@@ -26,6 +26,7 @@ from ...core.world import World, seed_of
 from .base import Local
 from .client_batches import ClientBatches
 from .step_loop import Batch, Training, clipped, descend
+from .weighted_loop import weighted_round
 
 if TYPE_CHECKING:
     from .optimiser import Optimiser
@@ -41,6 +42,14 @@ def train_locally(local: Local, world: World, start: Tensor, cohort: Cohort, sta
         reuse_freed_memory()
     if not world.plain:
         return local.chunk_trainer(world, start, cohort, state, keys, tamper, stop)
+    passes = world.weighted_passes
+    if passes and passes.fits(world) and tamper is None and (weighted := weighted_round(local)):
+        def train(*arguments: Any) -> Trained:
+            return weighted(local, *arguments).train()
+
+        if passes.stacks:
+            return train(world, start, cohort, state, keys, tamper, stop)
+        return client_by_client(train, world, start, cohort, state, keys, tamper, stop)
     world = replace(world, shared_random=world.shared_random or runs_user_code(local))
     return client_by_client(local.chunk_trainer, world, start, cohort, state, keys, tamper, stop)
 

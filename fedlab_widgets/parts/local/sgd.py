@@ -19,6 +19,7 @@ from .plain_loop import client_by_client
 from .sgd_loop import SGDRound
 from .stacked_loop import StackedRound
 from .step_loop import clipped
+from .weighted_loop import WeightedSGDRound
 
 
 @part
@@ -87,7 +88,7 @@ class SGD(Optimiser):
         return super().init(world) | Memory({"momentum": Table(world.clients, zero)})
 
     def steps_per_poll(self, world):
-        return POLL if world.traced else super().steps_per_poll(world)
+        return POLL if world.traced or world.weighted_passes else super().steps_per_poll(world)
 
     def _work(self, world: World, cohort: Cohort) -> Tensor:
         units = self.epochs or self.steps
@@ -132,6 +133,9 @@ class SGD(Optimiser):
 
     def _train_flat(self, *arguments: Any) -> Trained:
         return SGDRound(self, *arguments).train()
+
+    def _weighted_round(self) -> type[WeightedSGDRound]:
+        return WeightedSGDRound
 
     def train_stacked(self, world, start, cohort, mine, keys, tamper, stop):
         return StackedRound(self, world, start, cohort, mine, keys, tamper, stop).train()

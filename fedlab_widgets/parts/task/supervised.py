@@ -18,9 +18,11 @@ from ...core.data.metrics import Metric, named
 from ...core.data.model_io import main_output
 from ...core.data.targets import IGNORE, AllTokens, elementwise, widened
 from ...core.errors import BadInput
+from ...core.fast.weighted import ClassWeights
 from ...core.spec.part import OMIT_DEFAULT
 from ...core.spec.problem import Problem
 from ...core.user_code.module_copy import copy_module
+from ...core.user_code.user_objects import user_defines
 from ...readers.splits import TEST_SHARE
 from . import criteria
 from .array_fields import scaling
@@ -80,6 +82,27 @@ class Supervised(Classification):
         return (self.kind == "classification" and type(self).loss is Supervised.loss and not self.probabilities
                 and not self.needs_whole_batch
                 and (loss is None or type(loss) is nn.CrossEntropyLoss and not loss.label_smoothing))
+
+    def loss_weights(self, single_logit: bool) -> ClassWeights | None:
+        """The class weights with which the loss is a cross-entropy, or None if it is another loss."""
+        loss, _, output = self.functions
+        if (self.kind != "classification" or self.probabilities or output is not None
+                or user_defines(self, "loss", "batch_loss", "prediction", "micro_batches")):
+            return None
+        if single_logit:
+            loss = nn.BCEWithLogitsLoss() if loss is None else loss
+            if type(loss) is not nn.BCEWithLogitsLoss or loss.weight is not None:
+                return None
+            positive = torch.ones(1) if loss.pos_weight is None else loss.pos_weight.flatten()
+            values = torch.cat([positive.new_ones(1), positive])
+        elif (type(loss) in (nn.CrossEntropyLoss, nn.NLLLoss) and loss.weight is not None
+              and loss.ignore_index == IGNORE and not getattr(loss, "label_smoothing", 0)):
+            values = loss.weight
+        else:
+            return None
+        if loss.reduction != "mean" or not (values > 0).all():   # a weight of zero would be taken for padding
+            return None
+        return ClassWeights(values, normalised=not single_logit)
 
     @property
     def output_spec(self) -> OutputSpec:

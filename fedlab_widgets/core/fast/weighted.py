@@ -1,0 +1,65 @@
+"""Explicit passes for cross-entropy with class weights, and for a single logit with or without `pos_weight`."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, NamedTuple, Protocol, runtime_checkable
+
+import torch
+from torch import Tensor
+
+from .tracing import Traced
+
+if TYPE_CHECKING:
+    from ..world import World
+
+WEIGHTED_PASSES = 8   # the revision from which runs use them
+
+
+class ClassWeights(NamedTuple):
+    """How a criterion weighs the cross-entropies of a batch."""
+
+    values: Tensor     # [classes], all positive
+    normalised: bool   # whether their sum is divided by the sum of the weights, rather than by the batch size
+
+    def shares(self, share: Tensor, y: Tensor) -> Tensor:
+        """Each sample's weight in its batch's loss, from its `share` [..., B] in the plain mean and its label."""
+        weighted = share * self.values.take(y)
+        if not self.normalised:
+            return weighted
+        return weighted / weighted.sum(-1, keepdim=True).clamp(min=torch.finfo(share.dtype).tiny)
+
+
+@runtime_checkable
+class WeighsClasses(Protocol):
+    """A task whose loss may be a weighted cross-entropy."""
+
+    def loss_weights(self, single_logit: bool, /) -> ClassWeights | None:
+        """Its weights for a model with one logit in all, or one per class; None for any other loss."""
+
+
+@dataclass(frozen=True)
+class Weighted:
+    """A traced model whose passes compute the task's loss only with `weights.shares`.
+
+    Its world stays on the plain path, so code that knows nothing of class weights cannot drop them.
+    """
+
+    traced: Traced
+    weights: ClassWeights
+
+    @property
+    def stacks(self) -> bool:
+        """Whether several clients can train at once."""
+        return self.traced.stack is not None and not self.traced.stack.dropout
+
+    def fits(self, world: World) -> bool:
+        """Whether it is valid for a world, which a part may have derived from the probed one."""
+        return (self.traced.net is world.net and self.traced.task is type(world.task) and world.device.type == "cpu"
+                and world.shards.y.dtype == torch.int64)
+
+    def unweighted(self, world: World) -> World:
+        """The world whose gradients are those of these passes."""
+        if self.stacks:
+            return replace(world, plain=False, stacks=True, stack=self.traced.stack, weighted_passes=None)
+        return replace(world, traced=self.traced, weighted_passes=None)
