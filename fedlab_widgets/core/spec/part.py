@@ -58,8 +58,9 @@ else:
             """What `help` and completion list: not pydantic's members, nor the hooks of earlier releases."""
             ours = [base for base in cls.__mro__ if isinstance(base, _SpecType)]
             retired = {name for base in ours if base.__name__.startswith("Legacy") for name in vars(base)}
+            renamed = {old for old, new in EARLIER_NAMES.items() if hasattr(cls, new)}
             names = {name for base in ours for name in vars(base) if not name.startswith(("_", "model_"))}
-            return [*(names - (retired - vars(Part).keys()) - EARLIER_NAMES.keys())]
+            return [*(names - (retired - vars(Part).keys()) - renamed)]
 
 
 class Spec(BaseModel, metaclass=_SpecType):
@@ -225,6 +226,13 @@ class Part(Spec):
 
     def moot(self, e) -> dict[str, Any]:
         """The fields that have no effect in experiment `e`, each with its neutral value. Reports leave them out."""
+        return {}
+
+    def inactive_fields(self, e) -> dict[str, str]:
+        """The fields that experiment `e` does not use, each with when it applies, as in "with momentum above 0".
+
+        A run warns if the user has set one of them.
+        """
         return {}
 
     def problems_with_data(self, plan) -> Iterable[str]:

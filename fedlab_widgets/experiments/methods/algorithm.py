@@ -9,6 +9,7 @@ from pydantic_core import PydanticCustomError
 from torch import nn
 
 from ...core.errors import BadInput
+from ...core.imports import PACKAGE
 from ...core.spec import index
 from ...core.spec.part import Part, Spec, built_in_name, slot, slots
 from ...core.spec.spec_help import document_fields
@@ -26,6 +27,7 @@ from ...parts.schedule.base import Schedule
 from ...parts.server.base import Server
 from ..experiment import Experiment
 from ..labels import method_label, part_label
+from .hooks import Hooks
 
 SHARED_SLOTS = ("local", "schedule", "net")   # hold the setting's part, or a method's part that takes values from it
 METHOD_SLOTS = ("distribute", "fairness", "personalise", "encode", "aggregate", "server")
@@ -34,11 +36,13 @@ DEFAULTS = {name: Experiment.model_fields[name].default for name in (*SHARED_SLO
 ADDITIONS = {"fairness", "encode", "aggregate", "server"}
 
 
-class Algorithm(Spec):
+class Algorithm(Hooks):
     """Base class of `fl.FedAvg`, `fl.FedProx` and the other named methods, which are given as `method`.
 
     A method holds no data, model, optimiser, client sampling or privacy: those belong to the experiment that it is put
     on. Every named method also takes the arguments below, which add parts to it. Methods with the same parts are equal.
+
+    A subclass may override the hooks of `fl.Method`, which then run together with the parent's parts.
 
     Example:
         >>> import fedlab_widgets as fl
@@ -48,6 +52,7 @@ class Algorithm(Spec):
 
     recipe: ClassVar[str] = "fedavg"   # the recipe that has this method, with its label and its measured result
     brings: ClassVar[dict[str, Any]] = {}   # its parts by slot; each `argument` sets a field of one of them
+    hooks_class: ClassVar[Any] = None   # the `fl.Method` that calls a subclass's hooks
 
     if TYPE_CHECKING:
         local: Any = None
@@ -75,6 +80,10 @@ class Algorithm(Spec):
     @classmethod
     def __pydantic_init_subclass__(cls, **kwargs: Any) -> None:
         document_fields(cls, skip=Algorithm.model_fields)
+        if cls.__module__.partition(".")[0] != PACKAGE:
+            from .subclasses import hooks_class  # which imports this module
+
+            cls.hooks_class = hooks_class(cls)
 
     def defined(self) -> dict[str, Any]:
         """The parts that make this method what it is, by slot."""
@@ -89,14 +98,17 @@ class Algorithm(Spec):
 
     @classmethod
     def _targets(cls) -> dict[str, Any]:
-        """For each `argument`, the name of a part's class and that of its field."""
-        return {name: field.json_schema_extra["sets"] for name, field in cls.model_fields.items()
-                if isinstance(field.json_schema_extra, dict)}
+        """For each `argument`, the name of a part's class and that of its field, also if a subclass redeclares it."""
+        return {name: field.json_schema_extra["sets"] for base in reversed(cls.__mro__) if issubclass(base, Algorithm)
+                for name, field in base.model_fields.items()
+                if isinstance(field.json_schema_extra, dict) and "sets" in field.json_schema_extra}
 
     @property
     def parts(self) -> dict[str, Any]:
         """All parts that differ from FedAvg's, by slot."""
         parts = combined(self.defined(), self._added())[0]
+        if self.hooks_class:
+            parts.setdefault("local", self.hooks_class.of(self))
         return {name: part for name, part in parts.items() if part != DEFAULTS.get(name)}
 
     def _added(self) -> dict[str, Any]:
@@ -118,6 +130,8 @@ class Algorithm(Spec):
         from .recipes import recipe_with
 
         added = [*map(label_of, self._added().values())]
+        if self.hooks_class:
+            return " + ".join([type(self).__name__, *added])
         if added and (name := recipe_with(self)):
             return method_label(name)
         return " + ".join([method_label(self.recipe), *added] if self.defined() or not added else added)
@@ -189,6 +203,11 @@ def named(parts: dict[str, Any], bounded: bool = False) -> Algorithm:
 
     found: list[Algorithm] = [FedAvg(**parts)]
     parts = found[0].parts
+    if "local" in parts and (subclass := parts["local"].written_as) is not None:
+        defined = {name: part for name, part in subclass.parts.items() if not (bounded and is_mean(part))}
+        added = {name: part for name, part in parts.items() if part != defined.get(name)}
+        if combined(defined, added) == (parts, []):
+            return subclass.model_copy(update=added)
     by_class = {type(part).__name__: part for value in parts.values()
                 for part in (value if isinstance(value, tuple) else (value,)) if built_in_name(part)}
     # A research family's method needs one of that family's parts, so no other family has to be imported.

@@ -6,6 +6,7 @@ A swap replaces the whole method and keeps every value of the setting. A value t
 from __future__ import annotations
 
 import re
+import warnings
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
@@ -13,7 +14,7 @@ from ...core.errors import BadInput
 from ...core.spec.problem import PrivacyProblem, Problem
 from ...core.spec.sharing import in_setting, on_setting, setting_of, shared_fields, without_setting
 from ..conflicts import BOUNDED_MEAN
-from ..experiment import Experiment, Unchecked
+from ..experiment import Experiment, Unchecked, misfits
 from ..labels import table, value_label
 from ..paths import differences, has_path, value_at
 from .algorithm import DEFAULTS, METHOD_SLOTS, SHARED_SLOTS, Algorithm, as_method, combined, is_mean, named
@@ -51,7 +52,8 @@ def separate(e: Experiment) -> tuple[dict[str, Any], Experiment]:
 def method_of(e: Experiment) -> Any:
     """What `Experiment.method` returns."""
     parts = separate(e)[0]
-    if (local := parts.get("local")) and (local.holds_setting or local.method_parts):   # an `fl.Method`
+    local = parts.get("local")
+    if local and local.written_as is None and (local.holds_setting or local.method_parts):   # an `fl.Method`
         alone = as_method(local).parts
         if parts == {slot: part for slot, part in alone.items() if not (_central(e) and is_mean(part))}:
             return local
@@ -75,13 +77,29 @@ def swap(e: Experiment, changes: Mapping[str, Any], hold: bool = True) -> Swap:
               and (METHOD in changes or not path.startswith(f"{METHOD}."))}
     first = {path: value for path, value in dotted.items()
              if path.partition(".")[0] not in (METHOD, *METHOD_SLOTS) and has_path(setting, path)}
-    new, lost = _put_on(setting._changed(first, Unchecked), _method_in(changes, e), hold, asked)
+    setting, method = setting._changed(first, Unchecked), _method_in(changes, e)
+    if method.hooks_class:
+        method = _as_it_can_run(setting, method, asked)
+    new, lost = _put_on(setting, method, hold, asked)
     # A method's own optimiser takes "local.lr" too. Corrections have been added to the method's.
     rest = {path: value for path, value in dotted.items()
             if path not in first or has_path(new, path) and not path.startswith("local.correct")}
     if "name" not in changes and _has_default_name(e) and separate(new)[0] != separate(e)[0]:
         new = new.model_copy(update={"name": name_for(as_method(new.method))})
     return Swap(new, [problem for problem in lost if problem.paths[-1] not in rest], rest)
+
+
+def _as_it_can_run(e: Experiment, method: Algorithm, asked: dict[str, Any]) -> Algorithm:
+    """A user's subclass of a named method, or with a warning its parent, if only that fits the experiment."""
+    parent = named(combined(method.defined(), method._added())[0])
+    if "local" in parent.parts or "local" in separate(e)[0]:
+        reason = "another part does the local training; subclass fl.Method instead"
+    elif (problems := misfits(_put_on(e, method, True, asked)[0])) and not misfits(_put_on(e, parent, True, asked)[0]):
+        reason = problems[0]
+    else:
+        return method
+    warnings.warn(f"{method.label} runs as {parent.label}, without its hooks: {reason}", stacklevel=5)
+    return parent
 
 
 def _put_on(e: Experiment, method: Algorithm, hold: bool, asked: dict[str, Any]) -> tuple[Experiment, list[Problem]]:

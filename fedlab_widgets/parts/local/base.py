@@ -61,6 +61,11 @@ class Local(LegacyLocal):
         """The part whose settings decide the steps: this one, or the optimiser that an `fl.Method` trains with."""
         return self
 
+    @property
+    def written_as(self) -> Any:
+        """The user's subclass of a named method, as an instance, if this part calls its hooks; otherwise None."""
+        return None
+
     def trial_problems(self, plan: Any) -> Iterator[str]:
         """Yield a `Problem` for each that only a trial of the training shows."""
         return iter(())

@@ -38,6 +38,11 @@ class Optimiser(Corrected):
         """Whether `minimise` takes this optimiser's steps, which it cannot if a subclass has redefined them."""
         return not user_defines(self, "train", "step", "steps_of")
 
+    @property
+    def takes_plain_steps(self) -> bool:
+        """Whether the round's learning rate, the epochs and the batch size say all about its steps."""
+        return False
+
     def minimise(self, parameters: nn.Module | Iterable[Any], loader: Iterable[Any], loss: Loss,
                  epochs: int | None = None, *, context: ClientRound | None = None, **options: Any) -> Tensor:
         """Train tensors in place on a loss of your own, with this optimiser's settings.

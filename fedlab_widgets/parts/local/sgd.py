@@ -65,6 +65,10 @@ class SGD(Optimiser):
     def keeps_momentum(self):
         return self.keep_momentum and self.momentum > 0
 
+    @property
+    def takes_plain_steps(self) -> bool:
+        return not (self.steps or self.momentum or self.weight_decay or self.clip or self.stragglers or self.correct)
+
     def moot(self, e):
         return super().moot(e) | ({} if self.momentum else {"keep_momentum": False})
 

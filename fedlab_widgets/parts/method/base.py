@@ -4,10 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from difflib import get_close_matches
 from functools import partial
-from inspect import isfunction, signature
-from traceback import walk_stack
 from typing import TYPE_CHECKING, Any, ClassVar, Self
 
 import torch
@@ -26,6 +23,7 @@ from ...core.spec.sharing import in_setting
 from ...core.stages import Stage
 from ...core.types import Block, Cohort, Interrupted, Memory, Space, Stop, Tamper, Trained, never
 from ...core.user_code.client_state import SERVER_STATE, BytesTable, encode
+from ...core.user_code.hook_names import check_helper_names, is_being_unpickled
 from ...core.user_code.module_copy import share_unchanged
 from ...core.user_code.signatures import accepts
 from ...core.user_code.user_errors import located
@@ -39,6 +37,7 @@ from ..local.plain_loop import ClientRound, Train, client_by_client, train_local
 from ..local.sgd import SGD
 from ..local.unshared import UNSHARED_MODELS
 from .hook_call import CURRENT, HookCall
+from .observed_steps import ObservedSteps
 from .private_training import SamplesExposed, refuse
 from .replies import ClientReply, Outcome
 from .server import MethodServer
@@ -161,8 +160,7 @@ class Method(Local):
     @classmethod
     def __pydantic_init_subclass__(cls, **kwargs: Any) -> None:
         super().__pydantic_init_subclass__(**kwargs)
-        # On its way to a worker a class is first created empty, and that must not enter the catalogue.
-        if any("cloudpickle" in frame.f_globals.get("__name__", "") for frame, _ in walk_stack(None)):
+        if is_being_unpickled():
             return
         for name in cls.model_fields.keys() & {*dir(Method)}:
             raise BadInput(f"{cls.__name__} has a setting named {name!r}, which fl.Method needs for itself; rename it")
@@ -170,6 +168,7 @@ class Method(Local):
             if not accepts(getattr(cls, hook), 2 + arguments.count(",")):
                 raise BadInput(f"{cls.__name__}.{hook} has other arguments than it is called with; write "
                                f"def {hook}(self, {arguments})")
+        check_helper_names(cls)
         for flag, value in PLAIN.items() if cls.needs_columns else ():   # the fast paths read whole samples
             setattr(cls, flag, value)
         cls.__doc__ = cls.__doc__ or f"Your method {cls.__name__}."
@@ -303,7 +302,8 @@ class Method(Local):
         model, loader = world.module(start[0], train=True, share_frozen=False), ClientLoader(batches)
         context = ClientRound(model, self.optimiser_in_force, world, start, one, mine, keys, tamper, stop)
         call, own = HookCall(self, one.round, world.rounds, context, client), net_of(model, client.id)
-        with torch.enable_grad(), call:
+        steps = ObservedSteps(context.weights.values())
+        with torch.enable_grad(), call, steps:
             returned = self.train(own, loader, client) if len(loader) else None
         if not batches.epoch and stop():   # otherwise the loader has checked
             raise Interrupted
@@ -311,8 +311,11 @@ class Method(Local):
         sums = {f"sum of {name}": start.new_zeros(1, shape.numel()) for name, shape in client._summed.items()}
         for name in client._summed.keys() & client._sent.keys():
             sums[f"sum of {name}"].copy_(client._sent.pop(name).opened(world.device, copy=False).flatten())
-        done, ignored = context.finish(checked_weights(world, model, title)[None], loss), call.ignored()
-        outcome = Outcome(client._sent, ignored, bool(ignored) and not torch.equal(done.end, start))
+        unused, replaced = call.departures(context, steps, batches.epoch)
+        if self.written_as is not None and "correct" in unused:   # inherited, not asked for, so a warning is enough
+            context.taken = steps.count or len(loader)
+        done = context.finish(checked_weights(world, model, title)[None], loss)
+        outcome = Outcome(client._sent, unused, bool(unused) and not torch.equal(done.end, start), replaced)
         return Trained(done.end, loss, done.extras | sums, done.own | {"state": encode(client.state)[None]}, metrics,
                        (outcome,))
 
@@ -362,9 +365,9 @@ class Method(Local):
         if self._has("before") and not e.schedule.in_step:
             yield Problem(f"{who} acts before each round, but the clients of schedule = {e.schedule.name} start at "
                           "different times", "set schedule to 'lockstep'", "schedule local")
-        if base and (self.has_own_steps or not self.holds_setting):
+        if base and (self.has_own_steps and not base.takes_plain_steps or not self.holds_setting):
             yield Problem(f"{who} takes its own steps, so it cannot train with {base.phrase()}",
-                          "use plain SGD, with only lr, epochs and batch", BASE, [{BASE: None}])
+                          "use plain SGD", BASE, [{BASE: None}])
         elif self._private and (self.reads_samples or self.needs_columns):
             yield Problem(f"{who} uses the clients' samples outside DP-SGD's steps, so epsilon would not hold",
                           "choose another method or optimiser", BASE, [{BASE: None}])
@@ -397,16 +400,6 @@ class Method(Local):
             yield Problem(f"local = {self.name}: {error}", paths=BASE, changes=[{BASE: None}])
         except Exception:   # it may need the server's messages; a real error recurs in the first round
             return
-
-    def remarks(self, plan: Plan) -> Iterator[str]:
-        # Only a function that takes a hook's arguments: others may be meant for callers outside the class.
-        for name, member in vars(type(self)).items():
-            if isfunction(member) and not hasattr(Method, name) and not name.startswith("_"):
-                takes = signature(member).parameters.keys() & {"server", "replies", "loader"}
-                callers = HOOKS if takes == {"loader"} else ("before", "after")
-                misspelt = get_close_matches(name, [hook for hook in HOOKS if not self._has(hook)], cutoff=0.75)
-                if takes and (misspelt or not any(map(self._has, callers))):
-                    yield f"{self.label}.{name} is not a hook, so a run does not call it; they are {', '.join(HOOKS)}"
 
     def phrase(self) -> str:
         held = self.base_optimiser

@@ -11,6 +11,7 @@ from torch import Tensor
 from ..local.optimiser import Loss
 from ..local.plain_loop import ClientRound
 from ..local.unshared import without_noise
+from .observed_steps import ObservedSteps, groups_of
 from .private_training import minimise_privately
 
 CURRENT: ContextVar[HookCall | None] = ContextVar("hook call", default=None)
@@ -26,7 +27,7 @@ class HookCall:
     def __init__(self, method: Any, round: int = 1, rounds: int = 1, context: ClientRound | None = None,
                  client: Any = None):
         self.method, self.base, self.context, self.client = method, method.base_optimiser, context, client
-        self.used, self.overridden = set[str](), False
+        self.used = set[str]()
         self.values: dict[str, Any] = {"lr": self.base.rate(round, rounds)} if self.base else {}
         if context and self.base and self.base.epochs:
             self.values["epochs"] = int(self.base._work(context.world, context.cohort))   # fewer for a straggler
@@ -47,19 +48,36 @@ class HookCall:
         self.used |= {OPTIMISER, *{"lr"} - options.keys()}
         if epochs in (None, self.values.get("epochs", context.optimiser.epochs)):
             self.used.add("steps" if context.optimiser.steps else "epochs")
-        self.overridden |= any(getattr(self.base, key, 0) not in (0, options[key]) for key in options.keys() - {"lr"})
         mean = (minimise_privately(context, self.client, groups, loader, loss, epochs, options) if self.method._private
                 else context.optimiser.minimise(groups, loader, loss, epochs, context=context, **options))
         self.client.steps = context.taken
         return mean
 
-    def ignored(self) -> set[str]:
-        """The settings that `train` has not used, apart from those of plain SGD that are at their defaults."""
-        if not self.base:
-            return {name for name, field in type(self.method).model_fields.items()
-                    if name in ("lr", "epochs") and vars(self.method)[name] != field.default} - self.used
-        if self.overridden or OPTIMISER not in self.used:
-            return {OPTIMISER}
-        if self.base.steps and "epochs" in self.used:   # it counts in epochs, which the setting lacks
-            return {"steps"}
-        return {"lr", "steps" if self.base.steps else "epochs"} - self.used
+    def departures(self, context: ClientRound, steps: ObservedSteps, passes: int) -> tuple[set[str], set[str]]:
+        """The settings that `train` has not used, and those for which it has used other values.
+
+        Args:
+            context: The client's round.
+            steps: The steps of torch optimisers in `train`.
+            passes: How often it went through the loader.
+        """
+        optimiser, unit = context.optimiser, "steps" if context.optimiser.steps else "epochs"
+        if not self.method.holds_setting:   # it has no optimiser, as k-means has none
+            return set(), set()
+        if OPTIMISER not in self.used and not optimiser.takes_plain_steps:
+            return {"correct" if optimiser.corrections else OPTIMISER}, set()
+        unused, replaced = {"lr", unit} - self.used, set()
+        if groups := steps.groups:
+            rule = groups_of(optimiser._torch([context.start.detach()], lr=context.lr))[0].rule
+            if any(group.rule != rule for group in groups):
+                return set(), {OPTIMISER}
+            unused.discard("lr")
+            if all(group.lr != context.lr for group in groups):
+                replaced.add("lr")
+        expected = int(optimiser._steps_taken(context.world, context.cohort, context.cohort.sizes))
+        counts_epochs = optimiser.steps and "epochs" in self.used   # which the setting lacks
+        if steps.count > expected or counts_epochs:
+            replaced.add(unit)
+        elif 0 < steps.count == expected or passes == optimiser.epochs:
+            unused.discard(unit)
+        return unused, replaced

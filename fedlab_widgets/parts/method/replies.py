@@ -28,8 +28,9 @@ class Outcome(NamedTuple):
     """What a client's `train` leaves for the server's stages, besides the update."""
 
     packets: Mapping[str, Packet]
-    ignored: set[str]   # see `TrainCall.ignored`
-    trained: bool       # whether it changed the model in spite of that
+    ignored: set[str]    # the settings that it has not used
+    trained: bool        # whether it changed the model in spite of that
+    replaced: set[str]   # the settings for which it has used other values
 
 
 class ClientReply:
@@ -41,8 +42,10 @@ class ClientReply:
         weight: Its aggregation weight; the weights of a round sum to 1.
     """
 
-    def __init__(self, world: World, id: int, packets: Mapping[str, Packet], weight: float = 1.0,
-                 weights: Callable[[], Tensor] | None = None):
+    def __init__(self, world: Any = None, id: int = 0, packets: Mapping[str, Packet] = {}, weight: float = 1.0,
+                 weights: Callable[[], Tensor] | None = None, *, server: MethodServer | None = None):
+        if not isinstance(world, World):   # a hook passes its server, first or by name
+            world = (server or world)._world
         self.id, self.samples, self.weight = id, int(world.shards.train[id]), weight
         self._world, self._weights = world, weights
         self._sent = Values(f"the reply of client {id}", "send it with client.send(name=value)",

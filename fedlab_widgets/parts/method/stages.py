@@ -133,7 +133,8 @@ def _report_ignored(method: Method, _: None, ctx: RoundContext) -> None:
     found = [outcome.ignored for outcome in outcomes if outcome.trained]
     if ctx.round == ctx.world.rounds and outcomes:
         found.append(set.intersection(*(outcome.ignored for outcome in outcomes)))
-    for name in sorted(set().union(*found) - ctx.scratch.get("used", set())):
+    unused = set().union(*found) - ctx.scratch.get("used", set())
+    for name in sorted(unused.union(*(outcome.replaced for outcome in outcomes))):
         what = name if name == OPTIMISER else f"local.{name}"
         value = method.optimiser_in_force.phrase() if name == OPTIMISER else getattr(method.optimiser_in_force, name)
         ctx.warn(f"{method.label}.train ignores {what} = {value}; train with self.sgd(model, loader, loss), and "

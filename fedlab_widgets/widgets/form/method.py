@@ -12,6 +12,7 @@ from ...core.language import translate_label
 from ...core.spec.part import catalogue
 from ...experiments.experiment import Experiment, Unchecked
 from ...experiments.labels import method_description, method_group_label, method_label
+from ...experiments.methods.algorithm import as_method
 from ...experiments.methods.named import FedAvg
 from ...experiments.methods.recipes import defining, is_method, recipe_changes, without_recipe
 from ...experiments.methods.swap import METHOD, separate
@@ -44,7 +45,7 @@ def choose(host: FormState, name: str, brought: Brought | None) -> Brought:
     bare = setting._changed(back, Unchecked)
     changes = {slot: part for slot, part in bare if part != getattr(setting, slot)}
     if name.startswith(OWN):
-        changes[METHOD] = FedAvg(local=begun("local", name.removeprefix(OWN)))
+        changes[METHOD] = as_method(FedAvg(local=begun("local", name.removeprefix(OWN))).local)
     else:
         changes |= recipe_changes(bare, name)
     if supplied_in(bare.net) and not supplied_in(changes.get("net", bare.net)):

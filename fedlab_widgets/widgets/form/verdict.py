@@ -15,6 +15,7 @@ from ...core.user_code.user_objects import implements, runs_user_code
 from ...engine.build_world import rows_of
 from ...engine.plan import examined
 from ...experiments.experiment import Experiment
+from ...experiments.no_effect import warnings_of
 from ...experiments.paths import value_at
 from ...parts.task.benchmarks.downloadable import Downloadable
 from .form_state import FormState
@@ -138,7 +139,7 @@ def _examine(e: Experiment, changes: dict[str, Any], warm: bool) -> Verdict:
         if plan is None:
             return Verdict(tuple(problems))
         return Verdict((), tuple(Problem.of(remark, path) for path, part in paths_in(plan.experiment)
-                                 for remark in part.remarks(plan)))
+                                 for remark in warnings_of(part, path, plan)))
     except Exception as error:   # noqa: BLE001   a user's part may raise anything
         return Verdict((Problem(str(error) if isinstance(error, BadInput) else f"{type(error).__name__}: {error}"),))
 

@@ -512,8 +512,7 @@ def test_settings_are_validated_saved_and_described(go, Scaffold, refused):
 def test_a_setting_that_the_code_never_reads_gives_a_warning(go, Scaffold):
     class OneEpoch(fl.Method):
         def train(self, model, loader, client):
-            model.train()
-            torch.optim.SGD(model.parameters(), self.lr)
+            self.sgd(model, loader, lambda x, y: client.loss(model, x, y), epochs=1)
 
     assert any("epochs = 5" in text for text in warned(go(OneEpoch(epochs=5, lr=0.3))))
     assert not warned(go(OneEpoch(lr=0.3))) and not warned(go(Scaffold(epochs=5)))

@@ -122,7 +122,8 @@ def one_epoch(self, model, loader, client, **options):
     (on_odd_clients, fl.Adam(), [(2, "the optimiser")]),
     (counts_first, fl.Adam(), []), (one_epoch, fl.SGD(steps=7), [(1, "local.steps")]),
     (partial(one_epoch, momentum=0.5), fl.SGD(momentum=0.9), [(1, "the optimiser")]),
-    (partial(one_epoch, momentum=0.5), fl.SGD(clip=1), []), (lambda *_: None, fl.Adam(), [(3, "the optimiser")])])
+    (partial(one_epoch, momentum=0.5), fl.SGD(clip=1), [(1, "the optimiser")]),
+    (lambda *_: None, fl.Adam(), [(3, "the optimiser")])])
 def test_what_train_ignores_is_marked_once(go, train, base, expected):
     run = go(method(train=lambda self, *others: train(self, *others))(base_optimiser=base))
     assert marks(run) == [(round, f"ignores {what}") for round, what in expected]
