@@ -270,6 +270,7 @@ from .parts.local.base import Local as Local
 from .parts.local.client import Client as Client
 from .parts.local.client_batches import ClientLoader as ClientLoader
 from .parts.local.head_then_body import HeadThenBody as HeadThenBody
+from .parts.local.holds_optimiser import HoldsOptimiser as HoldsOptimiser
 from .parts.local.private_sgd import PrivateSGD as PrivateSGD
 from .parts.local.sgd import SGD as SGD
 from .parts.local.training_function import TrainingFunction as TrainingFunction
@@ -293,6 +294,7 @@ from .parts.method.replies import ClientReply as ClientReply
 from .parts.method.replies import Connection as Connection
 from .parts.method.server import MethodServer as MethodServer
 from .parts.method.splitfed import SplitFed as SplitFed
+from .parts.method.stepper import Stepper as Stepper
 from .parts.method.vertical import Vertical as Vertical
 from .parts.net.austen_transformer import AustenTransformer as AustenTransformer
 from .parts.net.base import Net as Net

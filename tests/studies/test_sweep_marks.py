@@ -33,9 +33,9 @@ def marks(base, methods, **axes):
 
 
 @pytest.mark.parametrize("changes, method, said", [
-    ({"local.clip": 1.0}, fl.FedRep(), "clip"), ({}, fl.FedBuff(), "schedule"), ({}, "fedsgd", "steps"),
+    ({"local.momentum": 0.5}, fl.PFedMe(), "momentum"), ({}, fl.FedBuff(), "schedule"), ({}, "fedsgd", "steps"),
     ({}, "centralised", "partition"), ({}, "dp-fedavg", "privacy"), ({}, "lora", "model"), ({}, Empty(lr=1), "rate"),
-    ({"local": fl.Adam()}, fl.HeteroFL(), "optimiser"), ({}, fl.recipe("fedkseed").method, "optimiser"),
+    ({"local": fl.Adam()}, fl.PFedMe(), "optimiser"), ({}, fl.recipe("fedkseed").method, "optimiser"),
     ({}, {"method": fl.FedProx(), "rounds": 2}, "rounds"), ({"encode": "secure_sum"}, "qsgd", "Secure")])
 def test_only_the_row_that_departs_is_marked(changes, method, said):
     with pytest.warns(UserWarning, match="Other"):
@@ -84,14 +84,14 @@ def test_a_recipe_that_is_base_and_row_keeps_what_defines_it_to_itself():
 
 @pytest.mark.parametrize("order", [1, -1])
 def test_marks_from_before_and_during_training_reach_every_output(tmp_path, order):
-    axes = [("method", [fl.FedAvg(), fl.FedRep(), OwnLoop()]), ("partition.clients", [2])][::order]
-    found = fl.sweep(BASE.changed(**{"local.clip": 1.0}), dict(axes), seeds=1, out=tmp_path, progress=False)
-    assert [*found.marks] == ["FedRep", "OwnLoop"] and found.axes["method"] == ("FedAvg", "FedRep", "OwnLoop")
+    axes = [("method", [fl.FedAvg(), fl.PFedMe(), OwnLoop()]), ("partition.clients", [2])][::order]
+    found = fl.sweep(BASE.changed(**{"local.momentum": 0.5}), dict(axes), seeds=1, out=tmp_path, progress=False)
+    assert [*found.marks] == ["pFedMe", "OwnLoop"] and found.axes["method"] == ("FedAvg", "pFedMe", "OwnLoop")
     assert found.data.marks.astype(bool).tolist() == found.table().marks.astype(bool).tolist() == [False, True, True]
     figures = [found.figure(kind=kind).figure.to_json() for kind in ("lines", "heatmap", "curves")]
     for text in (found.to_csv(), found.to_latex(), found.table(formatted=True).to_string(), *figures):
         text = text.replace("{*}", "*")
-        assert "FedRep*" in text and "OwnLoop*" in text and "FedAvg*" not in text
+        assert "pFedMe*" in text and "OwnLoop*" in text and "FedAvg*" not in text
     for text in (found.to_csv(), found.to_latex(), found.methods_text()):
         assert all(mark in text for mark in found.marks.values())
     assert "0.3" in found.shared and found.shared in found.summary().caption

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
 from functools import partial
 from typing import Annotated, Any
 
@@ -15,7 +16,7 @@ import fedlab_widgets as fl
 from .data_sampler import DataSampler
 from .supernet import CALIBRATION_BATCH, CALIBRATION_BATCHES, Supernet, Width, base_of, calibrate
 
-VIEW = "widths"
+VIEW, KEPT = "widths", "optimiser"
 Batches = Iterator[tuple[Any, Tensor]]
 
 
@@ -45,6 +46,25 @@ class Device:
     def loss(self, outputs: Any, y: Tensor) -> Tensor:
         return self.world.task.batch_loss(outputs, y, self.world.data)
 
+    @contextmanager
+    def keeping(self, optimiser: torch.optim.Optimizer, state: dict[str, dict[str, Tensor]]) -> Iterator[None]:
+        """Lend an optimiser the sub-model's share of the full model's optimiser state, which is then updated."""
+        if not state:
+            yield
+            return
+        world, lent = self.world, []
+        masks = world.layout.views(self._supernet.mask(world, self.capacity, self._offset).to(world.device))
+        for name, weight in self.model.named_parameters():
+            for key, whole in state.get(name, {}).items():
+                if key == "step":
+                    optimiser.state[weight][key] = whole
+                else:
+                    optimiser.state[weight][key] = share = whole[masks[name]].view_as(weight)
+                    lent.append((whole, masks[name], share))
+        yield
+        for whole, mask, share in lent:
+            whole.masked_scatter_(mask, share)
+
     def flattened(self) -> Tensor:
         """The flat model [P] that the client started from, with the sub-model as it is now."""
         layout, flat = self.world.layout, self._start.clone()
@@ -54,8 +74,8 @@ class Device:
         return flat.masked_scatter_(mask.to(flat.device), values)
 
 
-class PartialTraining(fl.Local):
-    """Local SGD in which each client downloads, trains and uploads only a sub-model of the width it can afford.
+class PartialTraining(fl.HoldsOptimiser):
+    """Local training in which each client downloads, trains and uploads only a sub-model of the width it can afford.
 
     The server averages each parameter over the clients that hold it. Subclasses implement `fit`.
     """
@@ -75,6 +95,15 @@ class PartialTraining(fl.Local):
     weight_decay: float = Field(0.0, ge=0, le=10, description="weight decay (L2 penalty)")
     clip: float | None = Field(None, gt=0, description="maximum gradient norm; no clipping if empty")
     lr_decay: float = Field(1.0, gt=0, le=1, description="factor applied to the learning rate after every round")
+
+    def _reconciled(self, base: Any) -> Any:
+        """The path `local.lr_decay` leads to this part's field, and also to the setting's. It must apply once."""
+        if self.lr_decay < 1 and base.schedule in ("step", "exponential"):
+            base = base.with_settings(lr_decay=self.lr_decay)
+            vars(self)["lr_decay"] = 1.0
+        elif self.lr_decay < 1:
+            base = base.with_settings(lr_decay=fl.SGD().lr_decay)
+        return base
 
     @property
     def levels(self) -> list[float]:
@@ -118,29 +147,30 @@ class PartialTraining(fl.Local):
         """What draws a client's samples, if they are not just shuffled. `fit` finds it in `device.sampler`."""
         return None
 
-    def gives(self, world: fl.World) -> fl.UpdateLayout:
-        return fl.UpdateLayout((fl.Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
-
-    def steps_of(self, sizes: Tensor, largest: int) -> Tensor:
-        batch = self.batch or max(largest, 1)
-        return torch.where(sizes > 0, self.steps or (sizes + batch - 1) // batch * (self.epochs or 1), 0)
+    def init(self, world: fl.World) -> fl.PartState:
+        return self.optimiser_in_force.init(world).prefixed(KEPT)
 
     @torch.enable_grad()
     def train(self, world: fl.World, start: Tensor, cohort: fl.Cohort, mine: fl.PartState, keys: Tensor, tamper: Any,
               stop: Callable[[], bool]) -> fl.TrainResult:
         ends, losses, own = [], [], {name: rows.clone() for name, rows in mine.own.items()}
+        setting, kept = self.optimiser_in_force, fl.PartState(own).under(KEPT).own
+        lr = setting.rate(cohort.round, world.rounds) * self.lr_decay ** (cohort.round - 1)
+        work = self.local_work(world, cohort)
         for i, capacity in enumerate(self.capacities(cohort.ids)):
             device = Device(world, start[i], capacity, self.offset(cohort.round), self.scaled)
-            optimiser = torch.optim.SGD([weight for weight in device.model.parameters() if weight.requires_grad],
-                                        self.lr * self.lr_decay ** (cohort.round - 1), self.momentum,
-                                        weight_decay=self.weight_decay)
+            optimiser = self.torch_optimiser([w for w in device.model.parameters() if w.requires_grad], lr)
+            moments = self.torch_state(world, {name: rows[i:i + 1] for name, rows in kept.items()})
             client, state = int(cohort.ids[i]), {name: rows[i] for name, rows in own.items()}
             device.sampler = self.data_sampler(world, client, cohort.round, state)
-            batches = fl.training_batches(world, client, keys[i], self.batch, epochs=self.epochs, steps=self.steps,
+            batches = fl.training_batches(world, client, keys[i], self.batch, epochs=work[i],
+                                          steps=work[i] if self.steps else None,
                                           tamper=tamper and partial(_as_client, tamper, i), stop=stop,
                                           order=device.sampler.draw if device.sampler else None)
-            with world.autocast():
+            with world.autocast(), device.keeping(optimiser, moments):
                 each = self.fit(device, batches, partial(self._step, world, optimiser), cohort.round, keys[i], state)
+            if "age" in kept:
+                kept["age"][i] += len(each)
             ends.append(device.flattened())
             losses.append(torch.stack(each).to(start).mean() if each else start.new_zeros(()))
         return fl.TrainResult(torch.stack(ends), torch.stack(losses), own=own)
@@ -255,17 +285,15 @@ class PartialTraining(fl.Local):
                            beside=fl.Headline("accuracy_width_1", "Full-model accuracy", scale="percent"))
 
     def _sgd_phrase(self) -> str:
-        count, unit = (self.epochs, "epoch") if self.epochs else (self.steps, "step")
-        settings = {"momentum": self.momentum, "weight decay": self.weight_decay, "gradient clipping at": self.clip,
-                    "a learning rate decay per round of": self.lr_decay if self.lr_decay < 1 else None}
-        return (f"{count} {unit}{'s' * (count != 1)} of SGD (learning rate {self.lr:g}, batch size "
-                f"{self.batch or 'unlimited'}{''.join(f', {name} {v:g}' for name, v in settings.items() if v)}) on "
+        decay = f", with a learning rate decay per round of {self.lr_decay:g}" if self.lr_decay < 1 else ""
+        return (f"{self.optimiser_in_force.phrase()}{decay}, on "
                 f"sub-models of relative width {', '.join(f'{width:g}' for width in self.levels)}, with each parameter "
                 "averaged over the clients that held it")
 
     # Checks
 
     def misfits(self, e: fl.Experiment) -> Iterator[str]:
+        yield from super().misfits(e)
         who = f"local = {self.name}"
         if len(self.levels) > 32:
             yield fl.Problem(f"local.widths has {len(self.levels)} distinct values, and each is evaluated",

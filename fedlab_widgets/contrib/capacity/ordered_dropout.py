@@ -52,7 +52,7 @@ class OrderedDropout(PartialTraining):
 
     def init(self, world: fl.World) -> fl.PartState:
         tables = ("norms", self.sampling, len(self.choices)), ("sample norms", self.data_sampling, world.shards.largest)
-        return fl.PartState(own={
+        return super().init(world) | fl.PartState(own={
             name: fl.ClientTable(world.clients, torch.zeros(size, dtype=world.dtype, device=world.device))
             for name, sampling, size in tables if sampling != "uniform"})
 

@@ -14,7 +14,6 @@ from ...core.random.rng import seeded
 from ...core.user_code.cpu_only import cpu_only
 from ...engine.build_world import cpu_world
 from ...engine.scoring import Samples, score
-from ...parts.local.sgd import SGD
 from ...runs.run import Run, run
 from .submodel import checked_width, partial_training
 from .supernet import Supernet, base_of
@@ -108,16 +107,16 @@ class SearchSpace:
         if e.net.public_rows:
             raise BadInput(f"net = {e.net.name} sets samples aside, so from_scratch would give clients other samples; "
                            "train the supernet without pretraining")
-        sgd = {name: value for name, value in self._local if name in self._local.from_setting}
+        optimiser = self._local.optimiser_in_force
         if self._local.lr_decay < 1:
-            sgd |= {"schedule": "exponential", "lr_decay": self._local.lr_decay}
+            optimiser = optimiser.with_settings(schedule="exponential", lr_decay=self._local.lr_decay)
         with cpu_only(self._run.events):
             checked = [checked_width(world, each) for each in architectures]
         for each in checked:
             model = base_of(self._supernet.cut(world, world.flattened(world.net), each))
             with seeded(e.seed % 2**32):   # a slice of the initial weights would have the scale of the widest layer
                 model.apply(_reset)
-            experiment = e.changed(net=model, local=SGD(**sgd)).changed(**changes)
+            experiment = e.changed(net=model, local=optimiser).changed(**changes)
             with TemporaryDirectory() as folder:
                 alone = run(experiment, f"{folder}/run", progress=False)
                 if alone.status != "finished":

@@ -7,21 +7,20 @@ from torch import Tensor, nn
 
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ...core.types import Block, Memory, Space
 from ...core.world import World
 from ...parts.fairness.forward_pass import looks
-from ...parts.local.base import Local
-from ...parts.local.sgd import SGD
+from ...parts.local.holds_optimiser import HoldsOptimiser
 from . import branches
 
 
 @part
-class LeastLoss(Local):
-    """Choose the branch (cluster model) with the lowest loss on the client's samples, and train it by SGD (IFCA).
+class LeastLoss(HoldsOptimiser):
+    """Choose the branch (cluster model) with the lowest loss on the client's samples, and train it (IFCA).
 
     Each client evaluates all k branches on its training samples, which takes k forward passes, and trains the best.
     `choice` [k] of the `Branches` model becomes one-hot for that branch. Malicious clients choose on clean data. For a
-    model without branches this is plain SGD, and the run warns.
+    model without branches this is plain training, and the run warns. The steps are those of the setting's optimiser.
+    Momentum or moments that it keeps between rounds are reset when the client changes its branch.
 
     With `clusters`, as suggested by `fl.ClientExplorer`, a client trains its given branch the first time. This is our
     addition: the choice among untrained branches is arbitrary, and two clusters that start on the same branch rarely
@@ -46,12 +45,8 @@ class LeastLoss(Local):
     clusters: tuple[Annotated[int, Field(ge=0, le=15)], ...] | None = Field(
         None, min_length=1, description="branch that each client trains first; if empty, chosen by loss")
 
-    @property
-    def _sgd(self) -> SGD:
-        return SGD(lr=self.lr, epochs=self.epochs, batch=self.batch, momentum=self.momentum)
-
-    def gives(self, world):
-        return Space((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
+    def init(self, world):
+        return self.optimiser_in_force.init(_inner(world) if branches.count(world) > 1 else world)
 
     def problems_with_data(self, plan):
         yield from branches.unfit(self, plan)
@@ -69,13 +64,10 @@ class LeastLoss(Local):
             yield ("local.clusters were computed before the run: what clients sent for that is not included in its "
                    "communication cost or epsilon")
 
-    def steps_of(self, sizes, largest):
-        return self._sgd.steps_of(sizes, largest)
-
     def train(self, world, start, cohort, mine, keys, tamper, stop):
         k = branches.count(world)
         if k == 1:
-            return self._sgd.train(world, start, cohort, Memory(), keys, tamper, stop)
+            return self.optimiser_in_force.train(world, start, cohort, mine, keys, tamper, stop)
         one, end = _inner(world), start.clone(memory_format=torch.contiguous_format)
         each = end[:, world.layout.offsets[1]:].unflatten(1, (k, -1))   # a view: what is written there is in `end`
         found = torch.stack([_losses(one, each[:, j], cohort.ids) for j in range(k)], 1).argmin(1)
@@ -83,18 +75,18 @@ class LeastLoss(Local):
             first = torch.tensor([self.clusters[i] for i in cohort.ids.tolist()]).to(found.device)
             found = torch.where(world.layout.views(start)["choice"].any(1), found, first)
         who = torch.arange(len(end), device=end.device)
-        trained = self._sgd.train(one, each[who, found], cohort, Memory(), keys, tamper, stop)
+        if mine.own:
+            stays = world.layout.views(start)["choice"].gather(1, found[:, None]) > 0
+            mine = replace(mine, own={name: rows.where(stays, 0) for name, rows in mine.own.items()})
+        trained = self.optimiser_in_force.train(one, each[who, found], cohort, mine, keys, tamper, stop)
         each[who, found] = trained.end
         world.layout.views(end)["choice"].copy_(nn.functional.one_hot(found, k))
         return replace(trained, end=end)
 
     def phrase(self):
         return (
-            f"{self.epochs} epoch{'s' * (self.epochs != 1)} of SGD on the branch with the lowest loss on the client's "
-            "samples (IFCA, Ghosh et al., 2020), on "
-            + (f"batches of {self.batch:,}" if self.batch else "full batches")
-            + f", with a learning rate of {self.lr:g}"
-            + (f" and momentum {self.momentum:g}" if self.momentum else "")
+            f"{self.optimiser_in_force.phrase()}, on the branch with the lowest loss on the client's samples (IFCA, "
+            "Ghosh et al., 2020)"
             + (", each client starting on a preassigned branch" if self.clusters else "")
         )
 

@@ -53,7 +53,7 @@ def method_of(e: Experiment) -> Any:
     """What `Experiment.method` returns."""
     parts = separate(e)[0]
     local = parts.get("local")
-    if local and local.written_as is None and (local.holds_setting or local.method_parts):   # an `fl.Method`
+    if local and local.written_as is None and local.is_whole_method:
         alone = as_method(local).parts
         if parts == {slot: part for slot, part in alone.items() if not (_central(e) and is_mean(part))}:
             return local

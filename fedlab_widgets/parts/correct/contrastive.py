@@ -7,7 +7,7 @@ from torch import nn
 from ...core.data.model_io import arguments
 from ...core.net_kinds import nets_in
 from ...core.spec.part import part
-from ...core.spec.problem import Problem, refuse
+from ...core.spec.problem import Problem
 from ...core.types import Memory, Table
 from ...core.world import _mine
 from ..no_effect import switched_off
@@ -78,13 +78,25 @@ class Contrastive(ExtraLoss):
 
 def features(world, tensors, x):
     """What C nets with named tensors [C, *shape] see in rows x [C, B, ...]: the input of their last layer [C, B, F]."""
-    if len(nets_in(world.net)) > 1 and world.revision >= 6:   # earlier runs read the last model's for every client
-        refuse([Problem("local.correct needs the hidden features of one model, but net has several",
-                        "give all clients one model, or use the method fedmd", "net local.correct")])
     if world.plain:
         net = world.module(world.layout.flatten(world.net, world.dtype, world.device), train=True)
     else:
         net = _mine(world.net)
+    if len(nets_in(net)) == 1 or world.revision < 6:   # earlier runs read the last model's for every client
+        return _last_inputs(world, net, tensors, x)
+    each = []
+    for kind, its in enumerate(nets_in(net)):
+        prefix = f"nets.{kind}."
+        own = {name.removeprefix(prefix): tensor for name, tensor in tensors.items() if name.startswith(prefix)}
+        each.append(_last_inputs(world, its, own, x))
+    # Architectures can compare features only at one width, so wider ones are averaged down to the narrowest.
+    width = min(z.shape[-1] for z in each)
+    pooled = torch.stack([z if z.shape[-1] == width else nn.functional.adaptive_avg_pool1d(z, width) for z in each])
+    kinds = tensors["kind"].argmax(1)
+    return pooled[kinds, torch.arange(len(kinds), device=kinds.device)]
+
+
+def _last_inputs(world, net, tensors, x):
     # Of a Sequential its last element with weights, unless that is the whole model; else the last layer to run.
     layers = [layer for layer in net if [*layer.parameters()]] if type(net) is nn.Sequential else []
     if not layers or len(layers) == 1 and world.revision:

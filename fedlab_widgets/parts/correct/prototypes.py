@@ -19,7 +19,8 @@ class Prototypes(fl.Correct):
     it has the class. The server averages each class over the clients that have it, and all download the result.
     Raises BadInput for mu out of range, without classes or a hidden layer, and with differential privacy.
     Source: Tan et al. (2022), as in their code. Differs: prototypes are computed after the last epoch, not during it;
-    all clients have one architecture and predict with their last layer. Attacks do not alter prototypes.
+    clients predict with their last layer. With `net=[a, b]`, wider features are average-pooled to the narrowest
+    model's width. Attacks do not alter prototypes.
     """
 
     label = "Class prototypes (FedProto)"
@@ -64,11 +65,14 @@ class Prototypes(fl.Correct):
         return blocks
 
     def problems_with_data(self, plan: fl.Plan) -> Iterator[str]:
+        models = [plan.world]
+        if plan.world.revision >= 6 and (nets := plan.experiment.net.client_nets):   # earlier runs were not checked
+            models = [plan.world.of_kind(kind)[0] for kind in range(len(nets))]
         if plan.world.data.kind != "classification" or plan.world.data.y.is_floating_point():
             yield fl.Problem("local.correct = prototypes needs one class label per sample",
                              "choose a classification task")
-        elif not _trial(plan.world).requires_grad:
-            yield fl.Problem("local.correct = prototypes needs a hidden layer that is trained",
+        elif not all(_trial(world).requires_grad for world in models):
+            yield fl.Problem("local.correct = prototypes needs a hidden layer that is trained, in every model",
                              "choose a model such as mlp or cnn")
 
     def example(self) -> dict[str, Any]:

@@ -66,6 +66,11 @@ class Local(LegacyLocal):
         """The user's subclass of a named method, as an instance, if this part calls its hooks; otherwise None."""
         return None
 
+    @property
+    def is_whole_method(self) -> bool:
+        """Whether `Experiment.method` is this part itself, as for an `fl.Method`, and not a named method around it."""
+        return bool(self.holds_setting or self.method_parts)
+
     def trial_problems(self, plan: Any) -> Iterator[str]:
         """Yield a `Problem` for each that only a trial of the training shows."""
         return iter(())

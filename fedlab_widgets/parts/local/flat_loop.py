@@ -102,3 +102,7 @@ class FlatRound(Training):
     def update(self, w: Tensor, g: Tensor, batch: Batch) -> None:
         state = {name: rows[batch.clients] for name, rows in self.state.items()}
         self.optimiser._update(w, g, batch.alive[:, None], self.lr, state)
+        if self.frozen:
+            now, before = map(self.world.layout.views, (w, self.start[batch.clients]))
+            for name in self.frozen:
+                now[name].copy_(before[name])

@@ -1,14 +1,13 @@
 from dataclasses import replace
 
-import torch
 from pydantic import Field
 
 from ...core.random import seeds
 from ...core.spec.part import part
-from ...core.types import Block, Memory, Space, Trained
+from ...core.types import Memory, Trained
 from ..correct.base import Correct
-from .base import Local
-from .sgd import SGD
+from .holds_optimiser import HoldsOptimiser
+from .step_loop import FROZEN
 
 
 class Frozen(Correct):
@@ -19,13 +18,13 @@ class Frozen(Correct):
 
 
 @part
-class HeadThenBody(Local):
+class HeadThenBody(HoldsOptimiser):
     """Train the local layers (head) first and then the shared layers (body), each with the other frozen (FedRep).
 
-    Maps weights [C, P] to trained weights [C, P]: `head_epochs` epochs of SGD on the layers that stay local, then
-    `epochs` epochs on the transmitted layers. Both phases use the same learning rate, batch size and momentum, and the
-    momentum buffer is reset for each. The reported loss is the mean over all steps. If no layer or every layer stays
-    local, this is plain SGD, and the run warns.
+    Maps weights [C, P] to trained weights [C, P]: `head_epochs` epochs on the layers that stay local, then the
+    setting's epochs or steps, or a straggler's, on the transmitted layers. Both phases use the setting's optimiser,
+    each with its own momentum or moments. Frozen layers neither decay nor count in the clipped norm. The reported loss
+    is the mean over all steps. If no layer or every layer stays local, this is plain training, and the run warns.
 
     Raises BadInput if a field is out of range.
 
@@ -43,8 +42,15 @@ class HeadThenBody(Local):
     batch: int | None = Field(32, ge=1, le=1_000_000, description="batch size; if empty, all of the client's samples")
     momentum: float = Field(0.0, ge=0, lt=1, description="momentum factor")
 
-    def gives(self, world):
-        return Space((Block("update", world.sent.width, shapes=world.layout.shapes_in(world.sent)),))
+    @property
+    def _phases(self):
+        """The optimiser of each phase."""
+        body = self.optimiser_in_force
+        return {"head": body.with_settings(epochs=self.head_epochs, steps=None, stragglers=0.0), "body": body}
+
+    def init(self, world):
+        head, body = (optimiser.init(world).prefixed(phase) for phase, optimiser in self._phases.items())
+        return head | body
 
     def remarks(self, plan):
         """Warn if the model is not split into local and shared layers."""
@@ -55,30 +61,31 @@ class HeadThenBody(Local):
                    "plain SGD. Set distribute to KeepLayers(layers=['@head']), as the recipe fedrep does")
 
     def steps_of(self, sizes, largest):
-        per_epoch = (sizes + (self.batch or max(largest, 1)) - 1) // (self.batch or max(largest, 1))
-        return torch.where(sizes > 0, per_epoch * (self.head_epochs + self.epochs), 0)
+        return sum(optimiser.steps_of(sizes, largest) for optimiser in self._phases.values())
 
     def train(self, world, start, cohort, mine, keys, tamper, stop):
-        body = world.sent.put(start.new_ones(world.sent.width))
-        head = self._phase(self.head_epochs, 1 - body, world, start, cohort, keys, tamper, stop)
-        both = self._phase(self.epochs, body, world, head.end, cohort, seeds.fold(keys, 1), tamper, stop)
-        passes = self.head_epochs + self.epochs
-        return Trained(both.end, (self.head_epochs * head.loss + self.epochs * both.loss) / passes)
-
-    def _phase(self, epochs, free, world, start, cohort, keys, tamper, stop):
-        """Passes of SGD that move the columns where free [P] is 1."""
-        sgd = SGD(lr=self.lr, epochs=epochs, batch=self.batch, momentum=self.momentum)
-        stack = world.stack and world.stack.moving(free)
-        if stack is not None:   # layers as a whole: the fast path leaves them out
-            return sgd.train(replace(world, stack=stack), start, cohort, Memory(), keys, tamper, stop)
-        sgd = sgd.model_copy(update={"correct": (Frozen(),)})
-        return sgd.train(world, start, cohort, Memory(shared={"0.free": free}), keys, tamper, stop)
+        shared, (first, second) = world.sent.put(start.new_ones(world.sent.width)), self._phases.values()
+        head = _train_only(1 - shared, first, world, start, cohort, mine.under("head"), keys, tamper, stop)
+        body = _train_only(shared, second, world, head.end, cohort, mine.under("body"), seeds.fold(keys, 1), tamper,
+                           stop)
+        on_head, on_body = self.head_epochs, self.epochs
+        if self.base_optimiser:   # it may count steps, or have stragglers
+            on_head, on_body = (each._steps_taken(world, cohort, cohort.sizes).clamp(min=1).to(start)
+                                for each in (first, second))
+        kept = Memory(head.own).prefixed("head") | Memory(body.own).prefixed("body")
+        return Trained(body.end, (on_head * head.loss + on_body * body.loss) / (on_head + on_body), own=kept.own)
 
     def phrase(self):
-        return (
-            f"{self.head_epochs} epoch{'s' * (self.head_epochs != 1)} of SGD on the local layers only, then "
-            f"{self.epochs} on the shared layers only (after FedRep, Collins et al., 2021), on "
-            + (f"batches of {self.batch:,}" if self.batch else "full batches")
-            + f", with a learning rate of {self.lr:g}"
-            + (f" and momentum {self.momentum:g}" if self.momentum else "")
-        )
+        epochs = "1 epoch" if self.head_epochs == 1 else f"{self.head_epochs} epochs"
+        return (f"{self.optimiser_in_force.phrase()}, on the shared layers only, preceded by {epochs} on the local "
+                "layers only (after FedRep, Collins et al., 2021)")
+
+
+def _train_only(free, optimiser, world, start, cohort, state, *others):
+    """Train the coordinates where free [P] is 1. The other arguments are those of `Local.train`."""
+    fusable = world.stack and optimiser.sums_gradients and not (optimiser.clip or optimiser.weight_decay)
+    if fusable and (stack := world.stack.moving(free)) is not None:   # the fast path leaves whole layers out
+        return optimiser.train(replace(world, stack=stack), start, cohort, state, *others)
+    masks = {"0.free": free, FROZEN: free == 0} if optimiser.weight_decay else {"0.free": free}
+    masked = optimiser.with_settings(correct=(Frozen(),))
+    return masked.train(world, start, cohort, state | Memory(shared=masks), *others)

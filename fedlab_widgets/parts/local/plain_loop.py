@@ -183,7 +183,7 @@ def descend_tensors(stepper: torch.optim.Optimizer, batches: Iterable[Batch], ba
     def update(w: Tensor | None, g: Tensor | None, batch: Batch) -> None:
         for name, grad in () if g is None else context.world.layout.views(g[0]).items():
             if name in named:
-                named[name].grad = grad
+                named[name].grad = None if name in context.frozen else grad
         if clip is not None:
             free = [weight for weight in weights if weight.requires_grad]
             grads = clipped(packed([torch.zeros_like(t) if t.grad is None else t.grad for t in free]), clip)

@@ -22,6 +22,8 @@ from .corrected import Corrections
 if TYPE_CHECKING:
     from .optimiser import Optimiser
 
+FROZEN = "frozen weights"   # in shared state: a mask [P] of whole tensors, whose gradient a correction sets to zero
+
 
 class Batch(NamedTuple):
     """The samples of A clients in one step."""
@@ -67,6 +69,8 @@ class Training:
         self.corrections = Corrections(optimiser.corrections, world, start, memory)
         self.state = optimiser._state(start, memory)
         self.kept = [name for name, rows in self.state.items() if rows is memory.own.get(name)]   # between rounds
+        masks = world.layout.views(memory.shared[FROZEN]) if FROZEN in memory.shared else {}
+        self.frozen = {name for name, mask in masks.items() if mask.any()}   # weight decay must spare them too
         self.told = start.new_zeros(len(start), 0) if cohort.told is None else cohort.told
         self.weighted, self.penalised = (any(implements(f, hook) for f in world.fairness)
                                          for hook in ("rows", "penalty"))

@@ -11,7 +11,8 @@ class FedRoD(fl.Method):
 
     Two linear heads whose logits are added equal one with the sum of their weights, so a client stores an offset to
     the last layer. It is trained on the task's loss, and the generic model on the balanced softmax loss. The history
-    has the generic model's accuracy as `shared_accuracy`.
+    has the generic model's accuracy as `shared_accuracy`. Both take the steps of the setting's optimiser, and are
+    clipped separately.
     Raises BadInput for a task without classes, and for a model whose last layer is frozen.
     Source: Chen and Chao (2022), and PFLlib's code.
     """
@@ -19,20 +20,21 @@ class FedRoD(fl.Method):
     catalogue_name = "fedrod"
     label = "FedRoD"
     when = "under label skew, when both a global and personalised models are needed"
-    has_own_steps, sends_messages = True, False
+    reads_samples, sends_messages = True, False
     needs_classes = True
 
     def train(self, model: nn.Module, loader: fl.ClientLoader, client: fl.Client) -> Tensor:
         head = {name: w for name, w in model.named_parameters() if name in client.head and w.requires_grad}
         offsets = client.state.setdefault("offsets", {name: torch.zeros_like(w) for name, w in head.items()})
         counts = torch.cat([y for _, y in loader.pairs()]).bincount()
+        trained = [offsets[name].detach().requires_grad_() for name in head]   # they share the offsets' memory
+        stepper = fl.Stepper(self, trained, client)
 
         def loss(x: Tensor, y: Tensor) -> Tensor:
             """Take a step on the offsets, and return the generic model's loss."""
             generic = {name: tensor.detach().clone() for name, tensor in [*head.items(), *model.named_buffers()]}
             gradients = torch.autograd.grad(client.loss(self.personal(model, loader, client), x, y), [*head.values()])
-            for name, gradient in zip(head, gradients, strict=True):
-                offsets[name] -= self.lr * gradient
+            stepper.apply(gradients)
             model.load_state_dict(generic, strict=False)
             logits = client.predict(model, x)
             prior = nn.functional.pad(counts.to(logits), (0, logits.shape[1] - len(counts)))

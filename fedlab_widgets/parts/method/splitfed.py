@@ -16,7 +16,8 @@ class SplitFed(fl.Method):
     """Split learning: clients train the first layers, which are averaged, and the server trains the rest (SplitFed).
 
     At every step a client sends its activations and labels, and receives their gradients; `cut_mb` in the history is
-    their size per round. One server-side model serves the clients in turn, in random order (variant V2).
+    their size per round. One server-side model serves the clients in turn, in random order (variant V2). Each side
+    has its own copy of the setting's optimiser, and clips its own gradient. The server's copy lasts for the round.
     Raises BadInput if the model cannot be cut there, and with DP or personalised models. Source: Thapa et al. (2022),
     following their code.
     """
@@ -24,7 +25,7 @@ class SplitFed(fl.Method):
     catalogue_name = "splitfed"
     needs_one_model = "trains one server-side model for all clients"
     when = "when clients cannot hold or train the whole model"
-    sends_messages = has_own_steps = True
+    sends_messages = reads_samples = True
 
     cut: int | str = Field(1, title="cut layer", description="number of layers with a weight matrix that clients "
                                                              "run, or the name of the server's first layer")
@@ -37,24 +38,25 @@ class SplitFed(fl.Method):
 
     def client_side(self, model: nn.Module, loader: fl.ClientLoader, client: fl.Client) -> Iterator[None]:
         halves = fl.ModelCut(model, self.cut)
-        for _ in range(self.epochs):
-            for x, y in loader.pairs():
-                z = halves.client(x)
-                client.send(activations=z, labels=y)
-                yield
-                if z.requires_grad:   # the gradient of (z * g).sum() is that of z.backward(g)
-                    self.sgd(model, [(z, client.received["gradients"])], lambda z, g: (z * g).sum(), epochs=1)
+        stepper = fl.Stepper(self, model.parameters(), client)
+        for x, y in stepper.batches(loader):
+            z = halves.client(x)
+            client.send(activations=z, labels=y)
+            yield
+            if z.requires_grad:   # the gradient of (z * g).sum() is that of z.backward(g)
+                stepper.step(lambda z, g: (z * g).sum(), z, client.received["gradients"])
         weights = model.state_dict()
         client.state["trained"] = {name: weights[name] for name in halves.client_tensors}
 
     def before(self, server: fl.MethodServer) -> None:
         halves = fl.ModelCut(server.train_mode(), self.cut)
         loss = partial(server.loss, partial(halves.server, blank=server.blank))
+        stepper = fl.Stepper(self, server.model.parameters(), server)
         losses, size = [], 0
         for at in torch.randperm(len(server.clients)).tolist():
             for reply in (link := server.connect(self.client_side, server.clients[at])):
                 z = reply.activations.requires_grad_()
-                losses.append(self.sgd(server.model, [(z, reply.labels)], loss, epochs=1))
+                losses.append(stepper.step(loss, z, reply.labels))
                 link.send(gradients=z.grad)
                 size += 2 * z.nbytes + reply.labels.nbytes
         server.log(train_loss=torch.stack(losses).mean(), cut_mb=size / 1e6)
@@ -68,14 +70,22 @@ class SplitFed(fl.Method):
             world = run.plan.world
             x, y = world.trial_batch()
             sent = y if labels else fl.ModelCut(deepcopy(world.net), self.cut).client(x)
-            return self.epochs * run.participants * float(world.shards.train.double().mean()) * sent.nbytes / len(y)
+            return run.participants * self.samples_per_round(world) * sent.nbytes / len(y)
 
         yield fl.Message("client message: activations", "up", "each sample's activations", expected=size, exact=False)
         yield fl.Message("client message: labels", "up", "each sample's label", expected=partial(size, labels=True))
         yield fl.Message("server message: gradients", "down", expected=size)
 
+    def samples_per_round(self, world: fl.World) -> float:
+        """The mean over clients. A straggler does half of the work on average."""
+        sizes, batch = world.shards.train, self.batch or world.shards.largest
+        steps, per_epoch = self.steps_of(sizes, world.shards.largest), ((sizes + batch - 1) // batch).clamp(min=1)
+        samples = steps // per_epoch * sizes + steps % per_epoch * batch
+        return float(samples.double().mean()) * (1 - dict(self.optimiser_in_force).get("stragglers", 0) / 2)
+
     def misfits(self, e: fl.Experiment) -> Iterator[str]:
         yield from super().misfits(e)
+        yield from fl.Stepper.problems(self)
         if e.own_models:
             yield fl.Problem(f"clients of local = {self.name} hold only the first layers, so they cannot have their "
                              "own models", "leave distribute and personalise at their defaults",
@@ -111,5 +121,5 @@ class SplitFed(fl.Method):
         return {"net": fl.MLP()}
 
     def phrase(self) -> str:
-        return (f"SplitFed V2 (Thapa et al., 2022; cut = {self.cut}, lr = {self.lr:g}, epochs = {self.epochs}, "
-                f"batch = {self.batch}), sending activations and labels to the server at every step")
+        return (f"SplitFed V2 (Thapa et al., 2022; cut = {self.cut}) with {self.optimiser_in_force.phrase()}, sending "
+                "activations and labels to the server at every step")

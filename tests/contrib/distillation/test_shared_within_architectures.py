@@ -111,8 +111,7 @@ def test_a_run_resumes_and_branches(tmp_path, stopped, same_bits):
 @pytest.mark.parametrize(("changes", "path"), [
     ({"encode": "secure_sum"}, "encode"), ({"privatise": "gaussian"}, "privatise"), ({"method": "fedbuff"}, "schedule"),
     ({"method": "gossip"}, "distribute"), ({"method": "fltrust"}, "aggregate"), ({"method": "afl"}, "fairness.0"),
-    ({"aggregate": fl.Krum(f=1)}, "aggregate"), ({"method": "fedbn"}, "distribute"),
-    ({"method": "fedproto"}, "local.correct")], ids=str)
+    ({"aggregate": fl.Krum(f=1)}, "aggregate"), ({"method": "fedbn"}, "distribute")], ids=str)
 def test_what_cannot_work_within_an_architecture_is_refused(changes, path):
     assert any(p.fix and "net" in p.paths and any(each.startswith(path) for each in p.paths)
                for p in setting(norm=False)[0].problems(**changes))

@@ -164,6 +164,21 @@ class FedAvg:
             optimiser.step()
         return w.detach()
 
+    def stepper(self, owner, start, lr=None):
+        """A function that takes the setting's step on a gradient, and returns the new weights."""
+        def step(g):
+            w.grad = g.clone()
+            if self.setting.clip:
+                self.clip(w)
+            optimiser.step()
+            return w.detach().clone()
+
+        w = start.clone().requires_grad_()
+        optimiser = self.optimiser(w, lr or self.lr)
+        if self.setting.keep:
+            optimiser.state[w] = self.optimisers.setdefault(owner, {})
+        return step
+
     def clip(self, w):
         """`clip_grad_norm_` adds 1e-6 to the norm, which does not matter at this scale."""
         w.grad *= 2.0**40
@@ -421,7 +436,7 @@ class FedRep(FedPer):
     def train(self, i):
         start, key = self.personal(i), self.key("training", i)
         head = self.minimise(i, start[BODY:], lambda w, batch: self.loss(torch.cat([start[:BODY], w]), batch),
-                             epochs=self.head_epochs)
+                             epochs=self.head_epochs, model="head")
         body = self.minimise(i, start[:BODY], lambda w, batch: self.loss(torch.cat([w, head]), batch),
                              key=seeds.fold(key, 1))
         self.own[i] = torch.cat([body, head])
@@ -563,7 +578,10 @@ class IFCA(FedAvg):
     def play(self, cohort):
         ends = defaultdict(dict)
         for i in cohort:
-            j = self.own[i] = min(range(self.k), key=lambda j: self.loss(self.w[j], self.samples[i]))
+            j = min(range(self.k), key=lambda j: self.loss(self.w[j], self.samples[i]))
+            if j != self.own.get(i):
+                self.optimisers.pop((i, "global"), None)
+            self.own[i] = j
             ends[j][i] = self.minimise(i, self.w[j], self.loss)
         self.w = torch.stack([self.mean(ends[j]) if j in ends else w for j, w in enumerate(self.w)])
 
@@ -596,9 +614,10 @@ class FedRoD(FedAvg):
 
         w, data = self.w, self.shuffled(i, self.key("training", i))
         counts = self.data(torch.cat(next(data)))[1].bincount(minlength=CLASSES)
-        for batch in chain.from_iterable(islice(data, self.setting.epochs)):
-            self.own[i] = sgd(self.own.get(i, self.zero[BODY:]), personalised, [batch], self.lr)
-            w = sgd(w, balanced, [batch], self.lr)
+        generic, own = self.stepper(i, w), self.stepper((i, "head"), self.own.setdefault(i, self.zero[BODY:]))
+        for batch in islice(chain.from_iterable(data), self.steps(i)):
+            self.own[i] = own(gradient(partial(personalised, batch=batch), self.own[i]))
+            w = generic(gradient(partial(balanced, batch=batch), w))
         return w
 
     def personal(self, i):
@@ -608,9 +627,9 @@ class FedRoD(FedAvg):
 class PerFedAvg(Uniform):
     def train(self, i):
         w, data = self.w, self.shuffled(i, self.key("training", i))
-        for _ in range(self.setting.epochs):
-            for first, second in zip(next(data), next(data), strict=True):
-                w = w - self.lr * gradient(partial(self.loss, batch=second), sgd(w, self.loss, [first], self.alpha))
+        step, pairs = self.stepper(i, w), (pair for epoch in data for pair in zip(epoch, next(data), strict=True))
+        for first, second in islice(pairs, self.steps(i)):
+            w = step(gradient(partial(self.loss, batch=second), sgd(w, self.loss, [first], self.alpha)))
         return w
 
     def personal(self, i):
@@ -618,21 +637,24 @@ class PerFedAvg(Uniform):
 
 
 class PFedMe(Uniform):
-    def both(self, i, purpose):
+    def both(self, i, purpose, lr, steps):
         def objective(theta, batch):
             return self.loss(theta, batch) + self.mu / 2 * (theta - w).square().sum()
 
         w = theta = self.w
-        for batch in chain.from_iterable(islice(self.shuffled(i, self.key(purpose, i)), self.setting.epochs)):
-            theta = sgd(theta, objective, [batch] * self.inner_steps, self.inner_lr)
-            w = w - self.lr * self.mu * (w - theta)
+        step = self.stepper(i, theta, self.inner_lr)
+        for batch in islice(chain.from_iterable(self.shuffled(i, self.key(purpose, i))), steps):
+            for _ in range(self.inner_steps):
+                theta = step(gradient(partial(objective, batch=batch), theta))
+            w = w - lr * self.mu * (w - theta)
         return w, theta
 
     def train(self, i):
-        return self.both(i, "training")[0]
+        return self.both(i, "training", self.lr, self.steps(i))[0]
 
     def personal(self, i):
-        return self.both(i, "personal")[1]
+        s = self.setting
+        return self.both(i, "personal", s.lr, s.steps or self.steps(i, s.epochs))[1]
 
 
 class SplitFed(FedAvg):
@@ -641,9 +663,14 @@ class SplitFed(FedAvg):
     shared = slice(BODY)
 
     def select(self, cohort):
+        server = self.stepper("server", self.w[BODY:])
         for at in torch.randperm(len(cohort), generator=self.generator("before")).tolist():
-            self.own[cohort[at]] = self.minimise(cohort[at], self.w, self.loss, key=self.key("connect True"))
-            self.w = torch.cat([self.w[:BODY], self.own[cohort[at]][BODY:]])
+            i, w = cohort[at], self.w
+            client = self.stepper(i, w[:BODY])
+            for batch in islice(chain.from_iterable(self.shuffled(i, self.key("connect True"))), self.steps(i)):
+                g = gradient(partial(self.loss, batch=batch), w)
+                w = torch.cat([client(g[:BODY]), server(g[BODY:])])
+            self.own[i], self.w = w, torch.cat([self.w[:BODY], w[BODY:]])
         return cohort
 
     def train(self, i):

@@ -60,18 +60,16 @@ SETTINGS = {name: values for _, group in GROUPS for name, values in group.items(
 SLOTS = {name: slot for slot, group in GROUPS for name in group}
 COMBINED_ONLY = {"step", "linear", "exponential", "float16", "user's model"}   # to save time
 
-ADAM, DP, SCHEDULES = {"adam", "adamw"}, {"dp-sgd"}, {"cosine", "step", "linear", "exponential"}
+ADAM, DP = {"adam", "adamw"}, {"dp-sgd"}
 CODECS = {"top-k", "float16", "secure"}
-SIMPLE_SGD = {"kept momentum", "stragglers"} | ADAM | DP | SCHEDULES
-MOMENTUM_ONLY = SIMPLE_SGD | {"momentum and decay", "clip", "steps"}
-OWN_STEPS = MOMENTUM_ONLY | {"momentum"}
+MOMENTUM = {"momentum", "momentum and decay", "kept momentum"}
 REFUSED = {
     "Scaffold": ADAM | {"kept momentum"}, "FedNova": ADAM | {"kept momentum"} | CODECS, "Moon": DP, "FedSAM": DP,
-    "FedExP": {"secure"}, "LocalOnly": {"secure"}, "FedRep": MOMENTUM_ONLY, "FedBN": DP, "FedProto": DP | {"secure"},
-    "IFCA": MOMENTUM_ONLY | CODECS, "QFedAvg": ADAM | DP | {"secure"}, "FairFed": DP, "FedFB": DP, "FedPAQ": CODECS,
-    "FedBuff": {"secure", "sampling"}, "HeteroFL": SIMPLE_SGD | CODECS, "FjORD": SIMPLE_SGD | CODECS, "FedALA": DP,
-    "FedDF": {"secure"}, "FedLC": DP, "FedRoD": OWN_STEPS, "PerFedAvg": OWN_STEPS, "PFedMe": OWN_STEPS,
-    "PowerOfChoice": DP, "SplitFed": OWN_STEPS}
+    "FedExP": {"secure"}, "LocalOnly": {"secure"}, "FedRep": DP, "FedBN": DP, "FedProto": DP | {"secure"},
+    "IFCA": DP | CODECS, "QFedAvg": ADAM | DP | {"secure"}, "FairFed": DP, "FedFB": DP, "FedPAQ": CODECS,
+    "FedBuff": {"secure", "sampling"}, "HeteroFL": DP | CODECS, "FjORD": DP | CODECS, "FedALA": DP,
+    "FedDF": {"secure"}, "FedLC": DP, "FedRoD": DP, "PerFedAvg": DP, "PFedMe": DP | ADAM | MOMENTUM,
+    "PowerOfChoice": DP, "SplitFed": DP}
 # Under DP-SGD these run with noised statistics instead, which tests/parts/fairness checks.
 NOISED_STATISTICS = {"QFedAvg", "FairFed", "FedFB"}
 # These send no update that a codec could compress, and a warning says so.

@@ -115,19 +115,25 @@ def test_a_default_name_follows_the_method_and_a_chosen_one_stays(method, name):
 
 
 @pytest.mark.parametrize("setting, method, path", [
-    ({"local.clip": 1.0}, fl.FedRep(), "local.clip"), ({"local.steps": 3}, fl.IFCA(), "local.steps"),
-    ({"local": fl.Adam()}, fl.HeteroFL(), "local"), ({"local": fl.PrivateSGD()}, train, "local"),
+    ({"local.clip": 1.0}, train, "local.clip"), ({"local.steps": 3}, train, "local.steps"),
+    ({"local": fl.Adam()}, train, "local"), ({"local": fl.PrivateSGD()}, train, "local"),
     ({"schedule.dropout": 0.2}, fl.FedBuff(), "schedule.dropout"), ({"net": fl.Logistic()}, fl.KMeans(), "net"),
     ({"local.lr": 0.3}, fl.recipe("fedkseed").method, "local.lr"), ({}, Ours(lr=0.3), "local.lr"),
     ({}, Slow(), "local.lr"), ({"encode": fl.SecureSum()}, fl.FedPAQ(), "encode"),
-    ({"local.batch": None}, train, "local.batch"), ({}, fl.Adam(), "local"),
-    ({"local.schedule": "step", "local.lr_decay": 0.5}, fl.HeteroFL(), "local.lr_decay")])
+    ({"local.batch": None}, train, "local.batch"), ({}, fl.Adam(), "local")])
 def test_a_value_that_a_method_cannot_keep_is_refused_with_its_fix(setting, method, path):
     e = BASE.changed(**setting)
     problems = refusal(lambda: e.changed(method=method))
     assert path in [problem.paths[-1] for problem in problems] and e.problems(method=method) == [*problems]
     if path not in ("net", "encode"):   # those fixes are the defaults, which the method then replaces
         assert e.changed(method=method, **{k: v for p in problems for k, v in p.changes[0].items()})
+
+
+def test_a_decay_that_both_the_setting_and_the_method_have_a_field_for_applies_once():
+    decay = {"local.schedule": "step", "local.lr_decay": 0.5}
+    e = BASE.changed(**decay).changed(method=fl.HeteroFL())
+    assert e == BASE.changed(method=fl.HeteroFL(), **decay) == BASE.changed(method=fl.HeteroFL()).changed(**decay)
+    assert (e.local.lr_decay, e.local.base_optimiser.lr_decay, e.method) == (1, 0.5, fl.HeteroFL())
 
 
 def test_the_constructor_lets_a_method_replace_defaults_but_no_given_value():

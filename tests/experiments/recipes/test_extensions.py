@@ -111,6 +111,33 @@ def test_fedproto(executor):
     assert torch.allclose(ours, torch.stack([vector(model) for model in models]), rtol=0, atol=1e-12)
 
 
+@pytest.mark.long
+@EXECUTORS
+def test_fedproto_pools_the_features_of_different_architectures(executor):
+    e = fl.recipe("fedproto").changed(**SMALL).changed(
+        net=[fl.MLP(hidden=(4,)), fl.MLP(hidden=(5, 8))], partition=fl.IID(clients=2), schedule=fl.Lockstep())
+    plan, executor = ready(e, executor, "cpu", workers=1)
+    world, state, prototypes = plan.world, begin(plan), None
+    models = copy.deepcopy(world.net.nets)
+
+    def features(model, x):
+        return model[:-1](x).unflatten(1, (4, -1)).mean(2)
+
+    def backward(model, x, y):
+        pull = 0 if prototypes is None else mse_loss(features(model, x), prototypes[y])
+        (cross_entropy(model(x), y) + pull).backward()
+
+    for round in (1, 2):
+        state, sent = run_round(plan, state, executor, never)[0], []
+        for client, model in enumerate(models):
+            rows = world.shards.offsets[client] + torch.arange(world.shards.train[client])
+            z = features(train(model, world, client, round, backward), world.shards.x[rows]).detach()
+            sent.append(torch.stack([z[world.shards.y[rows] == label].mean(0) for label in range(10)]))
+        prototypes = sum(sent) / 2
+    for client, weights in enumerate(plan.models(state, torch.arange(2))):
+        assert torch.allclose(vector(world.module(weights).nets[client]), vector(models[client]), rtol=0, atol=1e-12)
+
+
 class Residual(nn.Module):
     def __init__(self):
         super().__init__()

@@ -51,7 +51,8 @@ def test_a_method_does_not_take_the_privacy_away():
     private = fl.Experiment(local=fl.PrivateSGD())
     assert fl.wish("fedadam", private).experiment.local == private.local
     with pytest.raises(fl.BadInput, match="DP-SGD"):
-        fl.wish("fedrep", private)
+        fl.wish("fedkseed", private)
+    assert fl.wish("fedrep", private).experiment == private   # it waits for a confirmation
 
 
 @pytest.mark.parametrize(("text", "means"), {

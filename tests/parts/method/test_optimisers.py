@@ -158,8 +158,8 @@ def test_only_a_declaration_rules_out_messages_before_a_run(go):
 # --- built-in methods -----------------------------------------------------------------------------------------------
 
 KEEP_ALL = [fl.FedNTD, fl.FedBABU, fl.LGFedAvg, partial(fl.FedDF, public_samples=20, server_steps=2)]
-READ_SAMPLES = [fl.FedLC, fl.FedALA, fl.PowerOfChoice]
-OWN_STEPS = [fl.FedRoD, fl.PFedMe, fl.PerFedAvg, fl.SplitFed, fl.Vertical, fl.KMeans, fl.BoostedTrees]
+READ_SAMPLES = [fl.FedLC, fl.FedALA, fl.PowerOfChoice, fl.FedRoD, fl.PerFedAvg]
+OWN_STEPS = [fl.PFedMe, fl.Vertical, fl.KMeans, fl.BoostedTrees]
 
 
 @pytest.mark.parametrize("cls", KEEP_ALL + READ_SAMPLES)

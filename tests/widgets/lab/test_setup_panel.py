@@ -222,11 +222,12 @@ def test_a_way_out_that_gives_up_dp_sgd_says_so(screen):
     assert "DP-SGD" in s.notice["actions"][0] and not s.press(s.notice["actions"][0]).is_private
 
 
-@pytest.mark.parametrize("local", [fl.SGD(clip=1.0), fl.Adam(), fl.PrivateSGD()])
-def test_a_method_that_cannot_keep_the_optimiser_waits_with_a_way_out(screen, local):
+@pytest.mark.parametrize("local, method", [(fl.SGD(momentum=0.5), "pfedme"),
+                                           (fl.PrivateSGD(), "fedrep")])
+def test_a_method_that_cannot_keep_the_optimiser_waits_with_a_way_out(screen, local, method):
     s = screen(setting := fl.Experiment(task=fl.Digits(), partition=fl.IID(), local=local))
-    assert s.set(method="fedrep") == setting and s.notice["kind"] == "conflict"
-    assert s.press(s.notice["actions"][0]) == setting.changed(local=fl.SGD(), method=fl.FedRep())
+    assert s.set(method=method) == setting and s.notice["kind"] == "conflict"
+    assert s.press(s.notice["actions"][0]) == setting.changed(local=fl.SGD(), method=method)
 
 
 def test_fixed_and_locked_settings_cannot_be_changed(screen):
