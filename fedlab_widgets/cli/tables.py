@@ -74,7 +74,7 @@ def _grid(run: Run, read) -> Table:
                "global\nbits": _figures(read.global_disparity, 4), "local\nbits": _figures(read.local_disparity, 4)}
     columns = {name: cells for name, cells in columns.items() if set(cells) != {"–"}}   # what this run has not
     for name in columns:
-        grid.add_column(name, justify="right", no_wrap=True)
+        grid.add_column(Text(name), justify="right", no_wrap=True)
     last = len(read) - 1
     for i in [i for i in range(last + 1) if i in (0, 4, last) or i % 10 == 9][-8:]:
         grid.add_row(*(cells[i] for cells in columns.values()))
@@ -83,7 +83,11 @@ def _grid(run: Run, read) -> Table:
 
 def words(run: Run, read) -> list[str]:
     """What the last reading says, in sentences, each figure with the number of rows behind it."""
-    lines = _reading(run, read.iloc[-1]) if len(read) else []
+    lines = []
+    if len(read):
+        last = read[read["round"] <= (run.selected_round or math.inf)].iloc[-1].copy()
+        last["epsilon"] = read.epsilon.iloc[-1]   # selecting a model took all rounds
+        lines = _reading(run._as_reported(), last)
     history = run.history
     if len(history):
         lines.append(f"Communication: {size(history.bytes_up.sum())} up, {size(history.bytes_down.sum())} down, in "
@@ -114,7 +118,7 @@ def _reading(run: Run, last) -> list[str]:
     own = [c for c in run.history.columns if c not in {*COLUMNS, *USUAL, metric.name} and not c.startswith("gain_")
            and not math.isnan(last[c])]
     if own:
-        figures = ", ".join(f"{c.replace('_', ' ')} {last[c]:.4g}" for c in own)
+        figures = ", ".join(f"{metric.other(c).label} {last[c]:.4g}" for c in own)
         lines.append(f"Other metrics: {figures}.")
     if not math.isnan(last.worst_client):
         low, high, middle = map(metric.format, (last.worst_client, last.best_client, last.mean_client))

@@ -47,7 +47,9 @@ class Started(Event):
     higher_is_better: bool = True
     baseline: float | None = None   # the primary metric of a constant prediction
     federation: dict[str, Any] | None = field(default=None, repr=False, compare=False)   # see `federation_format`
+    positives: dict[str, str] = field(default_factory=dict)   # the class that each binary metric scores
     measured: ClassVar = ("settings", "federation")
+    optional: ClassVar = ("positives",)
 
 
 @dataclass(frozen=True)
@@ -189,6 +191,12 @@ class Stopped(Event):
     detail: str | None = None   # why a run finished early
     metrics: dict[str, float | None] | None = None   # see `evaluation_at_stop`
     optional: ClassVar = ("metrics",)
+
+
+def evaluated_until(events: Sequence[Event], round: int) -> list[Event]:
+    """The events without the metrics of later rounds."""
+    return [replace(event, metrics=None) if isinstance(event, Stopped) else event for event in events
+            if not (isinstance(event, Evaluated) and event.round > round)]
 
 
 def evaluation_at_stop(events: Sequence[Event]) -> Evaluated | None:

@@ -28,7 +28,18 @@ from ..parts.partition.natural import client_names
 from ..parts.personalise.base import is_unseen, unseen_metrics
 from .answers import drawn_clients, points
 from .plan import Plan
-from .scoring import MapBlocks, Samples, Scored, Series, baseline, has_confusion_matrix, recorded_metrics, score, spread
+from .scoring import (
+    MapBlocks,
+    Samples,
+    Scored,
+    Series,
+    baseline,
+    has_confusion_matrix,
+    positive_classes,
+    recorded_metrics,
+    score,
+    spread,
+)
 
 LARGEST_TABLE = 20_000   # counts above which an event leaves the table out
 ROWS = 1024   # rows that go through a net at once: more no longer fit a cache, and cost 2x each
@@ -147,6 +158,8 @@ def _scores(world: World, own: Scored, test: Scored, shared: list[Scored], valid
         if by_group:
             _, worst, best = spread(by_group.values(), higher)
             scores |= {"worst_group": worst, "group_gap": abs(best - worst)}
+            if world.revision >= 8 and np.isfinite([*by_group.values()]).sum() < 2:
+                scores["group_gap"] = math.nan
     if shared:
         each, whole = shared
         gains = (own.values[name] - each.values[name]) * (1 if higher else -1)
@@ -278,4 +291,4 @@ def started(plan: Plan, state: State, settings: dict) -> Started:
     trivial = majority if world.task.scoring(data)[0].key == "accuracy" and majority > 0 else baseline(world)
     return Started(state.round, plan.experiment.rounds, majority, world.layout.real.width, len(data.test_y), classes,
                    list(data.groups), clients, settings, kind=data.kind, metric=metric, higher_is_better=higher,
-                   baseline=trivial)
+                   baseline=trivial, positives=positive_classes(world.task, data))

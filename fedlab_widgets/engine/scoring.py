@@ -28,6 +28,7 @@ from ..core.machine import processors
 from ..core.threads import stay_on_one_thread
 from ..core.types import Interrupted
 from ..core.world import World
+from ..parts.task.base import Task
 
 MAX_CELLS = 2**24   # of the confusion matrices of all clients, if there are more than MANY_CLASSES
 MANY_CLASSES = 128
@@ -108,10 +109,10 @@ def score(world: World, models: Tensor, samples: Samples, metrics: Sequence[Metr
     losses = torch.zeros(owners, dtype=torch.float64)
     values = {metric.name: np.full(owners, np.nan) for metric in metrics}
     series = series or Series(len(models) > 1)
-    groups = series.groups = series.groups or [Scores(metrics[:1], data) for _ in data.groups if len(data.groups) > 1]
-    batches = _batches(world, models, samples, metrics, round, map_blocks or in_threads, series)
+    groups = series.groups = series.groups or [_scores(world, metrics[:1]) for _ in data.groups if data.groups[1:]]
+    batches = batches_of(world, models, samples, metrics, round, map_blocks or in_threads, series)
     for owner, its in groupby(batches, lambda batch: batch.owner):
-        scores = Scores(metrics, data)
+        scores = _scores(world, metrics)
         for _, outputs, y, group, loss, summary in its:
             if summary is not None:
                 for total in (scores, *groups[int(group[0]):][:1]):
@@ -136,8 +137,12 @@ def score(world: World, models: Tensor, samples: Samples, metrics: Sequence[Metr
         name: scores.values()[metrics[0].name] for name, scores in zip(data.groups, groups, strict=False)})
 
 
-def _batches(world: World, models: Tensor, samples: Samples, metrics: Sequence[Metric], round: int,
-             map_blocks: MapBlocks, series: Series) -> Iterator[Batch]:
+def _scores(world: World, metrics: Sequence[Metric]) -> Scores:
+    return Scores(metrics, world.data, legacy=world.revision < 8)
+
+
+def batches_of(world: World, models: Tensor, samples: Samples, metrics: Sequence[Metric], round: int,
+               map_blocks: MapBlocks, series: Series) -> Iterator[Batch]:
     """Predictions on the host, in order of owner."""
     task, data, x, rows = world.task, world.data, samples.x, samples.rows.cpu()
     group, owner, key = samples.group.cpu()[rows], samples.owner, samples.owner
@@ -161,7 +166,8 @@ def _batches(world: World, models: Tensor, samples: Samples, metrics: Sequence[M
     if world.device.type != "cpu":
         summarise = (data.kind != "classification" and not data.target_std and (by_group or len(data.groups) == 1)
                      and all(metric.streams for metric in metrics))
-        yield from chain.from_iterable(GpuEvaluation(evaluator, Scores(metrics, data) if summarise else None)(blocks))
+        evaluate = GpuEvaluation(evaluator, _scores(world, metrics) if summarise else None)
+        yield from chain.from_iterable(evaluate(blocks))
     else:
         results = map_blocks(evaluator, blocks) if heavy and len(blocks) > 1 else map(evaluator, blocks)
         yield from chain.from_iterable(track(results, "evaluating", len(blocks)))
@@ -186,6 +192,11 @@ def recorded_metrics(world: World) -> list[Metric]:
     metrics = {metric.name: metric for metric in world.task.scoring(world.data)}
     always = ("accuracy", "loss") if world.data.kind == "classification" else ("loss",)
     return [*metrics.values(), *(named(name) for name in always if name not in metrics)]
+
+
+def positive_classes(task: Task, data: Data) -> dict[str, str]:
+    """The name of the class that each of the task's binary metrics scores."""
+    return {metric.name: data.labels[k] for metric in task.scoring(data) if (k := metric.positive(data)) is not None}
 
 
 def spread(values: Any, higher_is_better: bool = True) -> tuple[float, float, float]:
@@ -215,7 +226,7 @@ def baseline(world: World) -> float | None:
         constant = data.y.cpu().mean(0)
     else:
         return None
-    scores = Scores([metric], data)
+    scores = _scores(world, [metric])
     for targets in y.split(1024):
         scores.add(constant.expand(len(targets), *constant.shape), targets)
     return scores.values()[metric.name]

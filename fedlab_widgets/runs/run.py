@@ -6,13 +6,24 @@ import math
 from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, Never
+from typing import TYPE_CHECKING, Any, Literal, Never, overload
 
 import numpy as np
 import torch
 
 from ..core.errors import BadInput
-from ..core.events import Branched, Evaluated, Event, Failed, RoundEnded, Started, Stopped, evaluation_at_stop, views_in
+from ..core.events import (
+    Branched,
+    Evaluated,
+    Event,
+    Failed,
+    RoundEnded,
+    Started,
+    Stopped,
+    evaluated_until,
+    evaluation_at_stop,
+    views_in,
+)
 from ..core.net_kinds import named_for
 from ..core.spec.keywords import refuse_unknown
 from ..core.spec.part import parts_in
@@ -46,6 +57,7 @@ if TYPE_CHECKING:
     import pandas as pd
 
     from ..disparity.slices import Columns, Slices
+    from .export.held_out import HeldOut
     from .privacy.privacy_report import PrivacyReport
 
 MANIFEST = "sweep.json"   # in the folder of a sweep
@@ -81,7 +93,8 @@ class Run:
 
     def __repr__(self) -> str:
         done = sum(isinstance(event, RoundEnded) for event in self.events)
-        return f"<Run {self.path} {self.status}, {done} of {self.experiment.rounds} rounds>"
+        selected = f", round {self.selected_round} selected" if self.selected_round else ""
+        return f"<Run {self.path} {self.status}, {done} of {self.experiment.rounds} rounds{selected}>"
 
     def _repr_html_(self) -> str:
         """What a cell shows that ends with a run: what it came to, and its accuracy by round."""
@@ -158,6 +171,14 @@ class Run:
         events = (*self.events, evaluation_at_stop(self.events))
         last = max((event.round for event in events if isinstance(event, Evaluated)), default=None)
         return next((row for row in self.rows if row["round"] == (self.selected_round or last)), {})
+
+    def _as_reported(self) -> Run:
+        """The run without the evaluations after `selected_round`, for summaries that read the last one."""
+        if self.selected_round is None:
+            return self
+        run = Run(self.path, [other._as_reported() for other in self.replicates])
+        run.experiment, run.events = self.experiment, evaluated_until(self.events, self.selected_round)
+        return run
 
     @cached_property
     def history(self):
@@ -348,16 +369,21 @@ class Run:
             BadInput: If there is no such model or checkpoint, or an object is missing or does not match.
         """
         experiment = supplied(self._folder, self.experiment, objects, strict, used=("net",))
-        kept = best and experiment.evaluate.keeps_best
-        if best and not kept and (self.status != "finished" or self.best_round != len(self.rows)):
-            raise BadInput(f"best = True: the model of round {self.best_round} was not saved; run with "
-                           "evaluate=fl.Evaluation(keep_best=True)")
+        checkpoint = self._checkpoint(best)
         events: list[Event] = []
         with suppress(BadInput):   # the weights do not depend on an intact event log
             events = self.events
-        model = trained_model(self._folder, experiment, client_id(self, client), BEST if kept else SNAPSHOT, events)
+        model = trained_model(self._folder, experiment, client_id(self, client), checkpoint, events)
         self._holding(experiment)
         return model
+
+    def _checkpoint(self, best: bool) -> str:
+        if best and self.experiment.evaluate.keeps_best:
+            return BEST
+        if best and (self.status != "finished" or self.best_round != len(self.rows)):
+            raise BadInput(f"best = True: the model of round {self.best_round} was not saved; run with "
+                           "evaluate=fl.Evaluation(keep_best=True)")
+        return SNAPSHOT
 
     def submodel(self, width: float | tuple[float, ...], *, best: bool = False, **objects: Any) -> torch.nn.Module:
         """A narrower model from a run whose clients trained sub-models, as a new module on the CPU in eval mode.
@@ -379,9 +405,20 @@ class Run:
         with cpu_only(self.events):
             return submodel(self, width, best, objects)
 
+    @overload
+    def predict(self, x: None = None, client: int | str | None = None, *, best: bool = False, thresholds: bool = True,
+                on: Literal["validation", "test"] | None = None, **objects: Any) -> HeldOut: ...
+
+    @overload
     def predict(self, x: Any, client: int | str | None = None, group: Any = None, *, best: bool = False,
-                thresholds: bool = True, plugged_in: bool = False) -> np.ndarray:
+                thresholds: bool = True, plugged_in: bool = False, **objects: Any) -> np.ndarray: ...
+
+    def predict(self, x: Any = None, client: int | str | None = None, group: Any = None, *, best: bool = False,
+                thresholds: bool = True, plugged_in: bool = False, on: Literal["validation", "test"] | None = None,
+                **objects: Any) -> np.ndarray | HeldOut:
         """Predict with the model that the run evaluated, including its adapters and decision thresholds.
+
+        Without `x`, it predicts the run's own held-out samples, from which the recorded metrics were computed.
 
         Args:
             x: A data frame or file with the columns of the training table, features in the task's form (arrays, a
@@ -392,17 +429,30 @@ class Run:
             best: Use the model of `best_round` instead of the last, as in `model`.
             thresholds: False ignores the thresholds of `fl.FairThresholds`.
             plugged_in: For `fl.Offsite`, use the owner's full model instead of the clients' emulator.
+            on: Without `x`: the "test" set, or the clients' "validation" samples. The latter is the default with
+                `client`, and if clients have their own models or thresholds; each of these predicts the whole test set.
+            **objects: After a kernel restart, your own `net` and `task`.
 
         Returns:
             Class indices into the task's labels; for regression, values in the target's units; for a multi-label task,
             0 or 1 per label; for segmentation, masks. Example: `run.predict(new_patients, client="cleveland")`.
+            Without `x`, an object with the arrays `targets`, `predictions`, `probabilities`, `groups` and `clients`.
 
         Raises:
             BadInput: If x does not match the training data, or a required client or group is missing or unknown.
         """
+        from .export.held_out import held_out
         from .export.predict import predict
 
+        if x is not None and on is not None:
+            raise BadInput(f"on = {on!r:.40} chooses among the run's own samples; leave out either it or x")
+        if x is None and (group is not None or plugged_in):
+            raise BadInput("group and plugged_in apply to new samples; pass x, or leave them out")
+        if objects or x is None:
+            self._holding(supplied(self._folder, self.experiment, objects, strict=True, used=("net",)))
         with cpu_only(self.events):
+            if x is None:
+                return held_out(self, on, client_id(self, client), self._checkpoint(best), thresholds)
             return predict(final_model(self, client, best, thresholds, plugged_in), x, group)
 
     def save_model(self, path: str | Path, client: int | str | None = None, *, best: bool = False,
@@ -676,7 +726,8 @@ class Run:
             name: "convergence", "disparity", "communication", "communication_by_kind", "accuracy_per_mb", "epsilon",
                 "partition", "clients", "hull", "gains", "remedy" (the effect and cost of a fairness mitigation,
                 compared with the run without it in the same folder), "round" (the clients' updates as arrows), "path"
-                (the global model's path, with the clients' endpoints), or a key of `views`.
+                (the global model's path, with the clients' endpoints), "confusion" and "roc" (of the samples of
+                `predict()`, with the model of `selected_round` if there is one), or a key of `views`.
             x: For figures over rounds: "rounds", "MB", "seconds" or "time" (virtual).
             round: For "round" and "path": the round to show. Defaults to the last one.
 

@@ -7,14 +7,21 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import lru_cache
+from typing import TYPE_CHECKING
 
 from ..errors import BadInput
+from .sklearn_metrics import default_of, is_scorer, unpacked
+
+if TYPE_CHECKING:
+    from .client_data import Data
 
 ALIASES = {"auc": "roc_auc", "auroc": "roc_auc", "dice": "f1", "iou": "jaccard", "rmse": "root_mean_squared_error",
            "mse": "mean_squared_error", "mae": "mean_absolute_error", "mcc": "matthews_corrcoef"}
 FROM_COUNTS = ("accuracy", "balanced_accuracy", *(
     name + average for name in ("f1", "precision", "recall", "jaccard")
     for average in ("", "_macro", "_micro", "_weighted")))
+BINARY = ("f1", "precision", "recall", "jaccard", "average_precision", "positive_likelihood_ratio",
+          "negative_likelihood_ratio")
 FROM_LOSS = ("loss", "perplexity")
 FROM_SUMS = ("root_mean_squared_error", "mean_squared_error", "mean_absolute_error", "r2")
 _REGRESSION = re.compile("error|deviance|variance|^r2|pinball|tweedie")
@@ -31,6 +38,27 @@ class Metric:
     key: str = ""
     sign: int = 1
     function: Callable | None = None
+    per_image: bool = False      # in segmentation: averaged over each image's foreground classes, then over images
+    takes_scores: bool = False   # whether `function` is a scorer's that needs probabilities
+    from_scorer: bool = False
+
+    def __post_init__(self) -> None:
+        if is_scorer(self.function):
+            function, sign, takes_scores = unpacked(self.function)
+            vars(self).update(function=function, sign=sign, takes_scores=takes_scores, from_scorer=True)
+
+    def positive(self, data: Data) -> int | None:
+        """The class that it scores against the rest; None if it treats all alike, or if its function does not tell."""
+        if self.function is None:   # of two classes, both have the same AUC
+            binary = self.key in BINARY or self.key == "roc_auc" and len(data.labels) > 2
+            return positive_class(data) if binary else None
+        given, label = getattr(self.function, "keywords", {}), default_of(self.function, "pos_label")
+        if data.kind != "classification" or given.get("average", "binary") != "binary":
+            return None
+        if "pos_label" in given:
+            return label if label in range(len(data.labels)) else None
+        of_sklearn = getattr(getattr(self.function, "func", self.function), "__module__", "").startswith("sklearn.")
+        return positive_class(data) if of_sklearn and label == 1 else None
 
     @property
     def streams(self) -> bool:
@@ -42,6 +70,13 @@ class Metric:
         return bool(_REGRESSION.search(self.key)) and self.key != "coverage_error"
 
 
+def positive_class(data: Data) -> int | None:
+    """The class that binary metrics score: the one that the user named, or else the second of two."""
+    if data.kind != "classification":
+        return None
+    return 1 if data.positive is None and len(data.labels) == 2 else data.positive
+
+
 @lru_cache(maxsize=256)
 def named(name: str) -> Metric:
     """Look up a scikit-learn scorer or function name, or one of ALIASES. Raises BadInput for other names.
@@ -50,9 +85,10 @@ def named(name: str) -> Metric:
     (False, True)
     """
     key = name.lower().removeprefix("neg_").removesuffix("_score")
+    per_image = key in ("dice", "iou")
     key, negated = ALIASES.get(key, key), name.lower().startswith("neg_")
     lower = key == "negative_likelihood_ratio" or bool(_LOWER.search(key)) and not key.startswith("d2_")
-    metric = Metric(name, lower == negated, key, -1 if negated else 1)
+    metric = Metric(name, lower == negated, key, -1 if negated else 1, per_image=per_image)
     if not metric.streams and sklearn_function(key) is None:
         from sklearn.metrics import get_scorer_names
 

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import inspect
 import math
-import warnings
 from collections.abc import Callable, Sequence
 from typing import Any
 
@@ -15,17 +13,24 @@ from torch import Tensor
 from ..errors import BadInput
 from .activation import positives, without_logarithm
 from .client_data import Data
-from .metrics import FROM_COUNTS, FROM_SUMS, Metric, sklearn_function
+from .metrics import FROM_COUNTS, FROM_SUMS, Metric, positive_class, sklearn_function
+from .sklearn_metrics import name_of, parameters, value_before_revision_8, value_or_nan
 from .targets import class_scores, classes_second, elementwise
 
 TARGET_FIRST = {"y_true", "y", "y1", "labels_true", "labels", "label", "target", "targets", "true", "truth"}
 
 
 class Scores:
-    """The metrics of one set of samples: a client's, a group's or the test set."""
+    """The metrics of one set of samples: a client's, a group's or the test set.
 
-    def __init__(self, metrics: Sequence[Metric], data: Data):
-        self.metrics, self.data = metrics, data
+    With `legacy`, as runs before revision 8 recorded them: an undefined value is 0, and Dice pools all pixels.
+    """
+
+    def __init__(self, metrics: Sequence[Metric], data: Data, legacy: bool = False):
+        self.metrics, self.data, self._legacy = metrics, data, legacy
+        self._call = value_before_revision_8 if legacy else value_or_nan
+        self._per_image = data.kind == "segmentation" and not legacy and any(metric.per_image for metric in metrics)
+        self._overlaps: dict[str, list[float]] = {"f1": [], "jaccard": []}   # of each image
         self._probabilities = data.probabilities or bool(data.activation)
         self.samples, self.loss = 0, 0.0
         self._totals: Any = 0   # [3, classes] hits, predicted, actual; or [4, targets] sums for regression
@@ -44,8 +49,7 @@ class Scores:
         if any(metric.key in FROM_SUMS for metric in self.metrics):
             self._add_errors(*self._aligned(outputs.cpu().double(), y.cpu().double()))
         elif any(metric.key in FROM_COUNTS for metric in self.metrics):
-            scores, y = self._aligned(outputs, y)
-            self._add_counts(*self._counts(self._decided(scores, y, offsets), y, scores.shape[1]))
+            self._add_counts(*self._batch_counts(outputs, y, offsets))
 
     def summary(self, outputs: Tensor, y: Tensor) -> dict[str, Any]:
         """The totals of a batch, computed on its device without waiting for it. All metrics must stream."""
@@ -55,8 +59,7 @@ class Scores:
             error, (variance, mean) = predicted - y, torch.var_mean(y, 0, correction=0)
             found["errors"] = torch.stack([error.abs().sum(0), (error ** 2).sum(0), mean, variance]), len(y)
         elif any(metric.key in FROM_COUNTS for metric in self.metrics):
-            scores, y = self._aligned(outputs, y)
-            found["counts"] = self._counts(self._decided(scores, y, None), y, scores.shape[1])
+            found["counts"] = self._batch_counts(outputs, y, None)
         return found
 
     def add_summary(self, summary: dict[str, Any], loss: float) -> None:
@@ -74,6 +77,30 @@ class Scores:
     def values(self) -> dict[str, float]:
         """Every metric by name; NaN where it is undefined."""
         return {metric.name: metric.sign * self._value(metric) if self.samples else math.nan for metric in self.metrics}
+
+    def per_sample(self, outputs: Tensor, y: Tensor, offsets: Tensor | None) -> tuple[Tensor, Tensor, Tensor | None]:
+        """The targets, predictions and probabilities of a batch on the CPU, as the metrics see them."""
+        data = self.data
+        if data.kind == "language":
+            return y, outputs.argmax(-1).view(y.shape), None
+        if data.target_std:
+            outputs, y = (unscaled(t, data.target_mean, data.target_std) for t in (outputs, y))
+        if data.kind in ("regression", "other"):
+            return y, (outputs.reshape(y.shape) if data.kind == "regression" else outputs).double(), None
+        scores, targets = self._aligned(outputs.double(), y)
+        has_channels = targets.dim() == 2 or y.shape[1:2] == (1,)
+        shape = (len(y), *y.shape[2:]) if has_channels else y.shape
+
+        def unflattened(values: Tensor) -> Tensor:
+            return values.reshape(shape) if values.dim() == 1 else values.reshape(*shape, -1).movedim(-1, 1)
+
+        return (unflattened(targets), unflattened(self._decided(scores, targets, offsets)),
+                unflattened(self._as_probabilities(scores, targets)))
+
+    def _as_probabilities(self, scores: Tensor, y: Tensor) -> Tensor:
+        if self._probabilities:
+            return scores
+        return scores.sigmoid() if y.dim() == 2 else scores.softmax(1)
 
     def _count(self, y: Tensor) -> Tensor | int:
         return (y != self.data.ignore_index).sum() if self.data.kind == "language" else len(y)
@@ -114,21 +141,37 @@ class Scores:
         self._totals += torch.stack([t.sum(0) for t in (error.abs(), error ** 2, shifted, shifted ** 2)]).numpy()
         self._items += len(y)
 
-    def _counts(self, predicted: Tensor, y: Tensor, width: int) -> tuple[Tensor, tuple[Tensor, int] | None]:
-        """Hits, predictions and targets by class [3, K]; for multilabel targets also the exact matches, of how many."""
-        if y.dim() == 2:
-            return torch.stack([t.sum(0) for t in (predicted * y, predicted, y)]), (
-                (predicted == y).all(1).sum(), len(y))
+    def _batch_counts(self, outputs: Tensor, y: Tensor,
+                      offsets: Tensor | None) -> tuple[Tensor, tuple[Tensor, int] | None]:
+        """`_counts` [images or 1, 3, K], and for multilabel targets also the exact matches, of how many."""
+        images = len(y) if self._per_image else 1
+        scores, y = self._aligned(outputs, y)
+        predicted = self._decided(scores, y, offsets)
+        counts = self._counts(predicted.unflatten(0, (images, -1)), y.unflatten(0, (images, -1)), scores.shape[1])
+        return counts, ((predicted == y).all(1).sum(), len(y)) if y.dim() == 2 else None
+
+    def _counts(self, predicted: Tensor, y: Tensor, width: int) -> Tensor:
+        """Hits, predictions and targets by class [B, 3, K], from class indices [B, n] or indicators [B, n, K]."""
+        if y.dim() == 3:
+            return torch.stack([t.sum(1) for t in (predicted * y, predicted, y)], 1)
         counted, width = y != self.data.ignore_index, max(width, len(self.data.labels))
         selections = (y, counted & (predicted == y)), (predicted, counted), (y, counted)
         if y.is_cpu:
-            return torch.stack([t[among].bincount(minlength=width) for t, among in selections]), None
+            first = width * torch.arange(len(y))[:, None]
+            return torch.stack([(first + t)[among].bincount(minlength=len(y) * width).view(len(y), -1)
+                                for t, among in selections], 1)
         classes = torch.arange(width, device=y.device)   # masks and bincount would wait for the device
-        return torch.stack([(t.where(among, -1)[:, None] == classes).sum(0, dtype=torch.int32)
-                            for t, among in selections]), None
+        return torch.stack([(t.where(among, -1)[..., None] == classes).sum(1, dtype=torch.int32)
+                            for t, among in selections], 1)
 
     def _add_counts(self, counts: Tensor, matches: tuple[Tensor, int] | None) -> None:
-        totals, self._multilabel = counts.cpu().long().numpy(), matches is not None
+        each, self._multilabel = counts.cpu().long().numpy(), matches is not None
+        if self._per_image:
+            has_background = not self._multilabel or self.data.activation.endswith("softmax")
+            for image in each[:, :, int(has_background):]:
+                for name, values in self._overlaps.items():   # like MONAI, of the classes that the image contains
+                    values.append(_mean(self._by_class(name, image[:, image[2] > 0])))
+        totals = each.sum(0)
         correct, items = matches or (totals[0].sum(), totals[2].sum())
         self._totals += totals
         self._items, self._correct = self._items + int(items), self._correct + int(correct)
@@ -138,13 +181,16 @@ class Scores:
             return self.loss / self.samples
         if metric.key == "perplexity":
             return math.exp(min(self.loss / self.samples, 700))
+        if metric.per_image and self._per_image:
+            return _mean(np.array(self._overlaps[metric.key]))
         if metric.streams:
             compute = self._from_sums if metric.key in FROM_SUMS else self._from_counts
             return float(compute(metric.key)) if self._items else math.nan
         if metric.function is None:
             return self._from_sklearn(metric)
-        if next(iter(_parameters(metric.function)), "") in TARGET_FIRST:
-            value = _quietly(metric.function, *self._arrays(metric.function))
+        if metric.from_scorer or next(iter(parameters(metric.function)), "") in TARGET_FIRST:
+            options = {} if self._positive(metric) is None else {"pos_label": 1}
+            value = self._call(metric.function, *self._arrays(metric.function, metric), **options)
         else:
             outputs, y, _ = zip(*self._kept, strict=True)
             value = metric.function(joined(outputs, 0), joined(y, self.data.ignore_index))
@@ -157,8 +203,10 @@ class Scores:
         absolute, squared, mean, mean_square = self._totals / self._items
         if key == "r2":
             variance = mean_square - mean ** 2
-            each = np.where(variance > 0, 1 - _ratio(squared, variance), squared == 0)
-            return each.mean() if self._items > 1 else math.nan
+            each = 1 - self._ratio(squared, variance)
+            if self._legacy:
+                each = np.where(variance > 0, each, squared == 0)
+            return _mean(each) if self._items > 1 else math.nan
         return {"mean_absolute_error": absolute, "mean_squared_error": squared}.get(key, np.sqrt(squared)).mean()
 
     def _from_counts(self, key: str) -> float:
@@ -166,58 +214,80 @@ class Scores:
         if key == "accuracy":
             return self._correct / self._items
         if key == "balanced_accuracy":
-            return _ratio(totals[0], totals[2])[totals[2] > 0].mean()
+            return self._ratio(totals[0], totals[2])[totals[2] > 0].mean()
         name, _, average = key.partition("_")
         if average == "micro":
             totals = totals.sum(1, keepdims=True)
+        elif not average and (positive := positive_class(self.data)) is not None:
+            totals = totals[:, [positive]]
         elif not self._multilabel:
             totals = totals[:, 1:2] if not average and len(self.data.labels) <= 2 else totals[:, totals.any(0)]
-        hits, predicted, actual = totals
-        each = _ratio(hits, {"precision": predicted, "recall": actual, "f1": (predicted + actual) / 2,
-                             "jaccard": predicted + actual - hits}[name])
-        return np.average(each, weights=actual if average == "weighted" and actual.any() else None)
+        return _mean(self._by_class(name, totals), totals[2] if average == "weighted" else None)
+
+    def _by_class(self, name: str, counts: np.ndarray) -> np.ndarray:
+        hits, predicted, actual = counts
+        return self._ratio(hits, {"precision": predicted, "recall": actual, "f1": (predicted + actual) / 2,
+                                  "jaccard": predicted + actual - hits}[name])
+
+    def _ratio(self, a: np.ndarray, b: np.ndarray) -> np.ndarray:
+        return np.divide(a, b, out=np.full(len(a), 0.0 if self._legacy else math.nan), where=b > 0)
+
+    def _positive(self, metric: Metric) -> int | None:
+        return None if self._legacy else metric.positive(self.data)
 
     def _from_sklearn(self, metric: Metric) -> float:
         found = sklearn_function(metric.key)
         assert found is not None
         function = found[0]
         options: dict[str, Any] = found[1]
-        y, predicted = self._arrays(function)
+        y, predicted = self._arrays(function, metric)
         if not np.isfinite(predicted).all():
             return math.nan
         ranks = metric.key.startswith(("roc_auc", "average_precision"))
-        if ranks and y.ndim < predicted.ndim:
+        by_label = options.get("average") not in ("micro", "samples")
+        if ranks and y.ndim == 2 and by_label and not self._legacy:
+            defined = y.any(0) & ~(y.all(0) & metric.key.startswith("roc_auc"))
+            if not defined.any():
+                return math.nan
+            y, predicted = y[:, defined], predicted[:, defined]
+        elif ranks and y.ndim < predicted.ndim:
             # A client may lack some classes, so the average is over those that it has.
-            present = np.unique(y)
+            present = np.unique(y) if by_label or self._legacy else np.arange(predicted.shape[1])
             if options.get("multi_class") == "ovo":
                 options["labels"] = np.arange(predicted.shape[1])
             else:
                 y, predicted = y[:, None] == present, predicted[:, present]
-        elif not ranks and y.ndim == 1 and "labels" in _parameters(function):
+        elif not ranks and y.ndim == 1 and "labels" in parameters(function):
             options["labels"] = np.arange(max(len(self.data.labels), *predicted.shape[1:], 2))
         try:
-            return float(_quietly(function, y, predicted, **options))
+            return float(self._call(function, y, predicted, **options))
         except (ValueError, TypeError) as error:
             if metric.for_regression:   # logarithms and deviances are undefined while a prediction is negative
                 return math.nan
             raise BadInput(f"metrics: {metric.name} cannot be computed for this task ({error}). Choose another "
                            "metric, or pass a function.") from None
 
-    def _arrays(self, function: Callable) -> tuple[np.ndarray, np.ndarray]:
-        """(y_true, y_pred) as scikit-learn takes them, or (y_true, probabilities) if the function asks for scores."""
+    def _arrays(self, function: Callable, metric: Metric) -> tuple[np.ndarray, np.ndarray]:
+        """(y_true, y_pred) as scikit-learn takes them, or (y_true, probabilities) if the function asks for scores.
+
+        For a binary metric, 1 stands for its positive class.
+        """
         aligned = [(*self._aligned(outputs.double(), y), offsets) for outputs, y, offsets in self._kept]
         scores, y, offsets = (torch.cat(column) for column in zip(*aligned, strict=True))
         if self.data.kind in ("regression", "other"):
             return _column(y.double()), _column(scores)
-        wanted = " ".join([*_parameters(function)[1:2], *{getattr(function, "__name__", "")} & {"log_loss"}])
-        if not any(word in wanted for word in ("score", "prob", "decision", "log_loss")):
-            predicted = self._decided(scores, y, offsets)
-        elif "decision" in wanted:
+        wanted, positive = "".join([*parameters(function)][1:2]), self._positive(metric)
+        if "decision" in wanted:
             predicted = scores[:, 1] - scores[:, 0] if scores.shape[1] == 2 else scores
+        elif metric.takes_scores or "score" in wanted or "prob" in wanted or name_of(function) == "log_loss":
+            predicted = self._as_probabilities(scores, y)
+            if positive is not None or y.dim() == 1 and len(self.data.labels) <= 2:
+                predicted = predicted[:, 1 if positive is None else positive]
         else:
-            predicted = scores if self._probabilities else scores.sigmoid() if y.dim() == 2 else scores.softmax(1)
-            predicted = predicted[:, 1] if y.dim() == 1 and len(self.data.labels) <= 2 else predicted
+            predicted = self._decided(scores, y, offsets)
+            predicted = predicted if positive is None else (predicted == positive).long()
         counted = y != self.data.ignore_index if y.dim() == 1 else slice(None)
+        y = y if positive is None else (y == positive).long()
         return y[counted].numpy(), predicted[counted].numpy()
 
 
@@ -231,26 +301,14 @@ def _column(values: Tensor) -> np.ndarray:
     return (values[:, 0] if values.shape[1:] == (1,) else values).numpy()
 
 
-def _quietly(function: Callable, y: np.ndarray, predicted: np.ndarray, **options: Any) -> Any:
-    """Call a scikit-learn metric. Clients that lack classes are normal here, so they give NaN and no warning."""
-    try:
-        with warnings.catch_warnings(action="ignore"):
-            return function(y, predicted, **options)
-    except ValueError:
-        if (y == y[:1]).all(0).any() or y.ndim < predicted.ndim and len(np.unique(y)) < predicted.shape[1]:
-            return math.nan
-        raise
-
-
-def _parameters(function: Callable) -> list[str]:
-    try:
-        return list(inspect.signature(getattr(function, "forward", function)).parameters)
-    except (TypeError, ValueError):   # built-in functions have no signature
-        return []
-
-
-def _ratio(a: np.ndarray, b: np.ndarray) -> np.ndarray:
-    return np.divide(a, b, out=np.zeros(len(a)), where=b > 0)
+def _mean(values: np.ndarray, weights: np.ndarray | None = None) -> float:
+    """The mean of the values that are defined."""
+    defined = ~np.isnan(values)
+    if not defined.any():
+        return math.nan
+    if weights is None or not weights[defined].any():
+        return float(values[defined].mean())
+    return float(np.average(values[defined], weights=weights[defined]))
 
 
 def joined(batches: Sequence[Tensor], fill: int) -> Tensor:

@@ -11,6 +11,7 @@ from pydantic import Field, model_validator
 from torch import nn
 
 from ...core.data.metrics import default_metrics, direction_of, named
+from ...core.data.sklearn_metrics import is_scorer, unpacked
 from ...core.data.targets import IGNORE, SUPERVISED_KINDS
 from ...core.errors import BadInput
 from ...core.user_code.fingerprint import code_fingerprint, fingerprint
@@ -107,7 +108,7 @@ class Options:
                 raise BadInput(f"metrics contains {metric.name!r}, which is not available for kind = {kind!r}. Use "
                                f"{', '.join(default_metrics(kind, target_dims))} or a function, or set kind.")
         names, higher = tuple(self.metrics) or default_metrics(kind, target_dims), self.higher_is_better
-        if higher is None and callable(first := self.metrics.get(names[0])):
+        if higher is None and callable(first := self.metrics.get(names[0])) and not is_scorer(first):
             known = [way for way in map(direction_of, (names[0], _name(first))) if way is not None]
             higher = known[0] if known else kind != "regression"
             if not known:
@@ -120,6 +121,9 @@ class Options:
 
 
 def _name(function: Any) -> str:
+    if is_scorer(function):
+        inner, sign, _ = unpacked(function)
+        return _name(inner) if sign > 0 else f"neg_{_name(inner)}"
     function = getattr(function, "func", function)
     return getattr(function, "__name__", type(function).__name__).replace("<lambda>", "custom")
 

@@ -76,9 +76,7 @@ def final_model(run: Run, client: int | str | None, best: bool, thresholds: bool
                       f"the {'average of their weights' if e.distribute.keeps_models else 'global model'}, which is "
                       f"reported as shared_{start.metric}", stacklevel=3)
     round = folder.checkpoint_round(checkpoint)
-    if not best and round < len(run.rows):
-        warnings.warn(f"the last checkpoint is of round {round}, but {len(run.rows)} rounds are recorded; resume the "
-                      "run to get its latest model", stacklevel=3)
+    warn_if_behind(run, checkpoint, round)
     task = e.task
     if isinstance(task, Supervised) and (scale := start.settings.get("targets")):   # private training has its own
         task = task.model_copy(update={"target_mean": tuple(scale[0]), "target_std": tuple(scale[1])})
@@ -87,6 +85,12 @@ def final_model(run: Run, client: int | str | None, best: bool, thresholds: bool
     unshared |= offsets is not None and any(f.decides and f.stays for f in e.fairness)   # from exact histograms
     return FinalModel(net, task, start.kind, start.labels, start.groups, row_shape(e), _selector(e), folder.schema(),
                       offsets, description, round, runs_user_code(e.net), unshared)
+
+
+def warn_if_behind(run: Run, checkpoint: str, round: int) -> None:
+    if checkpoint == SNAPSHOT and round < len(run.rows):
+        warnings.warn(f"the last checkpoint is of round {round}, but {len(run.rows)} rounds are recorded; resume the "
+                      "run to get its latest model", stacklevel=4)
 
 
 def client_id(run: Run, client: Any) -> int | None:

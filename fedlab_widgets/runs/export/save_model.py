@@ -22,6 +22,7 @@ from ...parts.net.special_modules import TextReader
 from ...parts.task.datasets import Datasets
 from ...parts.task.language import is_tokenised
 from ...readers.tables import portable_reader
+from ..report.primary_metric import PrimaryMetric
 from ..report.run_metrics import guarantee
 from ..run import Run
 from ..store.folder_lock import whole_folder
@@ -36,6 +37,8 @@ FIXED_BATCH = 16   # samples per batch, for a model that cannot be traced for an
 def save_model(model: FinalModel, folder: Path, run: Run) -> Path:
     """See `Run.save_model`."""
     about = {"model": model.description, "round": model.round, "kind": model.kind, "labels": model.labels}
+    if positives := PrimaryMetric.of(run.events).positives:
+        about["positive_class"] = dict(positives)
     if spent := guarantee(run):
         about["privacy"] = privacy = {"guarantee": str(spent), "covers": spent.covers, "caveats": spent.caveat_kinds}
         if model.unshared:

@@ -52,6 +52,7 @@ class _Rounds:
         if x == "MB" and not every[-1]:
             raise BadInput(f"{run.path} sent nothing; plot convergence over rounds, seconds or time instead of MB")
         kept = [i for i, row in enumerate(run.rows) if row.get(column) is not None]
+        kept = kept or [i for i, row in enumerate(run.rows) if column in row]   # evaluated, but undefined
         if not kept:
             raise BadInput(f"{run.path} has no evaluation of {column}; add fl.Accuracy() to evaluate.readings")
         self.rows, self.x = [run.rows[i] for i in kept], [every[i] for i in kept]
@@ -111,7 +112,12 @@ def convergence(run: Run, x: str = "rounds", clients: bool = True) -> Plot:
               Line(rounds.x, columns["test set"], 3, name="test set")]
     marks = [replace(mark, value=formatted(headline, last_of(mark.y))) if isinstance(mark, Line) and mark.y else mark
              for mark in marks if not isinstance(mark, Line) or not mark.y or math.isfinite(last_of(mark.y))]
-    return Plot(Chart(rounds.axis, Axis.around(_values(marks), metric.title, metric.in_percent), marks), columns)
+    up = Axis.around(_values(marks), metric.title, metric.in_percent)
+    if selected := run.selected_round:
+        at = positions(run, x)[selected - 1]
+        marks.append(Segments([((at, up.limits[0]), (at, up.limits[1]))], 1.5, (2, 3), colour="green", rank=5,
+                              name=f"selected: round {selected}"))
+    return Plot(Chart(rounds.axis, up, marks), columns)
 
 
 def _clients(run: Run, rounds: _Rounds, metric: PrimaryMetric, columns: dict[str, list[float]]) -> list[Mark]:

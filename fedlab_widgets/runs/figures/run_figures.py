@@ -19,7 +19,7 @@ from ...drawing.plotly_figure import plotly_figure
 from ...drawing.short_names import shortened
 from ...drawing.theme import COLOURS, PATTERNS
 from ...drawing.view_figure import view_data, view_figure
-from . import over_rounds
+from . import classification, over_rounds
 from .model_path import ModelPath
 from .over_rounds import AXES
 from .round_picture import RoundPictures, why_missing
@@ -42,8 +42,10 @@ def figure(run, name: str, x: str = "rounds", round: int | None = None) -> Figur
     if x not in AXES:
         raise BadInput(f"x = {x!r} is not a valid axis; choose rounds, MB, seconds or time")
     draw, axes = DRAWERS.get(name, (partial(shown, name=name), ("rounds",)))
-    if name in OF_A_ROUND:
-        draw = partial(draw, round=round) if of_a_round else partial(shown, name=name)
+    if of_a_round:
+        draw = partial(draw, round=round)
+    elif name in run.views and name in (*OF_A_ROUND, "confusion", "roc"):
+        draw = partial(shown, name=name)
     if x not in axes:
         way = f"choose {' or '.join(axes)}" if len(axes) > 1 else "omit x"
         raise BadInput(f"x = {x!r} does not apply to the figure {name}; {way}")
@@ -184,6 +186,8 @@ DRAWERS = {"convergence": (partial(_rendered, over_rounds.convergence), tuple(AX
            "communication": (partial(_rendered, over_rounds.communication), ("rounds", "seconds", "time")),
            "communication_by_kind": (partial(_rendered, over_rounds.communication_by_kind),
                                      ("rounds", "seconds", "time")),
+           "confusion": (partial(_rendered, classification.confusion), ("rounds",)),
+           "roc": (partial(_rendered, classification.roc), ("rounds",)),
            "accuracy_per_mb": (accuracy_per_mb, ("rounds",)),
            "epsilon": (partial(_rendered, over_rounds.epsilon), tuple(AXES)), "partition": (partition, ("rounds",)),
            "clients": (clients, ("rounds",)), "hull": (hull, ("rounds",)), "gains": (gains, ("rounds",)),

@@ -63,22 +63,22 @@ def made(run: Run) -> list[str]:
 
 
 def seeds(run: Run) -> str:
-    """The last primary metric over the seeds of a run; "" where there is one seed, or one without a reading."""
-    finals = [evaluated(r) for r in (run, *run.replicates)]
-    if not run.replicates or not all(len(f) for f in finals):
+    """The reported primary metric over the seeds for which it is defined; "" for fewer than two."""
+    final = [value for r in (run, *run.replicates) if (value := r.reported.get(run.metric)) is not None]
+    if len(final) < 2:
         return ""
-    final = [f[run.metric].iloc[-1] for f in finals]
     mean = sum(final) / len(final)
     spread = (sum((a - mean)**2 for a in final) / (len(final) - 1))**0.5
     metric = PrimaryMetric.of(run.events)
     values = f"{mean:.4f} ± {spread:.4f}" if metric.in_percent else f"{metric.format(mean)} ± {metric.format(spread)}"
-    return f"Over {len(final)} seeds the last test {metric.label} is {values} (standard deviation)"
+    which = "selected models'" if run.selected_round else "last"
+    return f"Over {len(final)} seeds the {which} test {metric.label} is {values} (standard deviation)"
 
 
 def html(run: Run) -> str:
     """The sentences, and the primary metric by round."""
-    history = run.history
-    read = evaluated(run)
+    history, reported = run.history, run._as_reported()
+    read = evaluated(reported)
     said = [f"{run.experiment.name} {_ended(run)}: {len(history):,} of {run.experiment.rounds:,} rounds."]
     if changes := described(run.events):
         said.append(f"It is a branch: {changes}.")
@@ -86,11 +86,11 @@ def html(run: Run) -> str:
         said.append(f"Privacy: {spent}.")
     drawn = ""
     if len(read):
-        said += [*made(run), result(run, read.iloc[-1]), against_full_tuning(run.events)]
+        said += [*made(run), result(reported, read.iloc[-1]), against_full_tuning(run.events)]
         if headline_of(run.experiment, run.events).predicts:
-            said += [by_group(run), f"{told}." if (told := seeds(run)) else ""]
+            said += [by_group(reported), f"{told}." if (told := seeds(run)) else ""]
             with suppress(BadInput):   # no groups, or nobody is favoured
-                said.append(reading.headline(reading.read(run.predictions(), draws=0)))
+                said.append(reading.headline(reading.read(reported.predictions(), draws=0)))
         drawn = accuracy_picture(run)
     drawn = page({name: run.views.get(name, []) for name in run.experiment.net.makes}) or drawn
     if "writing" in run.views:

@@ -185,8 +185,8 @@ def _guarded(run, start):
 # --- what was read --------------------------------------------------------------------------------------------------
 
 def _results(runs, start):
-    run, tables = runs[0], [_read(r.history, start.metric) for r in runs]
-    ends = [table.iloc[-1] for table in tables if len(table)]
+    run = runs[0]._as_reported()
+    ends = [r.history.iloc[r.rows.index(r.reported)] for r in runs if r.reported.keys() & {start.metric, "unique"}]
     if not ends:
         return
     last, clients = ends[0], len(start.clients)
@@ -204,15 +204,23 @@ def _results(runs, start):
     if n and run.experiment.partition.splits_columns:
         validation = f"the clients shared {n:,} validation samples"
     yield f"{metric.title} was measured on the {start.test_rows:,} test samples{averaged}; {validation}."
+    when = f"After round {last['round']:.0f}"
+    if run.selected_round:
+        rounds = listed(f"{end['round']:.0f}" for end in ends)
+        yield (f"We report the model with the best {run.experiment.evaluate.monitor} on the validation samples "
+               f"({'rounds' if len(ends) > 1 else 'round'} {rounds}), so validation metrics are optimistic.")
+        when = "For the selected model"
     if _known(last, metric.name) and (not metric.is_class_accuracy or math.isnan(metric.baseline)):
         reference = "before training it was" if metric.kind == "language" else "a constant prediction reached"
         baseline = "" if math.isnan(metric.baseline) else f"; {reference} {metric.format(metric.baseline)}"
-        yield (f"After round {last['round']:.0f}, {metric.label} was {_over(ends, metric.name, metric)} "
+        yield (f"{when}, {metric.label} was {_over(ends, metric.name, metric)} "
                f"({metric.direction}){baseline}.")
     elif _known(last, "accuracy") and metric.is_class_accuracy:
         level = "" if own or len(ends) > 1 else _level(last.accuracy, start.test_rows)
-        yield (f"After round {last['round']:.0f}, accuracy was {_over(ends, 'accuracy', metric)}{level}; the "
+        yield (f"{when}, accuracy was {_over(ends, 'accuracy', metric)}{level}; the "
                f"majority-class baseline is {100 * run.majority:.1f}%.")
+    elif metric.name in run.reported and _known(last, "loss"):
+        yield f"{when}, {metric.label} was undefined."
     if _known(last, "plugged_in_accuracy"):
         yield ("These results are for the clients' emulator. With the tuned blocks plugged into the owner's full "
                f"model, test accuracy was {_over(ends, 'plugged_in_accuracy', metric)} and the loss "
@@ -324,11 +332,6 @@ def _only_side_messages(run) -> bool:
     kinds = {kind for event in run.events if isinstance(event, RoundEnded) and event.bytes_by_kind
              for kind in event.bytes_by_kind["up"]}
     return bool(kinds) and UPDATE not in kinds
-
-
-def _read(history, metric):
-    """The rounds after which anything was read."""
-    return history[history.reindex(columns=[metric, "unique"]).notna().any(axis=1)]
 
 
 def _over(ends, column, metric) -> str:

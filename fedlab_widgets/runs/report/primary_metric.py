@@ -10,8 +10,10 @@ import numpy as np
 
 from ...core.data.client_data import Data
 from ...core.events import Evaluated, Event, Started
+from ...core.language import translate
 from ...drawing.numbers import significant
 from ...engine.evaluation import accuracies
+from ...engine.scoring import positive_classes
 from ...parts.task.base import Task
 
 ACRONYMS = {"r2": "R²", "iou": "IoU", "dice": "Dice"} | {
@@ -31,6 +33,7 @@ class PrimaryMetric:
     higher_is_better: bool = True
     kind: str = "classification"
     baseline: float = math.nan
+    positives: tuple[tuple[str, str], ...] = ()   # each binary metric of the task, with the class that it scores
 
     @classmethod
     def of(cls, events: Iterable[Event]) -> PrimaryMetric:
@@ -39,16 +42,23 @@ class PrimaryMetric:
         if start is None:
             return cls()
         baseline = start.majority if start.baseline is None and start.metric == "accuracy" else start.baseline
-        return cls(start.metric, start.higher_is_better, start.kind, math.nan if baseline is None else baseline)
+        return cls(start.metric, start.higher_is_better, start.kind, math.nan if baseline is None else baseline,
+                   tuple(start.positives.items()))
 
     @classmethod
     def of_task(cls, task: Task, data: Data) -> PrimaryMetric:
         """The metric that a run of this task will declare, without its baseline."""
-        return cls(*task.primary(data), data.kind)
+        return cls(*task.primary(data), data.kind, positives=tuple(positive_classes(task, data).items()))
 
     @property
     def label(self) -> str:
-        return " ".join(ACRONYMS.get(word, word) for word in self.name.split("_"))
+        label = " ".join(ACRONYMS.get(word, word) for word in self.name.split("_"))
+        positive = dict(self.positives).get(self.name)
+        return label if positive is None else translate("{metric} (class “{name}”)", metric=label, name=positive)
+
+    def other(self, name: str) -> PrimaryMetric:
+        """Another metric of the same task, for its `label` and `title`."""
+        return PrimaryMetric(name, positives=self.positives)
 
     @property
     def title(self) -> str:

@@ -109,7 +109,7 @@ def describe(name: str, primary: PrimaryMetric = PrimaryMetric(), headlines: Seq
         return Metric(name, declared.label, "%" * (declared.scale == "percent"), declared.higher_is_better)
     if name in ("accuracy", "attack_success"):
         return Metric(name, PrimaryMetric(name).title, "%", name == "accuracy")
-    return Metric(name, PrimaryMetric(name).title, "", False if name.endswith("_gap") else direction_of(name))
+    return Metric(name, primary.other(name).title, "", False if name.endswith("_gap") else direction_of(name))
 
 
 def column_of(headline: Headline) -> str:

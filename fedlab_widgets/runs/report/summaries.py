@@ -10,11 +10,12 @@ from typing import NamedTuple
 import numpy as np
 
 from ...core.data.headline import Headline
-from ...core.events import Evaluated, Event, RoundEnded, Started, evaluation_at_stop
+from ...core.events import Evaluated, Event, Failed, RoundEnded, Started, Stopped, evaluated_until, evaluation_at_stop
 from ...core.language import numerals, translate
 from ...disparity.criteria import CRITERIA, RATES
 from ...disparity.group_gaps import FEW, Gap, Rate, too_small, wilson
 from ...disparity.reading import signed
+from ...engine.early_stopping import Monitor, selects_model
 from ...experiments.experiment import Experiment
 from .gaps import lagging_client, signed_gaps
 from .headline_metric import ON_TEST_SET, formatted, headline_of, last_evaluation
@@ -37,13 +38,28 @@ class Summary(NamedTuple):
 
 
 def convergence_summary(experiment: Experiment, events: Sequence[Event]) -> Summary:
-    """The latest value of the run's headline metric, beside its baseline.
+    """The run's headline metric beside its baseline: the latest value, or at the end that of the selected model.
 
     Example:
         >>> import fedlab_widgets as fl
         >>> convergence_summary(fl.Experiment(), [])
         Summary(label='', value='', note='', text='')
     """
+    if (selected := _selected(experiment, events)) is None:
+        return _convergence(experiment, events)
+    summary = _convergence(experiment, evaluated_until(events, selected))
+    note = translate("selected on validation samples in round {round}", round=selected)
+    return summary._replace(note="; ".join(filter(None, (note, summary.note))))
+
+
+def _selected(experiment: Experiment, events: Sequence[Event]) -> int | None:
+    """`Run.selected_round`, but only once training has ended: a live plot's headline follows its curve."""
+    if selects_model(experiment.evaluate) and events and isinstance(events[-1], (Stopped, Failed)):
+        return Monitor(experiment.evaluate, events, experiment).best_round
+    return None
+
+
+def _convergence(experiment: Experiment, events: Sequence[Event]) -> Summary:
     headline, metric = headline_of(experiment, events), PrimaryMetric.of(events)
     start, last = _start(events), last_evaluation(events, headline.column)
     if start is None or last is None:
@@ -114,6 +130,8 @@ def disparity_summary(experiment: Experiment, events: Sequence[Event], criterion
         >>> disparity_summary(fl.Experiment(), []).value
         ''
     """
+    if selected := _selected(experiment, events):
+        events = evaluated_until(events, selected)
     metric = PrimaryMetric.of(events)
     start, last = _start(events), last_evaluation(events, metric.name)
     if start is None or last is None or not headline_of(experiment, events).predicts:

@@ -12,7 +12,8 @@ import re
 import sys
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import cached_property
 from pathlib import Path
@@ -23,11 +24,12 @@ from ...core.events import Event
 from ..report.differences import differing, names, numbered, plain, settings
 from ..report.primary_metric import PrimaryMetric
 from ..report.run_names import short_names, with_number
+from ..run import Run
 from .about import About
 from .event_log import complete_lines, parse
 from .folder_lock import has_writer
 from .lineage import with_branches
-from .run_folder import ABOUT, EVENTS, PARENT, SPEC, is_run
+from .run_folder import ABOUT, BEST, EVENTS, PARENT, SPEC, is_run
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -37,6 +39,7 @@ QUIET = 60.0   # seconds without a word after which a run that never said its en
 BYTES = re.compile(rb'"bytes_up":(\d+),"bytes_down":(\d+)')   # a quote within a text would have a \ before it
 SECONDS = re.compile(rb'"seconds":([\d.e+-]+),"bytes_up"')
 METRIC = re.compile(rb'"kind":"\w+","metric":".*?","higher_is_better":\w+')
+POSITIVES = re.compile(rb'"positives":(\{(?:"(?:[^"\\]|\\.)*"[:,]?)*\})')
 BRANCHED = re.compile(rb'\{"event":"Branched".*\n')
 BEGAN = re.compile(r"\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d")
 _KEPT: dict[Path, tuple[tuple[int, int], Any]] = {}   # a file -> its time of change and size, and what was read of it
@@ -87,9 +90,11 @@ class End:
 
 
 def _metric(record: bytes) -> PrimaryMetric:
-    found = METRIC.search(record)
-    fields = json.loads(b"{%s}" % found[0]) if found else None
-    return PrimaryMetric(fields["metric"], fields["higher_is_better"], fields["kind"]) if fields else PrimaryMetric()
+    if not (found := METRIC.search(record)):
+        return PrimaryMetric()
+    fields, positives = json.loads(b"{%s}" % found[0]), POSITIVES.search(record)
+    return PrimaryMetric(fields["metric"], fields["higher_is_better"], fields["kind"],
+                         positives=tuple(json.loads(positives[1]).items()) if positives else ())
 
 
 @dataclass(frozen=True, eq=False)
@@ -105,9 +110,19 @@ class Listed:
     @cached_property
     def end(self) -> End:
         try:
-            return End.of(self.record) if self.record is not None else _read(self.path / EVENTS, End.of) or End()
+            return self._end_of(self.record) if self.record is not None else (
+                _read(self.path / EVENTS, self._end_of) or End())
         except (ValueError, LookupError, TypeError, AttributeError):
             return End("damaged", f"{self.path / EVENTS} is damaged")
+
+    def _end_of(self, record: bytes) -> End:
+        """With the metrics of the selected model, if the run has one. Only then is it opened."""
+        end = End.of(record)
+        if self.record is None and (self.path / BEST).exists():
+            with suppress(BadInput):
+                if (run := Run(self.path)).selected_round:
+                    return replace(end, readings={k: v for k, v in run.reported.items() if v is not None})
+        return end
 
     @property
     def state(self) -> str:
@@ -140,7 +155,7 @@ class Listed:
 
     @property
     def score(self) -> float:
-        """The last test value of the primary metric."""
+        """The reported test value of the primary metric."""
         return self.end.readings.get(self.end.metric.name, math.nan)
 
     @property

@@ -53,6 +53,11 @@ function line(u, g, xs, ys, colour, width, dash) {
   path(u, g, xs, ys);
   g.stroke();
   g.setLineDash([]);
+  if (ys.filter(known).length !== 1) return;
+  const i = ys.findIndex(known);   // one value makes no line
+  g.beginPath();
+  g.arc(u.valToPos(xs[i], "x", true), u.valToPos(ys[i], "y", true), 3 * zoom * dpr(), 0, 2 * Math.PI);
+  g.stroke();
 }
 
 // A halo of the card's colour keeps the words readable over lines.

@@ -73,8 +73,8 @@ function makeCard(card, st, env) {
       axes: [{ ...axis, size: (withTicks() ? 17 : 6) * zoom, space: 36 * zoom, gap: 4,
         values: (_, ticks) => ticks.map((t) => (!withTicks() || env.axis === "rounds" && (t % 1 || t < 2) ? "" : axisMb(t))) },
       { ...axis, size: 44 * zoom, gap: 4, space: 24 * zoom, values: (_, ticks) => ticks.map(plot.ticks ?? compact) }],
-      series: [{}, ...plot.series().map((s) => ({ spanGaps: true, points: { show: sparse() && s.width > 0 }, ...s,
-        width: zoom * s.width }))],
+      series: [{}, ...plot.series().map((s) => ({ spanGaps: true, points: { show: (at, i) => s.width > 0 && alone(at.data[i]) },
+        ...s, width: zoom * s.width }))],
       bands: plot.bands?.(),
       hooks: { drawAxes: [units, (at) => plot.under?.(at)], draw: [(at) => plot.over?.(at), drawOthers, (at) => overTime(at, st, env, expanded() || card.key === "convergence"), unit],
         setCursor: [(at) => {
@@ -105,7 +105,7 @@ function makeCard(card, st, env) {
       { title: name, "data-run": other || null, "data-minor": look.minor ?? null }, swatch(look), tag("b", {}, figure), when, tag("span", {}, name))));
   }
   // A line needs two values; a single one is drawn as a point.
-  const sparse = () => plot.data(env.view).at(-1).filter(known).length === 1;
+  const alone = (ys) => ys.filter(known).length === 1;   // one value makes no line
   // Units stand in the corners, where they take no height.
   const units = ({ ctx, bbox }) => withTicks() && words(ctx, axes()[env.axis].unit, 0, bbox.top + bbox.height + 9 * zoom * dpr(),
     env.colours.soft, env.colours.card);
@@ -119,7 +119,7 @@ function makeCard(card, st, env) {
   }
   function drawPlot() {
     const data = [env.view.now.x, ...plot.data(env.view)], at = env.at;
-    if (!changed("plot", [plot.key, st.run.number, st.run.lines, env.axis, sparse(), zoom, withTicks(), expanded()].join())) return u.setData(data);
+    if (!changed("plot", [plot.key, st.run.number, st.run.lines, env.axis, zoom, withTicks(), expanded()].join())) return u.setData(data);
     u?.destroy();
     u = new uPlot(options(), data, box);
     if (at !== null && at < env.view.now.n) queueMicrotask(() => point(at));   // a new plot forgets its cursor
