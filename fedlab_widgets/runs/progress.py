@@ -57,19 +57,20 @@ def bar(experiment: Experiment, done: int, wanted: bool | None) -> Iterator[Call
                text("rounds, ETA"), rich.TimeRemainingColumn(), Note(Column(no_wrap=True)))
     with rich.Progress(*columns, console=bar_console(), expand=True) as progress, watching(activity):
         task = progress.add_task(experiment.name, total=experiment.rounds, completed=done, note="")
-        metric = PrimaryMetric()
+        metric, by_client = PrimaryMetric(), False
 
         def draw(event: Event) -> None:
-            nonlocal metric, since
+            nonlocal metric, by_client, since
             if isinstance(event, Started):
                 metric = PrimaryMetric.of([event])
             elif isinstance(event, RoundEnded):
                 progress.update(task, completed=event.round)
                 since = time.monotonic()
             elif isinstance(event, Evaluated) and (value := event.metrics.get(metric.name)) is not None:
-                note, personalised = _note(metric, value), event.metrics.get("mean_client")
-                if math.isnan(value) and personalised is not None:
-                    note = f"mean client {metric.label} {metric.format(personalised)}"
+                note = _note(metric, value)
+                by_client |= math.isnan(value) and experiment.own_models   # they see the test set only at the end
+                if by_client:
+                    note = f"mean client {metric.label} {metric.format(event.metrics.get('mean_client'))}"
                 progress.update(task, note=note)
 
         yield draw

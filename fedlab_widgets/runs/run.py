@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import math
 from contextlib import suppress
 from functools import cached_property
@@ -33,7 +34,7 @@ from ..core.user_code.cpu_only import cpu_only
 from ..core.user_code.user_objects import UserObject, refreshed
 from ..core.watched import finished
 from ..disparity.predictions import Predictions
-from ..engine.early_stopping import Monitor, selects_model
+from ..engine.early_stopping import ON_VALIDATION, Monitor, selects_model
 from ..engine.evaluation import accuracies
 from ..engine.executors import Executor
 from ..engine.plan import begin
@@ -157,9 +158,11 @@ class Run:
     @cached_property
     def selected_round(self) -> int | None:
         """`best_round` if `patience` or `keep_best` chose its model on validation samples, and otherwise None."""
-        with suppress(BadInput):   # a custom part that is not defined in this process
-            if selects_model(self.experiment.evaluate):
-                return self.best_round
+        with suppress(BadInput):
+            return self.best_round if selects_model(self.experiment.evaluate) else None
+        with suppress(BadInput, OSError, ValueError, LookupError, TypeError):   # a custom part is not defined here
+            if json.loads((self.path / SPEC).read_bytes())["evaluate"]["monitor"] in ON_VALIDATION:
+                return self._folder.checkpoint_round(BEST)
         return None
 
     @cached_property

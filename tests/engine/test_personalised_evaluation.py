@@ -127,6 +127,21 @@ def test_a_stopped_run_is_scored_and_resumes_like_a_whole_one(tmp_path):
     assert with_test_set(stopped.resume()) == [4] and with_test_set(short.resume(rounds=4)) == [2, 4]
 
 
+def test_a_client_without_samples_of_the_current_task_keeps_its_model(tmp_path):
+    class Remembers(fl.Method):
+        def train(self, model, loader, client):
+            client.state["class"] = client.id
+
+        def personal(self, model, loader, client):
+            [*model.parameters()][-1].data[client.state["class"]] = 100
+            next(iter(loader))
+            return model
+
+    e = fl.Experiment(task=fl.from_arrays(X, Y, client=Y), method=Remembers(), rounds=2,
+                      partition=fl.ClassIncremental(every=1, of=fl.Natural()))
+    assert fl.run(e, tmp_path / "run").clients.accuracy.tolist() == [1, 1]
+
+
 def test_a_saved_spec_keeps_its_default():
     e = setting(method="ditto")
     saved = json.loads(e.to_json())

@@ -44,8 +44,8 @@ def round_ends(e):
 
 
 def ratios(method, repeats):
-    """Of the median CPU time per round. Models that never trained are not evaluated, so FedPer's grows for a while."""
-    e = setting(task(25_000, 5000, 256), fl.MLP(hidden=(200,)), 100, 10, 30 if method == "fedper" else 6)
+    """Of the median CPU time per round, apart from the last, which includes the test set."""
+    e = setting(task(25_000, 5000, 256), fl.MLP(hidden=(200,)), 100, 10, 6)
     pairs = [[np.median(np.diff(round_ends(each)[-6:-1])) for each in (e.changed(method=method), e)]
              for _ in range(repeats)]
     return [own / fedavg for own, fedavg in pairs]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar, Self
@@ -112,7 +113,8 @@ class Method(Local):
         """Return the module, of any architecture, that is evaluated for a client. `model` is a copy of the global one.
 
         It is called at every evaluation, also for clients that have never trained. Changes to `client.state` are
-        discarded, so that evaluation cannot affect training.
+        discarded, so that evaluation cannot affect training. A client with state but no samples of the current task
+        gets an empty loader; if the hook then raises, `model` is evaluated.
         """
         return model
 
@@ -329,7 +331,12 @@ class Method(Local):
                 loader = ClientLoader(ClientBatches(world, client.id, key, self.batch, None, never))
                 model = world.module(start, train=True, share_frozen=False)
                 own = net_of(model, client.id)
-                module = self.personal(own, loader, client) if len(loader) else own
+                module = own
+                if len(loader):
+                    module = self.personal(own, loader, client)
+                elif client.state and world.revision >= 8:   # it may have a model from an earlier task
+                    with suppress(Exception):   # a hook that needs a batch leaves the model as far as it got
+                        module = self.personal(own, loader, client)
                 if not isinstance(module, nn.Module):
                     raise BadInput(f"{type(self).__name__}.personal returned a {type(module).__name__}; return the "
                                    "module that this client predicts with")

@@ -38,7 +38,7 @@ class FedALA(fl.Method):
         gaps = {name: model.get_parameter(name).detach() - own[name] for name in own}
         passes, history = 1 if "shares" in client.state else 100, []
         shares = client.state.setdefault("shares", {name: torch.ones_like(gap) for name, gap in gaps.items()})
-        for _ in range(passes):
+        for _ in range(passes if len(loader) else 0):
             losses = []
             for x, y in islice(loader.pairs(), ceil(self.fraction * len(loader))):
                 model.load_state_dict({name: own[name] + shares[name] * gaps[name] for name in own}, strict=False)

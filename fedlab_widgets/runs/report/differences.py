@@ -40,8 +40,6 @@ def settings(spec: Mapping[str, Any]) -> dict[str, Any]:
     for name, value in without_data(spec).items():
         if name not in NO_NUMBERS:
             _lay_out(name, value, found)
-    if found.get("evaluate.test_personalised") == "end":   # the default, which only personalised methods write
-        del found["evaluate.test_personalised"]
     if "attack" in found and found["attack"] is None:
         found["attack.liars"] = None
         del found["attack"]

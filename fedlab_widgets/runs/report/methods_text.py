@@ -234,7 +234,7 @@ def _results(runs, start):
     if len(ends) > 1:
         yield (f"Values with ± are the mean and standard deviation over {len(ends)} seeds; all others are for seed "
                f"{run.experiment.seed}.")
-    yield from _disparity(run, last)
+    yield from _disparity(run, last, private_of(runs[0]))   # its epsilon covers all evaluations
     if _sent(run):
         up, down = size(run.history.bytes_up.sum()), size(run.history.bytes_down.sum())
         yield (f"Clients uploaded {up} and downloaded {down} in total, over {run.history.trips.iloc[-1]:,.0f} client "
@@ -249,7 +249,7 @@ def _level(accuracy, n) -> str:
             "randomness of training)")
 
 
-def _disparity(run, last):
+def _disparity(run, last, private):
     if _known(last, "parity_gap") and run.counts() is not None:
         told = read(run.predictions(), draws=0)
         a, b = told.gap.first, told.gap.second
@@ -270,7 +270,6 @@ def _disparity(run, last):
         start = "Including noise, the" if _known(last, "tables_epsilon") else "The"
         yield (f"{start} upper ends of the 95% null ranges were {chance}, from permuting the groups or, for redundant "
                "and masked disparity, reassigning samples to clients at random, whichever gave the larger value.")
-    private = private_of(run)
     if private is not None and _known(last, "tables_epsilon"):
         yield ("The disparities, their components and the null ranges were computed from noisy tables. "
                f"{private.statement} All other validation metrics use the true counts and are not protected.")
