@@ -3,6 +3,7 @@
 import math
 from functools import partial
 
+import numpy as np
 import pytest
 import torch
 from sklearn import metrics as sk
@@ -34,6 +35,8 @@ def value(*args, **fields):
 @pytest.mark.parametrize("average", ["macro", "micro", "weighted"])
 def test_averages(name, average):
     reference, metric = partial(getattr(sk, f"{name}_score"), average=average), f"{name}_{average}"
+    if name != "jaccard":
+        reference = partial(reference, zero_division=np.nan)
     outputs, y = normal(50, 5) - torch.tensor([0, 0, 0, 0, 9]), normal(50, 3, seed=1).argmax(1)
     assert value(metric, outputs, y, 5) == reference(y, outputs.argmax(1))
     y = (normal(50, 5, seed=1) > 0.5).long()
@@ -77,8 +80,11 @@ def test_regression_far_from_zero(name, reference, shape):
 def test_segmentation_skips_ignored_pixels_and_keeps_no_outputs():
     outputs, y = normal(15, 3, 4, 5), normal(15, 4, 4, 5, seed=1).argmax(1)
     pair = y[y < 3], outputs.argmax(1)[y < 3]
-    assert value("dice", outputs, y, 3, ignore_index=3) == sk.f1_score(*pair, average="macro")
-    assert value("iou", outputs.movedim(1, -1), y, 3, ignore_index=3) == sk.jaccard_score(*pair, average="macro")
+    assert value("f1", outputs, y, 3, ignore_index=3) == sk.f1_score(*pair, average="macro")
+    assert value("jaccard", outputs.movedim(1, -1), y, 3, ignore_index=3) == sk.jaccard_score(*pair, average="macro")
+    each = [sk.f1_score(mask[mask < 3], predicted[mask < 3], labels=[1, 2], average="macro")
+            for mask, predicted in zip(y, outputs.argmax(1), strict=True)]
+    assert value("dice", outputs, y, 3, ignore_index=3) == np.mean(each)
     assert not accumulated("dice", outputs, y, 3, ignore_index=3)._kept
 
 
