@@ -333,7 +333,8 @@ def grade(folder: Annotated[Path, typer.Argument(help="A folder with one folder 
 
 @app.command()
 def bench(works: Annotated[list[str] | None, typer.Argument(
-              metavar="[W1 … W5, W4s-1e3 … W4s-1e6, pid, robust, private, weighted]", show_default=False)] = None,
+              metavar="[W1 … W5, W4s-1e3 … W4s-1e6, pid, robust, private, weighted, personalised]",
+              show_default=False)] = None,
           repeats: Annotated[str, typer.Option(metavar="NUMBER", help="Number of timed rounds per workload.")] = "5",
           device: Device = None, raw: Annotated[bool, typer.Option(help="Also time a plain PyTorch loop.")] = True,
           extra: Annotated[bool, typer.Option("--extras", help="Also time other methods relative to FedAvg.")] = False,
@@ -342,13 +343,14 @@ def bench(works: Annotated[list[str] | None, typer.Argument(
 
     W4s-1e3 to W4s-1e6 are W3 with that many registered clients; to compare memory, run each in a separate command.
     pid times the disparity decomposition; robust compares the Byzantine-robust aggregators with byzfl; private
-    compares a round of DP-SGD with a plain round of the default experiment; weighted times class weights.
+    compares a round of DP-SGD with a plain round of the default experiment; weighted times class weights;
+    personalised times the evaluation of personalised models.
     """
     from .bench import WORKS, compare
     from .bench.extras import extras
 
     for name in works or WORKS:
-        if name in ("pid", "robust", "private", "weighted"):
+        if name in ("pid", "robust", "private", "weighted", "personalised"):
             for line in import_module(f".bench.{name}", __package__).lines():
                 console().print(line, soft_wrap=True)
             continue

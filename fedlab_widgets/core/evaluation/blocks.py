@@ -15,6 +15,7 @@ from torch.utils._pytree import tree_map
 
 from ..data.client_data import load_batch
 from ..data.model_io import call
+from ..fast.weighted import Weighted
 from ..world import World
 
 
@@ -76,6 +77,11 @@ class Evaluator:
                           float(task.summed_loss(raw if self.separate else out, targets, data)))
                     for owner, out, targets, group in parts]
 
+    @property
+    def _passes(self) -> Weighted | None:
+        passes = self.world.weighted_passes
+        return passes if passes and passes.fits(self.world) else None
+
     def model_index(self, block: Block) -> int:
         return int(block.owner[0]) if len(self.models) > 1 else 0
 
@@ -84,13 +90,15 @@ class Evaluator:
         world, index, thread = self.world, self.model_index(block), threading.get_ident()
         if not world.plain or world.traced:
             return partial(world.read, self.models[index])
+        if self._passes:
+            return partial(self._passes.outputs, world, world.layout.views(self.models[index]))
         if self._modules.get(thread, (None,))[0] != index:
             self._modules[thread] = index, world.tuned(world.module(self.models[index]))
         return partial(call, self._modules[thread][1])
 
     @contextmanager
     def seeded(self, block: Block) -> Iterator[None]:
-        if not self.world.plain or self.world.traced:
+        if not self.world.plain or self.world.traced or self._passes:
             yield
             return
         with self.world.seeded("evaluation", self.round, int(block.number[0])):

@@ -58,6 +58,11 @@ class Weighted:
         return (self.traced.net is world.net and self.traced.task is type(world.task) and world.device.type == "cpu"
                 and world.shards.y.dtype == torch.int64)
 
+    def outputs(self, world: World, weights: dict[str, Tensor], x: Tensor) -> Tensor:
+        """What the module returns for a batch in eval mode."""
+        outputs = self.traced.layers.forward(weights, x)
+        return outputs.reshape(world.logit_shape) if world.logit_shape else outputs
+
     def unweighted(self, world: World) -> World:
         """The world whose gradients are those of these passes."""
         if self.stacks:

@@ -7,6 +7,7 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
+from fedlab_widgets.engine.evaluation import measure
 from fedlab_widgets.runs.session import ready
 
 X = np.random.default_rng(0).normal(size=(330, 1, 4, 4))
@@ -57,7 +58,8 @@ def test_equals_plain_pytorch(loss, net, settings, fast):
         plan, executor = ready(e, fl.OneByOne(plain=True) if plain else None, "cpu")
         assert (plan.world.weighted_passes is not None) == (fast and not plain)
         state, events = toy.run(plan, 2, executor=executor)
-        found.append((state.model, events[-1]["train_loss"]))
+        tables = measure(plan, state)
+        found.append((state.model, events[-1]["train_loss"], tables.counts, tables.losses))
     torch.testing.assert_close(*found, rtol=1e-10, atol=1e-12)
 
 
