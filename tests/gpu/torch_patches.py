@@ -146,12 +146,14 @@ def drawing_from(generator):
 
 
 class _Recurrent(torch.autograd.Function):
-    """A whole recurrent layer as one launch, as with cuDNN. Like cuDNN's, it has no rule for vmap."""
+    """A whole recurrent layer as one launch, as with cuDNN. It has no rule for vmap, and no gradient in eval mode."""
 
     @staticmethod
     def forward(ctx, function, states, options, *tensors):
         OnCard.card.record("launches")
         ctx.device = tensors[0].device
+        _has_biases, _layers, _dropout, training, *_ = options
+        ctx.refuses = ctx.device.type == "cuda" and torch.backends.cudnn.enabled and not training
         if any(t.device != ctx.device for t in tensors):
             raise RuntimeError("Input, hidden and parameter tensors are not at the same device")
         with torch.enable_grad(), drawing_from(OnCard.card.generators[ctx.device.index]):
@@ -161,6 +163,8 @@ class _Recurrent(torch.autograd.Function):
 
     @staticmethod
     def backward(ctx, *errors):
+        if ctx.refuses:
+            raise RuntimeError("cudnn RNN backward can only be called in training mode")
         OnCard.card.record("launches")
         gradients = torch.autograd.grad(ctx.out, ctx.held, [e.held for e in errors], retain_graph=True)
         return None, None, None, *(OnCard(g, ctx.device) for g in gradients)
@@ -236,7 +240,8 @@ def installed(card):
             torch, Generator=_AnyGenerator("Generator", (), {}),
             _has_compatible_shallow_copy_type=lambda a, b: a.device == b.device))
         stack.enter_context(mock.patch.object(torch.backends.cudnn, "is_acceptable", lambda _: False))
-        stack.enter_context(mock.patch.multiple(torch._VF, lstm=_recurrent(torch.lstm), gru=_recurrent(torch.gru)))
+        stack.enter_context(mock.patch.multiple(
+            torch._VF, **{name: _recurrent(getattr(torch, name)) for name in ("lstm", "gru", "rnn_tanh", "rnn_relu")}))
         library = stack.enter_context(torch.library._scoped_library("aten", "IMPL"))
         for key in ("AutogradMPS", "MPS") if card.kind == "mps" else ():
             library.impl("scaled_dot_product_attention", _attention, key)

@@ -14,6 +14,7 @@ from torch import Tensor, nn
 
 from ..errors import BadInput
 from .fingerprint import HOOKS
+from .recurrent import is_cudnn_hook, set_cudnn_hooks
 
 
 def copy_module(module: nn.Module, tensors: Mapping[str, Tensor] | None = None,
@@ -109,6 +110,7 @@ def _with_own_cells(function: FunctionType, layers: Mapping[int, nn.Module], reb
 def move(module: nn.Module, device: torch.device, dtype: torch.dtype | None = None) -> None:
     """Like `module.to`, which some models override and which would make complex buffers real."""
     module._apply(lambda tensor: tensor.to(device, dtype if tensor.is_floating_point() else None))
+    set_cudnn_hooks(module, device.type == "cuda")
 
 
 def set_training(module: nn.Module) -> nn.Module:
@@ -151,5 +153,6 @@ def share_unchanged(copy: nn.Module, original: nn.Module) -> None:
 def has_hooks(module: nn.Module) -> bool:
     """Whether a hook, or a `forward` assigned to an instance, takes part in the module's computation."""
     return (any(getattr(nn.modules.module, f"_global{kind}") for kind in HOOKS)
-            or any("forward" in vars(layer) or getattr(layer, kind) for layer in module.modules() for kind in HOOKS)
+            or any("forward" in vars(layer) or not all(map(is_cudnn_hook, getattr(layer, kind).values()))
+                   for layer in module.modules() for kind in HOOKS)
             or any(weight._backward_hooks for weight in module.parameters()))
