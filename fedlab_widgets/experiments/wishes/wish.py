@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 import warnings
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -11,6 +12,7 @@ from typing import Any, NamedTuple
 
 from ...core.errors import BadInput
 from ...core.language import translate
+from ...core.printing import spell_out_missing_characters
 from ...core.spec.part import Part, parts_in
 from ..experiment import Experiment
 from ..labels import part_label, path_label, value_label
@@ -80,6 +82,11 @@ class Wish:
                           *(f"Not applied: “{clause}”." for clause in self.skipped),
                           *(f"Choice {i}: {choice.label}." for i, choice in enumerate(self.choices, 1))])
 
+    def _ipython_display_(self) -> None:
+        """A cell that ends with the request has printed it already."""
+        if vars(self).pop("_printed_in", -1) != _running_cell():
+            print(self)
+
 
 class Conflict(BadInput):
     """A request asks for settings that cannot be combined. `choices` holds the ways to resolve that."""
@@ -91,8 +98,8 @@ class Conflict(BadInput):
 
 
 def wish(text: str, experiment: Experiment | None = None, *, model: str | Path | RequestModel | None = None,
-         timeout: float = 60.0) -> Wish:
-    """Turn a request in English into settings. Nothing is trained.
+         timeout: float = 60.0, quiet: bool = False) -> Wish:
+    """Turn a request in English into settings, and print how it was read. Nothing is trained.
 
     Only a plainly worded request applies at once. Any other, and one that would replace your own data or model or
     weaken privacy (except a plain "no privacy"), changes nothing and is offered in `choices`. A result with unknown
@@ -110,6 +117,7 @@ def wish(text: str, experiment: Experiment | None = None, *, model: str | Path |
             either, or with "", nothing is loaded or sent. A `RequestModel`, or the folder of its adapter, reads any
             request that the rules did not apply in full, and its settings are added to the `choices`.
         timeout: Seconds that the language model may take.
+        quiet: Print nothing. A warning then includes how the request was read.
 
     Returns:
         A `Wish` with the new `experiment`, its `changes`, and the words that are `unknown`.
@@ -118,19 +126,30 @@ def wish(text: str, experiment: Experiment | None = None, *, model: str | Path |
         BadInput: For an empty request, an invalid value, or a language model that fails. For settings that cannot be
             combined, the error's `choices` hold the alternatives as (label, wish).
 
-    >>> wish("twenty hospitals, two of them malicious")
+    >>> request = wish("twenty hospitals, two of them malicious")
     partition.clients: 10 → 20, for “twenty hospitals”
     attack: none → sign_flip(liars=0.1), for “two of them malicious”
     """
     found = interpret(text, experiment, model=model, timeout=timeout)
+    if not quiet:
+        spell_out_missing_characters()
+        print(found)
+        vars(found)["_printed_in"] = _running_cell()
     if found.unknown or found.skipped or found.notes:
-        warnings.warn(f"Check the result of the request “{text}”:\n{found}", stacklevel=2)
+        details = f":\n{found}" if quiet else "."
+        warnings.warn(f"Check the result of the request “{text}”{details}", stacklevel=2)
     return found
+
+
+def _running_cell() -> int | None:
+    """The number of the notebook cell that is running, if any."""
+    shell = sys.modules["IPython"].get_ipython() if "IPython" in sys.modules else None
+    return None if shell is None else shell.execution_count
 
 
 def interpret(text: str, experiment: Experiment | None = None, *, model: str | Path | RequestModel | None = None,
               timeout: float = 60.0, suit_privacy: bool = False) -> Wish:
-    """`wish` without the warning, for callers that display the result.
+    """`wish` without any output, for callers that display the result.
 
     With `suit_privacy`, privacy for few clients means DP-SGD. Programs rely on its meaning central DP in `wish`.
     """

@@ -3,6 +3,7 @@
 import warnings
 from functools import cache
 from pathlib import Path
+from types import SimpleNamespace
 
 import numpy as np
 import pandas as pd
@@ -194,3 +195,17 @@ def test_the_command_line_confirms_a_choice(tmp_path):
     assert fl.Experiment.from_json(out.read_text()).privatise.epsilon == 6
     out.unlink()
     assert status("krum", "--choice", "1") == 0 and fl.Experiment.from_json(out.read_text()).aggregate.name == "krum"
+
+
+def test_the_reading_is_shown_once_unless_quiet(capsys, monkeypatch):
+    shell = SimpleNamespace(execution_count=1)
+    monkeypatch.setattr("IPython.get_ipython", lambda: shell)
+    reading = f"{fl.wish('20 clients', quiet=True)}\n"
+    assert not capsys.readouterr().out
+    fl.wish("20 clients")._ipython_display_()
+    assert capsys.readouterr().out == reading
+    assigned = fl.wish("20 clients")
+    assert capsys.readouterr().out == reading
+    shell.execution_count += 1
+    assigned._ipython_display_()
+    assert capsys.readouterr().out == reading
