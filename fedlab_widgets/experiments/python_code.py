@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from typing import Any
 
 from ..core.errors import BadInput
@@ -21,8 +22,20 @@ OBJECTS = {"task": ("task", "task"), "partition": ("indices", "index lists"), "n
            "local": ("train", "training function"), "aggregate": ("rule", "aggregation function"),
            "flower_strategy": ("strategy", "Flower strategy"),
            "flower_partitioner": ("partitioner", "Flower partitioner")}   # by the part's name, or else its slot
+_NAMED: ContextVar[dict[str, list[Any]]] = ContextVar("named")   # the objects so far that have each name
 
 
+@contextmanager
+def one_namespace() -> Iterator[None]:
+    """Within it, different objects of the user's get different variables: model, model_2, ..."""
+    token = _NAMED.set(_NAMED.get({}))
+    try:
+        yield
+    finally:
+        _NAMED.reset(token)
+
+
+@one_namespace()
 def as_python(experiment, branches: Sequence[tuple[int, Any]] = ()) -> str:
     """A cell that makes this experiment and runs it, and then branches: each a round and the experiment after it.
 
@@ -43,12 +56,14 @@ def as_python(experiment, branches: Sequence[tuple[int, Any]] = ()) -> str:
     return text
 
 
+@one_namespace()
 def cell(experiment) -> str:
     """The import, what must be there first, and `experiment = …`; nothing runs."""
     return "\n".join(["import fedlab_widgets as fl", "", *_before(experiment),
                       f"experiment = {expression(experiment)}", ""])
 
 
+@one_namespace()
 def expression(experiment) -> str:
     """One expression: `fl.Experiment(…)` with what differs from the defaults, or the recipe that it is named after.
 
@@ -84,8 +99,10 @@ def _before(experiment) -> list[str]:
     lines = [f"# {name} is a custom part: run the cell that defines it first." for name in own]
     task = experiment.task
     by_fingerprint = isinstance(task, Arrays) and task.objective is None
-    objects = {_variable(p): p for p in reversed([*_parts(experiment)]) if _needs_variable(p)}
-    lines += [f"# Define `{name}` first: your {_described(part)}." for name, part in reversed(objects.items())
+    objects: dict[str, Part] = {}
+    for part in filter(_needs_variable, _parts(experiment)):
+        objects.setdefault(_variable(part), part)
+    lines += [f"# Define `{name}` first: your {_described(part)}." for name, part in objects.items()
               if part is not task or not by_fingerprint]
     if by_fingerprint:
         form = " × ".join(map(str, task.shape)) or "unknown shape"
@@ -130,8 +147,15 @@ def _variable(part: Part) -> str:
     """The name under which the cell expects a user's object: a function's or class's own, else one by its slot."""
     value = part.value if isinstance(part, UserObject) and part.available else None
     if (inspect.isfunction(value) or inspect.isclass(value)) and value.__name__.isidentifier():
-        return value.__name__
-    return _object(part)[0]
+        name = value.__name__
+    else:
+        name = _object(part)[0]
+    if part.slot == "task":   # one variable holds the data with their loss and metrics
+        return name
+    identity, namesakes = getattr(part, "sha256", part), _NAMED.get({}).setdefault(name, [])
+    if identity not in namesakes:
+        namesakes.append(identity)
+    return name if identity == namesakes[0] else f"{name}_{namesakes.index(identity) + 1}"
 
 
 def _object(part: Part) -> tuple[str, str]:
@@ -210,6 +234,7 @@ def _call(name: str, given: dict, indent: int) -> str:
     return f"{name}(\n{lines}{' ' * indent})"
 
 
+@one_namespace()
 def source_of(value: Any, indent: int) -> str:
     """A setting's value as Python, with continuation lines at this indentation."""
     if _needs_variable(value):

@@ -5,6 +5,7 @@ import json
 import numpy as np
 import pytest
 from hypothesis import given, settings
+from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.part import parts_in
@@ -87,3 +88,10 @@ def test_own_parts_are_named_before_they_are_used():
     e = fl.Experiment(aggregate=Halves(share=0.25))
     assert "# Halves is a custom part: run the cell that defines it first." in as_python(e).splitlines()
     assert "aggregate=Halves(share=0.25)" in expression(e) and made(e, Halves=Halves) == e
+
+
+def test_different_modules_get_different_variables():
+    first, second = nn.Linear(4, 2), nn.Linear(4, 2)
+    e, space = fl.Experiment(net=[first, second, first]), {"model": first, "model_2": second}
+    exec(e.to_python(), space)
+    assert space["experiment"] == e

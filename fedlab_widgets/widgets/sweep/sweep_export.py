@@ -15,7 +15,7 @@ from ...core.language import language, speaking, translate
 from ...core.spec.part import Spec
 from ...drawing.figure import write_files
 from ...drawing.spreadsheet import ENCODING, csv_text
-from ...experiments.python_code import cell, source_of
+from ...experiments.python_code import cell, one_namespace, source_of
 from ...studies.sweep import Sweep
 from ...studies.sweep_grid import Grid, by_name
 from ...studies.sweep_tuning import Search
@@ -27,6 +27,7 @@ from ..runs.take_home import figures_folder, paragraphs, save_figures
 MOST_BYTES = 1_000_000   # of a file that is also offered as a download, which stays in the page
 
 
+@one_namespace()
 def sweep_code(grid: Grid, axes: Mapping[str, Any], search: Search | None) -> str:
     """A cell that runs the same sweep with `fl.sweep`. The user's own objects appear under their names."""
     named = {path: by_name(path, values, grid.experiment) for path, values in axes.items()}
