@@ -6,15 +6,16 @@ import atexit
 import os
 import threading
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial, reduce
-from typing import Any
+from typing import Any, TypeVar
 from weakref import WeakSet
 
 import torch
 
+T = TypeVar("T")
 _MEMORY: Any = torch.utils.deterministic
 _LOCK = threading.Lock()
 _ASIDE: WeakSet[threading.Thread] = WeakSet()
@@ -92,6 +93,21 @@ def one_thread() -> Iterator[None]:
     finally:
         if before != 1:
             torch.set_num_threads(before)
+
+
+def on_one_thread(steps: Generator[T, None, None]) -> Generator[T, None, None]:
+    """Advance a generator under `one_thread`. Between its items the caller has, and may change, their own number."""
+    try:
+        while True:
+            with one_thread():
+                try:
+                    item = next(steps)
+                except StopIteration:
+                    return
+            yield item
+    finally:
+        with one_thread():
+            steps.close()
 
 
 def _switches() -> Iterator[tuple[str, Callable[[], Any], Callable[[Any], None]]]:

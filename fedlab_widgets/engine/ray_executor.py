@@ -33,6 +33,7 @@ from ..core.errors import BadInput
 from ..core.threads import stay_on_one_thread, torch_switches
 from ..core.types import Interrupted, chunks_of
 from ..core.user_code.module_copy import move
+from ..core.user_code.user_errors import UserFrames
 from ..core.version import __version__
 from ..core.world import World
 from . import ray_connection
@@ -342,7 +343,7 @@ def _train(terms, gpu, key, plan, shared, cohort, own):
         _AT_HAND[key] = replace(whole, world=_on(whole.world, device))
     (half, state), cohort = unpack(shared, device), unpack(cohort)
     state = with_own(state, cohort, *unpack(own, device))
-    with determinism(_AT_HAND[key]):
+    with UserFrames(), determinism(_AT_HAND[key]):
         return pack(half(_AT_HAND[key], state, partial(_asked_to_stop, key), cohort))
 
 

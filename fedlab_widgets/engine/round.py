@@ -11,7 +11,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from copy import copy
 from dataclasses import replace
 from functools import partial
@@ -31,6 +31,7 @@ from ..core.stages import Point, Upload
 from ..core.threads import deterministic_kernels, stay_on_one_thread
 from ..core.types import Cohort, Interrupted, State, Stop, Tables, View, never
 from ..core.user_code.user_errors import located, user_traceback
+from ..core.user_code.user_objects import user_defines
 from ..experiments.experiment import Experiment
 from ..parts.evaluate.accuracy import Accuracy
 from ..parts.local.unshared import NOTHING_SENT
@@ -43,6 +44,8 @@ from .early_stopping import Monitor
 from .evaluation import measure, readings, slow_readings, started
 from .executors import Absent, Executor, PlaceLost, TooBig, short_of_memory
 from .federation_record import exchange_record, federation_record
+from .hook_seeds import HookSeeds
+from .model_changes import ModelWatch
 from .personalised_tests import tests_after, tests_always
 from .plan import Plan
 from .privacy_record import planned_caveats
@@ -74,8 +77,12 @@ def _after_commit() -> Iterator[None]:
 
 
 def run_round(plan: Plan, state: State, executor: Executor, stop: Stop,
-              collect: Callable[[Uploads], None] | None = None) -> tuple[State, list[Event]]:
-    """One server update. Raises Interrupted when `stop` says so; the state given stays valid then."""
+              collect: Callable[[Uploads], None] | None = None,
+              running: Callable[[Plan], AbstractContextManager[Plan]] = nullcontext) -> tuple[State, list[Event]]:
+    """One server update. Raises Interrupted when `stop` says so; the state given stays valid then.
+
+    Clients train with the plan that `running` gives, because a hook may just have changed the model.
+    """
     e, began, results = plan.experiment, time.perf_counter(), list[ClientResults]()
     round = select_clients(plan, state, executor, stop)                                             # COHORT
     recorder = UpdateRecorder(round) if records(plan, round.cohort.round) and not plan.architectures else None
@@ -85,9 +92,9 @@ def run_round(plan: Plan, state: State, executor: Executor, stop: Stop,
         if collect is not None:
             collect(Uploads(round.cohort, None))
     else:
-        with retrying:
+        with retrying, running(plan) as current:
             record_downloads(round)
-            train = partial(train_chunk, executor.path(plan), round.state, stop)
+            train = partial(train_chunk, executor.path(current), round.state, stop)
             chunks = executor.remote.updates(round) if executor.remote else executor.map(train, round.cohort)
             chunks = chunks if recorder is None else recorder.unmasked(chunks)
             uploads = receive(round, chunks, results)                                 # START, UPDATE, SEND; RECEIVE
@@ -203,6 +210,8 @@ class Driver:
         self.plan, self.state, self.executor, self.stop = replace(plan, world=world), state, executor, stop
         self._first, self.fallback = state.round + 1, ""   # `fallback` says why it has left an optimised path
         self.loaders = loader_workers(world.shards.x, plan.experiment.task.batching.workers)   # enter it around rounds
+        self.seeded = HookSeeds(plan.experiment, world.device)
+        self._watch = ModelWatch(self.plan, elsewhere=executor.crew is None)
         self.tested: set[int] = set()   # the rounds whose evaluation includes the test set
 
     def advance(self, evaluate: bool = False, observe: bool = False, monitor: Monitor | None = None) -> Iterator[Event]:
@@ -214,22 +223,27 @@ class Driver:
         """
         self.tables: Tables | None = None
         number, collect = self.state.round + 1, partial(setattr, self, "uploads") if observe else None
-        self.plan = in_round(self.plan, number)
+        if partition := changing(self.plan.experiment.partition):
+            with self.seeded("phase", partition.phase(number)):
+                self.plan = in_round(self.plan, number)
+        self.plan = self._watch.before_round(self.plan, self.state.model, observe)
         while True:
             self.uploads: Uploads | None = None
             if self.stop():
                 raise Interrupted
             try:
-                with located(number):
-                    self.state, events = self._attempt(
-                        number, lambda: run_round(self.plan, self.state, self.executor, self.stop, collect))
+                with located(number), self.seeded("round", number):
+                    self.state, events = self._attempt(number, lambda: run_round(
+                        self.plan, self.state, self.executor, self.stop, collect, self._running))
                 break
             except TooBig as short:
                 self.executor, retry = short.smaller, Warned(number, str(short), short.smaller.chunk)
             yield retry   # outside the handler, which would hold on to what did not fit
         if evaluate and self.plan.read_after(number):   # before the round is announced, as it can still be cancelled
-            with _after_commit(), located(number, stage="during evaluation"):
+            with (_after_commit(), located(number, stage="during evaluation"), self.seeded("evaluation", number),
+                  self._running(self.plan)):
                 self.tables = self._attempt(number, partial(self._evaluate, monitor))
+        yield from (Warned(number, text) for text in self._watch.warnings())
         yield from self.executor.remote.reported(events) if self.executor.remote else events
 
     def metrics_at_stop(self) -> dict[str, Any] | None:
@@ -253,6 +267,11 @@ class Driver:
                 return tables
         self.tested.add(number)
         return self._measure(test_each=True)
+
+    @contextmanager
+    def _running(self, plan: Plan) -> Iterator[Plan]:
+        with self._watch.running(plan) as self.plan:
+            yield self.plan
 
     def _measure(self, test_each: bool) -> Tables:
         if self.executor.remote:
@@ -282,6 +301,16 @@ class BackgroundMetrics(ThreadPoolExecutor):
         super().__init__(1, "readings", stay_on_one_thread)
         self.pending: Future[Event] | None = None
 
+    def begin(self, driver: Driver, tables: Tables) -> None:
+        """Start on the latest round's metrics. A user's are computed at once, as they may need the generators."""
+        e, number = driver.plan.experiment, driver.state.round
+        if not any(user_defines(part, "later") for part in e.evaluate.readings):
+            self.pending = self.submit(slow_readings, e, tables, number)
+            return
+        with located(number, stage="during evaluation"), driver.seeded("slow metrics", number):
+            event = slow_readings(e, tables, number)
+        self.pending = self.submit(lambda: event)
+
     def finish(self, state: State | None) -> Iterator[tuple[Event, State | None]]:
         """Wait for the pending metrics, if there are any, and yield them with `state`."""
         pending, self.pending = self.pending, None
@@ -298,7 +327,8 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
     """
     e, driver = plan.experiment, Driver(plan, state, executor, stop)
     monitor = Monitor(e.evaluate, (event for event in known if getattr(event, "round", 0) <= state.round), e)
-    start = replace(started(driver.plan, state, settings or {}), federation=federation_record(driver.plan))
+    with driver.seeded("start"):
+        start = replace(started(driver.plan, state, settings or {}), federation=federation_record(driver.plan))
     monitor.observe(start)
     yield start, None
     kinds = {text: kind for kind, text in (NOTHING_SENT, *planned_caveats(e, plan.world.revision))}
@@ -345,20 +375,21 @@ def _announced(driver: Driver, events: list[Event], monitor: Monitor, background
     ended, metrics = last, dict[str, Any]()
     assert isinstance(ended, RoundEnded)
     if driver.tables is not None and (partition := changing(e.partition)):
-        metrics, views = partition.metrics(driver.tables, history)
+        with driver.seeded("phase metrics", state.round):
+            metrics, views = partition.metrics(driver.tables, history)
         history[state.round] = metrics
         events = _with_views(events, state.round, views) if views and state.round in driver.tested else events
     yield from ((event, None) for event in events[:-1])
     if driver.tables is not None:
         yield ended, None
-        with located(state.round, stage="during evaluation"):
+        with located(state.round, stage="during evaluation"), driver.seeded("metrics", state.round):
             last = readings(e, driver.tables, state.round)
         metrics = last.metrics | metrics
         last = replace(last, metrics=metrics)
         monitor.observe(ended)
         monitor.observe(last)
         if state.round % SLOW_READINGS == 0 or state.round == e.rounds or monitor.verdict:
-            background.pending = background.submit(slow_readings, e, driver.tables, state.round)
+            background.begin(driver, driver.tables)
     if observe or e.evaluate.keeps_best:
         yield last, None
         last = Completed(state, ended, metrics, monitor.best_round == state.round, driver.uploads)

@@ -27,6 +27,7 @@ from ..core.machine import processors
 from ..core.spec.part import parts_in
 from ..core.tensor_file import PIECE
 from ..core.types import State, Stop, never
+from ..core.user_code.user_errors import UserFrames
 from ..core.user_code.user_objects import runs_user_code
 from ..engine.build_world import _rows, forget_worlds, pick_device
 from ..engine.executors import Executor
@@ -105,7 +106,8 @@ class Runs:
             job, began = waiting.popleft(), pool.clock()
             if not self.claim(job):
                 continue
-            self.here(job, workers)
+            with UserFrames():
+                self.here(job, workers)
             wall, cpu = (now - then for now, then in zip(pool.clock(), began, strict=True))
             # The first run also imports libraries and loads the data. Built-in parts already use several cores.
             saved = pool.saving(wall, cpu, min(count, len(waiting) or 1)) - 2.0 * (job is jobs[0])

@@ -10,12 +10,17 @@ import torch
 from torch import Tensor, nn
 
 from ..core.errors import BadInput
+from ..core.user_code.module_copy import first_changed
+from ..core.user_code.module_settings import changed_setting, settings_of
+from ..core.user_code.recurrent import set_cudnn_hooks
 from ..engine.completed import Completed
 from ..engine.plan import Plan
 
 
 class RoundResult:
     """One finished round. Its model and updates are copies: changing them does not affect the run.
+
+    Changing the model gives a warning, so fine-tune or prune a `copy.deepcopy` of it.
 
     Attributes:
         round: The round, from 1.
@@ -48,7 +53,17 @@ class RoundResult:
     @cached_property
     def model(self) -> nn.Module:
         """The global model after the round, in eval mode, on the run's device. Local layers have initial values."""
-        return self._world.module(self._model, share_frozen=False)
+        model = self._world.module(self._model, share_frozen=False)
+        set_cudnn_hooks(model, False)   # it may be pickled or scripted
+        return model
+
+    def _model_change(self) -> str:
+        """The name of a setting or weight of `model` that the user has changed, or ""."""
+        if not isinstance(vars(self).get("model"), nn.Module):
+            return ""
+        weights = dict(self.model.named_parameters())
+        return (changed_setting(settings_of(self._world.net), self.model)
+                or first_changed(weights, self._world.layout.views(self._model)))
 
     @cached_property
     def updates(self) -> dict[str, Tensor]:

@@ -22,10 +22,10 @@ from ..core.events import Checkpointed, Evaluated, Event, Failed, RoundEnded, St
 from ..core.machine import short_of_memory
 from ..core.spec.keywords import refuse_unknown
 from ..core.text import listed
-from ..core.threads import float32_convolutions, float32_products, is_deterministic, one_thread
+from ..core.threads import float32_convolutions, float32_products, is_deterministic, on_one_thread, one_thread
 from ..core.types import State, Stop, never
 from ..core.user_code.outside_state import watch
-from ..core.user_code.user_errors import location, user_traceback
+from ..core.user_code.user_errors import UserFrames, location, user_traceback
 from ..core.user_code.user_objects import code_versions, edited_parts, refreshed
 from ..core.version import __version__
 from ..core.world import REVISION
@@ -33,6 +33,7 @@ from ..engine import hardware, memory_check
 from ..engine.build_world import pick_device, rows_of, world_on
 from ..engine.completed import Completed
 from ..engine.executors import Executor, PlaceLost, fitting
+from ..engine.hook_seeds import HookSeeds
 from ..engine.plan import Plan, begin, prepare
 from ..engine.round import rounds
 from ..experiments.experiment import Experiment
@@ -86,11 +87,11 @@ def stream(experiment: Experiment, executor: Executor | None = None, device: str
     """
     refuse_unknown(stream, unknown)
     plan, executor = ready(refreshed(cut(experiment)), executor, device)
-    return _events(plan, executor, stop)
+    return on_one_thread(_events(plan, executor, stop))
 
 
-def _events(plan: Plan, executor: Executor, stop: Stop) -> Iterator[Event]:
-    with one_thread():
+def _events(plan: Plan, executor: Executor, stop: Stop) -> Generator[Event, None, None]:
+    with UserFrames():
         steps = rounds(plan, begin(plan), executor, stop, settings(plan, executor))
         for event, _ in watch(steps, plan.experiment, pauses=(RoundEnded, Evaluated)):
             if not isinstance(event, Completed):
@@ -108,7 +109,7 @@ def record(folder: RunFolder, plan: Plan, state: State, executor: Executor, stop
     `Checkpointed` is yielded only with `checkpoints`. `warn` is as in `watch`.
     The folder is locked throughout; BadInput is raised if it has another writer, or had one since `known` was read.
     """
-    with folder.writing(known):
+    with UserFrames(), folder.writing(known):
         folder.drop_torn_line()
         yield from _record(folder, plan, state, executor, stop, known, observe, checkpoints, warn)
 
@@ -308,8 +309,10 @@ def ready(experiment: Experiment, executor: Executor | None, device: str | None,
         raise BadInput("this task's samples stay at its sites. Training needs executor=study.executor(); tuning, "
                        "contributions and audits need a simulation, with task=fl.Sites.simulated(files, schema)")
     remember_cluster(executor)
-    with one_thread():
-        world = world_on(experiment, device, revision)
+    seeded = HookSeeds(experiment)
+    with UserFrames(), one_thread(), seeded("plan"):
+        with seeded("world"):   # apart, because a cached world draws nothing
+            world = world_on(experiment, device, revision)
         plan = prepare(experiment, world.as_plain("as requested") if executor and executor.plain else world, stored)
     if device in (None, "auto") and plan.world.device.type == "cpu" and torch.cuda.is_available():
         idle = [hardware.trouble(f"cuda:{i}") for i in range(torch.cuda.device_count())]
@@ -318,7 +321,8 @@ def ready(experiment: Experiment, executor: Executor | None, device: str | None,
         plan = replace(plan, notes=(*plan.notes, f"{torch.cuda.get_device_name(world.device)} only emulates bfloat16, "
                                                  'so bf16-mixed is unlikely to be faster; use precision="fp16-mixed"'))
     executor = resized(executor or fitting(plan.world)[0], workers, chunk).settled(plan.world)
-    memory_check.for_run(plan, executor)
+    with seeded("memory check"):
+        memory_check.for_run(plan, executor)
     return plan, executor
 
 

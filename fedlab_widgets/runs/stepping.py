@@ -16,10 +16,10 @@ import torch
 from ..core.errors import BadInput
 from ..core.events import Event, Failed, RoundEnded, Started, Stopped, Warned
 from ..core.spec.keywords import refuse_unknown
-from ..core.threads import stay_on_one_thread
+from ..core.threads import on_one_thread
 from ..core.types import State, Stop, never
 from ..core.user_code.signatures import accepts
-from ..core.user_code.user_errors import located
+from ..core.user_code.user_errors import UserFrames, located
 from ..core.user_code.user_objects import refreshed
 from ..engine.completed import Completed
 from ..engine.executors import Executor
@@ -35,6 +35,8 @@ from .trackers import Tracker
 
 Callback = Callable[[RoundResult], Any]
 OnRound = Callback | Sequence[Callback]
+ONLY_A_COPY = ("was changed, which has no effect on the run. In an fl.Method, change weights in `after` and anything "
+               "else in `train`. To use the model for other purposes, change a copy.deepcopy of it")
 _OPEN: WeakSet[Generator] = WeakSet()
 
 
@@ -62,7 +64,8 @@ def steps(experiment: Experiment, out: str | Path | None = None, executor: Execu
     refuse_unknown(steps, unknown)
     plan, executor = ready(refreshed(cut(experiment)), executor, device)
     folder = RunFolder.create(folder_for(plan.experiment, out), plan.experiment, numbered=out is None)
-    _OPEN.add(results := _results(folder, plan, begin(plan), executor, never, False, [], observe=True, stacklevel=2))
+    results = on_one_thread(_results(folder, plan, begin(plan), executor, never, False, [], observe=True, stacklevel=3))
+    _OPEN.add(results)
     return results
 
 
@@ -91,8 +94,9 @@ def run_to_end(folder: RunFolder, plan: Plan, state: State, executor: Executor, 
                known: list[Event], on_round: OnRound | None) -> None:
     """Record the remaining rounds, calling `on_round` after each."""
     callbacks = _listed(on_round)
+    results = on_one_thread(_results(folder, plan, state, executor, stop, progress, known, bool(callbacks)))
     try:
-        with closing(_results(folder, plan, state, executor, stop, progress, known, bool(callbacks))) as results:
+        with UserFrames(), closing(results):
             for result in results:
                 for callback in callbacks:
                     _call(callback, result)
@@ -119,12 +123,12 @@ def _status(folder: RunFolder) -> str:
 
 
 def _results(folder: RunFolder, plan: Plan, state: State, executor: Executor, stop: Stop, progress: bool | None,
-             known: list[Event], observe: bool, stacklevel: int = 4) -> Generator[RoundResult, None, None]:
+             known: list[Event], observe: bool, stacklevel: int = 5) -> Generator[RoundResult, None, None]:
     """Run with a progress bar and warnings. Yields each round if `observe`."""
-    stopped, threads, seen = False, torch.get_num_threads(), list(known)
+    stopped, warned, seen = False, False, list(known)
     private = observe and plan.experiment.is_private
     events = record(folder, plan, state, executor, lambda: stopped or stop(), known, observe, warn=False)
-    with closing(events), bar(plan.experiment, state.round, progress) as draw:
+    with UserFrames(), closing(events), bar(plan.experiment, state.round, progress) as draw:
         for event in events:
             draw(event)
             if private and isinstance(event, (Started, RoundEnded, Warned)):
@@ -137,10 +141,12 @@ def _results(folder: RunFolder, plan: Plan, state: State, executor: Executor, st
                 result = RoundResult(plan, event, folder.path, privacy.caveats if private else ())
                 if private and plan.experiment.privatise is None and (guarantee := privacy.of_training()):
                     result.metrics["epsilon"] = guarantee.epsilon_after(result.round)
-                torch.set_num_threads(threads)   # the caller's code runs in between, perhaps in other cells
                 try:
                     yield result
                 except GeneratorExit:   # the loop continues to the final checkpoint, so no round is lost
                     result.stop()
                 stopped = result.stopped
-                stay_on_one_thread()
+                continues = not stopped and result.round < plan.experiment.rounds
+                if continues and not warned and (name := result._model_change()):
+                    warned = True
+                    warnings.warn(f"round {result.round}: {name} of result.model {ONLY_A_COPY}", stacklevel=stacklevel)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 import threading
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from typing import Any
 
 import numpy as np
@@ -75,6 +75,24 @@ def seeded(seed: int, device: torch.device | None = None, shared: bool = True) -
             random.seed(seed)
             np.random.seed(seed % 2**32)
         yield Scope(device, seed if shared else None)
+
+
+@contextmanager
+def seeded_around(seed: int, device: torch.device | None = None) -> Iterator[None]:
+    """Like `seeded`, for a long block during which other threads may enter `seeded`.
+
+    Outside the main thread it seeds only torch's CPU generator: cells that run meanwhile need the process-wide ones.
+    """
+    if threading.current_thread() is not threading.main_thread():
+        with seeded(seed, shared=False) if thread_generator.supported() else nullcontext():
+            yield
+        return
+    with seeded(seed, device):
+        try:
+            _GLOBAL.release()
+            yield
+        finally:
+            _GLOBAL.acquire()
 
 
 @contextmanager

@@ -158,6 +158,11 @@ class UserObject(Part):
         return self
 
 
+def original_of(part: UserObject) -> Any:
+    """The user's own object, which they may have edited since the part copied it; None for a recorded part."""
+    return part._link.source
+
+
 def _title(value: Any) -> str:
     named = getattr(value, "func", value)   # of functools.partial
     return str(getattr(named, "__name__", type(value).__name__)).strip("<>")

@@ -17,13 +17,15 @@ from torch import Tensor, nn
 from ...core.data.client_data import load_batch
 from ...core.data.model_io import call, map_tensors
 from ...core.errors import BadInput
-from ...core.events import RoundEnded
+from ...core.events import RoundEnded, Warned
 from ...core.net_kinds import net_of
 from ...core.plain_path import objective, scores
 from ...core.round_state import Round, Write
 from ...core.types import Cohort, Memory, State, Stop, payload_bytes
 from ...core.user_code.client_state import SERVER_STATE, Packet, decode, encode
+from ...core.user_code.module_settings import changed_setting, settings_of
 from ...core.user_code.user_errors import located
+from ...core.user_code.user_objects import user_defines
 from ..local.client import UNPROTECTED, Client, Inbox, Values, checked_weights, client_of, has_batches
 from ..local.client_batches import ClientBatches, ClientLoader, LabelBatches
 from .hook_call import HookCall
@@ -338,9 +340,19 @@ class MethodServer:
         self._downloads[-1][1].update(ids)
         return weights
 
+    def _warn_of_lost_settings(self) -> None:
+        hook, model = "before" if self._before else "after", vars(self).get("model")
+        if not (isinstance(model, nn.Module) and user_defines(self._method, hook)):
+            return
+        if name := changed_setting(settings_of(self._world.net), model):
+            text = (f"{type(self._method).__name__}.{hook} changed {name} of server.model, but only its weights "
+                    "outlast the hook. For clients, make the change in `train`; otherwise undo it before returning")
+            self._round.warnings.append(Warned(self.round, text, mark="changes settings of server.model that are lost"))
+
     def _finish(self) -> tuple[Tensor, Cohort]:
         """Store what the hook has changed. Returns the weights, and the cohort with its messages."""
         round, world, cohort = self._round, self._world, self._round.cohort
+        self._warn_of_lost_settings()
         training: list[int] = []
         if self._before:
             if self._chosen != self._sampled:
