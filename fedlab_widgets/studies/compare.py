@@ -15,13 +15,26 @@ from ..drawing.chart import Axis, Band, Chart, Line, Mark, Segments, style
 from ..runs.figures.over_rounds import AXES, positions
 from ..runs.report.differences import names, settings
 from ..runs.report.primary_metric import PrimaryMetric
-from ..runs.report.run_metrics import Metric, column_of, curve, describe, final_values, guarantee, headlines, in_order
+from ..runs.report.run_metrics import (
+    TOTALS,
+    Metric,
+    column_of,
+    curve,
+    describe,
+    final_values,
+    guarantee,
+    headlines,
+    in_order,
+    reported_value,
+)
 from ..runs.run import Run
 from ..runs.store.lineage import with_branches
 from ..runs.store.run_folder import SPEC
 
 if TYPE_CHECKING:
     from .comparison_figure import ComparisonFigure
+
+SELECTED_MODELS = "With early stopping, results are those of the model that was best on the validation samples."
 
 
 def compare(runs: Mapping[str, Run] | Iterable[Run], metric: str | None = None, x: str = "rounds") -> ComparisonFigure:
@@ -36,7 +49,8 @@ def compare(runs: Mapping[str, Run] | Iterable[Run], metric: str | None = None, 
 
     Returns:
         A figure. Its `data` has one row per run and evaluation, and `save` writes both. `save_page` saves the runs as
-        an interactive page.
+        an interactive page. With early stopping on validation samples, a line's value and the column `selected` are
+        those of the selected model.
 
     Raises:
         BadInput: If there is no run, or none has the metric. The message lists the metrics that they have.
@@ -103,20 +117,24 @@ class Comparison:
                            "None of these runs has finished a round yet.")
         metric, table, missing = self.metrics[name], [], []
         marks: list[Mark] = []
+        selected: list[str] = []
         for i, (called, key) in enumerate((lines or {key: key for key in self.runs}).items()):
             if (run := self.runs.get(key)) is None or not (rows := _over_seeds(run, name, x, self.curve)):
                 missing.append(called)
                 continue
             spent = self.guarantee(run) if name == "epsilon" else None
             caveats = {"caveats": ", ".join(spent.caveat_kinds)} if spent and spent.caveats else {}
-            table += [{"run": key, **row, **caveats} for row in rows]
+            best = self._selected(run, name)
+            table += [{"run": key, **row, **caveats, **best} for row in rows]
+            if best:
+                selected.append(f"{called} {metric.format(best['selected'])}")
             at, mean, std = ([row[key] for row in rows] for key in (AXES[x][0], "mean", "std"))
             if run.replicates:
                 low, high = ([metric.factor * (m + sign * s) for m, s in zip(mean, std, strict=True)]
                              for sign in (-1, 1))
                 marks.insert(0, Band(at, low, high, colour=style(i)["colour"], opacity=0.15))
             marks.append(Line(at, [metric.factor * m for m in mean], name=called, rank=i, **style(i),
-                              value=metric.format(mean[-1])))
+                              value=metric.format(best.get("selected", mean[-1]))))
         at = [row[AXES[x][0]] for row in table] or [0]
         across = Axis.between(min(at) if x == "rounds" else 0, max(at), AXES[x][1], whole=x == "rounds")
         values = [v for mark in marks for side in ("y", "low", "high") for v in getattr(mark, side, ())]
@@ -124,6 +142,8 @@ class Comparison:
             marks.insert(0, Segments([((across.limits[0], 0), (across.limits[1], 0))], colour="soft"))
         notes = ["Lines are means over seeds, bands ± one standard deviation."] * any(
             run.replicates for run in self.runs.values())
+        if selected:
+            notes.append(f"The models that were selected on validation samples reach: {'; '.join(selected)}.")
         if metric.about:
             notes.append(metric.about)
         if name == "epsilon":   # values of ε compare only for the same unit and δ
@@ -134,6 +154,13 @@ class Comparison:
         if missing:
             notes.append(f"{'No finite ε' if name == 'epsilon' else 'Not recorded'}: {'; '.join(missing)}.")
         return Chart(across, Axis.around(values, metric.title, zero=metric.signed), marks, note=" ".join(notes)), table
+
+    def _selected(self, run: Run, name: str) -> dict[str, float]:
+        """The column "selected": the mean over the seeds' selected models, if early stopping has selected any."""
+        values = [reported_value(seed, name, self.curve(seed, name)) for seed in (run, *run.replicates)
+                  if name not in TOTALS and seed.selected_round]
+        defined = [value for value in values if not math.isnan(value)]
+        return {"selected": fmean(defined)} if defined else {}
 
 
 def _over_seeds(run: Run, name: str, x: str, curve: Callable[[Run, str], list[float]]) -> list[dict[str, Any]]:

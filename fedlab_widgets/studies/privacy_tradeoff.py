@@ -87,7 +87,7 @@ class PrivacyTradeoff:
         rows = []
         for row in results.data[results.data.status == "finished"].to_dict("records"):
             run, (mitigation, privacy) = Run(results.path / row["folder"]), (row[axis] for axis in design.axes)
-            if (counts := run.counts()) is None:
+            if (counts := run.counts(run.selected_round)) is None:
                 raise BadInput(f"{run.path} has no prediction counts by group; see its metrics with fl.open_sweep")
             if design.criterion == CLIENTS or design.favourable is None:
                 scores = client_scores(counts)

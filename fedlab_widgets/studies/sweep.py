@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any, Never
 
 from ..core.errors import BadInput, DiskProblem
-from ..core.events import Event
+from ..core.events import Event, Failed
 from ..core.spec.keywords import refuse_unknown
 from ..core.spec.part import custom_parts
 from ..engine.executors import Executor
@@ -25,9 +25,10 @@ from ..runs.parallel import Job
 from ..runs.progress import TimeLeft, runs_bar
 from ..runs.run import MANIFEST, Run
 from ..runs.store.folder_lock import taking_turns, write_shared
+from .failures import failure_warnings
 from .sweep_grid import Grid
 from .sweep_manifest import Manifest, flattened
-from .sweep_record import Read, as_json
+from .sweep_record import Read, as_json, topic
 from .sweep_results import Sweep
 from .sweep_table import Names
 from .sweep_tuning import Search, tuned_paths
@@ -59,21 +60,23 @@ def sweep(experiment: Experiment, axes: Mapping[str, Any], seeds: int = 3, out: 
             it lacks.
         seeds: The number of runs of each combination.
         out: The folder of the runs. The same call resumes a sweep, and a wider one reuses its runs. Combinations
-            whose code was edited since are trained again, in new folders.
+            whose code was edited since are trained again, in new folders. Failed runs are retried unless they diverged;
+            an exception in your code is raised the first time, and is a warning if the retry fails too.
         read: Returns further metrics of a finished run, which become columns.
         progress: Draw a bar with the time left; by default in a terminal or notebook.
         workers: The number of runs that train at once, each in a process of its own, with the same results. By
             default one per core, once the first runs show that this pays. On GPUs they take turns over the cards
             from `device` upwards. With fewer than half as many runs as workers, they share each run's clients instead.
             Workers save about every two seconds, and stopping discards the work since then.
-        tune: Candidates by setting, as in `{"local.lr": [0.01, 0.1, 1]}`. Each combination first trains candidates,
-            and then uses the one with the best mean validation metric.
+        tune: Candidates by setting, as in `{"local.lr": [0.01, 0.1, 1]}`. Each combination first trains the whole
+            grid of the settings that it has, and then uses the one with the best mean validation metric.
         tune_seeds: The number of runs of each candidate, by default 3. Their seeds are never among the reported ones.
         shard: `(i, n)` trains share i of n, counted from 0, so that the n processes of a job array fill one `out`. They
             may run at once or in any order. Each returns the results so far, as `fl.open_sweep` does.
 
     Returns:
-        A `Sweep`. Its `data` counts each run's warnings in `notes` and says in `reason` why a run failed.
+        A `Sweep`. Its `data` says in `reason` why a run failed. Each distinct warning of the runs is shown once, and is
+        kept in its `warnings`.
 
     Raises:
         BadInput: Before the first run, for invalid arguments and combinations; for a folder of another experiment;
@@ -103,6 +106,8 @@ def sweep(experiment: Experiment, axes: Mapping[str, Any], seeds: int = 3, out: 
             for text in grid.tuned.doubts:
                 warnings.warn(text, stacklevel=2)
         rows = _trained(grid, _share_of(grid), progress, read)
+        for text in failure_warnings(rows, grid.axes):
+            warnings.warn(text, stacklevel=2)
         found = grid.manifest.opened(grid.path, grid.experiment) if shard else grid.found(rows)
         if not found.missing and any(map(custom_parts, grid.cells.values())):
             with suppress(Exception):   # a part that cannot describe itself must not cost the results
@@ -118,7 +123,19 @@ def _trained(grid: Grid, runs: list[tuple[Names, int]], progress: bool | None, r
     """The rows of these runs, once this process or another has trained the missing ones."""
     for text in grid.reuse.doubts:
         warnings.warn(text, stacklevel=3)
-    rows = {run: grid.row(*run, its, read, store=not tuning) for run in runs if (its := grid.ended(*run))}
+    rows: dict[tuple[Names, int], dict[str, Any]] = {}
+    shown: set[str] = set()
+
+    def add(names: Names, seed: int, run: Run) -> None:
+        rows[names, seed] = row = grid.row(names, seed, run, read, store=not tuning)
+        for text in () if tuning else row["warnings"]:   # the reported runs repeat those of the chosen trials
+            if topic(text) not in shown:
+                shown.add(topic(text))
+                warnings.warn(f"{text} (first in {' with '.join(names)}, seed {seed})", stacklevel=2)
+
+    for run in runs:
+        if its := grid.ended(*run):
+            add(*run, its)
     left = TimeLeft({run: grid.cells[run[0]].rounds for run in runs if run not in rows})
     held: dict[Path, ExitStack] = {}   # the operating system frees the locks of a killed process
     name = "tuning" if tuning else grid.experiment.name
@@ -131,7 +148,7 @@ def _trained(grid: Grid, runs: list[tuple[Names, int]], progress: bool | None, r
 
         def note(job: Job, event: Event | None) -> None:
             if event is None:
-                rows[job.name] = grid.row(job.name[0], job.seed, Run(job.path), read, store=not tuning)
+                add(job.name[0], job.seed, Run(job.path))
                 held.pop(job.path).close()
             left.note(job.name, event)
             draw(f"{' with '.join(job.name[0])}, seed {job.seed}")
@@ -142,11 +159,14 @@ def _trained(grid: Grid, runs: list[tuple[Names, int]], progress: bool | None, r
             return job.path in held
 
         def here(job: Job, workers: int | None) -> None:
+            before = _failures(job.path)
             try:
                 for event in grid.events(job.name[0], job.seed, workers=workers):
                     note(job, event)
-            except Exception:   # the user's code may raise when a candidate diverges
-                if not (tuning and grid.ended(*job.name)):
+            except Exception:
+                # The user's code may raise when a candidate diverges, and a run that always fails must not block the
+                # others. Both end in a warning.
+                if _failures(job.path) == before or not (tuning or before):
                     raise
             note(job, None)
 
@@ -156,6 +176,10 @@ def _trained(grid: Grid, runs: list[tuple[Names, int]], progress: bool | None, r
                 draw("waiting for another process")
                 take(grid.folder(*next(iter(left.rounds))), wait=True)
     return [*rows.values()]
+
+
+def _failures(folder: Path) -> int:
+    return sum(isinstance(event, Failed) for event in Run(folder).events) if folder.exists() else 0
 
 
 def _checked_shard(shard: Any, out: str | Path | None) -> tuple[int, int]:
@@ -177,6 +201,8 @@ def _share_of(grid: Grid) -> list[tuple[Names, int]]:
 
 def announce(grid: Grid, search: Search | None, tuned: Grid | None = None, text: str = "") -> None:
     """Write the manifest before training, and again once `tuned`. Raises BadInput if the folder has another sweep."""
+    from .sweep_calls import earlier_calls  # not needed at start-up
+
     if grid.path.is_dir() and not os.access(grid.path, os.W_OK):   # a finished sweep may be repeated there
         return
     stage = tuned or (search.trials(grid) if search else grid)
@@ -198,6 +224,7 @@ def announce(grid: Grid, search: Search | None, tuned: Grid | None = None, text:
             if stored and all(begun) and not grid.shard:   # repeating a call must not hide its results meanwhile
                 return
             manifest.combinations = [each._replace(folder=None) for each in manifest.combinations]
+        manifest.earlier = earlier_calls(stored, manifest)
         write_shared(grid.path / MANIFEST, as_json(manifest))
 
 

@@ -40,10 +40,11 @@ from ..runs.store.folder_lock import new_folder
 from ..runs.store.placement import resized
 from ..runs.store.run_folder import PARENT, RunFolder
 from ..runs.store.stale import Reuse, same_settings, with_stored_split
+from .failures import is_retried
 from .sweep_manifest import Combination, Manifest, holds_run
 from .sweep_marks import marks_of, shared_setting, unused_parts
 from .sweep_methods import CONDITIONS, METHOD, changed, has_named_method, lacking, row_name, varied_parts
-from .sweep_record import KEEP, Read, RunRecord
+from .sweep_record import ENDED, Read, RunRecord
 from .sweep_results import Sweep
 from .sweep_stored import earlier_row, with_earlier_defaults
 from .sweep_table import Names
@@ -122,6 +123,8 @@ class Grid:
             with blaming(names):
                 task = cell.net.own_task or cell.task
                 metrics.append(PrimaryMetric.of_task(task, ready(cell, executor, device)[0].world.data))
+        if len({each.positives for each in metrics}) > 1:   # no one class can head the table
+            metrics = [replace(each, positives=()) for each in metrics]
         if len(judged := sorted({each.label for each in metrics})) > 1 and (tune or methods and "task" not in axes):
             raise BadInput(f"the runs have different primary metrics ({listed(judged)}), so they cannot be ranked or "
                            "tuned together; use one sweep for each")
@@ -130,7 +133,9 @@ class Grid:
         said += [f"{method_of[names]} {mark}, so its row is marked" for names in marks for mark in marks[names]]
         for text in dict.fromkeys([*said, *unused_parts(experiment, cells.values(), axes)]) if methods else ():
             warnings.warn(text, stacklevel=3)
-        own = frozenset(names for names, name in method_of.items() if not isinstance(methods[name], str))
+        # An earlier version may have stored a recipe's row without the setting's optimiser. It too is trained anew.
+        own = frozenset(names for names, name in method_of.items()
+                        if not isinstance(methods[name], str) or dict(cells[names].local).get(OPTIMISER))
         return cls(experiment, {path: tuple(values) for path, values in axes.items()},
                    tuple(range(experiment.seed, experiment.seed + seeds)), cells, folder_for(experiment, out),
                    executor, device, metrics[0], workers, tuple(notes), own, marks=marks,
@@ -163,10 +168,12 @@ class Grid:
         return Reuse(self.cells, {names: self.path.joinpath(*map(slug, (*names, *self.tuned.folder(names))))
                                   for names in self.cells}, self.own, CONDITIONS, concurrent=bool(self.shard))
 
-    def ended(self, names: tuple[str, ...], seed: int) -> Run | None:
-        """A run that is there and not to be run again. Raises BadInput where another experiment's is."""
+    def ended(self, names: tuple[str, ...], seed: int, retry: bool = True) -> Run | None:
+        """A run that finished or diverged; without `retry`, also one that failed otherwise. Raises as `stored`."""
         found = self.stored(names, seed)
-        return found if found and found.status in KEEP else None
+        if found is None or retry and is_retried(found.status, found.reason):
+            return None
+        return found if found.status in ENDED else None
 
     def stored(self, names: Names, seed: int) -> Run | None:
         folder = self.folder(names, seed)
@@ -200,7 +207,7 @@ class Grid:
         else:
             plan, executor = ready(e, self.executor, self.device, workers)
             state = begin(plan)
-        yield from record(folder, plan, state, executor, stop, known)
+        yield from record(folder, plan, state, executor, stop, known, warn=False)
 
     def row(self, names: Names, seed: int, its: Run, read: Read | None = None, store: bool = False) -> dict[str, Any]:
         """What a run came to, as a row of `Sweep.data`. With `store`, it is also recorded for `open_sweep`."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import json
 import re
+from collections.abc import Collection
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
@@ -17,9 +18,11 @@ from ..core.text import listed
 from ..experiments.experiment import Experiment
 from ..runs.report.primary_metric import PrimaryMetric
 from ..runs.run import MANIFEST, Run
+from ..runs.store.folder_lock import despite_stale_handles
 from ..runs.store.run_folder import EVENTS, SPEC
+from .compare import SELECTED_MODELS
 from .sweep_methods import METHOD
-from .sweep_record import KEEP, RunRecord
+from .sweep_record import ENDED, SELECTED, RunRecord, topic
 from .sweep_results import INCOMPLETE, Sweep
 from .sweep_table import MARK, Names
 from .sweep_tuning import Choices
@@ -50,12 +53,17 @@ class Manifest(BaseModel):
     tuned: dict[str, list[Any]] = {}   # by path, the value of each combination
     trials: dict[str, list[Any]] | None = None
     agreed: dict[str, str] = {}   # what all shards must have in common; empty without shards
+    earlier: list[Manifest] = []   # the calls before it that had other runs
+
+    @property
+    def runs(self) -> set[tuple[Names, int]]:
+        return {(each.names, seed) for each in self.combinations for seed in self.seeds}
 
     @classmethod
     def read(cls, folder: Path) -> Manifest | None:
         """The manifest of a folder, if it has one. Raises BadInput."""
         try:
-            found = cls.model_validate(json.loads((folder / MANIFEST).read_bytes()))
+            found = cls.model_validate(json.loads(despite_stale_handles((folder / MANIFEST).read_bytes)))
             names = [each.names for each in found.combinations]
             if names != [*itertools.product(*found.axes.values())] or {*map(len, found.tuned.values())} - {len(names)}:
                 raise ValueError("its combinations do not match its axes")
@@ -85,21 +93,37 @@ class Manifest(BaseModel):
                 clauses.setdefault(name, {}).setdefault(re.sub(r"\d+%", "", mark), mark)
         marks = {name: listed([*its.values()]) for name, its in clauses.items()}
         data = pd.DataFrame([row | {"marks": "; ".join(row["marks"])} for row in rows])
+        data = data.drop(columns="warnings", errors="ignore")
         notes = (*(f"{MARK} {name} {mark}." for name, mark in marks.items()), *self.notes)
+        text = self.text
+        if SELECTED in data:
+            notes = (*notes, SELECTED_MODELS)
+            if text and SELECTED_MODELS not in text:   # an earlier version stored it
+                text = f"{SELECTED_MODELS} {text}"
         return Sweep(experiment, self.axes, self.seeds, data if marks else data.drop(columns="marks", errors="ignore"),
                      path, self.metric, self.headlines, self.private, notes, marks=marks, shared=self.shared,
-                     titles=self.titles, text=self.text)
+                     titles=self.titles, text=text, warnings=self.warnings(rows))
 
-    def opened(self, path: Path, experiment: Experiment | None = None) -> Sweep:
-        """The sweep of the runs that have ended in a folder, with a note on the others."""
+    def warnings(self, rows: list[dict[str, Any]]) -> dict[str, tuple[str, ...]]:
+        """Each distinct warning of these runs, with the combinations that gave it."""
+        texts, found = dict[str, str](), dict[str, dict[str, None]]()
+        for row in rows:
+            for text in row.get("warnings", ()):
+                first = texts.setdefault(topic(text), text)
+                found.setdefault(first, {})[" with ".join(row[axis] for axis in self.axes)] = None
+        return {text: tuple(names) for text, names in found.items()}
+
+    def opened(self, path: Path, experiment: Experiment | None = None,
+               required: Collection[tuple[Names, int]] | None = None) -> Sweep:
+        """The sweep of the runs that have ended in a folder, with a note on the others, or on those `required`."""
         import pandas as pd
 
         rows, missing = [], {}
         for each, seed in itertools.product(self.combinations, self.seeds):
-            if isinstance(found := _record_or_state(path, each, seed), str):
-                missing[each.names, seed] = found
-            else:
+            if not isinstance(found := _record_or_state(path, each, seed), str):
                 rows.append(self.row(each, seed, found))
+            elif required is None or (each.names, seed) in required:
+                missing[each.names, seed] = found
         sweep = self.results(path, experiment, rows)
         if missing:
             some = [f"{' with '.join(names)}, seed {seed} ({state})" for (names, seed), state in missing.items()]
@@ -122,7 +146,7 @@ def _record_or_state(path: Path, combination: Combination, seed: int) -> RunReco
         return "not started"
     try:
         run = Run(folder)
-        if run.status in KEEP and len(run.rows) <= combination.rounds:   # it may have been extended since
+        if run.status in ENDED and len(run.rows) <= combination.rounds:   # it may have been extended since
             return RunRecord.stored(run)
         return f"{len(run.rows):,} of {combination.rounds:,} rounds"
     except BadInput:   # `open_run` says how

@@ -17,6 +17,8 @@ from ..runs.report.primary_metric import PrimaryMetric
 from ..runs.report.run_metrics import guarantee, headlines
 from ..runs.run import MANIFEST, Run
 from ..runs.store.stale import specs_below
+from .failures import failure_warnings
+from .sweep_calls import with_earlier_calls
 from .sweep_grid import slug
 from .sweep_manifest import Combination, Manifest, flattened, holds_run
 from .sweep_methods import METHOD
@@ -38,7 +40,8 @@ def open_sweep(folder: str | Path) -> Sweep:
         folder: The `out` of `fl.sweep`, `fl.SweepPanel` or `fedlab sweep`. It may have been moved.
 
     Returns:
-        The `Sweep` of the latest call in that folder. Runs that have not ended are listed in its `missing`, with a
+        The `Sweep` of the latest call in that folder, with the further values and seeds of earlier calls on the same
+        experiment and axes. The latest call's runs that have not ended are listed in its `missing`, with a
         warning. Example: `fl.open_sweep("runs/study").table()`.
 
     Raises:
@@ -51,7 +54,9 @@ def open_sweep(folder: str | Path) -> Sweep:
     manifest, experiment = Manifest.read(path) or _inferred(path), None
     with suppress(BadInput):   # a class that is not defined in this process
         experiment = Experiment.from_json(manifest.experiment)
-    sweep = manifest.opened(path, experiment)
+    sweep = with_earlier_calls(manifest, path).opened(path, experiment, manifest.runs)
+    for text in failure_warnings(sweep.data.to_dict("records"), sweep.axes):
+        warnings.warn(text, stacklevel=2)
     if sweep.missing:
         warnings.warn(f"{sweep.notes[0]} Repeat the sweep or its shards to complete it", stacklevel=2)
     return sweep

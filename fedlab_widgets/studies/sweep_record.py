@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import math
 import os
+import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import cache
@@ -15,21 +16,26 @@ from pydantic import BaseModel
 from ..core.events import Warned
 from ..core.spec.guarantee import Caveat, Guarantee
 from ..drawing.chart import last_of
-from ..runs.report.run_metrics import NO_METRICS, Metric, _curves, curve, final_values, guarantee
+from ..runs.report.run_metrics import NO_METRICS, TOTALS, Metric, _curves, curve, final_values, guarantee
 from ..runs.run import Run
 from ..runs.store.folder_lock import write_shared
 from .compare import Comparison
 
 Read = Callable[[Run], Mapping[str, float]]   # more metrics of a finished run
 FILE = "results-{}.json"   # beside the folder of a run
-KEEP = ("finished", "failed")   # runs that are not run again
+ENDED = ("finished", "failed")
+SELECTED = "selected_round"
 APART = ("time", "trips", "bytes_up", "bytes_down", "update_norm")   # of a last round, so not in `Sweep.data`
 
 
 def as_json(model: BaseModel) -> bytes:
     """JSON that keeps NaN and infinity. Arrays become lists, and other objects, such as tuned parts, their text."""
-    fields = model.model_dump(include={"metric", "headlines"})   # dataclasses
-    return json.dumps(dict(model) | fields, default=lambda v: v.tolist() if hasattr(v, "tolist") else str(v)).encode()
+    def plain(value: Any) -> Any:
+        if type(value) is type(model):
+            return dict(value) | value.model_dump(include={"metric", "headlines"})   # dataclasses
+        return value.tolist() if hasattr(value, "tolist") else str(value)
+
+    return json.dumps(model, default=plain).encode()
 
 
 class RunRecord(BaseModel):
@@ -43,12 +49,12 @@ class RunRecord(BaseModel):
     @classmethod
     def of(cls, run: Run, read: Read | None = None) -> RunRecord:
         finished, spent, history = run.status == "finished", guarantee(run), run.history
-        last = {**history.iloc[-1], **final_values(run)} if finished else {}
+        last = _reported(run) if finished else {}
         warned = [event.mark for event in run.events if isinstance(event, Warned)]
         caveats = [f"has a caveat on ε ({kind})" for kind in spent.caveat_kinds] if spent else []
         row = {"status": run.status, "reason": run.reason, "notes": len(warned),
-               "marks": (*filter(None, warned), *caveats),
-               **{name: value for name, value in last.items() if name not in APART}, "round": len(history),
+               "marks": (*filter(None, warned), *caveats), "warnings": _warnings(run),
+               **last, "round": len(history),
                **{name: float(history[name].sum()) for name in ("seconds", "simulated") if name in history},
                **(read(run) if read and finished else {})}
         curves = {name: values for name, values in _curves(run).items() if name not in history}
@@ -61,12 +67,33 @@ class RunRecord(BaseModel):
         with suppress(OSError, ValueError, LookupError):
             record = cls.model_validate(json.loads(run.path.with_name(FILE.format(run.path.name)).read_bytes()))
             if record.events == len(run.events) and record.row["status"] == run.status:
+                record.row["warnings"] = _warnings(run)
+                if run.status == "finished" and SELECTED not in record.row and run.selected_round:
+                    # An earlier version recorded the last round.
+                    record.row |= {name: value for name, value in _reported(run).items() if name not in TOTALS}
                 return record
         return cls.of(run)
 
     def store(self, run: Run) -> None:
         if os.access(run.path.parent, os.W_OK):   # a finished sweep may be repeated in a read-only folder
             write_shared(run.path.with_name(FILE.format(run.path.name)), as_json(self))
+
+
+def _reported(run: Run) -> dict[str, Any]:
+    """The metrics of `Run.reported`, and the costs of all rounds."""
+    history = run.history
+    row = history.iloc[run.rows.index(run.reported) if run.reported else -1]
+    values = {name: value for name, value in {**row, **final_values(run)}.items() if name not in APART}
+    return values | {SELECTED: run.selected_round} if run.selected_round else values
+
+
+def _warnings(run: Run) -> list[str]:
+    return [event.text for event in run.events if isinstance(event, Warned)]
+
+
+def topic(warning: str) -> str:
+    """A warning without its numbers, in which seeds may differ."""
+    return re.sub(r"\d+([.,] ?\d+)*", "", warning)
 
 
 class RecordedComparison(Comparison):

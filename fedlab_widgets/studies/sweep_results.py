@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import math
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -17,11 +18,11 @@ from ..experiments.experiment import Experiment
 from ..experiments.labels import path_label
 from ..runs.report.headline_metric import PERSONAL, personalises
 from ..runs.report.primary_metric import PrimaryMetric
-from ..runs.report.run_metrics import Metric, describe
+from ..runs.report.run_metrics import Metric, describe, reported_value
 from ..runs.run import Run
 from .sweep_chart import heat_map, lines
 from .sweep_methods import METHOD
-from .sweep_record import APART, RecordedComparison
+from .sweep_record import APART, SELECTED, RecordedComparison
 from .sweep_table import MARK, Cell, Names, SweepTable, as_frame, as_latex, cells
 
 if TYPE_CHECKING:
@@ -40,8 +41,8 @@ class Sweep:
 
     Attributes:
         experiment: The shared settings; None after `fl.open_sweep` if they need a class that is not defined.
-        data: One row per run: a column for each axis, `seed`, `status`, and the last value of each metric (NaN for a
-            failed run).
+        data: One row per run: a column for each axis, `seed`, `status`, and the metrics of `Run.reported` (NaN for a
+            failed run). With early stopping on validation samples, these are of the model of `selected_round`.
         path: The folder of the runs.
         metric: The task's primary metric, which tables and figures show by default unless a method personalises.
         notes: Sentences that end the captions: the tuned values, and how each marked row differs.
@@ -50,6 +51,7 @@ class Sweep:
         shared: With a method axis, a sentence on the setting that its rows share.
         trials: With `tune`, one row per candidate, with its `validation` metric and whether it was `chosen`.
         missing: The state of each run that has not ended, by its axes' values and seed. `data` leaves these out.
+        warnings: Each distinct warning of the runs, with the combinations that gave it.
     """
 
     experiment: Experiment | None
@@ -67,6 +69,7 @@ class Sweep:
     missing: Mapping[tuple[Names, int], str] = field(default_factory=dict)
     titles: Mapping[str, str] = field(default_factory=dict)   # of the axes
     text: str = ""   # the methods text, stored if writing it needs the user's classes
+    warnings: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
     def __repr__(self) -> str:
         shape = " x ".join(f"{len(names)} {axis}" for axis, names in self.axes.items())
@@ -93,7 +96,8 @@ class Sweep:
         Returns:
             One row per combination with `mean`, `std` (dividing by n - 1), `n` and `failed`; for a list, one per
             combination and `metric`. Failed runs count only in `failed`, and those that an incomplete sweep lacks in
-            `missing`. Example: `results.table("worst_client")`.
+            `missing`. `n` leaves out undefined values. Tuning adds the number of `trials`, and early stopping the mean
+            `selected_round`. Example: `results.table("worst_client")`.
         """
         import pandas as pd
 
@@ -103,6 +107,10 @@ class Sweep:
             table = self._cells(read or self.default_metric)
             for name in self._further_metrics() if read is None else ():
                 table[[name, f"{name}_std"]] = self._cells(name)[["mean", "std"]]
+            if trials := self._trial_counts():
+                table["trials"] = [trials[names] for names in table[[*self.axes]].itertuples(index=False, name=None)]
+            if SELECTED in self.data:
+                table[SELECTED] = self._cells(SELECTED)["mean"]
             if self.marks and len(table):
                 table["marks"] = self.data.groupby([*self.axes], sort=False).marks.max().to_numpy()
             if self.missing:
@@ -215,7 +223,15 @@ class Sweep:
             after += " with differential privacy"
         methods = [*self.axes].index(METHOD) if METHOD in self.axes else None
         return SweepTable(dict(zip(titles, self.axes.values(), strict=True)), results, self.describe(read),
-                          len(self.seeds), after, self.statements, methods, self.marks)
+                          len(self.seeds), after, self.statements, methods, self.marks, trials=self._trial_counts(),
+                          selected=self._selected_rounds())
+
+    def _trial_counts(self) -> Counter[Names]:
+        return Counter(() if self.trials is None else self.trials[[*self.axes]].itertuples(index=False, name=None))
+
+    def _selected_rounds(self) -> dict[Names, int]:
+        rows = self._cells(SELECTED).itertuples(index=False, name=None) if SELECTED in self.data else ()
+        return {row[:-4]: round(cell.mean) for row in rows if (cell := Cell(*row[-4:])).n}
 
     @property
     def statements(self) -> tuple[str, ...]:
@@ -242,7 +258,8 @@ class Sweep:
             data = data.reindex(columns=[*self.axes, "status", read])
         elif read in APART and read not in data:
             finished = data.folder[data.status == "finished"]
-            data = data.assign(**{read: finished.map(lambda at: Run(self.path / at).rows[-1].get(read)).astype(float)})
+            values = finished.map(lambda at: _from_rows(Run(self.path / at), read))
+            data = data.assign(**{read: values.astype(float)})
         return cells(data, tuple(self.axes), read)
 
     def describe(self, read: str) -> Metric:
@@ -311,6 +328,10 @@ class Sweep:
         from ..widgets.share.page import save_sweep
 
         return save_sweep(path, self, title)
+
+
+def _from_rows(run: Run, name: str) -> float:
+    return reported_value(run, name, [math.nan if row.get(name) is None else row[name] for row in run.rows])
 
 
 def _written(path: str | Path | None, text: str, encoding: str) -> str:

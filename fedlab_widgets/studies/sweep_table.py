@@ -60,6 +60,8 @@ class SweepTable:
         methods: The position of the method axis, if there is one.
         marks: By name, how each marked method departs from the shared setting.
         sparse: Leave out the columns in which no run has the metric.
+        trials: The number of candidates that tuning tried, by combination.
+        selected: The mean round of the models that early stopping selected, by combination.
     """
 
     axes: Mapping[str, Names]
@@ -71,6 +73,8 @@ class SweepTable:
     methods: int | None = None
     marks: Mapping[str, str] = field(default_factory=dict)
     sparse: bool = False
+    trials: Mapping[Names, int] = field(default_factory=dict)
+    selected: Mapping[Names, int] = field(default_factory=dict)
 
     def labels(self, names: Names, first: int = 0) -> list[str]:
         """Names as they are shown, with the mark of a method. `first` is the position of the first one's axis."""
@@ -167,6 +171,11 @@ def caption(tables: Sequence[SweepTable]) -> str:
     return " ".join([f"{'Results' if several else first.metric.title}{first.context}: {spread}.", *about, *first.notes])
 
 
+def counts_text(counts: Sequence[object]) -> str:
+    """The counts of a row's cells: one number if they agree."""
+    return ", ".join(map(str, counts if len({*counts}) > 1 else counts[:1]))
+
+
 def as_frame(tables: Sequence[SweepTable]) -> pd.DataFrame:
     """The cells as text. Positive values have no plus sign and negative ones a true minus, so none is a formula."""
     import pandas as pd
@@ -179,7 +188,12 @@ def as_frame(tables: Sequence[SweepTable]) -> pd.DataFrame:
     frame = pd.DataFrame([[*first.labels(row), *(table.text(row + column, plus=False) for table in tables
                                                   for column in table.columns)] for row in first.rows],
                          columns=[*first.row_titles, *headers])
-    if first.marks:   # a data frame has no caption
+    # A data frame has no caption to say these.
+    for title, counts, absent in (("Trials", first.trials, 0), ("Mean selected round", first.selected, "–")):
+        if counts:
+            frame[title] = [counts_text([counts.get(row + column, absent) for column in first.columns])
+                            for row in first.rows]
+    if first.marks:
         frame["Marks"] = [" ".join(f"{name} {mark}." for name, mark in first.marks.items() if any(
             name in (*row, *column, " with ".join(row + column)) for column in first.columns)) for row in first.rows]
     return frame

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import itertools
 import math
-import random
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
@@ -15,14 +14,16 @@ from typing import TYPE_CHECKING, Any
 from ..core.errors import BadInput
 from ..core.text import listed
 from ..core.threads import one_thread
+from ..engine.early_stopping import selects_model
 from ..engine.evaluation import accuracies, measure
 from ..engine.scoring import spread
 from ..experiments.labels import path_label
 from ..runs.report.headline_metric import PERSONAL
 from ..runs.session import ready, reopened
 from ..runs.store.run_folder import RunFolder
+from .failures import failure_warnings
 from .sweep_methods import METHOD, lacking
-from .sweep_table import Names
+from .sweep_table import Names, counts_text
 from .tune import NOT_COVERED, SEEDS, excludes_clients, for_trial, require_validation, separate_seeds, trial_seeds
 
 if TYPE_CHECKING:
@@ -33,6 +34,7 @@ if TYPE_CHECKING:
 
 CANDIDATE, EDGE = "candidate", "†"
 FOLDER, TRIALS = "tuning", "tuning/trials"   # earlier versions put their trials, with one seed, into FOLDER itself
+SELECTING = f"{TRIALS}/early-stopping"   # apart from those of earlier versions, which trained for all rounds
 TUNABLE = ("net", "schedule", "distribute", "fairness", "local", "personalise", "encode", "privatise", "aggregate",
            "server", METHOD)
 
@@ -111,26 +113,29 @@ class Search:
                            for each in itertools.product(*(values[p] for p in paths))]
                    for names in grid.cells if (paths := [path for path in tune if names not in without[path]])}
         begun = any(each.is_dir() and each != grid.path / TRIALS for each in (grid.path / FOLDER).glob("*"))
-        as_earlier, budget = begun and seeds is None, min(map(len, options.values()), default=0)
+        as_earlier = begun and seeds is None
         cells, candidates, partly_eligible = {}, {}, set()
         for names, own in options.items():
-            for candidate in own if as_earlier else evenly(own, budget):
+            for candidate in own:
                 trial = (*names, " ".join(map("=".join, candidate.items())))
                 with blaming(trial):
                     tried = grid.cells[names].changed(**{path: values[path][name] for path, name in candidate.items()})
-                    cells[trial], candidates[trial] = up_to_date(for_trial(tried, tried.rounds)), candidate
+                    cells[trial] = up_to_date(for_trial(tried, tried.rounds, select=not begun))
+                candidates[trial] = candidate
         for trial, cell in cells.items():
             with blaming(trial):
                 plan = ready(cell, grid.executor, grid.device)[0]
                 require_validation(plan.world.data)
             if excludes_clients(plan):
                 partly_eligible.add(trial)
+                cells[trial] = cell = for_trial(cell, cell.rounds, select=False)   # excluded clients would have a say
                 if not begun and len(plan.panel) < (clients := plan.world.clients):   # enough must remain to rank on
                     wider = math.ceil(len(plan.panel) * clients / len(plan.world.eligible))
                     cells[trial] = cell.changed(**{"evaluate.clients": min(wider, 100_000)})
         trials = replace(grid, axes=grid.axes | {CANDIDATE: ()}, seeds=numbers[:1] if as_earlier else numbers,
                          cells=cells, own=frozenset(trial for trial in cells if trial[:-1] in grid.own))
-        return cls(trials, values, candidates, FOLDER if begun else TRIALS, frozenset(partly_eligible), as_earlier)
+        folder = SELECTING if any(selects_model(cell.evaluate) for cell in cells.values()) else TRIALS
+        return cls(trials, values, candidates, FOLDER if begun else folder, frozenset(partly_eligible), as_earlier)
 
     def trials(self, grid: Grid) -> Grid:
         """The runs to train first, inside the folder of the sweep `grid`."""
@@ -141,8 +146,9 @@ class Search:
         best, table = self.results(self.trials(grid), rows)
         chosen = {names: self.settings(trial) for names, trial in best.items()}
         values = {path: {names: each.get(path) for names, each in chosen.items()} for path in self.values}
+        doubts = (*failure_warnings(rows, self.grid.axes), *self.doubts(best))
         return replace(grid, cells={names: cell.changed(**chosen.get(names, {})) for names, cell in grid.cells.items()},
-                       tuned=Choices(best, values, table, tuple(self.doubts(best))),
+                       tuned=Choices(best, values, table, doubts),
                        notes=(*grid.notes, *self.notes(best, grid.cells, table))).refreshed()
 
     def settings(self, trial: Names) -> dict[str, Any]:
@@ -174,23 +180,23 @@ class Search:
         runs = trials.found(rows).data
         runs["score"] = [self._score(trials, row) for row in runs.to_dict("records")]
         by_trial = runs.score.astype(float).groupby(runs.index // len(trials.seeds))
-        scores = by_trial.agg(lambda each: each.mean(skipna=False))   # one seed that diverges rules a candidate out
         # A trial is described by its first failed run, else by its first.
         data = runs.loc[(runs.status != "finished").groupby(runs.index // len(trials.seeds)).idxmax()].reset_index()
+        scores = by_trial.mean().where(data.status == "finished")   # one seed that fails rules a candidate out
         ranks = {trial: (self.grid.metric.sign * score, not self.at_edge(trial))   # ties go to the inside of the grid
                  for trial, score in zip(self.candidates, scores, strict=True) if math.isfinite(score)}
         best = {trial[:-1]: trial for trial in sorted(ranks, key=ranks.__getitem__)}
         tried = {path: [self.settings(trial).get(path) for trial in self.candidates] for path in self.values}
         return best, data[[*self.grid.axes][:-1]].assign(
-            **tried, validation=scores, validation_std=by_trial.std().where(scores.notna()),
+            **tried, validation=scores, validation_std=by_trial.std().where(scores.notna()), n=by_trial.count(),
             chosen=[trial in best.values() for trial in self.candidates],
             status=data.status, reason=data.reason, folder=f"{self.folder}/" + data.folder)
 
     def doubts(self, best: Mapping[Names, Names]) -> Iterator[str]:
         """Warnings about combinations for which the search should be wider."""
         if self.as_earlier:
-            yield ("tuning continues as an earlier version began it, with one seed and every combination of "
-                   f"candidates; pass tune_seeds={SEEDS} for several seeds and equal budgets")
+            yield ("tuning continues as an earlier version began it, with one seed; pass "
+                   f"tune_seeds={SEEDS} for several")
         combinations = dict.fromkeys(trial[:-1] for trial in self.candidates)
         if edge := [" with ".join(names) for names in combinations if names in best and self.at_edge(best[names])]:
             yield f"the best value lies at the edge of the grid for {listed(edge)}; add values to tune"
@@ -200,7 +206,9 @@ class Search:
     def notes(self, best: Mapping[Names, Names], cells: Iterable[Names], table: pd.DataFrame) -> Iterator[str]:
         """Sentences for the caption, with each method's values in the order of the table's settings."""
         at, rows = [*self.grid.axes].index(METHOD) if METHOD in self.grid.axes else 0, dict[str, list[str]]()
+        trials, counts = Counter(trial[:-1] for trial in self.candidates), dict[str, list[int]]()
         for names in cells:
+            counts.setdefault(names[at], []).append(trials[names])
             text = "untuned"
             if trial := best.get(names):
                 text = "/".join(map(_short, self.candidates[trial].values())) + (EDGE if self.at_edge(trial) else "")
@@ -210,11 +218,7 @@ class Search:
         chosen = listed([f"{row} ({', '.join(texts)})" for row, texts in rows.items()])
         yield (f"{listed(grids)}, chosen per setting on validation samples with "
                f"{separate_seeds(len(self.grid.seeds))}: {chosen}.")
-        counts = sorted({*Counter(trial[:-1] for trial in self.candidates).values()})
-        budget = f"Candidates per tuned combination: {' or '.join(map(str, counts))}"
-        if any(math.prod(len(self.values[path]) for path in each) > counts[-1] for each in self.candidates.values()):
-            budget += ", drawn evenly from the grid where a method has more"
-        yield f"{budget}."
+        yield f"Tuning trials per setting: {listed([f'{row} ({counts_text(its)})' for row, its in counts.items()])}."
         if math.isfinite(largest := table.validation_std[table.chosen].max()):
             yield (f"The validation {self.grid.metric.label} of the chosen candidates has a standard deviation of at "
                    f"most {self.grid.metric.format(largest)} over these seeds.")
@@ -222,15 +226,6 @@ class Search:
             yield f"{EDGE} marks the edge of the grid."
         if any(cell.privatise is not None or cell.local.protected_unit for cell in self.grid.cells.values()):
             yield NOT_COVERED
-
-
-def evenly(options: list[dict[str, str]], budget: int) -> list[dict[str, str]]:
-    """So many candidates of a grid, in its order, with each value of each setting about equally often."""
-    left, used = random.Random(0).sample(range(len(options)), len(options)), Counter[tuple[str, str]]()
-    for _ in range(budget):
-        left.remove(taken := min(left, key=lambda i: sum(used[item] for item in options[i].items())))
-        used.update(options[taken].items())
-    return [option for i, option in enumerate(options) if i not in left]
 
 
 def _short(name: str) -> str:

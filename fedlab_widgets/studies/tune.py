@@ -21,13 +21,14 @@ import torch
 
 from ..core.data.client_data import Data
 from ..core.errors import BadInput
-from ..core.events import Evaluated, Failed, RoundEnded, Started
+from ..core.events import Evaluated, Failed, RoundEnded, Started, Stopped
 from ..core.random.seeds import subset
 from ..core.spec.keywords import refuse_unknown
 from ..core.text import listed, size
 from ..core.types import Stop, never
 from ..core.user_code.user_objects import refreshed
 from ..drawing.html_table import Row, html_table
+from ..engine.early_stopping import Monitor, selects_model
 from ..engine.executors import Executor
 from ..engine.plan import Plan
 from ..experiments.experiment import Evaluation, Experiment
@@ -37,6 +38,8 @@ from ..runs.quick_try import cut
 from ..runs.report.headline_metric import headlines_of, personalises
 from ..runs.report.primary_metric import PrimaryMetric
 from ..runs.session import _events, ready
+from .compare import SELECTED_MODELS
+from .failures import is_retried
 from .sweep_marks import described
 
 CANDIDATES, ETA, RUNGS, TRIALS = 18, 3, 3, 12
@@ -49,7 +52,8 @@ CALLED = {"lr": "learning rate", "epochs": "local epochs", "steps": "local steps
 class Trial:
     """Some settings after some rounds. `held_out` is the mean client's primary metric on its held-out rows, `score`
     that on the test set, and `accuracy` the test accuracy of a task that has one; NaN where `problem` says why. All are
-    means over the seeds, and `held_out_std` is the standard deviation."""
+    means over the seeds, and `held_out_std` is the standard deviation. They leave out undefined values, and
+    `undefined` counts the seeds without a `held_out`."""
 
     settings: dict[str, Any]
     rounds: int
@@ -61,6 +65,7 @@ class Trial:
     score: float = math.nan
     held_out_std: float = math.nan
     proposer: str = ""
+    undefined: int = 0
 
 
 @dataclass(frozen=True, repr=False)
@@ -113,6 +118,10 @@ class Tuning:
                 if self.seeds > 1 else "Small differences may be due to chance."]
         if best.rounds < cut(self.start).rounds:
             said.append(f"The search ended before it compared all {self.start.rounds} rounds.")
+        elif selects_model(self.start.evaluate):
+            said.append(SELECTED_MODELS)
+        if errors := [t.problem for t in self.trials if t.problem and is_retried("failed", t.problem)]:
+            said.append(f"{len(errors)} of the trials failed, the first with: {errors[0].rstrip('.')}.")
         if self.rejected:
             said.append(f"Random trials replaced {len(self.rejected)} of the proposals; see `rejected`.")
         if self.start.is_private:
@@ -124,7 +133,8 @@ class Tuning:
         return [["trial", *map(_called, self.yours), "rounds", "validation", "std", "test", "sent", "note"], *(
             [str(i), *map(_spelled, t.settings.values()), str(t.rounds),
              *map(self.metric.format, (t.held_out, t.held_out_std, t.score)), size(t.bytes),
-             ", ".join(filter(None, ["yours" if t.settings == self.yours else "", t.proposer, t.problem and "failed"]))]
+             ", ".join(filter(None, ["yours" if t.settings == self.yours else "", t.proposer, t.problem and "failed",
+                                     f"n = {self.seeds - t.undefined}" if t.undefined and not t.problem else ""]))]
             for i, t in enumerate(self.trials, 1))]
 
     def lines(self) -> list[str]:
@@ -156,7 +166,8 @@ def tune(experiment: Experiment, seconds: float = 30.0, executor: Executor | Non
     """Tune the learning rate, local epochs or steps and model width by successive halving. Nothing is written to disk.
 
     If time allows, 18 candidates train for a ninth of the rounds, the best 6 for a third, and the best 2 for all. They
-    train one at a time, without early stopping, and are ranked on validation samples, so `validation=0` is refused.
+    train one at a time and are ranked on validation samples, so `validation=0` is refused. Early stopping on validation
+    samples applies to the trials that have all rounds, which then report the selected model.
 
     Args:
         experiment: The starting point, which is also evaluated in every stage.
@@ -313,10 +324,17 @@ def candidates(e: Experiment, fixed: tuple[str, ...] = ()) -> list[dict[str, Any
     return [dict(zip(axes, values, strict=True)) for values in [yours, *alone, *rest][:CANDIDATES + 1]]
 
 
-def for_trial(e: Experiment, rounds: int) -> Experiment:
-    """Evaluated every `rounds` rounds and never stopped early, so that all trials are compared at the same round."""
+def for_trial(e: Experiment, rounds: int, select: bool = True) -> Experiment:
+    """Evaluated every `rounds` rounds and not stopped early, so that all trials are compared at the same round.
+
+    With `select`, a whole run keeps its early stopping on validation samples, as the tuned experiment will.
+    """
+    if select and rounds == e.rounds and selects_model(e.evaluate):
+        if any(isinstance(each, Accuracy) for each in e.evaluate.readings):
+            return e
+        return e.changed(**{"evaluate.readings": (Accuracy(), *e.evaluate.readings)})
     evaluate = Evaluation(every=rounds, clients=e.evaluate.clients, validation=e.evaluate.validation,
-                          readings=(Accuracy(),), test_personalised="always")
+                          readings=(Accuracy(),))
     try:
         return e.changed(evaluate=evaluate)
     except BadInput:   # a part needs the evaluations in between
@@ -357,28 +375,40 @@ def _trial(e: Experiment, settings: dict[str, Any], rounds: int, executor: Execu
     runs = []
     for seed in seeds:
         run = _one_seed(e.changed(seed=seed), settings, rounds, executor, device, stop)
-        if run is None or run.problem:
+        if run is None or run.problem and not run.undefined:
             return run
         runs.append(run)
-    held_out, score, accuracy, sent = (statistics.fmean(getattr(run, name) for run in runs)
+    if not (scored := [run for run in runs if not run.undefined]):
+        return replace(runs[0], undefined=len(runs))
+    held_out, score, accuracy, sent = (_defined_mean([getattr(run, name) for run in runs])
                                        for name in ("held_out", "score", "accuracy", "bytes"))
-    return replace(runs[0], held_out=held_out, score=score, accuracy=accuracy, bytes=round(sent),
-                   held_out_std=statistics.stdev(run.held_out for run in runs) if len(runs) > 1 else math.nan)
+    return replace(scored[0], held_out=held_out, score=score, accuracy=accuracy, bytes=round(sent),
+                   held_out_std=statistics.stdev(run.held_out for run in scored) if len(scored) > 1 else math.nan,
+                   undefined=len(runs) - len(scored))
+
+
+def _defined_mean(values: list[float]) -> float:
+    return statistics.fmean([value for value in values if not math.isnan(value)] or [math.nan])
 
 
 def _one_seed(e: Experiment, settings: dict[str, Any], rounds: int, executor: Executor | None, device: str | None,
               stop: Stop) -> Trial | None:
     """The first rounds of the whole run, so that noise and falling step sizes are the whole run's. None if stopped."""
     trial, read = Trial(settings, rounds), False
+    metrics: dict[int, dict[str, Any]] = {}
 
     def enough() -> bool:
         return read or stop()
 
     try:
-        plan, executor = ready(refreshed(for_trial(e.changed(**settings), rounds)), executor, device)
+        e = for_trial(e.changed(**settings), rounds)
+        selects, monitor = selects_model(e.evaluate), Monitor(e.evaluate, experiment=e)
+        plan, executor = ready(refreshed(e.changed(**{"evaluate.test_personalised": "always"})), executor, device)
         for event in _events(_among_eligible(plan), executor, enough):
             if read:
                 continue
+            if selects:
+                monitor.observe(event)
             if isinstance(event, Started):
                 trial, metric = replace(trial, test_rows=event.test_rows), event.metric
                 validated = any(client["held_out"] for client in event.clients)
@@ -386,15 +416,23 @@ def _one_seed(e: Experiment, settings: dict[str, Any], rounds: int, executor: Ex
                 trial = replace(trial, bytes=trial.bytes + event.bytes_up + event.bytes_down)
             elif isinstance(event, Failed):
                 trial, read = replace(trial, problem=event.text), True
-            elif isinstance(event, Evaluated) and event.round == rounds:
-                held_out, score, accuracy = (math.nan if (v := event.metrics.get(name)) is None else v
-                                             for name in ("mean_client", metric, "accuracy"))
-                problem = ("" if math.isfinite(held_out) else f"validation {metric} is not finite" if validated else
-                           "clients have no validation samples to select settings on; use fewer clients")
-                trial, read = replace(trial, held_out=held_out, score=score, accuracy=accuracy, problem=problem), True
+            elif isinstance(event, Evaluated):
+                metrics.setdefault(event.round, {}).update(event.metrics)
+                read = event.round == rounds and not selects
+            elif isinstance(event, Stopped):
+                read = selects and event.reason == "finished"
     except BadInput as error:
         return replace(trial, problem=str(error))
-    return trial if read else None
+    if not read or trial.problem:
+        return trial if read else None
+    reported = metrics[monitor.best_round or max(metrics)]
+    held_out, score, accuracy = (math.nan if (value := reported.get(name)) is None else value
+                                 for name in ("mean_client", metric, "accuracy"))
+    if not math.isfinite(held_out):
+        trial = replace(trial, problem=f"validation {metric} is not finite" if validated else
+                        "clients have no validation samples to select settings on; use fewer clients")
+    return replace(trial, held_out=held_out, score=score, accuracy=accuracy,
+                   undefined=int(validated and math.isnan(held_out)))
 
 
 def _times(value: Any, factor: float) -> Any:

@@ -72,13 +72,6 @@ def test_a_run_that_was_cut_off_goes_on(tmp_path):
     assert sweep(BASE, axes, seeds=1, out=tmp_path / "cut").data.accuracy[0] == whole.data.accuracy[0]
 
 
-def test_warnings_of_runs_stay_in_their_records(tmp_path, recwarn):
-    rare = BASE.changed(schedule=fl.Lockstep(sampler=fl.Poisson(q=0.01)))   # an empty round, in 24 of 25
-    noted = sweep(rare, {"local.lr": [0.1]}, seeds=1, out=tmp_path / "noted", progress=False)
-    assert noted.data.notes[0] >= 1
-    assert not [w for w in recwarn if "no client participated" in str(w.message)]
-
-
 def test_the_bar_says_what_is_left_and_ends_with_the_duration(tmp_path, capsys, monkeypatch):
     from rich.progress import Progress
 

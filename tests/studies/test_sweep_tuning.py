@@ -3,13 +3,11 @@
 import itertools
 import math
 import shutil
-from collections import Counter
 
 import numpy as np
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.studies.sweep_tuning import evenly
 from fedlab_widgets.studies.tune import NOT_COVERED
 
 from ..grids import slow_except
@@ -92,21 +90,6 @@ def test_candidates_may_diverge_or_raise(tmp_path):
     with pytest.warns(match="every candidate"):
         found = tuned(tmp_path / "all", [Fragile], [50, 100])
     assert found.data.status[0] == "finished" and not found.trials.chosen.any() and "untuned" in found.notes[0]
-
-
-@pytest.mark.long
-def test_a_method_tries_only_its_own_settings_and_as_many_candidates_as_any_other(tmp_path):
-    found = tuned(tmp_path, ["fedavg", Fragile], [0.1, 1], **{"local.mu": [0, 1]})
-    assert found.trials.method.tolist() == ["FedAvg"] * 2 + ["Fragile"] * 2 and math.isnan(found.data["local.mu"][0])
-    assert found.trials["local.lr"].tolist() == [0.1, 1] * 2 and set(found.trials["local.mu"][2:]) == {0, 1}
-
-
-@pytest.mark.parametrize("rates, others", [(3, 3), (5, 2), (4, 7), (6, 3)])
-def test_a_sample_of_a_grid_has_every_value_about_equally_often(rates, others):
-    sample = evenly([{"a": str(a), "b": str(b)} for a in range(rates) for b in range(others)], rates)
-    counts = Counter(each["b"] for each in sample)
-    assert [each["a"] for each in sample] == [*map(str, range(rates))]
-    assert len(counts) == min(rates, others) and max(counts.values()) - min(counts.values()) <= 1
 
 
 class Unlucky(fl.Method):

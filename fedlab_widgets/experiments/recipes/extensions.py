@@ -30,7 +30,7 @@ enter_built_in(
 enter_built_in(
     **named(FedProto),
     label="FedProto", tag="models of their own",
-    differences="Prototypes are computed after the last epoch, not during it. All clients have one architecture, and "
+    differences="Prototypes are computed after the last epoch, not during it. Clients "
     "predict with their last layer instead of the nearest prototype.",
     local=SGD(lr=0.1, epochs=2, batch=16), **NON_IID,
 )

@@ -88,10 +88,11 @@ class QFFL(ClientLoss):
 def damping_stages(damping: Callable[[RoundContext], Any]) -> Iterator[Stage]:
     """Divide the aggregated update by 1 + the weighted mean of damping * |update|^2 / lr, for a damping [C]."""
     def measure(updates: Tensor, ctx: RoundContext) -> Tensor:
-        if isinstance(each := damping(ctx), Tensor):
-            e, width = ctx.plan.experiment, ctx.plan.meant.blocks[0].width
+        e, width = ctx.plan.experiment, ctx.plan.meant.blocks[0].width
+        # A schedule may end at a rate of 0, where there is no update to damp.
+        if isinstance(each := damping(ctx), Tensor) and (lr := e.local.rate(ctx.round, e.rounds)):
             norms = double(updates[:, :width]).square().sum(1).cpu()
-            terms = each[ctx.span] * norms / e.local.rate(ctx.round, e.rounds)
+            terms = each[ctx.span] * norms / lr
             ctx.scratch["divisor"] = ctx.scratch.get("divisor", 1.0) + float(ctx.weights @ terms)
         return updates
 

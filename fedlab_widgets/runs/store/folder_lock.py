@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import errno
 import itertools
 import os
 import platform
 import secrets
 import shutil
 import stat
+import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
+from typing import TypeVar
 
 from filelock import FileLock, Timeout
 
@@ -19,6 +22,8 @@ from ...core.files import put_in_place, write_whole
 
 WRITER, ABOUT_WRITER = ".writer.lock", ".about.lock"
 WAIT = 2.0   # seconds; `has_writer` in another process holds the lock for a moment
+STALE_PAUSES = (0.0, 0.1, 0.5, 2.0)   # seconds before each further attempt
+_Result = TypeVar("_Result")
 
 
 def new_folder(path: Path, numbered: bool = False, fill: Callable[[Path], object] | None = None) -> Path:
@@ -73,14 +78,30 @@ def whole_folder(path: Path, numbered: bool = False, fill: Callable[[Path], obje
     return folder
 
 
+def despite_stale_handles(action: Callable[[], _Result]) -> _Result:
+    """Repeat an action while NFS reports that another machine has replaced its file. Opening it again finds the new."""
+    for pause in STALE_PAUSES:
+        try:
+            return action()
+        except OSError as error:
+            if error.errno != errno.ESTALE:
+                raise
+        time.sleep(pause)
+    return action()
+
+
 @contextmanager
-def locked(file: Path, wait: float | None = None) -> Iterator[None]:
-    """Hold a lock that the operating system releases if this process is killed. Raises BadInput and OSError."""
-    if _is_no_lock(file):
+def locked(file: Path, wait: float | None = None, keep: bool = False) -> Iterator[None]:
+    """Hold a lock that the operating system releases if this process is killed. Raises BadInput and OSError.
+
+    With `keep`, the file stays: on NFS, unlinking a lock that other machines wait for can give it two holders.
+    """
+    if despite_stale_handles(lambda: _is_no_lock(file)):
         file.unlink()
-    lock = FileLock(file, WAIT if wait is None else wait, thread_local=False)   # another thread may close a generator
+    # Not local to the thread, because another one may close a generator.
+    lock = FileLock(file, WAIT if wait is None else wait, thread_local=False, preserve_lock_file=keep)
     try:
-        lock.acquire()
+        despite_stale_handles(lock.acquire)
     except Timeout:
         raise BadInput(f"{file.parent} is being written by another process or cell, and a run has only one writer; "
                        "stop it there or wait until it ends") from None
@@ -88,16 +109,21 @@ def locked(file: Path, wait: float | None = None) -> Iterator[None]:
         yield
     finally:
         # Before the release: filelock discards a lock that it gets on an unlinked file, and tries again.
-        with suppress(OSError):
-            file.unlink()
-        lock.release()
+        if not keep:
+            with suppress(OSError):
+                file.unlink()
+        try:
+            lock.release()
+        except OSError as error:
+            if error.errno != errno.ESTALE:   # the lock has gone with its file
+                raise
 
 
 def taking_turns(path: Path, wait: bool = True) -> ExitStack:
     """Lock a path among a sweep's processes until the result is closed. Raises BadInput if busy, and DiskProblem."""
     with ExitStack() as stack, _writing(path.parent):
         path.parent.mkdir(parents=True, exist_ok=True)
-        stack.enter_context(locked(path.with_name(f".{path.name}.lock"), -1 if wait else 0))
+        stack.enter_context(locked(path.with_name(f".{path.name}.lock"), -1 if wait else 0, keep=True))
         return stack.pop_all()
 
 

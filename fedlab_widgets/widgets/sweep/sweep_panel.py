@@ -254,9 +254,9 @@ class SweepPanel(w.VBox):
             self._tell()
         if self.status.value != (status := self._said(phase)):
             self.status.value = status
-            self.buttons["start"].disabled = phase in AT_WORK or phase is Phase.DONE
-            self.buttons["start"].description = translate(
-                "Resume" if runner.ended and phase is not Phase.DONE else "Start")
+            done = phase is Phase.DONE and not runner.can_retry
+            self.buttons["start"].disabled = phase in AT_WORK or done
+            self.buttons["start"].description = translate("Resume" if runner.ended and not done else "Start")
             self.tuning.lock(phase in AT_WORK)
             self.buttons["stop"].disabled = phase not in AT_WORK or phase is Phase.STOPPING
             self._pictured = 0.0
@@ -330,6 +330,9 @@ class SweepPanel(w.VBox):
                       translate("Press Start: {n:,} runs in {folder}.", n=whole, folder=folder))
         if failed:
             text += " " + translate("{n:,} failed; select a cell to see why.", n=failed)
+        rows = [*self.runner.rows.values()] if phase not in AT_WORK else []
+        for warning, names in self.grid.manifest.warnings(rows).items() if rows else ():
+            text += f"<p>{escape(', '.join(names))}: {escape(warning)}</p>"
         return f"<div role=status>{text}</div>" + "".join(
             _alert(f"{doubt[0].upper()}{doubt[1:]}.") for doubt in self.runner.doubts)
 

@@ -11,6 +11,7 @@ from ...core.events import Event, RoundEnded, Stopped
 from ...runs import parallel
 from ...runs.progress import TimeLeft
 from ...runs.run import Run
+from ...studies.failures import is_retried
 from ...studies.sweep import Grid, Read, announce
 from ...studies.sweep_tuning import Search
 from ..runs.runner import AT_WORK, Phase
@@ -45,13 +46,21 @@ class SweepRunner:
     def plan(self, grid: Grid, search: Search | None) -> None:
         """Take up another form of the sweep while at rest. Results stay only if their folder does."""
         self.rows = {job: row for job, row in self.rows.items()
-                     if search is None and grid.folder(*job) == self.grid.folder(*job)}
+                     if search is None and grid.folder(*job) == self.grid.folder(*job)
+                     and not is_retried(row["status"], row["reason"])}
         self.grid, self.search, self.doubts = grid, search, list[str]()
         self.stage, self.ended = (search.trials(grid).refreshed(), {}) if search else (grid, self.rows)
 
     @property
     def tuning(self) -> bool:
         return self.stage is not self.grid
+
+    @property
+    def can_retry(self) -> bool:
+        """Whether a run or a trial has failed without diverging."""
+        trials = self.grid.tuned.trials
+        rows = [*self.rows.values(), *(() if trials is None else trials.to_dict("records"))]
+        return any(is_retried(row["status"], row["reason"]) for row in rows)
 
     def look(self) -> bool:
         """Read the runs that are there already, and train none."""
@@ -95,7 +104,8 @@ class SweepRunner:
             while True:
                 self.doubts = [*self.grid.tuned.doubts, *self.stage.reuse.doubts]
                 for job in self._missing():
-                    if (its := self.stage.ended(*job)) is not None:
+                    # A candidate that always fails must not hide the results from somebody who only looks.
+                    if (its := self.stage.ended(*job, retry=self._train or not self.tuning)) is not None:
                         self._add(job, its)
                 if not self._chosen():
                     if self._turn(Phase.IDLE) is not Phase.RUNNING:

@@ -13,7 +13,7 @@ from ..kit.field_texts import Word
 from .sweep_settings import Setting
 
 RATE = Setting("local.lr", "Learning rate", "", kinds=(float,))
-TUNING = Word("Each combination first trains the same number of candidates with separate seeds, and then uses the one "
+TUNING = Word("Each combination first trains all its candidates with separate seeds, and then uses the one "
               "with the best validation metric.",
               "Three learning rates with three tuning seeds add nine runs to each cell.",
               "Does the ranking of the methods change once each has its own learning rate?")

@@ -1,0 +1,64 @@
+"""Several calls of `sweep` in one folder, so that a later, narrower one hides no results."""
+
+from __future__ import annotations
+
+import itertools
+import json
+from pathlib import Path
+from typing import Any
+
+from .sweep_manifest import Combination, Manifest, flattened
+from .sweep_table import Names
+
+
+def earlier_calls(stored: Manifest | None, latest: Manifest) -> list[Manifest]:
+    """The calls in a folder that asked for runs which the latest one does not; the oldest first."""
+    calls = [*stored.earlier, stored.model_copy(update={"earlier": [], "agreed": {}, "text": ""})] if stored else []
+    return [call for call in calls if not (_comparable(call, latest) and call.runs <= latest.runs)]
+
+
+def with_earlier_calls(latest: Manifest, path: Path) -> Manifest:
+    """The latest call, widened by what earlier ones have trained on the same experiment and axes."""
+    calls = [*(call for call in latest.earlier if _comparable(call, latest)), latest]
+    sources: dict[Names, tuple[Manifest, int]] = {}   # the last call that has a combination, and its place there
+    for call in calls:
+        for at, each in enumerate(call.combinations):
+            if call is latest or each.folder and any((path / each.folder).glob("results-*.json")):
+                sources[each.names] = call, at
+    axes = {axis: tuple(dict.fromkeys(names[i] for names in sources)) for i, axis in enumerate(latest.axes)}
+    known = {names: call.combinations[at] for names, (call, at) in sources.items()}
+    seeds = {seed for call in calls for seed in call.seeds
+             if call is latest or any((path / f"{each.folder}/seed-{seed}").exists() for each in known.values())}
+    if len(sources) == len(latest.combinations) and len(seeds) == len(latest.seeds):
+        return latest
+    used = [call for call in calls if any(call is source for source, _ in sources.values())]
+    every = [*itertools.product(*axes.values())]
+    tuned: dict[str, list[Any]] = {}
+    for names, (call, at) in sources.items():
+        for setting, values in call.tuned.items():
+            tuned.setdefault(setting, [None] * len(every))[every.index(names)] = values[at]
+    notes = [f"In an earlier call: {note}" for call in used for note in call.notes if note not in latest.notes]
+    return latest.model_copy(update={
+        "axes": axes, "seeds": tuple(sorted(seeds)), "tuned": tuned, "trials": _trials(sources), "text": "",
+        "combinations": [known.get(names, Combination(names, None, 0)) for names in every],
+        "headlines": tuple(dict.fromkeys(headline for call in used for headline in call.headlines)),
+        "private": all(call.private for call in used), "notes": (*latest.notes, *dict.fromkeys(notes)),
+        "shared": max(used, key=lambda call: len(call.tuned)).shared})   # which leaves out what is tuned
+
+
+def _trials(sources: dict[Names, tuple[Manifest, int]]) -> dict[str, list[Any]] | None:
+    rows = []
+    for names, (call, _) in sources.items():
+        columns = call.trials or {}
+        its = (dict(zip(columns, values, strict=True)) for values in zip(*columns.values(), strict=True))
+        rows += [row for row in its if tuple(row[axis] for axis in call.axes) == names]
+    return {column: [row.get(column) for row in rows] for column in dict.fromkeys(itertools.chain(*rows))} or None
+
+
+def _comparable(one: Manifest, other: Manifest) -> bool:
+    """Whether two calls vary the same axes of one experiment. Another version may store further fields."""
+    if [*one.axes] != [*other.axes]:
+        return False
+    first, second = (flattened(json.loads(call.experiment)) for call in (one, other))
+    same_words = bool(one.shared) and one.shared == other.shared
+    return first == second or same_words and all(first[path] == second[path] for path in first.keys() & second)
