@@ -26,7 +26,7 @@ from ..core.types import Cohort, Memory, Space, State, Table, Tamper, chunks_of
 from ..core.user_code.user_objects import implements, runs_user_code
 from ..core.world import PersonalWorld, World, seed_of
 from ..experiments.experiment import Experiment, misfits
-from ..experiments.no_effect import warnings_of
+from ..experiments.no_effect import evaluation_warnings, warnings_of
 from ..parts.attack.base import Attack
 from ..parts.contributions import dropped_stages, side_messages
 from ..parts.encode.update import Update
@@ -266,6 +266,7 @@ def checked(plan: Plan, stored: bool) -> Plan:
     if e.adaptation_steps is not None and not len(unseen_clients(plan)):
         notes += ("no evaluation client is unseen and has validation samples, so unseen_client is NaN; raise "
                   "schedule.unseen, evaluate.clients or evaluate.validation",)
+    notes += tuple(evaluation_warnings(e))
     Pipeline.of(e)   # refuses stages and messages that cannot work
     notes += tuple(remark for path, part in plan.parts() for remark in warnings_of(part, path, plan))
     return replace(plan, notes=(*notes, *(caveat.text for caveat in planned_caveats(e, world.revision))))

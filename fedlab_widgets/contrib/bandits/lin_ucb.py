@@ -73,6 +73,7 @@ class LinUCB(ServerStep):
 
     label = "LinUCB"
     when = "for contextual bandits in several silos, with net = linear_statistics"
+    only_with = dict.fromkeys(("epsilon", "delta", "bound", "corrected"), ("privacy", "silo", "shuffle", "vector sum"))
 
     batch: int = Field(25, ge=1, le=10_000, description="users per silo between two synchronisations")
     privacy: Privacy = Field("none", description="trust model: everyone, each user's silo, or a shuffler")

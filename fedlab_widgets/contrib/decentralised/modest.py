@@ -60,6 +60,7 @@ class Modest(Schedule):
     from_setting = ("spread", "slow", "slow_factor", "unseen")
     label = "Decentralised sampling (MoDeST)"
     when = "when there is no server and clients decide among themselves who trains next"
+    only_with = {"slow_factor": ("slow", True)}
     heeds_network: ClassVar = True
 
     sample: int = Field(10, ge=1, le=1000, description="clients that train per round")

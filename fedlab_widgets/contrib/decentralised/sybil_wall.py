@@ -65,6 +65,7 @@ class SybilWall(Gossip):
 
     label = "SybilWall"
     tag = "without a server"
+    only_with = {"decay": ("pass_on", True)}
     heeds_lengths: ClassVar = True
     by_client: ClassVar = True
     heeds_scores: ClassVar = False

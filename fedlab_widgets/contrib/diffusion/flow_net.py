@@ -60,6 +60,8 @@ class FlowNet(Net):
     from_setting = ()
     label = "Diffusion model"
     makes = ("samples", "distance")
+    only_with = {"top": ("route", "router"), "top_below": ("route", "router"),
+                 "router_steps": ("route", "router", "lot"), "pooled": ("route", "router", "lot")}
 
     hidden: tuple[Annotated[int, Field(ge=1, le=8192)], ...] = Field(
         (64, 64), min_length=1, max_length=8, description="width of each hidden layer")

@@ -33,6 +33,7 @@ class RankSGD(Local):
     when = "with net = super_mask, when clients may be malicious and each should have only one vote"
     heeds_fairness = True
     kind = Kind.RANKS
+    only_with = {"lr_end": ("schedule", "linear", "cosine")}
 
     lr: float = Field(0.4, gt=0, le=100, description="learning rate")
     epochs: int = Field(2, ge=1, le=1000, description="local epochs per round")

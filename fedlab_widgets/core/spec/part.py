@@ -145,6 +145,9 @@ class Part(Spec):
     fair_between: ClassVar[str] = ""   # what a fairness mitigation compares: "groups" or "clients"
     lead: ClassVar[str] = ""  # the words before its name in the methods text, if it has no `phrase`
     earlier_defaults: ClassVar[dict[str, Any]] = {}   # what specs that were saved before a field existed mean by it
+    # Fields that apply only if another has certain values, as in {"cap": ("weights", "capped")}. True stands for any
+    # value but 0 and None, and False for those. A run warns if such a field is set in vain.
+    only_with: ClassVar[dict[str, tuple[Any, ...]]] = {}
     # In the slots local, schedule and net, how a part divides between the setting and the method (see `sharing`):
     in_setting: ClassVar[bool]   # whether it is the setting's, as SGD is; not inherited, since a subclass is a method
     from_setting: ClassVar[tuple[str, ...] | None] = None   # makes it a method's: the fields that the setting decides
@@ -226,13 +229,6 @@ class Part(Spec):
 
     def moot(self, e) -> dict[str, Any]:
         """The fields that have no effect in experiment `e`, each with its neutral value. Reports leave them out."""
-        return {}
-
-    def inactive_fields(self, e) -> dict[str, str]:
-        """The fields that experiment `e` does not use, each with when it applies, as in "with momentum above 0".
-
-        A run warns if the user has set one of them.
-        """
         return {}
 
     def problems_with_data(self, plan) -> Iterable[str]:

@@ -17,7 +17,7 @@ from .signatures import accepts
 METHOD_ARGUMENTS = {"server", "replies", "loader"}
 HELPER_ARGUMENTS = {"model", "client", *METHOD_ARGUMENTS}
 CALLED_IN_EVERY_RUN = {
-    "batch_of", "describe_federation", "figures", "fold", "gives", "inactive_fields", "init", "lacks", "listening",
+    "batch_of", "describe_federation", "figures", "fold", "gives", "init", "lacks", "listening",
     "meant", "messages", "misfits", "problems_with_data", "remarks", "replay", "replies", "settle", "shows", "stages",
     "travels", "trial_problems", "views", "withheld_tensors"}
 FLOWER_HOOKS = {"configure_fit": "before", "configure_train": "before", "fit": "train", "aggregate_fit": "after",

@@ -28,6 +28,7 @@ class Mean(Aggregate):
     tag = "averages"
     takes = frozenset({Kind.VALUES, Kind.RANKS, Kind.BITS, Kind.COUNTS})
     folds = True
+    only_with = {"cap": ("weights", "capped")}
 
     weights: Literal["samples", "uniform", "capped"] = Field(
         "samples",

@@ -43,6 +43,7 @@ class Decomposition(Evaluate):
     """
 
     label = "Disparity decomposition"
+    only_with = {"delta": ("epsilon", True)}
 
     epsilon: float | None = Field(None, ge=LEAST, le=MOST,
                                   description="epsilon of each release of the count tables; empty means no noise and "

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Annotated, Literal
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import Field
 
+from ...core.spec.problem import Problem
 from .base import Local
 
 ScheduleName = Annotated[Literal["constant", "linear", "cosine", "step", "exponential"],
@@ -18,6 +20,9 @@ Interval = Annotated[int, Field(ge=1, le=100_000, description="step: rounds betw
 
 class Scheduled(Local):
     """Local training whose learning rate is a function of the round."""
+
+    only_with = {"lr_end": ("schedule", "linear", "cosine"), "lr_decay": ("schedule", "exponential", "step"),
+                 "lr_every": ("schedule", "step")}
 
     if TYPE_CHECKING:   # each part declares these fields in the order of its form
         lr: float = 0.1
@@ -38,6 +43,11 @@ class Scheduled(Local):
         done = (round - 1) / max(rounds - 1, 1)
         fall = {"constant": 0.0, "linear": done, "cosine": (1 - math.cos(math.pi * done)) / 2}[self.schedule]
         return self.lr * (1 - fall * (1 - self.lr_end))
+
+    def remarks(self, plan: Any) -> Iterator[str]:
+        if self.schedule == "step" and self.lr_every >= (rounds := plan.experiment.rounds):
+            yield Problem(f"local.lr_decay has no effect: the first decay follows round {self.lr_every}, and the run "
+                          f"has {rounds} rounds", "lower local.lr_every")
 
     def depends_on_rounds(self) -> str:
         if self.schedule in ("linear", "cosine"):

@@ -229,6 +229,7 @@ class PrivateSGD(Optimiser):
         yield replace(guarantee, spent=lambda round: account.epsilon(*after(round)))
 
     def remarks(self, plan):
+        yield from super().remarks(plan)
         """Report the calibrated noise, weak settings and the scope of the guarantee."""
         sizes = plan.world.shards.train
         if self.epsilon is not None:

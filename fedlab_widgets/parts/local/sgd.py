@@ -45,6 +45,7 @@ class SGD(Optimiser):
     sums_gradients = True
     alternatives = (("epochs", "steps"),)
     heeds_fairness = True
+    only_with = Optimiser.only_with | {"keep_momentum": ("momentum", True)}
 
     lr: float = Field(0.1, gt=0, le=100, description="learning rate")
     epochs: int | None = Field(1, ge=1, le=1000, description="local epochs per round")

@@ -20,6 +20,7 @@ class CNN(Net):
     """
 
     label = "CNN"
+    only_with = {"batch_norm": ("groups", False)}
 
     channels: int = Field(8, ge=1, le=256, description="channels of the first convolution; the second has twice that")
     hidden: int = Field(64, ge=1, le=4096, description="width of the hidden layer")

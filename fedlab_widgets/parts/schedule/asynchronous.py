@@ -24,6 +24,7 @@ class Asynchronous(Schedule):
 
     from_setting = ("spread", "slow", "slow_factor", "unseen")
     heeds_network = True
+    only_with = {"slow_factor": ("slow", True)}
 
     spread: Spread = 0.8
     slow: Slow = 0.0

@@ -12,6 +12,7 @@ from torch import Tensor
 from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
+from ...core.user_code.user_objects import user_defines
 from ...core.world import World
 from .base import Sampler
 from .participation import Participation
@@ -57,6 +58,10 @@ class BySize(Sampler):
             yield Problem("schedule.sampler = by_size favours large clients, which aggregate.denominator = 'expected' "
                           "does not allow for", "set aggregate.weights to 'uniform'",
                           "schedule.sampler aggregate.denominator aggregate.weights")
+
+    def remarks(self, plan: Any) -> Iterator[str]:
+        if user_defines(self, "draw") and not user_defines(self, "select"):
+            yield f"a run does not call {type(self).__name__}.draw, which lacks the clients' sizes; override select"
 
     def phrase(self) -> str:
         return f"{self.m:,} clients, sampled without replacement in proportion to their sizes, participated"

@@ -24,6 +24,7 @@ class ComeAndGo(Sampler):
 
     label = "Client churn"
     certain = False
+    only_with = {"join": ("late", True), "leave": ("early", True)}
 
     period: int | None = Field(
         60, ge=1, le=1_000_000, description="rounds after which the pattern repeats; never if empty")

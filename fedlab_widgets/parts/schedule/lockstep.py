@@ -32,6 +32,7 @@ class Lockstep(Schedule):
     when = "unless some clients are much slower than others"
     in_step = True
     heeds_network = True
+    only_with = {"slow_factor": ("slow", True)}
 
     sampler: slot(Sampler) = Field(Full(), description="how clients are sampled")
     dropout: float = Field(0.0, ge=0, lt=1, description="probability that a sampled client never reports")

@@ -26,6 +26,7 @@ class Adaptive(Server):
 
     label = "Adaptive (FedOpt)"
     when = "for sparse gradients, as in text, and tune the server learning rate"
+    only_with = {"beta2": ("rule", "adam", "yogi")}
 
     rule: Literal["adam", "yogi", "adagrad"] = Field("adam", description="update rule of the second moment estimate")
     lr: float = Field(0.01, gt=0, le=100, description="server learning rate")

@@ -1,0 +1,148 @@
+"""Whatever the user writes has an effect, or they are told."""
+
+import inspect
+import warnings
+from functools import partial
+
+import pytest
+import torch
+
+import fedlab_widgets as fl
+from fedlab_widgets.contracts import toy
+from fedlab_widgets.contracts.runs import whole
+from fedlab_widgets.core.events import Warned
+from fedlab_widgets.experiments.methods.named import NAMED
+from fedlab_widgets.parts.method.base import HOOKS
+
+from ..contracts.test_contracts import SHORT, SUBJECTS
+from .changed_model import check_changed_model
+from .fields import silent_fields
+
+# Every commit tries the fields of these slots, and a release those of all.
+QUICK_SLOTS = ("aggregate", "correct", "encode", "sampler", "server")
+
+
+def setting(**changes):
+    return fl.Experiment(task=toy.table(), partition=fl.IID(clients=5), net=fl.MLP(hidden=(4,)), rounds=1,
+                         evaluate=fl.Evaluation(readings="accuracy")).changed(**changes)
+
+
+def warned(e):
+    return [event for event in whole(toy.plan_of(e))[0] if isinstance(event, Warned)]
+
+
+def subclass(parent, **members):
+    return type("Mine", (parent,), {"__module__": __name__, **members})
+
+
+def fields_matter(part):
+    assert silent_fields(part) == {}
+
+
+def written_defaults_count():
+    assert not warned(setting(local=fl.SGD(lr=0.1))) and not warned(fl.Experiment.from_json(setting().to_json()))
+    for changes in ({"local": fl.SGD(lr_decay=0.9)}, {"local": fl.Adam(lr_decay=0.5), "method": fl.GCE()},
+                    {"evaluate.min_delta": 0.1}, {"evaluate.adapt_lr": 0.1}):
+        assert len(warned(setting(**changes))) == 1, changes
+
+
+def hooks_run(parent):
+    called = set()
+
+    def spy(hook):
+        def call(self, *arguments):
+            called.add(hook)
+            return getattr(parent, hook)(self, *arguments)
+        return call
+
+    for hooks in (HOOKS, ["after"]):   # some parents have no place for the others
+        with warnings.catch_warnings(record=True, action="always") as caught:
+            changes = {"method": subclass(parent, **{hook: spy(hook) for hook in hooks})()}
+            if setting().problems(method=parent()):   # as FedBN has without BatchNorm
+                changes |= {"task": toy.images(), "net": fl.CNN(channels=1, hidden=2, batch_norm=True)}
+            warned(setting(**changes))
+        told = any("Mine" in str(each.message) for each in caught)
+        assert called == (set() if told else {*hooks})
+        if called:
+            break
+    assert called or "local" in parent().parts or setting().problems(method=parent(local=subclass(fl.Method)()))
+    for name in parent._targets():   # a subclass may give an argument another default
+        if type(default := getattr(parent(), name)) is float:
+            value = default / 2 or 0.5
+            assert subclass(parent, __annotations__={name: float}, **{name: value})() == parent(**{name: value})
+
+
+def stray_functions_are_reported():
+    assert HOOKS.keys() <= {*dir(fl.Method)} & {*dir(fl.FedAvg)}
+    for name in ("aggregate_fit", "afer", "on_round_end"):
+        members = {name: lambda self, server, replies: None}
+        with pytest.warns(UserWarning, match=name):
+            subclass(fl.FedAvg, **members)
+        for slot, parent in (("method", fl.GCE), ("local", fl.SGD), ("aggregate", fl.Median)):
+            assert [name in each.text for each in warned(setting(**{slot: subclass(parent, **members)()}))] == [True]
+    with pytest.warns(UserWarning, match="after"):
+        assert subclass(fl.FedAvg, after=lambda self: None)() == fl.FedAvg()
+    assert warned(setting(schedule=fl.Lockstep(sampler=subclass(fl.BySize, draw=lambda *_: None)(m=2))))
+    assert not warned(setting(method=subclass(fl.Method, before=lambda self, server: self.choose(server),
+                                              choose=lambda self, server: None)()))
+
+
+def helpers_do_not_replace_hooks():
+    names = {name for base in fl.Method.__mro__ if base.__module__.startswith("fedlab_widgets")
+             for name, member in vars(base).items()
+             if inspect.isfunction(member) and not name.startswith(("_", "model_"))}
+    for name in sorted(names):
+        with warnings.catch_warnings(record=True, action="always") as caught:
+            try:
+                mine = subclass(fl.Method, **{name: lambda self, *, other: None})
+            except fl.BadInput as error:
+                assert name in str(error)
+                continue
+        assert any(name in str(each.message) for each in caught)
+        warned(fl.Experiment(**dict(setting()) | {"local": mine()}))
+
+
+def own_loop(optimiser, epochs=1):
+    def train(self, model, loader, client):
+        stepper = optimiser(model.parameters(), self.lr)
+        for _ in range(epochs * self.epochs):
+            for x, y in loader:
+                stepper.zero_grad()
+                client.loss(model, x, y).backward()
+                stepper.step()
+    return train
+
+
+def sgd(times=1, **options):
+    def train(self, model, loader, client):
+        for _ in range(times):
+            self.sgd(model, loader, partial(client.loss, model), **options)
+    return train
+
+
+def departures_are_marked():
+    for train, expected in [
+            (sgd(), ""), (sgd(epochs=1, lr=0.1, momentum=0.0), ""), (own_loop(torch.optim.SGD), ""),
+            (sgd(epochs=5), "epochs"), (sgd(times=2), "epochs"), (own_loop(torch.optim.SGD, 3), "epochs"),
+            (sgd(lr=0.5), "lr"), (own_loop(lambda weights, lr: torch.optim.SGD(weights, 10 * lr)), "lr"),
+            (sgd(momentum=0.9), "optimiser"), (own_loop(torch.optim.Adam), "optimiser")]:
+        marks = [event.mark for event in warned(setting(method=subclass(fl.Method, train=train)()))]
+        assert [expected in mark for mark in marks] == [True] * bool(expected), (expected, marks)
+
+
+def checks():
+    for check in (written_defaults_count, stray_functions_are_reported, helpers_do_not_replace_hooks,
+                  departures_are_marked, check_changed_model):
+        yield pytest.param(check, id=check.__name__)
+    for parent in NAMED:
+        yield pytest.param(partial(hooks_run, parent), id=f"hooks-{parent.__name__}")
+    for slot, name, cls in SUBJECTS:
+        if slot != "task" and isinstance(cls, type) and cls.model_fields:   # tasks may need a download
+            quick = slot in QUICK_SLOTS and "contrib" not in cls.__module__ or cls is fl.SGD
+            yield pytest.param(partial(fields_matter, SHORT.get(name) or cls()), id=f"fields-{slot}-{name}",
+                               marks=() if quick else pytest.mark.slow)
+
+
+@pytest.mark.parametrize("check", [*checks()])
+def test_what_the_user_writes_has_an_effect_or_a_warning(check):
+    check()
