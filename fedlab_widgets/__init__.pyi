@@ -338,6 +338,7 @@ from .parts.partition.masked import Masked as Masked
 from .parts.partition.natural import Natural as Natural
 from .parts.partition.noisy import Noisy as Noisy
 from .parts.partition.permuted_labels import PermutedLabels as PermutedLabels
+from .parts.partition.pooled import Pooled as Pooled
 from .parts.partition.quantity import Quantity as Quantity
 from .parts.partition.reuse import Reuse as Reuse
 from .parts.partition.rotated import Rotated as Rotated

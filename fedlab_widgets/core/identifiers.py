@@ -119,8 +119,10 @@ def alike(column: Any, names: Iterable[Any], most: int = 3) -> Iterator[str]:
     """Warnings about distinct values that may be meant as one, such as "Bern" and "bern"."""
     seen: dict[str, str] = {}
     for name in map(str, names):
-        folded = name.translate(LOOKALIKES).strip(" .").casefold()
+        folded = unicodedata.normalize("NFKC", name).translate(LOOKALIKES).strip(" .。").casefold()
         before = seen.setdefault(_meaning(folded) or folded, name)
+        if before == name:   # a Cyrillic or Greek capital may have a Latin lookalike that its small letter lacks
+            before = seen.setdefault(name.strip(" .").casefold(), name)
         if before == name or not most:
             continue
         most -= 1
@@ -128,8 +130,8 @@ def alike(column: Any, names: Iterable[Any], most: int = 3) -> Iterator[str]:
             yield (f"column {column!r} contains {before!a} and {name!a}, which look alike but use different characters "
                    "and are treated as different values: unify them if they mean the same")
         else:
-            yield (f"column {column!r} contains {before!r} and {name!r}, which differ only in punctuation, spacing or "
-                   "case and are treated as different values: unify them if they mean the same")
+            yield (f"column {column!r} contains {before!r} and {name!r}, which differ only in punctuation, width, "
+                   "spacing or case and are treated as different values: unify them if they mean the same")
 
 
 def _meaning(text: str) -> str | None:

@@ -9,7 +9,7 @@ from collections.abc import Hashable, Iterable
 from contextlib import AbstractContextManager
 from dataclasses import replace
 from functools import lru_cache
-from typing import Any
+from typing import Any, NamedTuple
 from weakref import WeakSet
 
 import torch
@@ -19,7 +19,7 @@ from torch.nn.parameter import is_lazy
 from ..core.data.client_data import Data, Shards, load_batch, selected
 from ..core.data.model_io import call, map_tensors
 from ..core.errors import BadInput
-from ..core.events import Event
+from ..core.events import Event, Started
 from ..core.layout import HEAD, Layout
 from ..core.machine import free
 from ..core.mixed_precision import HALF
@@ -37,7 +37,7 @@ from ..core.world import REVISION, World, seed_of
 from ..experiments.experiment import Experiment
 from ..parts.fairness.releases import privacy_unit, releases_of
 from ..parts.net.base import Net
-from ..parts.partition.base import Partition, nested
+from ..parts.partition.base import Partition, nested, unpooled
 from ..parts.task.base import Task
 from . import hardware
 from .fast_path_checks import checked, for_class_weights, for_gpu
@@ -49,11 +49,24 @@ from .model_probe import explained, probed
 _LOADING = threading.RLock()   # who comes second waits, instead of reading the same rows beside the first
 _KEPT: WeakSet[KeptRows] = WeakSet()
 TEST_SCALING = 5   # the revision from which private runs use `trained_task` and record their caveats
+SHARED_SAMPLES = 8   # the revision from which a method's public samples are drawn after the clients' data are split
 DATA_SHARE = 0.9   # of a GPU's free memory that data may take
 
 
 class DataTooLarge(BadInput):
     """The data do not fit into the memory of a GPU."""
+
+
+class Common(NamedTuple):
+    """The public samples that a method asks for."""
+
+    count: int = 0
+    removed: bool = False        # from their clients, because no privacy guarantee could cover them
+    before_split: bool = False   # as in runs that began before `SHARED_SAMPLES`
+
+    @classmethod
+    def of(cls, e: Experiment, revision: int) -> Common:
+        return cls(e.local.common_rows, e.is_private, revision < SHARED_SAMPLES) if e.local.common_rows else cls()
 
 
 def rows_of(task: Task) -> Data:
@@ -128,34 +141,47 @@ def counted(partition: Partition, data: Data) -> tuple[int, int]:
 
 @lru_cache(maxsize=2)
 def _partitioned(task: Task, partition: Partition, seed: int, dtype: torch.dtype, place: torch.device, public_rows: int,
-                 common_rows: int, validation: float | None, code: Hashable) -> tuple[Data, Data, Data, Shards]:
+                 asked: Common, validation: float | None, code: Hashable) -> tuple[Data, Data, Data, Shards]:
     """The data sorted by client, the public and the common samples, and the shards. `code` only keys the cache."""
     if place.type != "cpu":   # a GPU holds one split at a time
         forget_worlds()
     if place.type == "cuda" and torch.cuda.memory_allocated(place) > 2**20:
         gc.collect()   # reference cycles may hold views of the last split
-    data = rows_of(task)
+    loaded, dividing = rows_of(task), unpooled(partition)
     key = seeds.keys(seed, "partition", 0, 0)
     with seeded(seed_of(key), shared=runs_user_code(partition)), caused_by("partition task"):
-        clients, holdings = counted(partition, data)
-        for_rows(data, dtype, place)
-        owner = partition.assign(data, key)
-        data = partition.seen(data, owner, key)
+        if partition.pools:
+            counted(partition, loaded)   # refuses clients that hold columns
+        clients, holdings = counted(dividing, loaded)
+        for_rows(loaded, dtype, place)
+        owner = dividing.assign(loaded, key)
+        data = replace(dividing.seen(loaded, owner, key), unlabelled=None)
     data = data if validation is None else replace(data, validation=validation)
-    aside = set_aside(public_rows, common_rows, len(owner), seed)
-    shards = Shards.of(data, owner, clients, seed, holdings, public=torch.cat(aside), device=place, dtype=dtype)
+    aside = set_aside(public_rows, asked.count if asked.before_split else 0, len(owner), seed)
+    shards = Shards.of(data, owner, clients, seed, holdings, public=torch.cat(aside), device=place, dtype=dtype,
+                       classes=loaded.y if loaded.kind == data.kind else None)
+    if loaded.unlabelled:
+        from .unlabelled_samples import unlabelled_shards
+
+        with seeded(seed_of(key), shared=runs_user_code(partition)):
+            shards = replace(shards, never_labelled=unlabelled_shards(loaded, dividing, owner, shards, seed))
     with caused_by("partition task"):
         for each in nested(partition):
             shards = each.with_training_labels(shards, data, seed)
     source, data = data, replace(data, x=shards.x, y=shards.y, group=shards.group, client=None).to(place, dtype)
     few, common = (replace(data, **{name: selected(getattr(source, name), some, place, dtype)
                                     for name in ("x", "y", "group")}) for some in aside)
+    if asked.count and not asked.before_split:
+        from .public_samples import shared_samples
+
+        common, shards = shared_samples(data, shards, asked.count, seed, asked.removed)
+        data = replace(data, x=shards.x, y=shards.y, group=shards.group)
     return data, few if len(few.y) else data, common, shards
 
 
 @lru_cache(maxsize=4)
 def _world(task: Task, net: Net, partition: Partition, seed: int, precision: str, place: torch.device,
-           common_rows: int, validation: float | None, code: Hashable, warm: bool) -> World:
+           asked: Common, validation: float | None, code: Hashable, warm: bool) -> World:
     if precision == "float64" and place.type == "mps":
         raise BadInput(Problem("precision = float64 is not supported by Apple GPUs (device = 'mps')",
                                "use precision=float32 or device=cpu", "precision", [{"precision": "float32"}]))
@@ -163,7 +189,7 @@ def _world(task: Task, net: Net, partition: Partition, seed: int, precision: str
         _world.cache_clear()
     mixed = precision in HALF
     dtype = torch.float32 if mixed else getattr(torch, precision)
-    data, few, common, shards = _partitioned(task, partition, seed, dtype, place, net.public_rows, common_rows,
+    data, few, common, shards = _partitioned(task, partition, seed, dtype, place, net.public_rows, asked,
                                              validation, code)
     with caused_by("net task"):
         module = build(net, few, seed, warm=warm)
@@ -176,7 +202,7 @@ def _world(task: Task, net: Net, partition: Partition, seed: int, precision: str
         data = replace(data, kind="other", labels=labels, favourable=None, target_mean=(), target_std=())
     world = probed(World(net.own_task or task, module, data, few, shards, layout, layout.real, seed, 0, dtype, place,
                          stacks=False, mixed=mixed, half=HALF.get(precision, torch.bfloat16), plain=True,
-                         common=common if common_rows else None, shared_random=runs_user_code(task)),
+                         common=common if asked.count else None, shared_random=runs_user_code(task)),
                    runs_user_code(net))
     if place.type != "cpu" and world.data.x is not data.x:   # tokens: the GPU need not keep their float copy
         _partitioned.cache_clear()
@@ -207,9 +233,18 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
     make = _world.__wrapped__ if runs_user_code(e.net) else _world
     code = (_source(e.task), *class_fingerprints(e.task, e.partition).values(),
             *file_fingerprints(e.task, e.net).values())
+    rest = (e.net, e.partition, e.seed, e.precision, torch.device(device), Common.of(e, revision),
+            e.evaluate.validation, code, warm or not implements(e.net, "warm"))
     with _LOADING:
-        world = make(task, e.net, e.partition, e.seed, e.precision, torch.device(device), e.local.common_rows,
-                     e.evaluate.validation, code, warm or not implements(e.net, "warm"))
+        world = make(task, *rest)
+        if world.data.target_std and runs_user_code(e.net):
+            from .target_range import within_reach
+
+            reachable, notice = within_reach(task, world)
+            if reachable is not task:
+                task, world = reachable, make(reachable, *rest)
+            if notice:
+                world = replace(world, notices=(*world.notices, notice))
     patterns = () if e.per_architecture else e.distribute.kept(world.layout)   # each model has its own names
     world = with_head(world) if HEAD in patterns else world
     world = with_activation(world) if runs_user_code(e.net) else world
@@ -248,8 +283,10 @@ def world_on(experiment: Experiment, device: str | None, revision: int = REVISIO
 
 def cpu_world(experiment: Experiment, events: Iterable[Event] = ()) -> World:
     """The world for inspecting an experiment or its run, on the CPU even if the user's code names a GPU."""
-    with cpu_only(events):
-        return world_of(experiment, torch.device("cpu"))
+    starts = [event for event in events if isinstance(event, Started)]
+    earlier_split = any(event.settings.get("revision", 0) < SHARED_SAMPLES for event in starts)
+    with cpu_only(starts):
+        return world_of(experiment, torch.device("cpu"), SHARED_SAMPLES - 1 if earlier_split else REVISION)
 
 
 def forget_worlds() -> None:

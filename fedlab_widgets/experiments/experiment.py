@@ -6,7 +6,6 @@ import json
 import re
 import unicodedata
 from collections.abc import Collection
-from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -20,7 +19,6 @@ from ..core.spec.part import (
     bad_input,
     catalogue_key,
     custom_parts,
-    find_part,
     is_current,
     parts_in,
     paths_in,
@@ -54,7 +52,6 @@ from ..parts.network.base import Network
 from ..parts.network.instant import Instant
 from ..parts.partition.base import Partition
 from ..parts.partition.by_group import ByGroup
-from ..parts.partition.natural import Natural
 from ..parts.personalise.base import Personalise
 from ..parts.privatise.base import Privatise
 from ..parts.probe.base import Probe
@@ -66,21 +63,12 @@ from ..parts.server.base import Server
 from ..parts.task.base import Task
 from ..parts.task.benchmarks.shipped import Adult
 from .changes import draft, put
+from .default_clients import usual_partition, with_clients
 from .fairness_conflicts import fairness_conflicts
 
 SCHEMA = 1
 ADAPT_STEPS = 10
 MIGRATIONS: dict[int, Any] = {}   # version -> a function from that version's dictionary to the next one's
-
-
-def usual_partition(task: Any) -> Partition:
-    """What an experiment on this task has where nobody names a partition."""
-    if isinstance(name := task.get("part") if isinstance(task, dict) else task, str):
-        fields = {key: value for key, value in task.items() if key != "part"} if isinstance(task, dict) else {}
-        task = find_part("task", name.lower().replace("-", "_").replace(" ", "_"))
-        with suppress(BadInput):   # the field's own validation reports it
-            task = task(**fields) if task and fields else task   # the files may name the clients
-    return Natural() if getattr(task, "names_clients", False) is True else ByGroup()
 
 
 class Evaluation(Spec):
@@ -198,9 +186,11 @@ class Experiment(Spec):
     @classmethod
     def _clients_of_the_data(cls, fields: Any) -> Any:
         """Rows that say who holds them are split so, unless another partition is named."""
-        if isinstance(fields, dict) and "partition" not in fields:
-            return fields | {"partition": usual_partition(fields.get("task"))}
-        return fields
+        if not isinstance(fields, dict):
+            return fields
+        task = fields.get("task", cls.model_fields["task"].default)
+        partition = with_clients(fields["partition"], task) if "partition" in fields else usual_partition(task)
+        return fields | {"partition": partition}
 
     @model_validator(mode="before")
     @classmethod
@@ -308,6 +298,10 @@ class Experiment(Spec):
             refuse(lost)
             return new._changed(rest, cls)
         fields = self.draft() if is_current(self) else draft(self)   # parts that stay are not validated again
+        if "partition" in changes and not any(path.startswith(("partition.of", "partition.rates")) for path in changes):
+            task = changes.get("task", self.task)
+            replaced = self.partition if task is self.task else None
+            changes = changes | {"partition": with_clients(changes["partition"], task, replaced)}
         for path in sorted(changes, key=lambda p: p.count(".")):
             put(fields, path, changes[path], changes)
         # Wrapped objects that were rebuilt from their fields must still follow later edits of the user's object.
@@ -352,7 +346,7 @@ class Experiment(Spec):
     @property
     def stated_clients(self) -> int | None:
         """The partition's number of clients if it is a setting, and None if the data determine it."""
-        return dict(self.partition).get("clients")
+        return 1 if self.partition.pools else dict(self.partition).get("clients")
 
     @property
     def is_private(self) -> bool:

@@ -177,6 +177,8 @@ def _given(spec: Spec) -> dict[str, Any]:
     usual = {name: field.get_default(call_default_factory=True) for name, field in cls.model_fields.items()}
     if isinstance(spec, Experiment) and usual_partition(spec.task) != usual["partition"]:
         del usual["partition"]   # the rows have clients of their own: whoever reads the code should see who they are
+    if getattr(spec, "slot", "") == "partition":   # without `of`, a wrapper takes the experiment's clients
+        usual.pop("of", None)
     if cls.former_default:   # stated even at its default, so that the code means the same in every version
         usual[cls.former_default.successor] = None
     given = {name: getattr(spec, name) for name in cls.model_fields

@@ -16,6 +16,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from ..core.data.stratify import stratified
 from ..core.errors import BadInput
 from ..core.random import seeds
 from ..core.text import listed
@@ -95,11 +96,16 @@ def unpacked(text: str) -> np.ndarray:
         raise BadInput(f"task.used = {text!r:.40} is damaged. Make the task again from its frame.") from None
 
 
-def random_mask(seed: int, samples: int, share: float) -> Tensor:
-    """Choose the test samples. Stored runs depend on exactly this draw."""
+def random_mask(seed: int, samples: int, share: float, classes: np.ndarray | None = None) -> Tensor:
+    """Choose the test samples, stratified by `classes` if given. Stored runs depend on exactly this draw."""
     order = seeds.permutations(seeds.keys(seed, "test rows", 0, 0), samples)
     mask = torch.zeros(samples, dtype=torch.bool)
-    mask[order[:min(max(1, round(share * samples)), samples - 1) if share else 0]] = True
+    count = min(max(1, round(share * samples)), samples - 1) if share else 0
+    if classes is None:
+        mask[order[:count]] = True
+    else:
+        mask[order] = stratified(torch.zeros_like(order), torch.tensor(classes)[order], torch.tensor([count]),
+                                 seeds.keys(seed, "test rows", 1, 0))
     return mask
 
 

@@ -41,8 +41,8 @@ def sweep(experiment: Experiment, axes: Mapping[str, Any], seeds: int = 3, out: 
           shard: tuple[int, int] | None = None, **unknown: Never) -> Sweep:
     """Run an experiment with every combination of changes, each with seeds seed, seed + 1, …
 
-    On a method axis, a recipe such as "fedsgd" or "lora" brings the settings that define it, and "centralised" ignores
-    partition axes. If the experiment is named after a recipe that is also a row, that row keeps your tuning, and the
+    On a method axis, a recipe such as "fedsgd" or "lora" brings the settings that define it, and "centralised" pools
+    the clients. If the experiment is named after a recipe that is also a row, that row keeps your tuning, and the
     others lose what defines the recipe. A whole experiment runs as it is, and is refused if its data, partition,
     attack, network, evaluation, rounds or precision differ. A part of the replaced method stays, with a warning, if an
     axis varies a field that only it has, such as `encode.fraction`.

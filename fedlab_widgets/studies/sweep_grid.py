@@ -39,13 +39,14 @@ from ..runs.store.external_files import check_unchanged
 from ..runs.store.folder_lock import new_folder
 from ..runs.store.placement import resized
 from ..runs.store.run_folder import PARENT, RunFolder
-from ..runs.store.stale import Reuse, same_settings, with_stored_split
+from ..runs.store.stale import Reuse, same_settings
 from .failures import is_retried
 from .sweep_manifest import Combination, Manifest, holds_run
 from .sweep_marks import marks_of, shared_setting, unused_parts
 from .sweep_methods import CONDITIONS, METHOD, changed, has_named_method, lacking, row_name, varied_parts
 from .sweep_record import ENDED, Read, RunRecord
 from .sweep_results import Sweep
+from .sweep_split import has_earlier_public_samples, with_stored_clients, with_stored_split
 from .sweep_stored import earlier_row, with_earlier_defaults
 from .sweep_table import Names
 from .sweep_tuning import FOLDER, Choices
@@ -277,13 +278,20 @@ def _marks(e: Experiment, changes: Mapping[str, Any], cell: Experiment, methods:
 def _as_stored(cell: Experiment, experiment: Experiment, changes: dict[str, Any], out: Path, names: Names,
                tuned: Collection[str]) -> Experiment:
     """A combination as an earlier version began it, if `out` has such runs."""
-    cell, folder = with_stored_split(cell, out), Path(*map(slug, names))
+    folder = Path(*map(slug, names))
     folders = out / folder, out / FOLDER / folder
-    earlier = with_earlier_defaults(cell, folders)
+
+    def as_begun(e: Experiment) -> Experiment:
+        return with_earlier_defaults(with_stored_clients(with_stored_split(e, out), folders), folders)
+
+    if has_earlier_public_samples(cell, folders):
+        warnings.warn(f"the stored runs of {' with '.join(names)} took the public samples from their clients, with the "
+                      "true labels, unlike new runs; choose a new folder for out to train all alike", stacklevel=4)
+    earlier = as_begun(cell)
     row = earlier_row(earlier, folders, tuned) if METHOD in changes else earlier
     # Any other difference in a row of the user's own is an edit, which is trained in a new folder.
-    if row != earlier and (isinstance(changes[METHOD], str) or same_settings(row, with_earlier_defaults(
-            with_stored_split(cut(changed(experiment, changes, hold=False)), out), folders))):
+    if row != earlier and (isinstance(changes[METHOD], str) or same_settings(row, as_begun(
+            cut(changed(experiment, changes, hold=False))))):
         earlier = row
     if earlier == cell:
         return cell

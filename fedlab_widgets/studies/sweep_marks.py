@@ -50,7 +50,17 @@ def marks_of(e: Experiment, changes: Mapping[str, Any], cell: Experiment, tuned:
             owner, _, name = path.rpartition(".")
             cls = type(value_at(kept, owner))
             own[f"{field_label(cls, name, inline=True)} ({_shown(shown(value, cls, name))})"] = None
+    marks += _public_samples(setting, cell)
     return [*marks, Mark(f"has its own {listed([*own])}")] if own else marks
+
+
+def _public_samples(setting: Experiment, cell: Experiment) -> Iterator[Mark]:
+    if count := cell.local.common_rows:
+        verb = "takes" if cell.is_private else "copies"
+        phases = ", which do not change over rounds" if cell.partition.changes_over_rounds else ""
+        yield Mark(f"{verb} up to {count:,} of the clients' training samples as public data{phases}")
+    if (count := cell.net.public_rows - setting.net.public_rows) > 0:
+        yield Mark(f"takes up to {count:,} samples from the clients, with their true labels, to prepare its model")
 
 
 def unused_parts(e: Experiment, cells: Collection[Experiment], axes: Collection[str]) -> Iterator[str]:

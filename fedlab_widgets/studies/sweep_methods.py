@@ -15,6 +15,7 @@ from ..experiments.methods import recipes
 from ..experiments.methods.algorithm import DEFAULTS, METHOD_SLOTS, Algorithm, as_method, label_of, named
 from ..experiments.methods.swap import METHOD, folder_name, name_for, separate, swap
 from ..experiments.paths import differences, has_path, paths_of, shown_at, within
+from ..parts.partition.base import unpooled
 from ..parts.partition.iid import IID
 from ..runs.quick_try import cut
 
@@ -41,6 +42,9 @@ def changed(e: Experiment, changes: Mapping[str, Any], hold: bool = True, others
     own = _row(e, changes[METHOD], axes)
     if e.name in [recipes.recipe_named(value) for value in others if isinstance(value, str)] and own["name"] != e.name:
         e = e._changed(recipes.without_recipe(e), Unchecked)   # what defines that recipe belongs to its row
+    if recipes.pools(own) and not (isinstance(changes[METHOD], Mapping) and "partition" in changes[METHOD]):
+        varied = {path: value for path, value in axes.items() if path.partition(".")[0] in ("task", "partition")}
+        own["partition"] = recipes.pooled(e._changed(varied, Unchecked).partition)
     if "partition" in own:
         axes = {path: value for path, value in axes.items() if path.partition(".")[0] != "partition"}
     new, _, rest = swap(e, own | axes, hold)
@@ -140,7 +144,9 @@ def has_named_method(values: Collection[Any]) -> bool:
 
 def lacking(cells: Mapping[Any, Experiment], path: str, e: Experiment) -> list[Any]:
     """The keys of the cells that have no such setting. Raises BadInput if all lack it, unless they pool the data."""
-    found = [key for key, cell in cells.items() if not has_path(cell, path)]
+    found = [key for key, cell in cells.items()
+             if not has_path(cell.model_copy(update={"partition": unpooled(cell.partition)}), path)
+             and not has_path(cell, path)]
     if len(found) == len(cells) and not (path.startswith("partition.") and has_path(e, path)):
         near = difflib.get_close_matches(path, {f"{at}.{name}" for cell in cells.values()
                                                 for at, part in paths_of(cell) for name, _ in part}, 1)

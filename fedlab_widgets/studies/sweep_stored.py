@@ -24,7 +24,7 @@ SLOTS = (*SHARED_SLOTS, *METHOD_SLOTS, "privatise", "name")   # what those rules
 
 def earlier_row(cell: Experiment, folders: Iterable[Path], tuned: Collection[str]) -> Experiment:
     """A row of a method axis as an earlier version stored it in one of these folders, or else as it is."""
-    for stored in _earlier_specs(folders):
+    for stored in earlier_specs(folders):
         with suppress(BadInput):
             untuned = {path: value_at(cell, path) for path in tuned if has_path(cell, path) and has_path(stored, path)}
             row = cell.changed(**{slot: getattr(stored, slot) for slot in SLOTS}, **untuned)
@@ -37,7 +37,7 @@ def with_earlier_defaults(cell: Experiment, folders: Collection[Path]) -> Experi
     cell = _with_former_noise(cell, folders)
     earlier = {f"{path}.{name}": value for path, part in paths_of(cell) for name, value in part.earlier_defaults.items()
                if getattr(part, name) == type(part).model_fields[name].default}
-    for stored in _earlier_specs(folders if earlier else ()):
+    for stored in earlier_specs(folders if earlier else ()):
         return cell.changed(**{path: value for path, value in earlier.items()
                                if has_path(stored, path) and value_at(stored, path) == value})
     return cell
@@ -48,7 +48,7 @@ def _with_former_noise(cell: Experiment, folders: Collection[Path]) -> Experimen
     changes = {}
     for path, part in paths_of(cell):
         former = part.former_default
-        if not former or not (stored := next(_earlier_specs(folders, before=TARGET_BY_DEFAULT), None)):
+        if not former or not (stored := next(earlier_specs(folders, before=TARGET_BY_DEFAULT), None)):
             continue
         from ..experiments.recipes import BOOK  # imports every part
 
@@ -62,7 +62,7 @@ def _with_former_noise(cell: Experiment, folders: Collection[Path]) -> Experimen
     return cell.changed(**changes) if changes else cell
 
 
-def _earlier_specs(folders: Iterable[Path], before: int = 0) -> Iterator[Experiment]:
+def earlier_specs(folders: Iterable[Path], before: int = 0) -> Iterator[Experiment]:
     """The stored specs of versions before 0.7, and of revisions of training `before` this one."""
     for spec in (spec for folder in folders for spec in specs_below(folder)):
         with suppress(BadInput):   # damage is reported when the run is opened

@@ -149,8 +149,9 @@ def test_an_axis_applies_to_the_methods_that_have_it(base):
     assert any("FedAvg and smoothed" in note for note in found.notes)
 
 
-def test_the_centralised_baseline_alone_ignores_a_partition_axis():
-    assert len(set(grid(["centralised"], **{"partition.alpha": [1, 2]}).cells.values())) == 1
+def test_the_centralised_baseline_pools_the_clients_of_each_partition():
+    found = grid(["centralised"], **{"partition.alpha": [1, 2]})
+    assert [cell.partition.of.alpha for cell in found.cells.values()] == [1, 2] and not found.notes
 
 
 def test_rows_equal_single_runs_and_only_edited_ones_are_trained_again(tmp_path):

@@ -49,7 +49,7 @@ class AnswerDistillation(Distillation):
 
     rows: int = Field(
         300, ge=1, le=1_000_000,
-        description="number of unlabelled public samples, taken from the training set (at most half of it)")
+        description="number of unlabelled public samples, copied from the training set (at most half of it)")
     common_epochs: int = Field(
         1, ge=0, le=1000,
         description="distillation epochs on the public samples per round; with 0, clients train alone")
@@ -94,8 +94,8 @@ class AnswerDistillation(Distillation):
 
     def views(self, plan: Plan, state: State, cohort: Cohort) -> dict[str, View]:
         right = tuple(self.figures(plan, state).values())
-        about = (f"Accuracy of the aggregated logits on the {len(_common(plan.world).y):,} public samples. No client "
-                 "sees their labels.")
+        about = (f"Accuracy of the aggregated logits on the {len(_common(plan.world).y):,} public samples. Their "
+                 "labels play no part in distillation.")
         return {"consensus": View("lines", "Consensus accuracy", about, ("consensus",), right)
                 } if right else {}
 

@@ -14,9 +14,27 @@ from ..errors import BadInput
 from ..random import seeds
 from .activation import Activation
 from .lazy_inputs import LazyInputs
+from .stratify import stratified
 from .targets import IGNORE, KINDS, infer_kind
 
 UPLOAD = 2**24   # values copied to a GPU at a time, so that main memory never holds a second copy of all samples
+
+
+@dataclass(frozen=True)
+class Unlabelled:
+    """The user's samples without a label. They take no part in any split, and are never evaluated."""
+
+    x: Any           # [m, ...], a tensor or `LazyInputs`
+    group: Tensor    # int64 [m], as are the others; -1 if no labelled sample has the group
+    client: Tensor   # likewise
+    index: Tensor    # position in the user's dataset
+    anchor: Tensor   # the labelled sample that must be a training sample too, because of its ID or time; or -1
+
+    def beside(self, train: Tensor) -> Unlabelled:
+        """Those that may be trained on with the labelled samples of the mask `train`, which the anchors then number."""
+        rows = ((self.anchor < 0) | train[self.anchor]).nonzero()[:, 0]
+        anchor = torch.where(self.anchor < 0, -1, train.cumsum(0)[self.anchor] - 1)
+        return Unlabelled(self.x[rows], self.group[rows], self.client[rows], self.index[rows], anchor[rows])
 
 
 @dataclass(frozen=True)
@@ -61,6 +79,8 @@ class Data:
     times: Tensor | None = None    # int64 [N], from 0: each client's latest samples are its validation samples
     ids: Tensor | None = None      # int64 [N], from 0: samples with the same ID are held out together
     positive: int | None = None    # the class that precision, recall and F1 score, if the user named one
+    stratified: bool = False       # whether each client's validation samples keep the proportions of its classes
+    unlabelled: Unlabelled | None = None
 
     def __post_init__(self) -> None:
         if self.kind not in ("", *KINDS):
@@ -98,15 +118,16 @@ class Shards:
     source: Tensor | None = None   # [rows] on the CPU: each row's position among the task's training samples
     true_y: Tensor | None = None   # [rows] on the CPU, if some labels in y are wrong. Only the simulation reads it
     unlabelled: Shards | None = None   # training samples whose labels are hidden, and which are not counted above
+    never_labelled: Shards | None = None   # likewise those of `Data.unlabelled`, on the CPU and with placeholder labels
 
     @classmethod
     def of(cls, data: Data, owner: Tensor, clients: int, seed: int, holdings: int | None = None,
            held_out: float | None = None, public: Tensor | None = None, device: torch.device | None = None,
-           dtype: torch.dtype | None = None) -> Shards:
+           dtype: torch.dtype | None = None, classes: Tensor | None = None) -> Shards:
         """owner [rows] int64 names the holding of each row, of as many as there are clients or of fewer `holdings`, K:
         client i has that of i mod K. A holding keeps at least one row to learn from. Rows of the numbers `public` are
         nobody's, as are those with owner -1. `held_out` defaults to `data.validation`, and `device` and `dtype` to
-        those of the data."""
+        those of the data. `classes` are the labels to stratify by, if a partition has changed the task's."""
         held, held_out = owner >= 0, data.validation if held_out is None else held_out
         if public is not None:
             held[public] = False
@@ -120,6 +141,10 @@ class Shards:
         if keys := {name: getattr(data, name)[order] for name in ("times", "ids") if getattr(data, name) is not None}:
             out = held_out_together(owner[order], held_out, seed, **keys)
             train, order = owner[order[~out]].bincount(minlength=len(count)), torch.cat([order[~out], order[out]])
+        elif data.stratified and data.kind == "classification":
+            classes = (data.y if classes is None else classes).cpu()
+            out = stratified(owner[order], classes[order], count - train, seeds.keys(seed, "held out", 1, 0))
+            order = torch.cat([order[~out], order[out]])
         order = order[owner[order].argsort(stable=True)]
         offsets = count.cumsum(0) - count
         x, y, group = (selected(values, order, device, dtype) for values in (data.x, data.y, data.group))
@@ -144,13 +169,16 @@ class Shards:
         assert self.source is not None
         return seeds.uniforms(seeds.keys(seed, purpose, 0, self.source), count, torch.float64)
 
+    def samples(self, positions: Tensor) -> dict[str, Any]:
+        """The fields that hold a value for each sample, at these positions."""
+        return {name: selected(value, positions, None, None) for name in ("x", "y", "group", "source", "true_y")
+                if (value := getattr(self, name)) is not None}
+
     def only(self, keep: Tensor) -> Shards:
         """The same clients with the samples of the mask keep [rows], which is on the CPU."""
         before, kept = torch.nn.functional.pad(keep.cumsum(0), (1, 0)), keep.nonzero()[:, 0]
-        values = {name: selected(value, kept, None, None) for name in ("x", "y", "group", "source", "true_y")
-                  if (value := getattr(self, name)) is not None}
         first = before[self.offsets]
-        return replace(self, **values, offsets=first, rows=before[self.offsets + self.rows] - first,
+        return replace(self, **self.samples(kept), offsets=first, rows=before[self.offsets + self.rows] - first,
                        train=before[self.offsets + self.train] - first)
 
     @property

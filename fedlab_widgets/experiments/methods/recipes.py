@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import difflib
 import re
+from collections.abc import Mapping
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from ...core.errors import BadInput
 from ...core.spec.part import Part, built_in_name, parts_in
+from ...parts.partition.base import Partition, nested, unpooled
 from ..experiment import Experiment
 from ..labels import method_label
 from ..paths import value_at
@@ -98,13 +100,30 @@ def recipe_changes(e: Experiment, name: str, whole: bool = False) -> dict[str, A
             del changes["partition"], changes["net"]
     elif "net" in changes:   # an adapter, which goes around the experiment's model
         changes["net"] = changes["net"].model_copy(update={"of": _unadapted(e)})
+    if pools(changes) and len(nested(e.partition)) > 1:
+        changes["partition"] = pooled(e.partition)
     return changes
+
+
+def pools(changes: Mapping[str, Any]) -> bool:
+    """Whether the changes put all samples on one client, as the recipe "centralised" does."""
+    partition = changes.get("partition")
+    return isinstance(partition, Partition) and (partition.pools or partition is _setting("centralised").partition)
+
+
+def pooled(partition: Partition) -> Partition:
+    """One client with all that the clients of a partition hold, including their wrong and hidden labels."""
+    from ...parts.partition.pooled import Pooled
+
+    return _setting("centralised").partition if partition.splits_columns else Pooled(of=unpooled(partition))
 
 
 def without_recipe(e: Experiment) -> dict[str, Any]:
     """The changes that take out the `defining` values of the recipe that an experiment is named after."""
     paths = defining(e.name) if is_method(e.name) and not e.partition.splits_columns else {}
     changes = {path: value_at(DEFAULT, path) for path in paths}
+    if "partition" in changes and e.partition.pools:
+        changes["partition"] = unpooled(e.partition)
     if "local.steps" in changes:
         changes["local.epochs"] = DEFAULT.local.epochs
     return changes | ({"net": _unadapted(e)} if "net" in changes else {})

@@ -37,7 +37,7 @@ enter(
 enter(
     "feddf", "The server distils the ensemble of client models into their average, on unlabelled samples.",
     "Lin et al. (2020)", label="FedDF", local=FedDF(lr=0.3),
-    differences="The unlabelled samples are taken from the training data, not from another dataset. The server takes "
+    differences="The unlabelled samples are copies of training inputs, not another dataset. The server takes "
     "100 steps on independent batches, not up to 10,000 with early stopping.",
     scenario=Scenario(
         "Clients train for long on few digits. FedDF distils their models on 300 unlabelled samples, and reaches a "

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import nullcontext
 from dataclasses import replace
+from itertools import zip_longest
 from typing import Any
 
 import torch
@@ -12,6 +13,7 @@ from torch import Tensor
 from torch.utils.data import DataLoader, Dataset
 
 from ...core.activity import track
+from ...core.data.client_data import Shards
 from ...core.data.device_copies import upload
 from ...core.data.lazy_inputs import LazyInputs
 from ...core.data.model_io import map_tensors
@@ -77,11 +79,9 @@ class ClientBatches:
         x, y = self.tamper(x[None], y[None], torch.zeros(1, dtype=torch.int64, device=self.world.device))
         return x[0], y[0]
 
-    def without_labels(self, batch: int) -> ClientBatches | None:
-        """The batches of the client's samples whose labels are hidden, if the run has any."""
-        world, hidden = self.world, self.world.shards.unlabelled
-        if hidden is None:
-            return None
+    def without_labels(self, hidden: Shards, batch: int) -> ClientBatches:
+        """The batches of the client's share of some unlabelled samples."""
+        world = self.world
         first = int(hidden.offsets[self.client])
         own = slice(first, first + int(hidden.train[self.client]))
         # The labelled samples may have moved to a worker's GPU, or become integers for an embedding.
@@ -141,7 +141,7 @@ class ClientLoader(DataLoader):
         return ((x, y) for _, x, y in track(self._batches, "training", len(self)))
 
     def unlabelled(self, batch: int | None = None) -> Iterator[Any]:
-        """Iterate once, in a new order, over the samples whose labels `fl.HiddenLabels` hides.
+        """Iterate once, in a new order, over the samples that have no label, or one that `fl.HiddenLabels` hides.
 
         Args:
             batch: The batch size; by default the loader's.
@@ -154,11 +154,13 @@ class ClientLoader(DataLoader):
         """
         if batch is not None and (not isinstance(batch, int) or batch < 1):
             raise BadInput(f"loader.unlabelled(batch={batch!r}) needs an integer of at least 1, or None")
-        if (batches := self._batches.without_labels(batch or self._batches.batch)) is None:
-            return iter(())
-        batches.epoch = self._unlabelled_epochs
+        shards = self._batches.world.shards
+        sources = [self._batches.without_labels(each, batch or self._batches.batch)
+                   for each in (shards.unlabelled, shards.never_labelled) if each]
+        for batches in sources:
+            batches.epoch = self._unlabelled_epochs
         self._unlabelled_epochs += 1
-        return (x for _, x, _ in batches)
+        return (each[1] for turn in zip_longest(*sources) for each in turn if each)
 
     def backward(self, loss: Tensor, parameters: list[Tensor]) -> None:
         """`loss.backward()`, with the loss scaling that the run's precision needs."""

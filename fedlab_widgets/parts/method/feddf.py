@@ -14,7 +14,7 @@ class FedDF(fl.Method):
     BadInput without class labels, and with central DP or secure aggregation, which hide the clients' models.
     With different architectures, all clients teach the average of each architecture that took part in the round.
     Source: Lin et al. (2020), as in the authors' code (github.com/epfml/federated-learning-public-code). Differs: no
-    early stopping.
+    early stopping, and the server's samples are copies of the clients' training inputs.
     """
 
     catalogue_name = "feddf"
@@ -22,8 +22,8 @@ class FedDF(fl.Method):
     sends_messages = False
     needs_classes = reads_replies = True
 
-    public_samples: int = Field(300, ge=2, title="unlabelled samples", description="taken from the training data")
-    server_steps: int = Field(100, ge=0, title="distillation steps", description="0 is FedAvg on the remaining samples")
+    public_samples: int = Field(300, ge=2, title="unlabelled samples", description="copied from the training data")
+    server_steps: int = Field(100, ge=0, title="distillation steps", description="0 is FedAvg")
     server_lr: float = Field(1e-3, gt=0, le=100, title="distillation learning rate", description="of the server's Adam")
     server_batch: int = Field(128, ge=2, title="distillation batch size", description="unlabelled samples per step")
 

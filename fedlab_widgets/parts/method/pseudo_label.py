@@ -43,5 +43,6 @@ class PseudoLabel(fl.Method):
         return self.sgd(model, loader, loss)
 
     def remarks(self, plan: fl.Plan) -> Iterator[str]:
-        if plan.world.shards.unlabelled is None:
-            yield fl.Problem("pseudo_label has no effect without unlabelled samples", "use partition=fl.HiddenLabels()")
+        if plan.world.shards.unlabelled is None and plan.world.shards.never_labelled is None:
+            yield fl.Problem("pseudo_label has no effect without unlabelled samples",
+                             "mark yours with unlabelled=, or use partition=fl.HiddenLabels()")

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from abc import abstractmethod
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 
 from pydantic import Field
 from torch import Tensor
 
-from ...core.data.client_data import Data, Shards
+from ...core.data.client_data import Data, Shards, Unlabelled
 from ...core.data.lazy_inputs import input_blocks
 from ...core.errors import BadInput
 from ...core.flower.wrapped import inherits
@@ -22,6 +23,7 @@ class Partition(Part):
     lead = "by "
     splits_columns: ClassVar[bool] = False   # whether clients hold the same samples; see `ByColumns`
     relabels: ClassVar[bool] = False         # whether `seen` may change labels or groups, which a preview must show
+    pools: ClassVar[bool] = False            # whether it merges the clients of `of` once their samples are split
     menu_groups: ClassVar[dict[str, str]] = {   # of the menu, in its order, and when to use each
         "alike": "as a baseline: IID data are the easiest case for federated learning",
         "other labels": "to test a method under label skew, the most common non-IID benchmark",
@@ -63,6 +65,18 @@ class Partition(Part):
             Client indices, int64 [n]. If clients share data, the indices of the shards (see `holdings`).
         """
 
+    def assign_unlabelled(self, data: Data, unlabelled: Unlabelled) -> Tensor | None:
+        """Return the clients [m] of the user's unlabelled samples; None lets each follow a random labelled sample."""
+        return None
+
+    def without_groups(self) -> Partition:
+        """Return the partition that this one amounts to on data without groups, for the methods text."""
+        return self.model_copy(update={name: of.without_groups() for name, of in self if isinstance(of, Partition)})
+
+    def can_wrap(self, count: Callable[[], int | None]) -> bool:
+        """Whether the settings allow an inner partition with `count()` clients. Counting may load the data."""
+        return True
+
     def seen(self, data: Data, owner: Tensor, key: Tensor) -> Data:
         """Return the data as the clients see them: unchanged, unless the partition transforms features or labels."""
         return data
@@ -86,6 +100,11 @@ class Partition(Part):
 def nested(partition: Partition) -> list[Partition]:
     """A partition and those inside it, the innermost first."""
     return [part for part in (partition, *parts_in(partition)) if isinstance(part, Partition)][::-1]
+
+
+def unpooled(partition: Partition) -> Partition:
+    """The partition into the clients that there are before any pooling."""
+    return unpooled(dict(partition)["of"]) if partition.pools else partition
 
 
 Inner: Any = Annotated[slot(Partition), Field(description="the inner partition, which assigns samples to clients")]

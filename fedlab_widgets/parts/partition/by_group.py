@@ -3,6 +3,7 @@ from pydantic import Field
 from ...core.spec.part import part
 from .base import Partition
 from .home_clients import send_home
+from .iid import IID
 
 
 @part
@@ -28,6 +29,9 @@ class ByGroup(Partition):
 
     def assign(self, data, key):
         return send_home(data.group, max(len(data.groups), 1), self.clients, self.skew, key)
+
+    def without_groups(self):
+        return IID(clients=self.clients)
 
     def phrase(self):
         return (f"by group: a fraction {self.skew:g} of each group's samples went to its own clients and the rest to "

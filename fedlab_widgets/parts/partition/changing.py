@@ -36,6 +36,7 @@ class Changing(Wrapper):
     tag = "changing data"
     changes_over_rounds: ClassVar[bool] = True
     private_units: ClassVar[tuple[str, ...]] = ("client", "update")   # whose privacy guarantees survive the changes
+    selects_by_label: ClassVar[bool] = False   # then samples that have no label belong to every phase
 
     def phase(self, round: int) -> int:
         """Return the phase, from 0, of a round, from 1. Each subclass has the field `every`, a phase's length."""
@@ -82,6 +83,8 @@ def in_round(plan: Plan, round: int) -> Plan:
     data, shards = original = world.original or (world.data, world.shards)
     hidden = shards.unlabelled and part.shards_in(phase, shards.unlabelled, data, world.seed)
     shards = replace(part.shards_in(phase, shards, data, world.seed), unlabelled=hidden)
+    if shards.never_labelled and not part.selects_by_label:
+        shards = replace(shards, never_labelled=part.shards_in(phase, shards.never_labelled, data, world.seed))
     data = replace(part.test_set_in(phase, data, world.seed), x=shards.x, y=shards.y, group=shards.group)
     world = replace(world, data=data, shards=shards, phase=phase, original=original)
     return replace(plan, world=world, expected=plan.participation.total_weight(world, e.aggregate))
@@ -184,6 +187,7 @@ class ClassIncremental(Changing):
     """
 
     label = "Class-incremental tasks"
+    selects_by_label = True
 
     tasks: int = Field(2, ge=2, le=100, title="number of tasks", description="they divide the classes evenly")
     every: int = Field(10, ge=1, le=100_000, title="rounds per task", description="rounds before the next task begins")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
@@ -55,6 +55,9 @@ class NoisyLabels(Wrapper):
         wrong, y = training & (chance < self._rates(self.holdings(data), seed)[owner]), shards.y.cpu()
         x, y = relabelled(shards.x, shards.y, torch.where(wrong, (y + shift) % classes, y))
         return replace(shards, x=x, y=y, true_y=shards.true_labels)
+
+    def can_wrap(self, count: Callable[[], int | None]) -> bool:
+        return self.rates is None or len(self.rates) != dict(self.of).get("clients") or len(self.rates) == count()
 
     def _rates(self, clients: int, seed: int) -> Tensor:
         if self.rates is None:
@@ -110,7 +113,7 @@ class HiddenLabels(Wrapper):
         return replace(shards.only(~hidden), unlabelled=shards.only(hidden))
 
     def problems_with_data(self, plan: Plan) -> Iterator[str]:
-        if not self.allow_supervised and (unused := _unused(plan)):
+        if not (self.allow_supervised or plan.experiment.partition.pools) and (unused := _unused(plan)):
             yield Problem(f"partition = hidden_labels leaves {unused:,} samples unlabelled, which local = "
                           f"{plan.experiment.local.name} cannot use",
                           "set allow_supervised=True to train on the labelled samples alone, or choose a method that "

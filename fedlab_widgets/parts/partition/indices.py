@@ -11,7 +11,7 @@ from pydantic import Field, field_validator, model_validator
 from pydantic_core import PydanticCustomError
 from torch import Tensor
 
-from ...core.data.client_data import Data
+from ...core.data.client_data import Data, Unlabelled
 from ...core.errors import BadInput
 from ...core.spec.part import part
 from .base import Partition
@@ -78,6 +78,12 @@ class Indices(Partition):
                 ": none of its samples is in the training split. Give the task a separate test set with test=."
                 if self.indices[i] else ". Give it samples or remove it."))
         return owner
+
+    def assign_unlabelled(self, data: Data, unlabelled: Unlabelled) -> Tensor:
+        owner = torch.full((data.source_size or len(data.y),), -1)
+        for client, values in enumerate(self.indices):
+            owner[list(values)] = client
+        return owner[unlabelled.index]
 
     def remarks(self, plan: Plan) -> Iterator[str]:
         if (index := plan.world.data.index) is not None:

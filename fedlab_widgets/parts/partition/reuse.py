@@ -33,6 +33,9 @@ class Reuse(Partition):
             raise ValueError("already shares samples; choose a partition that assigns each sample to one client")
         return of
 
+    def can_wrap(self, count):
+        return (clients := count()) is not None and clients <= self.clients
+
     def count(self, data):
         K = self.of.count(data)
         if self.clients < K:

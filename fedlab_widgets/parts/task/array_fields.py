@@ -16,6 +16,8 @@ from ...readers.tables.table_limits import require_memory
 from .criteria import BINARY, CATEGORICAL, is_standard
 from .objective import Options
 
+LARGE_TARGET = 10   # regression targets beyond this make training with squared error unstable
+
 
 def as_array(values: Any) -> np.ndarray:
     if isinstance(values, torch.Tensor):
@@ -170,8 +172,8 @@ def check_classes(kind: str, lowest: float, highest: float, classes: int | None)
     """Raise BadInput for class indices out of range."""
     if kind in ("classification", "segmentation") and (lowest < 0 or classes and highest >= classes):
         raise BadInput(f"The targets contain {lowest if lowest < 0 else highest:g}, which is not a valid "
-                       f"class index (0 to {classes - 1 if classes else 'classes - 1'}). Renumber the classes, leave "
-                       "samples out with unlabelled=, or set kind=\"regression\" or \"other\".")
+                       f"class index (0 to {classes - 1 if classes else 'classes - 1'}). Renumber the classes, mark "
+                       "samples with unlabelled=, or set kind=\"regression\" or \"other\".")
 
 
 def outputs_for(kind: str, shape: tuple[int, ...], floating: bool, highest: float, options: Options) -> dict[str, Any]:

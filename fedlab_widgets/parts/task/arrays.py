@@ -9,22 +9,22 @@ import warnings
 from collections import deque
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from typing import Any
+from typing import Any, NamedTuple
 from weakref import WeakValueDictionary, finalize
 
 import numpy as np
 import torch
 from pydantic import Field, PrivateAttr
 
-from ...core.data.client_data import Data, held_out_together
+from ...core.data.client_data import Data, Unlabelled, held_out_together
 from ...core.errors import BadInput
-from ...core.identifiers import MOST_NAMES
+from ...core.identifiers import MOST_NAMES, alike
 from ...core.spec.keywords import keyword_hints
 from ...core.spec.part import part
 from ...readers import splits
 from ...readers.dependent_samples import has_copies, has_windows, leak_note, split_keys
 from ...readers.report import REPORTS, Report
-from ...readers.unlabelled import is_unlabelled, marker_notes
+from ...readers.unlabelled import is_unlabelled, links, marker_notes
 from . import array_fields
 from .array_fields import encoded, per_sample
 from .base import NODE
@@ -44,9 +44,15 @@ class Rows(dict):
 _ROWS: WeakValueDictionary[str, Rows] = WeakValueDictionary()
 _LAST: deque[Rows] = deque(maxlen=3)   # whoever makes a task anew in a later cell has them still
 SCHEMAS: dict[str, dict] = {}   # of the tasks that were made from tables, by fingerprint; see `table_schema`
-MOST_EARLIER = 4   # each holds on to its input, and a task may be made many times
+MOST_EARLIER = 6   # each holds on to its input, and a task may be made many times
 UNTITLED = "my data"
 FAR = 100.0        # numbers of a feature beyond which steps are too long for the others
+
+
+class TableFeatures(NamedTuple):
+    """The `X` of a table, whose reader has scaled the features and checked the spelling of all values."""
+
+    x: np.ndarray
 
 
 @dataclasses.dataclass(frozen=True)
@@ -61,7 +67,7 @@ class Arrays(Supervised):
     """Your own data, created by `fl.from_arrays`, `fl.from_frame`, `fl.from_file` or `fl.from_folder`.
 
     Do not construct it directly. Features are float32 [n, ...]; targets, groups and clients are used as given. Unless
-    the data define a test set, a fifth of the samples, chosen by their values, is split off. Images are stored as bytes
+    the data define a test set, a fifth of the samples, stratified by class, is split off. Images are stored as bytes
     and scaled from -1 (black) to 1 (white).
 
     Raises BadInput if the data with this fingerprint are neither in this process nor in the run folder. Source: the
@@ -72,7 +78,7 @@ class Arrays(Supervised):
 
     title: str = Field("my data", description="display name of the dataset")
     sha256: str = Field("", description="fingerprint of the data")
-    split: str = Field("", pattern="^[0-9a-f]*$", description="seed of the test split; the fingerprint if empty")
+    split: str = Field("", pattern="^[0-9a-f]*$", description="seed of an earlier version's test split")
     appended: int = Field(0, ge=0, description="number of samples in a separate test set, which are stored last")
     used: str = Field("", repr=False, description="which rows of a frame became samples, if some were dropped")
     integer_inputs: bool = Field(False, description="whether the features were given as integers")
@@ -102,8 +108,12 @@ class Arrays(Supervised):
         given = splits.unpacked(self.used) if self.used else np.ones(len(y) - self.appended, dtype=bool)
         of_given = {"index": given.nonzero()[0]} | {name: rows[name] for name in ("times", "ids") if name in rows}
         trained = {name: torch.from_numpy(values)[~test[:len(values)]] for name, values in of_given.items()}
+        unlabelled = None
+        if "unlabelled_x" in rows:
+            unlabelled = Unlabelled(*(torch.from_numpy(rows[f"unlabelled_{field.name}"])
+                                      for field in dataclasses.fields(Unlabelled))).beside(~test)
         return Data(_floats(x[~test]), y[~test], group[~test], _floats(x[test]), y[test], group[test], client=client,
-                    source_size=len(given), integer_inputs=self.integer_inputs, **trained,
+                    source_size=len(given), integer_inputs=self.integer_inputs, **trained, unlabelled=unlabelled,
                     columns=tuple((schema_of(self) or {}).get("columns", ())), **self.data_fields())
 
     def table_schema(self):
@@ -118,7 +128,14 @@ class Arrays(Supervised):
         rows = rows_of(self)
         if "test" in rows:
             return torch.from_numpy(rows["test"])
+        if self.stratified:
+            classes = rows["y"] if self.kind == "classification" else None
+            return splits.random_mask(0, len(rows["y"]), self.test_share, classes)
         return splits.random_mask(int((self.split or self.sha256)[:15], 16), len(rows["y"]), self.test_share)
+
+    def with_scaled_targets(self) -> Arrays:
+        """The task that standardises its targets with the statistics of those outside the test set."""
+        return self.model_copy(update=array_fields.scaling(rows_of(self)["y"][~self._test_mask().numpy()]))
 
     @property
     def report(self) -> Report | None:
@@ -153,14 +170,14 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
         y: Targets, shape [n, ...]; None for unlabelled data, which only a clustering can use.
         group: The sensitive attribute, shape [n]. It is not a feature unless X contains it too.
         client: The client of each sample, shape [n]. If given, these are the experiment's clients.
-        name: Display name of the dataset. It does not change the fingerprint.
+        name: Display name of the dataset. It affects no result.
         favourable: The class that fairness metrics count as positive; by default the second of two.
         keep_rows: Save a copy of the data in run folders if it is under 50 MB. Without a copy, resuming in another
             process needs the same arrays again. It does not change the fingerprint.
         test: `(X, y)`, `(X, y, group)`, X if there is no y, a boolean mask, or the fraction to split off (default 0.2).
         validation: The fraction of each client's samples that is held out; may be 0.
         scale_targets: Train on standardised regression targets; metrics and `run.predict` stay in the target's units.
-            On by default unless `loss` is given.
+            On by default unless `loss` is given or the model's outputs are bounded, as by a sigmoid.
         kind: The type of target, as in `from_datasets`.
         loss: The training loss, as in `from_datasets`.
         metrics: The metrics to record, as in `from_datasets`.
@@ -168,8 +185,8 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
         output: Selects the prediction among a model's outputs, as in `from_datasets`.
         probabilities: Whether the model returns probabilities instead of logits.
         class_axis: The class axis of per-token outputs, 1 or -1, if their shape is ambiguous.
-        unlabelled: The label of samples that have none, such as -1. They are left out. By default every label is a
-            class, with a warning for -1 beside two or more others; False confirms that it is one.
+        unlabelled: The label of samples that have none, such as -1. Only semi-supervised methods get them. By default
+            every label is a class, with a warning for -1 beside two or more others; False confirms that it is one.
         split_by_time: The time of each sample, or True for their order within each client. The latest samples become
             the test set and each client's validation samples. False confirms that a random split is right.
         split_by_id: The ID of each sample, such as its patient, or True for equal features. Each ID is in only one of
@@ -190,11 +207,15 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
         ((20, 20), ('0', '1'))
     """
     options = Options(kind, loss, metrics, higher_is_better, output, probabilities, class_axis)
-    x, integer = array_fields.features("X", X)
+    x, integer = array_fields.features("X", X.x if isinstance(X, TableFeatures) else X)
     given = {"x": x, "y": np.zeros(len(x)) if y is None else per_sample("y", y, len(x), scalar=False),
              "group": np.zeros(len(x), int) if group is None else per_sample("group", group, len(x))}
     holder = None if client is None else per_sample("client", client, len(x))
     keys = split_keys(split_by_time, split_by_id, x)
+    if split_by_id is True:   # numbered by position, since the order of their hashes changes with any feature
+        hashed = keys["ids"]
+        keys["ids"] = np.unique(hashed, return_index=True)[1].argsort().argsort()[hashed]
+    every = given | keys | {"client": holder}
     if not (used := ~is_unlabelled(given["y"], unlabelled)).all():
         given = {field: values[used] for field, values in given.items()}
         x, holder = given["x"], None if holder is None else holder[used]
@@ -203,13 +224,16 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
     rows, names = {name: values[used] for name, values in keys.items()}, {}
     test = (test, np.zeros(len(test))) if y is None and getattr(test, "ndim", 0) > 1 else test
     marks, notes = splits.marked(dict.fromkeys(holder.tolist() if holder is not None and test is None else ()), None)
+    spare = ~used
     if marks:
         rows["test"] = np.isin(holder, marks)
+        spare &= ~np.isin(every["client"], marks)
     elif splits.is_pair(test):
         given = _with_test_set(given, test, group is not None, unlabelled)
         rows["test"] = np.arange(len(given["x"])) >= len(x)
     elif not splits.is_share(test):
-        rows["test"] = splits.mask_of(test, len(used), "(X, y), ")[used]
+        tested = splits.mask_of(test, len(used), "(X, y), ")
+        rows["test"], spare = tested[used], spare & ~tested
     elif keys:
         rows["test"], notes = _drawn_by(rows, splits.share_of(test), holder, split_by_time is True)
     rows["x"] = given["x"]
@@ -237,9 +261,11 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
         if split_by_id is None and has_copies(x, rows["y"][:len(x)]):
             notes.append(leak_note("many samples are copies of others", "split_by_id"))
     notes = [*notes, *marker_notes(names["y"], unlabelled)]
+    if not isinstance(X, TableFeatures):
+        notes += [note for field, found in names.items() for note in alike(field, found)]
     for note in (*notes, *(splits.repeated(rows["x"], rows["y"], rows["test"]) if "test" in rows else ())):
         warnings.warn(f"{name}: {note}", stacklevel=3)
-    if x.ndim == 2 and (far := float(max(x.max(), -x.min()))) > FAR:
+    if x.ndim == 2 and not isinstance(X, TableFeatures) and (far := float(max(x.max(), -x.min()))) > FAR:
         warnings.warn(f"{name}: X contains values up to {far:,.0f}, and unscaled features train poorly; standardise "
                       "them with X = (X - X.mean(0)) / X.std(0), or use fl.from_frame, which does so"
                       + " (token IDs need no scaling)" * integer, stacklevel=3)
@@ -247,14 +273,32 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
                    **array_fields.named_classes(favourable, positive, names["y"]),
                    validation=validation, integer_inputs=integer,
                    test_share=splits.share_of(test), appended=len(rows["x"]) - len(x),
-                   used="" if used.all() else splits.packed(used), **fields)
+                   used="" if used.all() else splits.packed(used), stratified=True, **fields)
     if names != untidy[1]:
         earlier_read_as(task, lambda: task_of(*untidy, name, keep_rows).sha256)
     if marks:
         earlier_read_as(task, lambda: from_arrays(X, y, group, client, name, test=splits.TEST_SHARE, kind=kind,
                                                   loss=loss, metrics=metrics).sha256)
-    scaled = task.kind == "regression" and (loss is None if scale_targets is None else scale_targets)
-    return task.model_copy(update=array_fields.scaling(rows["y"][~task._test_mask().numpy()])) if scaled else task
+    if split_by_id is True:
+        earlier_read_as(task, lambda: from_arrays(X, y, group, client, name, test=test, kind=kind, loss=loss,
+                                                  metrics=metrics, unlabelled=unlabelled, split_by_id=hashed).sha256)
+    if spare.any():
+        task = with_unlabelled(task, every["x"][spare], links(used, spare, every, rows))
+    if task.kind == "regression" and (loss is None if scale_targets is None else scale_targets):
+        return task.with_scaled_targets().model_copy(update={"scaling_follows_model": scale_targets is None})
+    return task
+
+
+def with_unlabelled(task: Arrays, x: np.ndarray, linked: dict[str, np.ndarray]) -> Arrays:
+    """The task that also holds these unlabelled samples, with their `links`. It splits the others in the same way."""
+    rows, more = rows_of(task), {f"unlabelled_{name}": values for name, values in {"x": x, **linked}.items()}
+    fingerprint = _fingerprint(more, {}, task.sha256)
+    if _LAST and _LAST[-1] is rows:   # one call of a reader takes one place
+        _LAST.pop()
+    _keep(fingerprint, rows | more).title = task.title
+    extended = task.model_copy(update={"sha256": fingerprint})
+    earlier_read_as(extended, lambda: task.sha256)
+    return extended
 
 
 def _drawn_by(keys: dict[str, np.ndarray], share: float, client: np.ndarray | None,
@@ -288,10 +332,7 @@ def _with_test_set(train: dict[str, np.ndarray], test: Any, grouped: bool, unlab
 def task_of(rows: dict[str, np.ndarray], names: dict[str, tuple[str, ...]], title: str, keep_rows: bool,
             favourable: int | None = None, groups: tuple[str, ...] = ("all",), **fields: Any) -> Arrays:
     """The task on rows whose labels, groups and clients are numbers, each the place of its name; see `Arrays.load`."""
-    # Stored runs find their rows by a fingerprint that includes the title, so the split needs a seed of its own.
-    fingerprint = kept(rows, names, title)
-    split = "" if title == UNTITLED or "test" in rows else _fingerprint(rows, names, UNTITLED)[:15]
-    return Arrays(title=title, sha256=fingerprint, split=split, shape=rows["x"].shape, labels=names["y"], groups=groups,
+    return Arrays(title=title, sha256=kept(rows, names, title), shape=rows["x"].shape, labels=names["y"], groups=groups,
                   clients=telling(names.get("client", ())), favourable=favourable, keep_rows=keep_rows, **fields)
 
 

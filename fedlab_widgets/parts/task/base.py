@@ -140,6 +140,12 @@ class Task(LegacyTask):
         """
         return "sample", ""
 
+    @property
+    def has_groups(self) -> bool:
+        """Whether the samples are known, without loading them, to belong to several groups."""
+        groups = dict(self).get("groups")
+        return isinstance(groups, tuple) and len(groups) > 1
+
     def for_private_training(self, load: Callable[[Task], Data]) -> Task:
         """The task with as few statistics of the training samples as possible. `load` returns a task's data."""
         return self

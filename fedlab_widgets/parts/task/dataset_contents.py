@@ -14,10 +14,12 @@ import torch
 from torch import Tensor
 
 from ...core import large_tensors
-from ...core.data.client_data import held_out_together
+from ...core.data.client_data import Unlabelled, held_out_together
+from ...core.data.lazy_inputs import LazyInputs
+from ...core.data.stratify import stratified
 from ...core.data.targets import evaluation_batch
 from ...core.errors import BadInput
-from ...core.identifiers import clean
+from ...core.identifiers import alike, clean
 from ...core.random import seeds
 from ...core.random.rng import seeded
 from ...core.user_code.fingerprint import fingerprint
@@ -26,7 +28,7 @@ from ...readers.dependent_samples import has_windows, leak_note, split_keys
 from ...readers.torch_data.dataset_reader import Reader, is_dataset, is_hugging_face
 from ...readers.torch_data.dataset_source import DatasetSource
 from ...readers.torch_data.sample_origins import origins
-from ...readers.unlabelled import is_unlabelled, marker_notes
+from ...readers.unlabelled import is_unlabelled, links, marker_notes
 from . import array_fields
 from .arrays import telling
 from .dataset_scan import Scan, spot_check
@@ -130,14 +132,10 @@ class Contents:
                    if isinstance(key := getattr(request, name), (str, int)) and not isinstance(key, bool)}
         self.scan = Scan(self.source, request.inputs, request.target, columns, request.options.ignore_index)
         if request.unlabelled is not None and request.unlabelled is not False and not request.labelled:
-            labels = np.concatenate(self.scan.targets or [np.empty((1, 0))])   # large targets are not kept, and refused
-            labelled = np.split(~is_unlabelled(labels, request.unlabelled), self.source.starts[1:-1])
-            Contents.__init__(self, replace(request, labelled=tuple(labelled)))
+            self._set_unlabelled_apart(train)
             return
-        by = [given if given is None or isinstance(given, bool) else self._values(name, train) for name, given in (
-            ("split_by_time", request.split_by_time), ("split_by_id", request.split_by_id))]
-        self.keys = {name: torch.from_numpy(ranks) for name, ranks in split_keys(
-            by[0], by[1], self.origin[:len(self.positions)].numpy()).items()}
+        self.unlabelled: Unlabelled | None = None
+        self.keys = {name: torch.from_numpy(ranks) for name, ranks in self._split_keys(train).items()}
         self.fields: dict[str, Any] = {"shape": (len(self.source), *self.source.sample_shape)}
         self._find_targets()
         self._find_groups(train, tests)
@@ -152,6 +150,35 @@ class Contents:
             self.scan.sha256, self.group, self.client, self.positions, self.kind, self.in_memory,
             self.source.format.inputs, self.source.format.target, [r.batch_size for r in self.source.readers],
             *self.keys.items()))
+
+    def _split_keys(self, train: list[Reader]) -> dict[str, np.ndarray]:
+        by = [given if given is None or isinstance(given, bool) else self._values(name, train) for name, given in (
+            ("split_by_time", self.request.split_by_time), ("split_by_id", self.request.split_by_id))]
+        return split_keys(by[0], by[1], self.origin[:len(self.positions)].numpy())
+
+    def _set_unlabelled_apart(self, train: list[Reader]) -> None:
+        """Scan the labelled samples alone, and keep the first scan's source to read the others."""
+        source, scan, positions, count = self.source, self.scan, self.positions, len(self.positions)
+        labels = np.concatenate(scan.targets or [np.empty((1, 0))])   # large targets are not kept, and refused
+        labelled = ~is_unlabelled(labels, self.request.unlabelled)
+        values = {"client": np.repeat(np.arange(len(train)), [*map(len, train)])}
+        values |= {name: self._values(name, train)[:count] for name in ("group", "client")
+                   if getattr(self.request, name) is not None}
+        spare, notes = ~labelled[:count], []
+        try:
+            values |= self._split_keys(train)
+        except BadInput as error:   # the labelled samples may have all their times or IDs
+            spare[:], notes = False, [f"No method can use the unlabelled samples: {error}."]
+        Contents.__init__(self, replace(self.request, labelled=tuple(np.split(labelled, source.starts[1:-1]))))
+        self.notes += notes
+        self.fields["unlabelled_sha256"] = ""
+        if spare.any():
+            if scan.dtype is None:
+                source.format = replace(self.source.format, class_names=array_fields.encoded(labels)[1])
+            linked = links(labelled[:count], spare, values, {"client": self.client, "group": self.group})
+            tensors = {name: torch.from_numpy(each) for name, each in (linked | {"index": positions[spare]}).items()}
+            self.unlabelled = Unlabelled(LazyInputs(source, linked["index"]), **tensors)
+            self.fields["unlabelled_sha256"] = fingerprint((scan.sha256, *tensors.values()))
 
     @property
     def in_memory(self) -> bool:
@@ -174,8 +201,8 @@ class Contents:
             targets.append(batch[1])
         return x[:len(rows)], torch.cat(targets)[:len(rows)].cpu()
 
-    def test_mask(self, share: float) -> Tensor:
-        """The given test set, else a share of each client. It depends on sizes alone, not on any transform."""
+    def test_mask(self, share: float, by_class: bool = False) -> Tensor:
+        """The given test set, else a share of each client. It depends on sizes and classes, not on the inputs."""
         n = len(self.source)
         if self.request.test is not None:
             return torch.arange(n) >= len(self.positions)
@@ -185,12 +212,15 @@ class Contents:
         order = seeds.permutations(seeds.keys(0, "test rows", 0, 0), n)
         order, counts = order[client[order].argsort(stable=True)], client.bincount()
         taken = (counts.cumsum(0).double() * share).round().diff(prepend=torch.zeros(1)).minimum(counts - 1)
+        if by_class and self.kind == "classification":
+            chosen = stratified(client[order], self.y[order], taken.long(), seeds.keys(0, "test rows", 1, 0))
+            return torch.zeros(n, dtype=torch.bool).index_put_((order,), chosen)
         limit = (counts.cumsum(0) - counts + taken)[client[order]]
         return torch.zeros(n, dtype=torch.bool).index_put_((order,), torch.arange(n) < limit)
 
-    def split(self, share: float, disjoint: bool) -> tuple[Tensor, Tensor]:
+    def split(self, share: float, disjoint: bool, by_class: bool = False) -> tuple[Tensor, Tensor]:
         """Masks of the training and test samples. `disjoint`: no repetition of a drawn test sample is trained on."""
-        test = self.test_mask(share)
+        test = self.test_mask(share, by_class)
         if not disjoint:
             return ~test, test
         test &= self.origin == torch.arange(len(test))
@@ -207,7 +237,7 @@ class Contents:
             source.use(self.source.format, self.scan.ignore_index)
             if spot_check(source, self.scan.repeatable) == self.scan.spot_check:
                 return self
-        fresh = Contents(self.request)
+        fresh = Contents(replace(self.request, labelled=()))
         return self if fresh.fields == self.fields and fresh.origin.equal(self.origin) else fresh
 
     def _find_targets(self) -> None:
@@ -325,6 +355,8 @@ class Contents:
                 first: list[Any] = [self.source.read(rows)[0] for rows in self.source.batches(np.arange(trained)[:18])]
             if has_windows(array_fields.as_array(torch.cat(first).unsqueeze(-1).flatten(1).float()).T):
                 self.notes.append(leak_note("the samples are overlapping windows", "split_by_time"))
+        named = {"target": self.fields["labels"], "group": self.fields["groups"], "client": self.client_names}
+        self.notes += [note for field, names in named.items() for note in alike(field, names)]
         if scan.unused:
             self.notes.append(f"Unused fields: {splits.some(scan.unused)}. inputs= chooses the model's inputs.")
         if not scan.repeatable:

@@ -16,16 +16,14 @@ from ...core.data.client_data import Data
 from ...core.data.lazy_inputs import LazyInputs
 from ...core.errors import BadInput
 from ...core.spec.keywords import keyword_hints
-from ...core.spec.part import part
+from ...core.spec.part import OMIT_DEFAULT, part
 from ...core.user_code.user_objects import UserObject
 from ...readers import splits
-from .array_fields import named_classes, scaling
+from .array_fields import LARGE_TARGET, named_classes, scaling
 from .base import Batching
 from .dataset_contents import Contents, Request
 from .objective import Options
 from .supervised import NO_TARGETS, Supervised
-
-LARGE_TARGET = 10
 
 
 @part
@@ -45,6 +43,8 @@ class Datasets(UserObject, Supervised):
     batch_size: int | None = Field(None, ge=1, description="batch size of the DataLoaders")
     drop_last: bool = Field(False, description="whether the DataLoaders drop an incomplete last batch")
     disjoint_test: bool = Field(False, description="whether repetitions of a test sample are removed from training")
+    unlabelled_sha256: str = Field("", json_schema_extra=OMIT_DEFAULT,
+                                   description="fingerprint of the unlabelled samples, if any are used")
 
     @property
     def batching(self) -> Batching:
@@ -53,11 +53,12 @@ class Datasets(UserObject, Supervised):
 
     @property
     def captured(self) -> str:
-        return self.sha256   # of the samples themselves, whatever code and values made them
+        return self.sha256 + self.unlabelled_sha256   # of the samples themselves, whatever code and values made them
 
     def load(self) -> Data:
         contents: Contents = self.value
-        train, test = (mask.nonzero()[:, 0] for mask in contents.split(self.test_share, self.disjoint_test))
+        masks = contents.split(self.test_share, self.disjoint_test, self.stratified)
+        train, test = (mask.nonzero()[:, 0] for mask in masks)
         origin = contents.origin[train]
         fields: dict[str, Any] = self.data_fields() | {name: ranks[train] for name, ranks in contents.keys.items()}
         for prefix, rows in (("", train), ("test_", test)):
@@ -66,6 +67,8 @@ class Datasets(UserObject, Supervised):
                 x = x.transformed(lambda y, _: self.scaled(y), targets=True)
             x, y = contents.tensors(rows) if contents.in_memory else (x, contents.y[rows])
             fields |= {f"{prefix}x": x, f"{prefix}y": self.scaled(y), f"{prefix}group": contents.group[rows]}
+        if contents.unlabelled and self.unlabelled_sha256:
+            fields["unlabelled"] = contents.unlabelled.beside(masks[0])
         return Data(client=None if contents.client is None else contents.client[train],
                     origin=origin if len(origin.unique()) < len(origin) else None,
                     index=torch.from_numpy(contents.positions)[train], source_size=contents.size, **fields)
@@ -84,8 +87,10 @@ class Datasets(UserObject, Supervised):
         if given.sha256 != self.sha256 and (earlier := given.value.request.as_earlier):
             with suppress(BadInput), warnings.catch_warnings(action="ignore"):
                 given = found if (found := earlier()).sha256 == self.sha256 else given
-        # A run keeps the split and the positive class that it began with.
-        given = given.model_copy(update={"disjoint_test": self.disjoint_test, "positive": self.positive})
+        kept = ["disjoint_test", "stratified", "scaling_follows_model"]   # a run keeps the rules that it began with
+        if not self.stratified:
+            kept += ["positive", "unlabelled_sha256"]
+        given = given.model_copy(update={name: getattr(self, name) for name in kept})
         differing = [name for name, value in self if name not in ("title", "code_sha256", "objective")
                      and value != getattr(given, name)] + ["loss"] * (not self.objective and bool(given.objective))
         if differing:
@@ -169,7 +174,8 @@ def from_datasets(data: Any, test: Any = None, *, validation: float = 0.2, kind:
         ('classification', ('north', 'south'), (40, 3))
     """
     options = Options(kind, loss, metrics, higher_is_better, output, probabilities, class_axis, positive)
-    settings = Datasets(title=name, validation=validation, test_share=splits.share_of(test))   # before the slow pass
+    # These are checked before the slow pass over the samples.
+    settings = Datasets(title=name, validation=validation, test_share=splits.share_of(test), stratified=True)
     request = Request(data, None if splits.is_share(test) else test, options, classes, inputs, target, group,
                       test_group, client, collate_fn, split_by_time, split_by_id, unlabelled)
     notes: list[str] = []
@@ -192,6 +198,7 @@ def _task(request: Request, settings: Datasets, test: Any, favourable: Any, scal
     fields |= named_classes(favourable, options.positive, labels if contents.kind == "classification" else ())
     if contents.kind == "regression":
         fields |= _scaling(contents, settings.test_share, scale_targets)
+        fields["scaling_follows_model"] = scale_targets is None and bool(fields["target_std"])
     for note in dict.fromkeys([*(notes or doubts), *contents.notes]):
         warnings.warn(f"{settings.title}: {note}", stacklevel=4)
     return Datasets.holding(contents, **fields)

@@ -13,6 +13,7 @@ from typing import Any
 import numpy as np
 
 from ...core.errors import BadInput
+from ...core.identifiers import alike
 from ...core.spec.keywords import keyword_hints
 from ...readers import splits
 from ...readers.images.cifar_binary import find_cifar, read_cifar, refuse_pickles
@@ -63,7 +64,7 @@ def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, col
             folders are then clients; images that are in no subfolder are unlabelled anyway.
         client: The column of Parquet files that names each image's client.
         bits: The bits in use in 16-bit images, 8 to 16. By default, those that the brightest pixel needs.
-        unlabelled: The label or folder name of images that have no class, such as -1, as in `from_arrays`.
+        unlabelled: The label or folder name of images that have no class, such as -1. They are left out.
         **options: `loss`, `metrics`, `positive`, `higher_is_better`, `output`, `probabilities`; see `from_datasets`.
 
     Returns:
@@ -115,6 +116,8 @@ def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, col
         check_test_classes(rows_of(task)["y"], rows_of(task)["test"], task.labels)
     if found.notes or found.left_out:
         warnings.warn(f"{title}: {report.text()}", stacklevel=3)
+    for note in (*alike("label", task.labels), *alike("client", task.clients)):
+        warnings.warn(f"{title}: {note}", stacklevel=3)
     REPORTS[task.sha256] = report
     given = {"size": size, "colour": colour, "name": name, "test": test, "label": label, "client": client, "bits": bits,
              "validation": None if validation == 0.2 else validation, "unlabelled": unlabelled}
@@ -243,7 +246,7 @@ def _task(found: Pictures, title: str, keep_rows: bool, **fields: Any) -> Arrays
             rows["client"], names["client"] = _numbered(found.client, learnt)
     if official is not None:
         rows["test"] = official
-    return task_of(rows, names, title, keep_rows=keep_rows, **fields)
+    return task_of(rows, names, title, keep_rows=keep_rows, stratified=True, **fields)
 
 
 def _numbered(values: Sequence[str], known: Sequence[str],

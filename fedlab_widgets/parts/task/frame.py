@@ -42,10 +42,11 @@ from ...readers.tables.read_table import load_table
 from ...readers.tables.split_column import split_column
 from ...readers.tables.table import Table
 from ...readers.tables.table_limits import require_memory
-from ...readers.unlabelled import is_unlabelled, marker_notes
+from ...readers.unlabelled import is_unlabelled, links, marker_notes
 from . import earlier_tables
 from .array_fields import is_continuous
-from .arrays import Arrays, earlier_read_as, from_arrays, put_schema, schema_of
+from .arrays import Arrays, TableFeatures, earlier_read_as, from_arrays, put_schema, rows_of, schema_of, with_unlabelled
+from .frame_rows import AllRows
 from .objective import Options
 
 if TYPE_CHECKING:
@@ -118,6 +119,7 @@ class Plan:
     join: party_tables.Join | None = None
     split_by: Mapping[str, Any] = field(default_factory=dict)   # those arguments of `from_arrays`
     by_mean: bool = False   # centre every column on its mean, as versions up to 0.6 did
+    all_rows: AllRows | None = None   # None ignores the rows that are left out, as earlier versions did
 
     @cached_property
     def schema(self) -> dict:
@@ -133,11 +135,12 @@ class Plan:
                   "files": files}
         return self.join.added_to(schema) if self.join else schema
 
-    def features(self) -> np.ndarray:
+    def features(self, rows: pd.DataFrame | None = None) -> np.ndarray:
         """x [rows, features] float32: numbers as (value - mean) / deviation, texts and gaps as 0 or 1."""
         columns = zip(self.kinds, self.schema["columns"], strict=True)
-        x = np.empty((len(self.rows), len(self.report.features)), dtype=np.float32)
-        for i, values in enumerate(f for name, c in columns for f in table_schema.encode(self.rows[name], c)):
+        rows = self.rows if rows is None else rows
+        x = np.empty((len(rows), len(self.report.features)), dtype=np.float32)
+        for i, values in enumerate(f for name, c in columns for f in table_schema.encode(rows[name], c)):
             x[:, i] = values
         return x
 
@@ -146,12 +149,13 @@ class Plan:
 def from_frame(frame: Any, outcome=None, favourable=None, sensitive=None, client=None, exclude: Sequence = (),
                missing: str = "category", withhold: bool = True, name: str = "my data",
                keep_rows: bool = False, *, test: Any = None, validation: float = 0.2, kind: str | None = None,
-               scale_targets: bool = True, unlabelled: Any = None, join: Any = None, how: str = "inner",
+               scale_targets: bool | None = None, unlabelled: Any = None, join: Any = None, how: str = "inner",
                split_by_time: Any = None, split_by_id: Any = None, **options: Any) -> Arrays:
     """Create a task from a pandas DataFrame with one row per sample.
 
     Numbers and dates (as days) are standardised. Text and boolean columns are one-hot encoded, or become a single
-    feature if they have two values. Rows without an outcome, sensitive or client value are always dropped.
+    feature if they have two values. Rows without a sensitive or client value are dropped, and those without an
+    outcome reach only semi-supervised methods.
     `task.report` summarises what was done. For regression, many correlated features are also shrunk by a common factor,
     which keeps the default learning rate stable.
 
@@ -180,6 +184,7 @@ def from_frame(frame: Any, outcome=None, favourable=None, sensitive=None, client
         validation: The fraction of each client's samples that is held out; may be 0.
         kind: "classification" or "regression". By default, fractional outcomes with over 50 values are regression.
         scale_targets: Train on standardised regression targets; metrics and predictions stay in the outcome's units.
+            On by default, unless the model's outputs are bounded.
         unlabelled: The outcome of rows that have none, such as -1, as in `from_arrays`.
         split_by_time: As in `from_arrays`, or a column, or several as in ["year", "month"].
         split_by_id: As in `from_arrays`, or one or several columns, which are not features.
@@ -312,12 +317,13 @@ def from_table(load: Callable[[], Table], earlier: Callable[[], Table] | None, c
     REPORTS[task.sha256] = replace(planned.report, clients=task.clients) if lost else planned.report
     put_schema(task, schema)
 
-    def read_as(read: Callable[[], Table]) -> str:
+    def read_as(read: Callable[[], Table], by_mean: bool = True) -> str:
         test = splits.TEST_SHARE if choices.get("test") is None else choices["test"]   # no column defined the split
         if read is earlier and isinstance(test, (str, os.PathLike)):
             test = earlier_tables.of_file(test, **reading or {}).frame
         then = choices if read is load else choices | {"test": test}
-        old, its_schema = _task(replace(plan(read(), **_planning(then)), by_mean=True), name, False, then)
+        planned_then = replace(plan(read(), **_planning(then)), by_mean=by_mean, all_rows=None)
+        old, its_schema = _task(planned_then, name, False, then)
         if schema_of(old) is None:
             put_schema(old, its_schema)
         return old.sha256
@@ -325,6 +331,8 @@ def from_table(load: Callable[[], Table], earlier: Callable[[], Table] | None, c
     by_median = any(column["mean"] == column["median"] for column in schema["columns"] if "mean" in column)
     for read in filter(None, (load if by_median else None, undivided, earlier)):
         earlier_read_as(task, partial(read_as, read))
+    if not planned.used.all():
+        earlier_read_as(task, partial(read_as, load, by_mean=False))
     return made_by(task, "fl.from_frame(frame, ", choices, name)
 
 
@@ -354,6 +362,7 @@ def _task(planned: Plan, name: str, keep_rows: bool, choices: Mapping[str, Any])
     if planned.kind == "regression" and (scale := regression_scale(x)) < 1:
         x *= scale
         schema = schema | {"columns": [column | {"scale": scale} for column in schema["columns"]]}
+    tested, fields = np.zeros_like(planned.used), {}
     if tables := _test_tables(test):
         if planned.join and len(tables) > 1:
             tables = [party_tables.read(test if isinstance(test, Mapping) else tables, schema, keep_all=False)]
@@ -361,17 +370,44 @@ def _task(planned: Plan, name: str, keep_rows: bool, choices: Mapping[str, Any])
                           choices.get("unlabelled")) for each in tables]
         test = tuple(map(np.concatenate, zip(*sets, strict=True)))
     elif not splits.is_share(test):
-        test = splits.mask_of(test, len(planned.used), "a frame, ")[planned.used]
+        tested = splits.mask_of(test, len(planned.used), "a frame, ")
+        test = tested[planned.used]
+    elif planned.all_rows:
+        fields["test_share"] = splits.share_of(test)
+        drawn = planned.all_rows.test_mask(planned.used, fields["test_share"], planned.kind == "classification")
+        test = test if drawn is None else drawn
     outcome = schema["roles"]["outcome"]
     y = None if outcome is None else planned.y.each if planned.kind == "regression" else planned.y.ordered
     group, holder = (None if values is None else values.ordered for values in (planned.group, planned.client))
-    options = {"scale_targets": True} | {key: value for key, value in choices.items() if key not in PLANNED}
-    task = from_arrays(x, y, group, holder, name, choices.get("favourable"), keep_rows,
+    options = {key: value for key, value in choices.items() if key not in PLANNED}
+    if options.get("scale_targets") is None:   # unlike arrays, also with a loss of the user's
+        options["scale_targets"], fields["scaling_follows_model"] = True, planned.kind == "regression"
+    task = from_arrays(TableFeatures(x), y, group, holder, name, choices.get("favourable"), keep_rows,
                        **options | {"test": test, "kind": planned.kind, "unlabelled": False, **planned.split_by})
     if planned.join:
         planned.join.check_split(planned.rows, task._test_mask().numpy()[:len(x)], tables)
-    return task.model_copy(update={"labels": task.labels or (() if outcome is None else (outcome,)),
+    if planned.all_rows and (spare := planned.all_rows.unlabelled & ~tested).any():
+        task = _with_unlabelled(task, planned, spare, schema["columns"][0].get("scale", 1))
+    return task.model_copy(update={"labels": task.labels or (() if outcome is None else (outcome,)), **fields,
                                    "used": "" if planned.used.all() else splits.packed(planned.used)}), schema
+
+
+def _with_unlabelled(task: Arrays, planned: Plan, spare: np.ndarray, scale: float) -> Arrays:
+    """Add the rows of the mask `spare`. They are prepared with the statistics of the labelled rows alone."""
+    every, both, rows = planned.all_rows, planned.used | spare, rows_of(task)
+    used = planned.used[both]
+    try:
+        require_memory(FEATURE_BYTES * len(used) * task.shape[1], "keeping them", "use fewer rows")
+        x = np.empty((len(used), task.shape[1]), dtype=np.float32)
+        x[~used] = scale * planned.features(every.unlabelled_rows[spare[every.unlabelled]])
+        x[used] = rows["x"][:used.sum()]
+        values = every.keys(both, x)
+    except (TypeError, ValueError, OverflowError) as error:   # no supervised run needs these rows
+        warnings.warn(f"{task.title}: no method can use the unlabelled rows: {error}", stacklevel=6)
+        return task
+    values |= {name: every.roles[role][both] for name, role in (("group", "sensitive"), ("client", "client"))
+               if role in every.roles}
+    return with_unlabelled(task, x[~used], links(used, ~used, values, rows) | {"index": spare.nonzero()[0]})
 
 
 def _test_tables(test: Any) -> list[Any]:
@@ -469,12 +505,15 @@ def plan(frame: pd.DataFrame | Table, outcome, favourable=None, sensitive=None, 
     used, dropped = np.ones(len(frame), dtype=bool), {}
     for why, unusable in table.join.left_out.items() if table.join else ():
         _drop(used, unusable, dropped, why)
+    splittable = used.copy()
+    no_label = is_unlabelled(columns["outcome"], unlabelled) | gaps.get(outcome, False)
     for role, name in named.items():
         _drop(used, gaps[name], dropped, f"no value in {name} (the {role} column)")
-    _drop(used, is_unlabelled(columns["outcome"], unlabelled), dropped, f"unlabelled ({outcome} is {unlabelled})")
+    _drop(used, no_label, dropped, f"unlabelled ({outcome} is {unlabelled})")
     given = {key: how for key, how in by.items() if isinstance(how, pd.DataFrame)}
     for key, how in given.items():
-        _drop(used, how.isna().any(axis=1).to_numpy(), dropped, f"no value for {key}")
+        splittable &= how.notna().all(axis=1).to_numpy()
+        _drop(used, ~splittable, dropped, f"no value for {key}")
     gaps |= {c: gaps_of(frame[c]) for c in others}
     if missing == "drop":
         _drop(used, np.any([gaps[c] for c in others], axis=0) if others else ~used, dropped,
@@ -514,6 +553,12 @@ def plan(frame: pd.DataFrame | Table, outcome, favourable=None, sensitive=None, 
     features = tuple(f for kind in kinds.values() for f in kind.features)
     if not features:
         raise BadInput("no feature columns are left; exclude fewer columns")
+    notes += tuple(note for name, each in kinds.items() for note in alike(name, each.values, most=1))
+    lacks_features = (np.any if missing == "drop" else np.all)([gaps[name] for name in kinds], axis=0)
+    spare = splittable & no_label & ~lacks_features & ~gaps.get(client, np.False_)
+    all_rows = AllRows(columns, dict(by), splittable & ~no_label, spare, frame[spare])
+    if spare.any():
+        notes += (f"semi-supervised methods can use {spare.sum():,} of the rows without an outcome",)
     widest = sorted(kinds, key=lambda name: -len(kinds[name].features))[:3]
     require_memory(FEATURE_BYTES * len(rows) * len(features),
                    f"training on {len(rows):,} rows of {len(features):,} features",
@@ -535,7 +580,8 @@ def plan(frame: pd.DataFrame | Table, outcome, favourable=None, sensitive=None, 
     clients = () if holder is None else tuple(map(str, trained.different))   # numbered as from_arrays does
     report = FrameReport(len(frame), len(rows), dropped, features, counts, unused, clients, notes,
                          table.join.matches if table.join else None)
-    return Plan(rows, y, group, holder, kinds, report, kind, used, roles, table.files, own_test, table.join, by)
+    return Plan(rows, y, group, holder, kinds, report, kind, used, roles, table.files, own_test, table.join, by,
+                all_rows=all_rows)
 
 
 def _split_values(table: Table, argument: str, given: Any) -> Any:
@@ -553,6 +599,12 @@ def _split_values(table: Table, argument: str, given: Any) -> Any:
 
 def _column(table: Table, role: str, name: Any) -> Any:
     """The column that an argument names. Raises BadInput if there is none."""
+    if role == "outcome" and np.ndim(name) == 1 and tuple(name) not in list(table.frame.columns):
+        if len(name) == 1:
+            return _column(table, role, next(iter(name)))
+        raise BadInput(f"outcome = {list(name)!r} must be one column. For several targets, as in multi-label or "
+                       f"survival data, use fl.from_arrays(X, frame[{list(name)!r}]) with scaled numeric features X; "
+                       'for survival, add kind="other" and your loss=')
     if (found := table.column(name)) is not None:
         return found
     columns = table.frame.columns
@@ -643,7 +695,7 @@ def made_by(task: Arrays, start: str, choices: dict, name: str) -> Arrays:
     """The task with the call that makes it again, for whoever resumes a run without its rows."""
     usual = {"favourable": None, "sensitive": None, "client": None, "exclude": (), "missing": "category",
              "withhold": True, "keep_rows": False, "test": None, "validation": 0.2, "kind": None,
-             "scale_targets": True, "loss": None, "metrics": None, "unlabelled": None, "join": None, "how": "inner",
+             "scale_targets": None, "loss": None, "metrics": None, "unlabelled": None, "join": None, "how": "inner",
              **dict.fromkeys(SPLIT_BY)}
     written = {k: k if k in ("test", "loss", "metrics", "output", *SPLIT_BY) and not _is_literal(v) else repr(v)
                for k, v in {**choices, "name": name}.items()}   # objects appear as variables

@@ -66,6 +66,10 @@ class Supervised(Classification):
     ignore_index: int = Field(IGNORE, description="target value of pixels or tokens that are ignored")
     positive: int | None = Field(None, ge=0, description="the class that precision, recall and F1 score",
                                  json_schema_extra=OMIT_DEFAULT)
+    stratified: bool = Field(False, json_schema_extra=OMIT_DEFAULT, description=(
+        "whether random splits ignore the features and keep the proportions of classes; not in earlier versions"))
+    scaling_follows_model: bool = Field(False, json_schema_extra=OMIT_DEFAULT, description=(
+        "whether a model that cannot predict standardised targets gets them uncentred"))
 
     @property
     def outputs(self) -> int:
@@ -129,7 +133,7 @@ class Supervised(Classification):
     def data_fields(self) -> dict[str, Any]:
         """The fields of `Data` that follow from the settings."""
         same = ("kind", "groups", "favourable", "validation", "width", "probabilities", "class_axis", "ignore_index",
-                "target_mean", "target_std", "positive")
+                "target_mean", "target_std", "positive", "stratified")
         classes = max(self.outputs, 2) if self.kind in ("classification", "segmentation") else self.outputs
         return {name: getattr(self, name) for name in same} | {
             "client_names": self.clients, "labels": self.labels or tuple(map(str, range(classes)))}

@@ -43,7 +43,7 @@ class TextFiles(TextTask):
     """
 
     label = "Your text files"
-    earlier_defaults: ClassVar[dict[str, Any]] = {"reader": "0.5"}
+    earlier_defaults: ClassVar[dict[str, Any]] = {"reader": "0.5", "stratified": False}
 
     path: str = Field("", max_length=1000, description="a folder of text files, or a JSONL, CSV or Parquet file")
     tokenizer: str = Field("", max_length=1000,
@@ -68,6 +68,8 @@ class TextFiles(TextTask):
     validation: float = Field(0.2, ge=0, lt=1, description="fraction of each client's samples held out for validation")
     reader: Literal["current", "0.5"] = Field(
         "current", description="how the files are read; runs that were saved by version 0.5 keep its rules")
+    stratified: bool = Field(True, title="stratified splits", json_schema_extra=OMIT_DEFAULT,
+                             description="keep the proportions of the labels in test and validation samples")
 
     @property
     def models_language(self) -> bool:
@@ -118,7 +120,7 @@ class TextFiles(TextTask):
         labels = names.get("labels", ())
         return data_of(rows, self.tokenizer, report.warnings, labels=labels, groups=names.get("group", ("all",)),
                        client_names=telling(names.get("client", ())), favourable=1 if len(labels) == 2 else None,
-                       validation=self.validation)
+                       validation=self.validation, stratified=self.stratified)
 
     def _tokenised(self) -> Tokenised:
         if not self.path or not self.tokenizer:
@@ -126,7 +128,7 @@ class TextFiles(TextTask):
                        "task.tokenizer is empty; give the model's hub name or folder, such as distilbert/distilgpt2")
             raise BadInput(f"{problem} (in the lab: All settings, Data)")
         tokenise = partial(tokenised, tokenizer=self.tokenizer, context=self.context, test_share=self.test_share,
-                           end_token=self.end_token, prefix="task.")
+                           end_token=self.end_token, prefix="task.", stratified=self.stratified)
         read = partial(read_corpus, self.path, self._columns, None if self.test_share else 0, self._format, "task.path")
         if self.reader == "current":
             found = tokenise(read())

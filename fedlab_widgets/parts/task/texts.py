@@ -71,7 +71,7 @@ class Texts(TextTask, arrays.Arrays):
     def load(self) -> Data:
         return data_of(arrays.rows_of(self), self.tokenizer, labels=self.labels, groups=self.groups,
                        client_names=self.clients, favourable=self.favourable, validation=self.validation,
-                       positive=self.positive)
+                       positive=self.positive, stratified=self.stratified)
 
     def phrase(self) -> str:
         goal = ("to classify them" if not self.models_language else
@@ -100,7 +100,7 @@ def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep
     texts, test, share = _reusable(texts), _reusable(test), splits.share_of(test)
     columns = Columns(*map(_reusable, columns))
     corpus = read_corpus(texts, columns, test, Format(encoding, names))
-    rows, codes, report = tokenised(corpus, tokenizer, context, share, end_token)
+    rows, codes, report = tokenised(corpus, tokenizer, context, share, end_token, stratified=True)
     fields: dict[str, Any] = {"kind": "language", "metrics": ("perplexity", "accuracy")}
     if labels := codes.get("labels", ()):
         fields = Options(metrics=metrics).fields("classification", 0)
@@ -115,13 +115,20 @@ def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep
                  groups=codes.get("group", ("all",)), clients=arrays.telling(codes.get("client", ())),
                  tokenizer=tokenizer, context=int(context), text_column=named[0] if named else "", pairs=pair,
                  more_columns=tuple(named[1:]), keep_rows=keep_rows, validation=validation, test_share=share,
-                 conversations="responses" in rows, **fields)
+                 conversations="responses" in rows, stratified=bool(labels), **fields)
 
     def read_as_earlier() -> str:
         old = tokenised(earlier_texts.read_corpus(texts, columns, test, encoding), tokenizer, context, share,
                         conversation=earlier_texts.conversation_tokens)
         return arrays.kept(old.rows, old.names, name)
 
+    def read_unstratified() -> str:
+        corpus = read_corpus(texts, columns, test, Format(encoding, names))
+        old = tokenised(corpus, tokenizer, context, share, end_token)
+        return arrays.kept(old.rows, old.names, name)
+
+    if labels and report.random_test:
+        arrays.earlier_read_as(task, read_unstratified)
     REPORTS[task.sha256] = report
     arrays.earlier_read_as(task, read_as_earlier)
     return task

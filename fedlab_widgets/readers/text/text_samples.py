@@ -34,7 +34,8 @@ class Tokenised(NamedTuple):
 
 
 def tokenised(corpus: Corpus, tokenizer: str, context: int, test_share: float, end_token: bool = False,
-              prefix: str = "", conversation: Callable[..., Any] = conversation_tokens) -> Tokenised:
+              prefix: str = "", conversation: Callable[..., Any] = conversation_tokens,
+              stratified: bool = False) -> Tokenised:
     """Tokenise a corpus into samples of which a model reads at most `context` tokens. Raises BadInput.
 
     `prefix` precedes the names of arguments in errors. `conversation` finds the responses in a conversation.
@@ -67,7 +68,10 @@ def tokenised(corpus: Corpus, tokenizer: str, context: int, test_share: float, e
             unknown := float((rows["tokens"] == encoder.unk_token_id).mean())) > 0.5:
         raise BadInput(f"{prefix}tokenizer = {tokenizer!r} maps {unknown:.0%} of the text to the unknown token; "
                        "choose a model that supports its language")
-    rows["test"] = (splits.random_mask(0, len(origin), test_share).numpy() if corpus.test is None else
+    classes = None
+    if stratified and classifies:
+        classes = np.unique([str(corpus.values["labels"][i]) for i in origin], return_inverse=True)[1]
+    rows["test"] = (splits.random_mask(0, len(origin), test_share, classes).numpy() if corpus.test is None else
                     np.array(corpus.test)[origin])
     if rows["test"].all():
         raise BadInput("texts has no text to train on outside the test set; add some")

@@ -32,9 +32,12 @@ from ..store.run_folder import SNAPSHOT, RunFolder
 
 def restored(folder: RunFolder, e: Experiment, checkpoint: str = SNAPSHOT) -> tuple[Plan, State]:
     """A run's plan and its state in the file `checkpoint`, on the CPU. Call it, and use them, inside `cpu_only`."""
-    world = cpu_world(e)
+    events = []
     with suppress(BadInput):   # the revision decides which state there is, but a damaged event log need not matter
-        world = replace(world, revision=last_settings(folder.events()).get("revision", 0))
+        events = folder.events()
+    world = cpu_world(e, events)
+    if events:
+        world = replace(world, revision=last_settings(events).get("revision", 0))
     plan = prepare(e, world, stored=True)
     state = folder.snapshot(begin(plan), checkpoint)
     if state is None:

@@ -94,7 +94,11 @@ def _setup(run, start):
     if e.local.protected_unit and NOTHING_SENT in PrivacyRecord(run.experiment, run.events).caveats:
         e = e.model_copy(update={"local": without_noise(e.local)})
     yield f"We used {e.task.phrase()}; the test set has {start.test_rows:,} samples."
-    if clients == 1:
+    if len(start.groups) < 2:
+        e = e.model_copy(update={"partition": e.partition.without_groups()})
+    if e.partition.pools:
+        yield f"The other samples were partitioned {e.partition.phrase()}. A single client held them, {_held(start)}."
+    elif clients == 1:
         yield f"A single client held all other data, {_held(start)}."
     else:
         yield (f"The other samples were partitioned among {f'{clients:,} ' if clients else ''}clients "

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import hashlib
 import itertools
-import json
 import os
 import threading
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 
 from pydantic import BaseModel
@@ -20,14 +19,10 @@ from ...core.user_code.captured_values import CONSTANT, Value, captured_values
 from ...core.user_code.user_objects import code_versions, map_objects
 from ...experiments.experiment import Experiment
 from ...experiments.supplied import settings_of
-from ...parts.task.arrays import Arrays, same_data
 from ..run import Run
 from .folder_lock import write_shared
 from .run_folder import SPEC
 
-DERIVED = ("split", "used", "integer_inputs", "float_labels", "column_labels", "width")   # from the data, since 0.4
-READ = ("sha256", "shape", "labels", "groups", "clients", "favourable", "appended", "target_mean", "target_std",
-        "made_by")   # depend on how the data were read
 VALUES = "values.json"   # beside the runs of a combination
 Names = tuple[str, ...]
 _BEFORE: dict[tuple[str, str, int], str] = {}   # the digest before training, of each value that training has changed
@@ -188,24 +183,6 @@ def _superseded(folder: Path, cell: Experiment, values: Mapping[str, Value], con
         if edited or not record.changing and (stored != now or any(code != code_versions(now) for code in codes)):
             return True
     return False
-
-
-def with_stored_split(experiment: Experiment, folder: Path) -> Experiment:
-    """Let a sweep that was started before version 0.4 continue on its rows and split, which may differ today."""
-    task = experiment.task
-    if not isinstance(task, Arrays) or not folder.is_dir():
-        return experiment
-    for spec in specs_below(folder):
-        with suppress(OSError, ValueError, LookupError, TypeError):   # damage is reported when the run is opened
-            stored = json.loads(spec.read_bytes())["task"]
-            if stored["sha256"] == task.sha256:
-                added = {name: Arrays.model_fields[name].default for name in DERIVED if name not in stored}
-                return experiment.changed(task=task.model_copy(update=added))
-            if stored["title"] == task.title and same_data(task, stored["sha256"]):
-                earlier = Arrays(**{name: stored[name] for name in (*READ, *DERIVED) if name in stored})
-                return experiment.changed(task=task.model_copy(
-                    update={name: getattr(earlier, name) for name in (*READ, *DERIVED)}))
-    return experiment
 
 
 def _without_fingerprints(experiment: Experiment) -> Experiment:

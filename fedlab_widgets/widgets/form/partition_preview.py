@@ -49,7 +49,7 @@ class Preview:
     @classmethod
     def of(cls, e: Experiment) -> Preview:
         """Deals out the rows as the run will. Raises BadInput as the run would."""
-        return _dealt(e.task, e.partition, e.seed, e.net.public_rows, e.local.common_rows)
+        return _dealt(e.task, e.partition, e.seed, e.net.public_rows)
 
     @classmethod
     def federation(cls, e: Experiment) -> Federation:
@@ -75,7 +75,7 @@ class Preview:
 
 
 @lru_cache(maxsize=8)   # a change of anything else must not deal the rows out again
-def _dealt(task, partition, seed: int, public_rows: int, common_rows: int) -> Preview:
+def _dealt(task, partition, seed: int, public_rows: int) -> Preview:
     data = rows_of(task)
     key, custom = seeds.keys(seed, "partition", 0, 0), runs_user_code(partition)
     with one_thread():   # beside a busy browser a second thread makes it 60 to 300 ms instead of 10
@@ -86,7 +86,7 @@ def _dealt(task, partition, seed: int, public_rows: int, common_rows: int) -> Pr
         labels, G = data.labels if data.kind == "classification" else (), len(data.groups)
         targets, L = (data.y, len(labels)) if labels else _target_bins(data.y, data.kind)
         assigned = owner >= 0
-        assigned[torch.cat(set_aside(public_rows, common_rows, len(owner), seed))] = False
+        assigned[torch.cat(set_aside(public_rows, 0, len(owner), seed))] = False
         held = ((owner * G + data.group) * L + targets)[assigned].bincount(minlength=K * G * L).view(K, G, L)
         of = torch.arange(clients) % K   # each client's holding
         copies, mix = torch.bincount(of, minlength=K)[:, None], held.flatten(1).double()

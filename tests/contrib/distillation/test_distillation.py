@@ -93,10 +93,11 @@ def test_bytes_do_not_depend_on_the_nets(mixed, net, local, up, down):
     assert (said["bytes_up"], said["bytes_down"]) == (cost.bytes_up, cost.bytes_down) == (4 * 4 * up, 4 * 4 * down)
 
 
-def test_common_rows_are_neither_a_clients_nor_those_of_a_warm_start(mixed):
+def test_common_rows_are_the_clients_and_not_those_of_a_warm_start(mixed):
     e = mixed(net=[fl.WarmStart(rows=30, steps=1), fl.Logistic()])
     world = plan_of(e).world
-    rows = torch.cat([world.common.x, world.public.x, world.shards.x])
+    rows = torch.cat([world.public.x, world.shards.x])
+    assert len(torch.cat([world.common.x, world.shards.x]).unique(dim=0)) == len(world.shards.x)
     assert (len(world.common.y), len(world.public.y)) == (20, 30)
     assert len(rows) == len(rows.unique(dim=0)) == len(e.task.load().y)
     assert Preview.of(e).sizes.tolist() == world.shards.rows.tolist()

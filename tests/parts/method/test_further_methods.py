@@ -13,7 +13,7 @@ from torch.nn.utils import parameters_to_vector, vector_to_parameters
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import RoundEnded
-from fedlab_widgets.engine.build_world import set_aside
+from fedlab_widgets.engine.build_world import cpu_world
 
 from .test_method import CLIENTS, SIZE, UNIFORM, digits, failure, go, kinds, net, same, warned  # noqa: F401
 
@@ -214,9 +214,9 @@ def test_fedlaw_equals_a_plain_loop(go, methods):
 
 
 def public_split(run):
-    """The indices of the server's samples, and of those that remain with each client."""
-    public = set_aside(0, run.experiment.local.public_samples, 160, run.experiment.seed)[1].tolist()
-    return public, [[i for i in own if i not in public] for own in CLIENTS]
+    """The indices of the server's samples, and of each client's, which keeps its own."""
+    x = cpu_world(run.experiment).common.x.flatten(1)
+    return torch.cdist(x, digits()[0].flatten(1).to(x)).argmin(1).tolist(), CLIENTS
 
 
 @pytest.mark.slow

@@ -114,9 +114,9 @@ def test_feddf_equals_a_plain_loop(go):
     assert kinds(run) == {"up": {"update": 3 * SIZE}, "down": {"model": 3 * SIZE}}
 
 
-def test_feddf_without_steps_is_fedavg_on_the_remaining_samples(go):
+def test_feddf_without_steps_is_fedavg(go):
     run = go(fl.FedDF(public_samples=30, server_steps=0, **FULL))
-    same(run, go(fl.SGD(**FULL), partition=public_split(run)[1]))
+    same(run, go(fl.SGD(**FULL)))
 
 
 @pytest.mark.parametrize("batch", [None, 16])

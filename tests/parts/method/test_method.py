@@ -271,7 +271,7 @@ def test_the_server_may_change_the_model_before_and_after(go):
     torch.testing.assert_close(run.model().head.weight, net().head.weight / 8)
 
 
-def test_public_samples_are_taken_from_the_clients(go):
+def test_public_samples_are_copied_from_the_clients(go):
     class Public(fl.Method):
         public_samples: int = 30
 
@@ -280,7 +280,7 @@ def test_public_samples_are_taken_from_the_clients(go):
             server.log(public=len(x), private=server.samples.sum(),
                        before=self.sgd(server.model, [(x, y)], lambda x, y: cross_entropy(server.model(x), y)))
 
-    assert go(Public()).history[["public", "private"]].iloc[0].tolist() == [30, 130]
+    assert go(Public()).history[["public", "private"]].iloc[0].tolist() == [30, 160]
 
 
 class Favourite(nn.Module):

@@ -79,6 +79,7 @@ def test_a_run_and_a_sweep_continue_on_their_rows(tmp_path):
     choices = {"outcome": "ill", "sensitive": "sex", "client": "site"}
     old = from_table(lambda: earlier_tables.of_file(SOURCES["merged codes"]), None, choices, "people", False)
     assert old.sha256 == FINGERPRINTS["merged codes"]
+    old = old.model_copy(update={"stratified": False})
     experiment, how = fl.Experiment(task=old, rounds=1), {"seeds": 1, "out": tmp_path / "sweep", "progress": False}
     fl.run(experiment, out=tmp_path / "run", progress=False)
     fl.sweep(experiment, {"local.lr": [0.1]}, **how)

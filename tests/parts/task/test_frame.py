@@ -104,7 +104,7 @@ def test_whole_numbers_keep_their_names_beside_gaps():
     ({"outcome": "job"}, "outcome = 'job' is not a column of the frame; its columns are 'hired', 'sex', 'site'"),
     ({"sensitive": "race"}, "sensitive = 'race' is not a column"),
     ({"exclude": "race"}, "exclude = 'race' is not a column"),
-    ({"outcome": ["hired"]}, r"outcome = \['hired'\] is not a column"),
+    ({"outcome": ["hired", "sex"]}, r"fl.from_arrays\(X, frame\[\['hired', 'sex'\]\]\)"),
     ({"sensitive": "hired"}, "sensitive = 'hired' is also the outcome"),
     ({"favourable": "maybe"}, "favourable = 'maybe' is not a value of 'hired'; its values are no, yes"),
     ({"missing": "mean"}, "missing = 'mean' must be \"category\" or \"drop\""),
@@ -254,3 +254,8 @@ def test_long_ids_stay_apart():
                 [2**64 - 1, 2**64 - 2, 2**64 - 3] * 4):
         frame = people().assign(site=ids)
         assert len(set(rows_of(fl.from_frame(frame, outcome="hired", client="site"))["client"].tolist())) == 3
+
+
+def test_a_standardised_outlier_needs_no_warning(recwarn):
+    frame = pd.DataFrame({"x": [1e6, *np.random.default_rng(0).random(11_999)], "y": [0, 1] * 6000})
+    assert fl.from_frame(frame, "y", test=0).load().x.max() > 100 and not recwarn.list

@@ -46,7 +46,7 @@ def test_values_keep_their_spelling(seed, tmp_path):
     frame = frame.assign(x=range(42), p=frame.y)
     for i, role in enumerate(truth):
         frame.loc[i, role] = None
-    roles, path = {"sensitive": "group", "client": "client", "exclude": "p"}, tmp_path / "table"
+    roles, path = {"sensitive": "group", "client": "client", "exclude": "p", "test": 0}, tmp_path / "table"
     text = frame.to_csv(index=False, sep=rng.choice(",;\t"))
     path.write_bytes(frame.to_parquet() if source == "parquet" else text.encode())
     task = fl.from_frame(frame, "y", **roles) if source == "frame" else fl.from_file(path, "y", **roles)
@@ -132,3 +132,12 @@ def test_arrays_merge_names_that_look_identical():
 
 def test_joiners_are_kept_where_they_show():
     assert clean("a\u200db\u200c") == "ab" and clean("می\u200cخواهم") == "می\u200cخواهم"
+
+
+@pytest.mark.parametrize("pair", [("Bern", "bern"), ("A1", "Ａ１"), (">50K", ">50K."), ("Москва", "москва")])
+def test_values_that_differ_only_in_form_get_one_warning_in_every_role(pair):
+    values, x = [*pair] * 10, [[i % 7.5] for i in range(20)]
+    with pytest.warns(UserWarning) as caught:
+        fl.from_arrays(x, values, values, values)
+        fl.from_frame(pd.DataFrame(dict.fromkeys("xygc", values)), "y", sensitive="g", client="c")
+    assert sum(str(each.message).count(repr(pair[1])) for each in caught) == 3 + 4

@@ -11,7 +11,7 @@ import torch
 from PIL import Image
 
 import fedlab_widgets as fl
-from fedlab_widgets.parts.task.arrays import rows_of
+from fedlab_widgets.parts.task.arrays import rows_of, same_data
 from fedlab_widgets.readers.text.text_corpus import Columns
 from fedlab_widgets.readers.text.text_input import read_corpus
 
@@ -76,7 +76,8 @@ def test_negative_labels_stay_classes(read, classes, warned):
 def test_groups_clients_and_the_test_mask_follow_their_samples():
     given = {"group": np.arange(48) % 5, "client": np.arange(48) % 3, "test": np.arange(48) > 35}
     task = fl.from_arrays(X, Y, unlabelled=-1, **given)
-    assert task.sha256 == fl.from_arrays(X[KNOWN], Y[KNOWN], **{k: v[KNOWN] for k, v in given.items()}).sha256
+    assert same_data(task, fl.from_arrays(X[KNOWN], Y[KNOWN], **{k: v[KNOWN] for k, v in given.items()}).sha256)
+    assert task.load().unlabelled.index.tolist() == np.flatnonzero(~KNOWN[:36]).tolist()
     assert task.load().index.tolist() == np.flatnonzero(KNOWN[:36]).tolist()   # index lists count all given samples
 
 

@@ -33,6 +33,7 @@ class AdultAllColumns(Classification):
     "random" follows FedBench, and "standardised" with "pooled" the code of Hamman and Dutta (2024).
     """
 
+    has_groups: ClassVar[bool] = True
     label = "Adult, all columns"
     title: ClassVar[str] = "Adult, all columns"
     sensitive: ClassVar[str] = "sex"

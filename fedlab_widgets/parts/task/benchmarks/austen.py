@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import string
 from dataclasses import replace
+from typing import ClassVar
 
 import numpy as np
 import torch
@@ -60,6 +61,7 @@ class Austen(TextTask):
     McMahan et al. (2017).
     """
 
+    has_groups: ClassVar[bool] = True
     label = "Jane Austen"
 
     context: int = Field(32, ge=8, le=128,

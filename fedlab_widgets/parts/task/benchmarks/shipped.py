@@ -1,7 +1,7 @@
 """The data sets that come with the package."""
 
 from dataclasses import replace
-from typing import Literal
+from typing import ClassVar, Literal
 
 import torch
 from pydantic import Field
@@ -33,6 +33,7 @@ class Adult(Classification):
     Raises BadInput if the file is missing or damaged. Source: Becker and Kohavi (1996), CC BY 4.0.
     """
 
+    has_groups: ClassVar[bool] = True
     in_menu = "first"
     good_news = "are predicted to earn over 50,000 dollars"
 

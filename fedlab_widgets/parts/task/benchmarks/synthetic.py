@@ -1,5 +1,7 @@
 """Data that are drawn, not collected: two clouds of points whose label nearly tells the group."""
 
+from typing import ClassVar
+
 import torch
 from pydantic import Field
 
@@ -28,6 +30,7 @@ class TwoGaussians(Classification):
     is used here, so the samples differ from theirs.
     """
 
+    has_groups: ClassVar[bool] = True
     label = "Two Gaussians"
 
     rows: int = Field(1000, ge=40, le=1_000_000, description="total number of samples, half of them in each class")

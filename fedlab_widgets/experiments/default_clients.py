@@ -1,0 +1,69 @@
+"""The clients of an experiment whose partition is not named, or is a wrapper without its inner partition."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Any
+
+from ..core.errors import BadInput
+from ..core.spec.part import built_in_name, catalogue_key, lookup
+from ..parts.partition.base import Partition, nested
+from ..parts.partition.by_group import ByGroup
+from ..parts.partition.iid import IID
+from ..parts.partition.natural import Natural
+from ..parts.task.base import Task
+from .supplied import is_supplied
+
+
+def usual_partition(task: Any) -> Partition:
+    """What an experiment on this task has where nobody names a partition."""
+    task = _as_part("task", task)
+    if getattr(task, "names_clients", False) is True:
+        return Natural()
+    return IID() if is_supplied(task) and not task.has_groups else ByGroup()
+
+
+def with_clients(partition: Any, task: Any, replaced: Partition | None = None) -> Any:
+    """A partition in which a wrapper without `of` has the clients that there would be without the wrapper.
+
+    Args:
+        partition: The value of the slot, in any form that an experiment accepts.
+        task: Likewise.
+        replaced: The partition that the experiment had until now, if any.
+    """
+    part = _as_part("partition", partition)
+    if not isinstance(part, Partition) or not isinstance(given := dict(part).get("of"), Partition):
+        return partition
+    if "of" in part.model_fields_set or not built_in_name(part):   # a user's class has chosen its default
+        inner = with_clients(given, task, replaced)
+        return partition if inner is given else part.model_copy(update={"of": inner})
+    task = _as_part("task", task)
+    inner = usual = usual_partition(task)
+    if replaced is not None and not replaced.splits_columns:
+        inner = nested(replaced)[0]
+    arbitrary = inner == usual != Natural() and not getattr(task, "has_groups", False)
+    if arbitrary or not part.can_wrap(lambda: _count(inner, task)):
+        inner = given
+    return part.model_copy(update={"of": inner})   # now it counts as given
+
+
+def _count(partition: Partition, task: Any) -> int | None:
+    """The number of clients; None if it would take a download to know, or the task is invalid."""
+    if "clients" in dict(partition):
+        return dict(partition)["clients"]
+    if isinstance(task, Task) and not hasattr(task, "download"):
+        with suppress(BadInput):
+            return partition.count(task.load())
+    return None
+
+
+def _as_part(slot: str, value: Any) -> Any:
+    """The part that a class, a name or a dict stands for. The slot's own validation reports invalid ones."""
+    fields = value if isinstance(value, dict) else {"part": value}
+    name = fields.get("part")
+    if isinstance(name, type) and getattr(name, "slot", "") == slot:
+        name = catalogue_key(name)
+    if isinstance(name, str):
+        with suppress(BadInput, ValueError, TypeError):
+            return lookup(slot, name)(**{key: each for key, each in fields.items() if key != "part"})
+    return value

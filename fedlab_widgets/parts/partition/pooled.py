@@ -1,0 +1,55 @@
+"""The data of the centralised baseline."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import ClassVar
+
+from torch import Tensor
+
+from ...core.data.client_data import Data, Shards
+from ...core.spec.part import part
+from .base import Inner, Partition
+from .iid import IID
+
+
+@part
+class Pooled(Partition):
+    """Give the samples of all clients to a single one, for centralised training.
+
+    It gets exactly the training and validation samples [n, ...] of the inner partition's clients, with their feature
+    skew and their wrong or hidden labels. Drift reaches it without a lag. A sweep's row "centralised" uses it.
+
+    Raises BadInput as the inner partition does. Source: textbook.
+    """
+
+    label = "Pooled clients"
+    tag = "alike"
+    in_menu = "no"
+    pools: ClassVar[bool] = True
+
+    of: Inner = IID(clients=10)
+
+    def count(self, data: Data) -> int:
+        return 1
+
+    def assign(self, data: Data, key: Tensor) -> Tensor:
+        return self.of.assign(data, key).clamp(max=0)
+
+    def seen(self, data: Data, owner: Tensor, key: Tensor) -> Data:
+        return self.of.seen(data, self.of.assign(data, key), key)
+
+    def with_training_labels(self, shards: Shards, data: Data, seed: int) -> Shards:
+        return _merged(shards)
+
+    def phrase(self) -> str:
+        return f"{self.of.phrase()}, and then pooled"
+
+
+def _merged(shards: Shards) -> Shards:
+    training = shards.owners()[1]
+    train = training.sum()[None]
+    return replace(shards, **shards.samples((~training).argsort(stable=True)), offsets=train.new_zeros(1),
+                   rows=train.new_tensor([len(training)]), train=train,
+                   unlabelled=shards.unlabelled and _merged(shards.unlabelled),
+                   never_labelled=shards.never_labelled and _merged(shards.never_labelled))

@@ -1,0 +1,32 @@
+"""Targets are standardised only for models that can predict them so."""
+
+import numpy as np
+import pytest
+from torch import nn
+
+import fedlab_widgets as fl
+from fedlab_widgets.engine.build_world import cpu_world
+
+X = np.random.default_rng(0).normal(size=(100, 2)).astype("float32")
+Y = 1 / (1 + np.exp(X[:, 0]))
+
+
+@pytest.mark.parametrize("head, size, asked, scaling, warned", [
+    (nn.Identity, 1e5, None, "standardised", False), (nn.Sigmoid, 1, None, "as given", False),
+    (nn.Softplus, 1, None, "as given", False), (nn.ReLU, 1e5, None, "divided", False),
+    (nn.Sigmoid, 1, True, "standardised", True), (nn.Sigmoid, 1e5, None, "standardised", True)])
+def test_the_scaling_suits_the_head(head, size, asked, scaling, warned):
+    y = size * Y
+    task = fl.from_arrays(X, y, test=(X + 1, y), scale_targets=asked)
+    world = cpu_world(fl.Experiment(task=task, net=nn.Sequential(nn.Linear(2, 1), head())))
+    expected = {"standardised": (y - y.mean()) / y.std(), "as given": y, "divided": y / np.sqrt(np.mean(y**2))}
+    assert np.allclose(world.data.test_y, expected[scaling], atol=1e-5)
+    assert any("scale_targets" in notice for notice in world.notices) == warned
+
+
+def test_predictions_are_in_the_units_of_the_targets(tmp_path):
+    task = fl.from_arrays(X, 1e5 * Y, test=(X + 1, 1e5 * Y))
+    run = fl.run(fl.Experiment(task=task, net=nn.Sequential(nn.Linear(2, 1), nn.Softplus()), rounds=1),
+                 out=tmp_path / "run", progress=False)
+    errors = np.asarray(run.predict(X + 1)).flatten() - 1e5 * Y
+    assert np.sqrt(np.mean(errors**2)) == pytest.approx(run.history.rmse.iloc[-1], rel=1e-4)
