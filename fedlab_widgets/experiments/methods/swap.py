@@ -91,10 +91,16 @@ def swap(e: Experiment, changes: Mapping[str, Any], hold: bool = True) -> Swap:
 
 def _as_it_can_run(e: Experiment, method: Algorithm, asked: dict[str, Any]) -> Algorithm:
     """A user's subclass of a named method, or with a warning its parent, if only that fits the experiment."""
+    def problems_of(each: Algorithm) -> list[Problem]:
+        new = _put_on(e, each, True, asked)[0]
+        return new.problems() if e.local.protected_unit else misfits(new)   # DP-SGD needs a trial of `train`
+
     parent = named(combined(method.defined(), method._added())[0])
     if "local" in parent.parts or "local" in separate(e)[0]:
         reason = "another part does the local training; subclass fl.Method instead"
-    elif (problems := misfits(_put_on(e, method, True, asked)[0])) and not misfits(_put_on(e, parent, True, asked)[0]):
+    elif unsaved := sorted(vars(method).keys() - type(method).model_fields):
+        reason = f"self.{unsaved[0]} would not be saved with the run; declare it as a setting, as in `mu: float = 0.1`"
+    elif (problems := problems_of(method)) and not problems_of(parent):
         reason = problems[0]
     else:
         return method

@@ -91,6 +91,21 @@ def test_a_sweep_names_it_and_marks_what_it_runs_without():
     assert results.data.loss[:3].tolist() == pytest.approx([results.data.loss[0]] * 3)
 
 
+def test_hooks_that_cannot_run_give_a_warning_and_the_parent():
+    class Unsaved(shrinking(fl.FedProx)):
+        def __init__(self):
+            super().__init__()
+            self._scale = 2
+
+    class ReadsSamples(fl.FedProx):
+        def train(self, model, loader, client):
+            return len([*loader])
+
+    for cls, local in ((Unsaved, fl.SGD()), (ReadsSamples, fl.PrivateSGD(noise_multiplier=1.0))):
+        with pytest.warns(UserWarning, match=cls.__name__):
+            assert setting(local=local, method=cls()) == setting(local=local, method=fl.FedProx())
+
+
 def test_a_reply_can_be_made_from_the_server():
     class Replying(fl.Method):
         def before(self, server):
