@@ -47,6 +47,18 @@ def with_clients(partition: Any, task: Any, replaced: Partition | None = None) -
     return part.model_copy(update={"of": inner})   # now it counts as given
 
 
+def implied_clients(changes: dict[str, Any], task: Task, partition: Partition) -> dict[str, Any]:
+    """What `changes` to an experiment with this task and partition imply for the inner partition of a wrapper."""
+    if "partition" in changes:
+        if any(path.startswith(("partition.of", "partition.rates")) for path in changes):   # these set the clients
+            return {}
+        new = changes.get("task", task)
+        return {"partition": with_clients(changes["partition"], new, partition if new is task else None)}
+    if "partition.of.clients" in changes and "partition.of" not in changes and dict(partition).get("of") == Natural():
+        return {"partition.of": IID()}   # the number of the data's own clients cannot be set
+    return {}
+
+
 def _count(partition: Partition, task: Any) -> int | None:
     """The number of clients; None if it would take a download to know, or the task is invalid."""
     if "clients" in dict(partition):

@@ -63,7 +63,7 @@ from ..parts.server.base import Server
 from ..parts.task.base import Task
 from ..parts.task.benchmarks.shipped import Adult
 from .changes import draft, put
-from .default_clients import usual_partition, with_clients
+from .default_clients import implied_clients, usual_partition, with_clients
 from .fairness_conflicts import fairness_conflicts
 
 SCHEMA = 1
@@ -298,10 +298,7 @@ class Experiment(Spec):
             refuse(lost)
             return new._changed(rest, cls)
         fields = self.draft() if is_current(self) else draft(self)   # parts that stay are not validated again
-        if "partition" in changes and not any(path.startswith(("partition.of", "partition.rates")) for path in changes):
-            task = changes.get("task", self.task)
-            replaced = self.partition if task is self.task else None
-            changes = changes | {"partition": with_clients(changes["partition"], task, replaced)}
+        changes = changes | implied_clients(changes, self.task, self.partition)
         for path in sorted(changes, key=lambda p: p.count(".")):
             put(fields, path, changes[path], changes)
         # Wrapped objects that were rebuilt from their fields must still follow later edits of the user's object.

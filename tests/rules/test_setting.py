@@ -112,6 +112,7 @@ def check_wrapper(cls, _):
         assert wrapped.partition.of == plain.partition and plain.changed(partition=cls.name) == wrapped
         if "partition" not in setting:
             assert nested(fl.Experiment(**setting, partition=fl.Noisy(of=cls())).partition)[0] == plain.partition
+        assert wrapped.changed(**{"partition.of.clients": 2}).partition.of.clients == 2
         world = cpu_world(wrapped)
         assert cls.pools or holdings(world).items() <= holdings(cpu_world(plain)).items()
         pooled = changed(plain, {"method": "centralised", "partition": cls()})
