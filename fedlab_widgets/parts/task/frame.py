@@ -553,10 +553,13 @@ def plan(frame: pd.DataFrame | Table, outcome, favourable=None, sensitive=None, 
     features = tuple(f for kind in kinds.values() for f in kind.features)
     if not features:
         raise BadInput("no feature columns are left; exclude fewer columns")
-    notes += tuple(note for name, each in kinds.items() for note in alike(name, each.values, most=1))
     lacks_features = (np.any if missing == "drop" else np.all)([gaps[name] for name in kinds], axis=0)
     spare = splittable & no_label & ~lacks_features & ~gaps.get(client, np.False_)
     all_rows = AllRows(columns, dict(by), splittable & ~no_label, spare, frame[spare])
+    for name, each in kinds.items():
+        if each.values:
+            unlabelled_values = all_rows.unlabelled_rows[name].dropna().astype(str).unique()
+            notes += tuple(alike(name, [*each.values, *unlabelled_values], most=1))
     if spare.any():
         notes += (f"semi-supervised methods can use {spare.sum():,} of the rows without an outcome",)
     widest = sorted(kinds, key=lambda name: -len(kinds[name].features))[:3]

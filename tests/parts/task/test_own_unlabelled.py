@@ -71,3 +71,9 @@ def test_they_join_hidden_labels_and_follow_index_lists_and_feature_skew():
     assert len(received(task, partition=fl.HiddenLabels(labelled=0.5, allow_supervised=True))[0]) == 10 + 15
     assert received(task, partition=[[0, 1, 2], [4, 5, 6]])[1].tolist() == X[[4]].tolist()
     assert received(task, partition=fl.Noisy(sigma=100))[2].std() > 30
+
+
+def test_another_spelling_in_an_unlabelled_row_is_reported():
+    frame = pd.DataFrame({"city": ["BERN", *np.array(["Bern", "Chur", "Sion"])[SITE[1:]]], "y": Y})
+    with pytest.warns(UserWarning, match="'Bern' and 'BERN'"):
+        fl.from_frame(frame, "y", unlabelled=-1)
