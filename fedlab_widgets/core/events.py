@@ -189,13 +189,13 @@ class Stopped(Event):
     round: int
     reason: str
     detail: str | None = None   # why a run finished early
-    metrics: dict[str, float | None] | None = None   # see `evaluation_at_stop`
-    optional: ClassVar = ("metrics",)
+    evaluation: dict[str, float | None] | None = None   # see `evaluation_at_stop`
+    optional: ClassVar = ("evaluation",)
 
 
 def evaluated_until(events: Sequence[Event], round: int) -> list[Event]:
     """The events without the metrics of later rounds."""
-    return [replace(event, metrics=None) if isinstance(event, Stopped) else event for event in events
+    return [replace(event, evaluation=None) if isinstance(event, Stopped) else event for event in events
             if not (isinstance(event, Evaluated) and event.round > round)]
 
 
@@ -205,8 +205,8 @@ def evaluation_at_stop(events: Sequence[Event]) -> Evaluated | None:
     They lapse with the next round, so that a resumed run has the history of an uninterrupted one.
     """
     done = next((event.round for event in reversed(events) if isinstance(event, RoundEnded)), 0)
-    return next((Evaluated(done, event.metrics) for event in reversed(events)
-                 if isinstance(event, Stopped) and event.metrics and event.round == done), None)
+    return next((Evaluated(done, event.evaluation) for event in reversed(events)
+                 if isinstance(event, Stopped) and event.evaluation and event.round == done), None)
 
 
 @dataclass(frozen=True)

@@ -351,7 +351,7 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
                 valid, done = None if isinstance(end, Abandoned) else driver.state, driver.state.round
                 yield from background.finish(valid)
                 if isinstance(end, Interrupted):
-                    yield Stopped(state.round, "stopped", metrics=driver.metrics_at_stop() if valid else None), valid
+                    yield Stopped(state.round, "stopped", evaluation=driver.metrics_at_stop() if valid else None), valid
                 else:
                     yield Failed(done, str(end) or exploded(e, done + 1)), valid
                 return

@@ -371,8 +371,8 @@ class Experiment(Spec):
         fields = {"schema": SCHEMA, **self.model_dump(mode="json")}
         if not self.deterministic:   # the JSON of earlier experiments, and fingerprints made from it, stay the same
             del fields["deterministic"]
-        if self.own_models:
-            fields["evaluate"]["test_personalised"] = self.evaluate.test_personalised
+        if self.own_models and fields["evaluate"].pop("test_personalised", "end") == "end":
+            fields["evaluate"]["test_personalised"] = "end"   # without it, a saved spec means "always"
         if custom := custom_parts(self):   # a later version may have built-in parts of the same names
             fields[CUSTOM_PARTS] = custom
         return json.dumps(fields, indent=2, ensure_ascii=False)

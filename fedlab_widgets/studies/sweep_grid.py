@@ -47,7 +47,7 @@ from .sweep_methods import CONDITIONS, METHOD, changed, has_named_method, lackin
 from .sweep_record import ENDED, Read, RunRecord
 from .sweep_results import Sweep
 from .sweep_split import has_earlier_public_samples, with_stored_clients, with_stored_split
-from .sweep_stored import earlier_row, with_earlier_defaults
+from .sweep_stored import earlier_row, with_earlier_defaults, with_former_tests
 from .sweep_table import Names
 from .sweep_tuning import FOLDER, Choices
 
@@ -115,6 +115,8 @@ class Grid:
                     cells[names] = _as_stored(cells[names], experiment, each, Path(out).expanduser(), names, tune)
                 if methods:
                     marks[names] = _marks(experiment, each, cells[names], methods.values(), tune)
+                if out is not None:
+                    cells[names] = with_former_tests(cells[names], Path(out).expanduser())
         method_of = {names: names[[*axes].index(METHOD)] for names in cells if methods}
         for path in [path for path in axes if methods and path != METHOD]:
             if without := lacking(cells, path, experiment):

@@ -19,6 +19,7 @@ from ..runs.store.stale import specs_below
 
 EARLIER = ("0.1.", "0.2.", "0.3.", "0.4.", "0.5.", "0.6.")
 TARGET_BY_DEFAULT = 7   # the revision since which privacy mechanisms default to a target epsilon
+TESTS_AT_END = 8   # the revision since which personalised models see the test set only at the end
 SLOTS = (*SHARED_SLOTS, *METHOD_SLOTS, "privatise", "name")   # what those rules decided
 
 
@@ -40,6 +41,13 @@ def with_earlier_defaults(cell: Experiment, folders: Collection[Path]) -> Experi
     for stored in earlier_specs(folders if earlier else ()):
         return cell.changed(**{path: value for path, value in earlier.items()
                                if has_path(stored, path) and value_at(stored, path) == value})
+    return cell
+
+
+def with_former_tests(cell: Experiment, out: Path) -> Experiment:
+    """A sweep that tested personalised models at every evaluation does so for further seeds too."""
+    if cell.own_models and next(earlier_specs([out], before=TESTS_AT_END), None):
+        return cell.changed(**{"evaluate.test_personalised": "always"})
     return cell
 
 

@@ -85,6 +85,10 @@ def built(code, names):
     return scope["experiment"]
 
 
+def with_former_default(e):
+    return e.changed(**{"evaluate.test_personalised": "always"}) if e.own_models else e
+
+
 def by_this_version(event):
     if event["event"] == "Started":
         event["settings"]["fedlab_widgets"] = __version__
@@ -123,7 +127,7 @@ def test_a_run_opens_as_it_was(scripts, unpacked, path, monkeypatch):
         assert built(now.pop("code"), scripts[FIRST]) == e
         if not (getattr(e.privatise, "delta", 0) is None or getattr(e.local, "nested", True) is False
                 or e.name in ("fedper", "private-bandits")):   # their code relied on a default that has changed since
-            assert built(code, scripts[FIRST]) == e
+            assert with_former_default(built(code, scripts[FIRST])) == e
         weights, weights_then = dict(now.pop("weights")), dict(then.pop("weights"))
         if keeps:
             assert now.pop("labels")[1:] == then.pop("labels")[1:] and weights.keys() == weights_then.keys()
@@ -206,7 +210,7 @@ def test_a_run_of_a_later_release_opens_as_it_was(scripts, unpacked, name):
         if not (name.startswith("0.5") and run.experiment.name == "fedper"):   # its recipe then named the layer "3.*"
             # Code that states no noise now gets the default target epsilon.
             code = then["code"].replace("PrivateSGD(", "PrivateSGD(epsilon=None, ")
-            assert built(code, scripts[LATER]) == run.experiment
+            assert with_former_default(built(code, scripts[LATER])) == run.experiment
         if name >= "0.6":   # the JSON has not changed since
             assert json.loads(run.experiment.to_json()) == json.loads(Path(folder, "spec.json").read_text("utf-8"))
 

@@ -82,7 +82,7 @@ class End:
                 event = json.loads(record[start:stop])
                 state = event.get("reason", "failed" if kind == [b"Failed"] else "incomplete")
                 reason = event.get("text", "")
-                at_stop = {k: v for k, v in event.get("metrics", {}).items() if v is not None}
+                at_stop = {k: v for k, v in event.get("evaluation", {}).items() if v is not None}
             stop = start - 1
         return cls(state or "incomplete", reason, len(sent), sum(int(up) + int(down) for up, down in sent) / 1e6,
                    max(map(float, SECONDS.findall(record)), default=0.0), readings | at_stop, _metric(record),

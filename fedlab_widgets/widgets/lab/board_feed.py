@@ -74,8 +74,8 @@ def show(board: Board, event: Event, e: Experiment, baseline: str = "", start: S
                             max(groups.values()) - min(groups.values()))
         board.add(row)
         board.keep(event)
-    elif isinstance(event, Stopped) and event.metrics:
-        board.add({**event.metrics, "round": event.round, "accuracy": event.metrics.get(board.metric.name)})
+    elif isinstance(event, Stopped) and event.evaluation:
+        board.add({**event.evaluation, "round": event.round, "accuracy": event.evaluation.get(board.metric.name)})
     board.hear(event)
 
 
