@@ -112,9 +112,14 @@ def with_function(place, act):
         def personal(self, model, loader, client):
             return act("personal") or model
 
+    class Slow(fl.Accuracy):
+        def later(self, tables, round):
+            return act(place) or {}
+
     task = {"loss": {"loss": lambda outputs, y: act(place) or nn.functional.cross_entropy(outputs, y)},
             "metric": {"metrics": ["accuracy", {"mine": lambda y_true, y_pred: act(place) or 0.0}]}}
-    others = {"forward": {"net": Net(3, 2)}, "method": {"method": Hooks()}}
+    others = {"forward": {"net": Net(3, 2)}, "method": {"method": Hooks()},
+              "later": {"evaluate": fl.Evaluation(readings=(Slow(),))}}
     return fl.Experiment(task=fl.from_arrays(X, np.arange(40) % 2, **task.get(place, {})), partition=fl.IID(clients=2),
                          rounds=1, **others.get(place, {}))
 
@@ -137,7 +142,7 @@ def package_frames(error):
             if frame.f_globals["__name__"].startswith("fedlab_widgets")]
 
 
-@pytest.mark.parametrize("place", [*fl.catalogue(), "forward", "loss", "metric", "method"])
+@pytest.mark.parametrize("place", [*fl.catalogue(), "forward", "loss", "metric", "later", "method"])
 def test_user_code_in_every_place(place, tmp_path):
     act, drawn = Actions(), []
     e = (with_part if place in fl.catalogue() else with_function)(place, act)
