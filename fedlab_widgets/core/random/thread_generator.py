@@ -13,6 +13,7 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import cache
+from importlib import import_module
 from types import ModuleType
 from typing import Any
 
@@ -49,6 +50,9 @@ class _RandomModule(ModuleType):
     @property
     def default_generator(self) -> torch.Generator:
         return _current()
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return import_module, (self.__name__,)   # cloudpickle knows modules only by their exact type
 
 
 def supported() -> bool:
