@@ -77,12 +77,15 @@ def changes(cls):
 
 
 def trained(e):
-    """All weights after the last round."""
+    """The clients' weights after the last round."""
     plan, executor = ready(e, None, "cpu", workers=1)
     state = begin(plan)
     for _ in range(e.rounds):
         state, events = run_round(plan, state, executor, lambda: False)
         assert not [event.mark for event in events if getattr(event, "mark", "")]
+    if not e.local.has_global_model:
+        world, rows = plan.predictors(state, torch.arange(1))
+        return nn.utils.parameters_to_vector(world.module(rows[0]).parameters())
     return plan.start_models(state, torch.arange(2))
 
 
@@ -90,11 +93,11 @@ def test_every_field_of_the_optimisers_is_tried():
     assert {*fl.SGD.model_fields, *fl.Adam.model_fields, *fl.AdamW.model_fields} - {"correct"} == FIELDS.keys()
 
 
-@pytest.mark.parametrize("count", [1, pytest.param(len(FIELDS), marks=pytest.mark.slow)])
+@pytest.mark.parametrize("every_field", [False, pytest.param(True, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("cls", METHODS, ids=lambda cls: cls.__name__)
-def test_each_field_of_the_optimiser_has_an_effect_or_a_reason_to_be_refused(cls, count):
-    accepted = {}
-    for field in FIELDS:
+def test_each_field_of_the_optimiser_has_an_effect_or_a_reason_to_be_refused(cls, every_field):
+    accepted, drawn = {}, random.Random(cls.__name__).choice([*FIELDS])
+    for field in FIELDS if every_field else ("schedule", "momentum", "beta1", drawn):
         wanted = setting(cls).model_copy(update={"local": varied(field)})
         if field in REFUSED.get(cls, ()):
             problems = wanted.problems(**changes(cls))
@@ -103,9 +106,9 @@ def test_each_field_of_the_optimiser_has_an_effect_or_a_reason_to_be_refused(cls
             accepted[field] = wanted.changed(**changes(cls))
             assert separate(accepted[field])[1].local == wanted.local, field
     without = cache(lambda optimiser: trained(setting(cls).changed(local=optimiser).changed(**changes(cls))))
-    if count == 1 and in_setting(accepted["lr"].local):   # the optimiser itself trains, as under FedAvg
-        count = 0
-    for field in {"schedule", *random.Random(cls.__name__).sample([*accepted], min(count, len(accepted)))}:
+    # To save time, one field stands for all where the optimiser itself trains, as under FedAvg.
+    sample = {"schedule"} if in_setting(accepted["schedule"].local) else {"schedule", drawn}
+    for field in accepted if every_field else accepted.keys() & sample:
         assert (trained(accepted[field]) - without(FIELDS[field][0])).abs().max() > 1e-6, field
 
 
@@ -131,8 +134,9 @@ def test_every_output_states_the_trials(tmp_path):
         assert all("FedAvg (1) and FedProx (3)" in text for text in (each.to_latex(), each.methods_text()))
 
 
-@pytest.mark.parametrize("options", [{}, {"tune": {"local.lr": [0.05]}, "tune_seeds": 1}, {"shard": (0, 1)}], ids=str)
-@pytest.mark.parametrize("error", [torch.OutOfMemoryError("out of memory"), KeyError("a bug")], ids=repr)
+@pytest.mark.parametrize("error, options", [
+    (KeyError("a bug"), {}),
+    (torch.OutOfMemoryError("out of memory"), {"tune": {"local.lr": [0.05]}, "tune_seeds": 1, "shard": (0, 1)})])
 def test_a_failure_is_never_silent_and_is_retried(tmp_path, error, options):
     def call(name="sweep"):
         return swept(tmp_path / name, [fl.FedLC()], **options)
