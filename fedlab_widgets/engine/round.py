@@ -252,7 +252,9 @@ class Driver:
         if number and number not in self.tested and not tests_always(self.plan):
             # The checkpoint follows, so it must survive a cancellation, a lack of memory and the interpreter's exit.
             with suppress(Interrupted, RuntimeError), determinism(self.plan):
-                return Accuracy().read(self._measure(test_each=True))
+                metrics = Accuracy().read(self._measure(test_each=True))
+                # Reports name the clients behind these two, from the counts of the last regular evaluation.
+                return {name: value for name, value in metrics.items() if name not in ("worst_client", "best_client")}
         return None
 
     def _evaluate(self, monitor: Monitor | None) -> Tables:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import math
+import warnings
 from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
@@ -382,7 +383,11 @@ class Run:
 
     def _checkpoint(self, best: bool) -> str:
         if best and self.experiment.evaluate.keeps_best:
-            return BEST
+            if (self.path / BEST).exists() or self.best_round or not self.reported:
+                return BEST
+            warnings.warn("best = True: the monitored metric was undefined in every evaluation, so the last model is "
+                          "used; monitor another metric", stacklevel=3)
+            return SNAPSHOT
         if best and (self.status != "finished" or self.best_round != len(self.rows)):
             raise BadInput(f"best = True: the model of round {self.best_round} was not saved; run with "
                            "evaluate=fl.Evaluation(keep_best=True)")

@@ -139,7 +139,8 @@ def test_a_client_without_samples_of_the_current_task_keeps_its_model(tmp_path):
 
     e = fl.Experiment(task=fl.from_arrays(X, Y, client=Y), method=Remembers(), rounds=2,
                       partition=fl.ClassIncremental(every=1, of=fl.Natural()))
-    assert fl.run(e, tmp_path / "run").clients.accuracy.tolist() == [1, 1]
+    held = fl.run(e, tmp_path / "run").predict()
+    assert {*held.clients} == {0, 1} and held.probabilities[:, 1] == pytest.approx(held.clients)
 
 
 def test_a_saved_spec_keeps_its_default():

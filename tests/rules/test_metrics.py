@@ -145,3 +145,12 @@ def test_patience_starts_again_with_each_task(tmp_path):
                   partition=fl.ClassIncremental(tasks=3, every=4),
                   evaluate=fl.Evaluation(monitor="mean_client", patience=2))
     assert (run.selected_round, len(run.rows)) == (9, 11)
+
+
+def test_a_metric_that_is_never_defined_selects_no_model(tmp_path):
+    task = fl.from_arrays(X, SITE % 2, client=SITE, metrics=["mcc"])   # each client has one class
+    e = fl.Experiment(task=task, rounds=3, evaluate=fl.Evaluation(monitor="mean_client", patience=1))
+    run = fl.run(e, tmp_path / "run", workers=1)
+    with pytest.warns(UserWarning):
+        assert run.selected_round is None and run.predict(best=True).round == 3
+    assert (run.predict(X, best=True) == run.predict(X)).all()

@@ -38,7 +38,7 @@ def round_times(experiments: list[Experiment], repeats: int) -> np.ndarray:
     return times[:, 1:].mean(1)
 
 
-def lines(repeats: int = 4) -> Iterator[str]:
+def lines(repeats: int = 3) -> Iterator[str]:
     """Each method's cost in FedAvg rounds, by default and with the test set in every evaluation."""
     x = np.random.default_rng(0).normal(size=(30_000, 256)).astype("float32")
     y = x[:, :10].argmax(1)

@@ -22,7 +22,7 @@ from ...parts.net.special_modules import Proxy
 from ...parts.task.base import Task
 from ...parts.task.recommendation import Recommendation
 from ...parts.task.supervised import Supervised
-from ..store.run_folder import BEST, SNAPSHOT, RunFolder
+from ..store.run_folder import SNAPSHOT, RunFolder
 
 if TYPE_CHECKING:
     from ..run import Run
@@ -59,7 +59,7 @@ def final_model(run: Run, client: int | str | None, best: bool, thresholds: bool
     start = next((event for event in run.events if isinstance(event, Started)), None)
     if start is None:
         raise BadInput(f"{run.path} has a checkpoint but no recorded events; restore events.jsonl from a copy")
-    folder, checkpoint = RunFolder(run.path), BEST if best and e.evaluate.keeps_best else SNAPSHOT
+    folder, checkpoint = RunFolder(run.path), run._checkpoint(best)
     description = "global model" if client is None or not e.own_models else f"personalised model of client {client}"
     if isinstance(net, Proxy):   # it holds the withheld blocks too
         net = net.plugged_in() if plugged_in else net.net
