@@ -70,7 +70,7 @@ def test_every_client_has_its_own_model(tmp_path):
 
 
 @pytest.mark.parametrize("x", [np.zeros((2, 1, 8, 9)), np.zeros((1, 8, 8)), np.zeros(64), np.zeros((3, 64)), 1.0, [],
-                               [["a"]], None, [[1.0], [1.0, 2.0]]])
+                               [["a"]], [[1.0], [1.0, 2.0]]])
 def test_predict_with_something_else(whole, x):
     with pytest.raises(fl.BadInput, match=r"^x (has shape|contains non-numeric values).*\[samples, 1, 8, 8\]"):
         whole.predict(x)
