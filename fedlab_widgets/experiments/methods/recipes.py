@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from ...core.errors import BadInput
 from ...core.spec.part import Part, built_in_name, parts_in
-from ...parts.partition.base import Partition, nested, unpooled
+from ...parts.partition.base import Partition, unpooled
 from ..experiment import Experiment
 from ..labels import method_label
 from ..paths import value_at
@@ -100,7 +100,7 @@ def recipe_changes(e: Experiment, name: str, whole: bool = False) -> dict[str, A
             del changes["partition"], changes["net"]
     elif "net" in changes:   # an adapter, which goes around the experiment's model
         changes["net"] = changes["net"].model_copy(update={"of": _unadapted(e)})
-    if pools(changes) and len(nested(e.partition)) > 1:
+    if pools(changes):
         changes["partition"] = pooled(e.partition)
     return changes
 
