@@ -47,7 +47,9 @@ if TYPE_CHECKING:
 # personalised models are evaluated in chunks; boosted trees sum a client's samples in a fixed order.
 # 7: DP-SGD calibrates a target epsilon per client, draws batches by their gaps and computes linear layers in C; models
 # that stay on their client are trained without its noise; secure aggregation also hides fairness statistics.
-# 8: validation samples are stratified, and hooks that name the default generator of torch draw seeded numbers.
+# 8: public samples are drawn from the clients' training samples; class weights and single logits use explicit passes;
+# more methods take the optimiser's steps; a run leaves its fast paths when `forward` changes. Every method is scored on
+# the same clients, undefined metrics are NaN, Dice is per image, and patience restarts in each phase.
 REVISION = 8
 TRIAL_BATCH = 4
 # The fields of a world that hold a fast path, or None. Each is valid for one model, and the explicit forward and

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -92,6 +93,11 @@ class Plan:
         if self.space.width or e.task.at_sites or e.local.holds_setting or side_messages(e):
             return e.local
         return unshared_training(e.local, self.world)
+
+    @property
+    def test_results(self) -> None:
+        """Deprecated: test results are not cached."""
+        warnings.warn("Plan.test_results is deprecated and always None", DeprecationWarning, stacklevel=2)
 
     @property
     def participants(self) -> float:

@@ -56,6 +56,8 @@ def implied_clients(changes: dict[str, Any], task: Task, partition: Partition) -
         return {"partition": with_clients(changes["partition"], new, partition if new is task else None)}
     if "partition.of.clients" in changes and "partition.of" not in changes and dict(partition).get("of") == Natural():
         return {"partition.of": IID()}   # the number of the data's own clients cannot be set
+    if "partition.skew" in changes and type(partition) is IID and usual_partition(task) == IID():
+        return {"partition": ByGroup(clients=partition.clients)}   # the default of earlier versions, which has a skew
     return {}
 
 

@@ -189,7 +189,7 @@ class Scores:
         if metric.function is None:
             return self._from_sklearn(metric)
         if metric.from_scorer or next(iter(parameters(metric.function)), "") in TARGET_FIRST:
-            options = {} if self._positive(metric) is None else {"pos_label": 1}
+            options: dict[str, Any] = {} if self._positive(metric) is None else {"pos_label": 1}
             value = self._call(metric.function, *self._arrays(metric.function, metric), **options)
         else:
             outputs, y, _ = zip(*self._kept, strict=True)

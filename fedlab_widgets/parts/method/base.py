@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar, Self
@@ -335,8 +335,7 @@ class Method(Local):
                 if len(loader):
                     module = self.personal(own, loader, client)
                 elif client.state and world.revision >= 8:   # it may have a model from an earlier task
-                    with suppress(Exception):   # a hook that needs a batch leaves the model as far as it got
-                        module = self.personal(own, loader, client)
+                    module = self._personal_without_samples(own, loader, client)
                 if not isinstance(module, nn.Module):
                     raise BadInput(f"{type(self).__name__}.personal returned a {type(module).__name__}; return the "
                                    "module that this client predicts with")
@@ -344,6 +343,14 @@ class Method(Local):
             module.zero_grad()
             modules.append((model if module is own else module).eval())
         return modules
+
+    def _personal_without_samples(self, model: nn.Module, loader: ClientLoader, client: Client) -> nn.Module:
+        try:
+            return self.personal(model, loader, client)
+        except Exception as error:   # earlier versions promised the hook a batch
+            warnings.warn(f"{self.label}.personal raised {type(error).__name__} for a client that has no samples at "
+                          "present, so its model is scored as the hook left it; handle len(loader) == 0", stacklevel=1)
+            return model
 
     def stages(self, e: Experiment) -> Iterator[Stage]:
         yield from self.optimiser_in_force.stages(e)

@@ -327,7 +327,7 @@ def test_personal_sees_the_clients_state_and_equals_local_layers(go):
     same(ours.model(client=1), fedper.model(client=1))
     assert kinds(ours) == kinds(fedper)
     for column in ("accuracy", "mean_client", "worst_client"):
-        assert ours.history[column].tolist() == pytest.approx(fedper.history[column].tolist())
+        assert ours.history[column].tolist() == pytest.approx(fedper.history[column].tolist(), nan_ok=True)
 
 
 @pytest.fixture
