@@ -128,6 +128,8 @@ def planned_caveats(e: Experiment, revision: int) -> Iterator[Caveat]:
     if "feature statistics" in steps and e.local.protected_unit != "label" and not e.net.undoes_feature_scaling:
         fix = "declare all scales" if e.task.at_sites else "prepare the data with public values and use fl.from_arrays"
         fitted.append(f"the feature statistics ({steps['feature statistics']}); to avoid this, {fix}")
+    if steps and e.local.protected_unit == "label" and dict(e.task).get("stratified"):
+        fitted.append("which samples are held out, although a random split is stratified by their labels")
     if "sample counts" in steps:
         fitted.append(steps["sample counts"])
     if "target statistics" in steps and not e.net.own_task:

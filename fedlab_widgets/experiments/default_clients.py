@@ -14,13 +14,15 @@ from ..parts.partition.natural import Natural
 from ..parts.task.base import Task
 from .supplied import is_supplied
 
+UNCHOSEN = IID()   # recognised by identity, since an `fl.IID()` of the user's must survive a change of task
+
 
 def usual_partition(task: Any) -> Partition:
     """What an experiment on this task has where nobody names a partition."""
     task = _as_part("task", task)
     if getattr(task, "names_clients", False) is True:
         return Natural()
-    return IID() if is_supplied(task) and not task.has_groups else ByGroup()
+    return UNCHOSEN if is_supplied(task) and not task.has_groups else ByGroup()
 
 
 def with_clients(partition: Any, task: Any, replaced: Partition | None = None) -> Any:
@@ -58,6 +60,13 @@ def implied_clients(changes: dict[str, Any], task: Task, partition: Partition) -
         return {"partition.of": IID()}   # the number of the data's own clients cannot be set
     if "partition.skew" in changes and type(partition) is IID and usual_partition(task) == IID():
         return {"partition": ByGroup(clients=partition.clients)}   # the default of earlier versions, which has a skew
+    if "task" in changes:
+        layers, usual = nested(partition), usual_partition(changes["task"])
+        if partition is UNCHOSEN and usual != Natural():
+            return {"partition": usual}
+        if len(layers) > 1 and layers[0] == Natural() != usual and is_supplied(task):
+            path = "partition" + ".of" * (len(layers) - 1)
+            return {path: changes.get(path, IID())}   # the new data have no clients of their own
     return {}
 
 

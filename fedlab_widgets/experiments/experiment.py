@@ -28,6 +28,7 @@ from ..core.spec.part import (
 )
 from ..core.spec.problem import Problem, collected, problems_of, refuse
 from ..core.spec.saved_spec import CUSTOM_PARTS, SavedSpec
+from ..core.spec.sharing import in_setting
 from ..core.spec.spec_help import document_fields
 from ..core.user_code.user_objects import UserObject, implements, map_objects
 from ..parts.aggregate.base import Aggregate
@@ -297,6 +298,11 @@ class Experiment(Spec):
             new, lost, rest = swap(self, changes)
             refuse(lost)
             return new._changed(rest, cls)
+        if "local" in changes and self.local.written_as is not None and in_setting(
+                Unchecked(local=changes["local"]).local):   # another optimiser keeps a subclass's hooks
+            first = {path: value for path, value in changes.items() if path.partition(".")[0] == "local"}
+            new = self._changed(first | {"method": self.method}, Unchecked)
+            return new._changed({path: value for path, value in changes.items() if path not in first}, cls)
         fields = self.draft() if is_current(self) else draft(self)   # parts that stay are not validated again
         changes = changes | implied_clients(changes, self.task, self.partition)
         for path in sorted(changes, key=lambda p: p.count(".")):

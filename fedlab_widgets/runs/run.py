@@ -414,14 +414,15 @@ class Run:
             return submodel(self, width, best, objects)
 
     @overload
-    def predict(self, x: None = None, client: int | str | None = None, *, best: bool = False, thresholds: bool = True,
-                on: Literal["validation", "test"] | None = None, **objects: Any) -> HeldOut: ...
+    def predict(self, x: None = None, client: int | str | None = None, *, best: bool | None = None,
+                thresholds: bool = True, on: Literal["validation", "test"] | None = None,
+                **objects: Any) -> HeldOut: ...
 
     @overload
     def predict(self, x: Any, client: int | str | None = None, group: Any = None, *, best: bool = False,
                 thresholds: bool = True, plugged_in: bool = False, **objects: Any) -> np.ndarray: ...
 
-    def predict(self, x: Any = None, client: int | str | None = None, group: Any = None, *, best: bool = False,
+    def predict(self, x: Any = None, client: int | str | None = None, group: Any = None, *, best: bool | None = None,
                 thresholds: bool = True, plugged_in: bool = False, on: Literal["validation", "test"] | None = None,
                 **objects: Any) -> np.ndarray | HeldOut:
         """Predict with the model that the run evaluated, including its adapters and decision thresholds.
@@ -434,7 +435,8 @@ class Run:
             client: The ID or name of the client whose personalised model and thresholds are used.
             group: The name of each sample's group. Required with `fl.FairThresholds`, unless x has the sensitive
                 column.
-            best: Use the model of `best_round` instead of the last, as in `model`.
+            best: Use the model of `best_round` instead of the last, as in `model`. Without `x`, the default is the
+                model that tables report: that of `selected_round`, if there is one.
             thresholds: False ignores the thresholds of `fl.FairThresholds`.
             plugged_in: For `fl.Offsite`, use the owner's full model instead of the clients' emulator.
             on: Without `x`: the "test" set, or the clients' "validation" samples. The latter is the default with
@@ -456,6 +458,8 @@ class Run:
             raise BadInput(f"on = {on!r:.40} chooses among the run's own samples; leave out either it or x")
         if x is None and (group is not None or plugged_in):
             raise BadInput("group and plugged_in apply to new samples; pass x, or leave them out")
+        if best is None:
+            best = x is None and self.selected_round is not None
         if objects or x is None:
             self._holding(supplied(self._folder, self.experiment, objects, strict=True, used=("net",)))
         with cpu_only(self.events):

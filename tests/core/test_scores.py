@@ -35,7 +35,7 @@ def value(*args, **fields):
 @pytest.mark.parametrize("average", ["macro", "micro", "weighted"])
 def test_averages(name, average):
     reference, metric = partial(getattr(sk, f"{name}_score"), average=average), f"{name}_{average}"
-    if name != "jaccard":
+    if name != "jaccard" and not name.startswith("precision"):
         reference = partial(reference, zero_division=np.nan)
     outputs, y = normal(50, 5) - torch.tensor([0, 0, 0, 0, 9]), normal(50, 3, seed=1).argmax(1)
     assert value(metric, outputs, y, 5) == reference(y, outputs.argmax(1))

@@ -270,3 +270,12 @@ def test_values_are_frozen_and_equal_by_content():
 def test_ranges_by_hand(refused, path, most, too_much):
     fl.Experiment().changed(**{path: most})
     refused(lambda: fl.Experiment().changed(**{path: too_much}), path.removesuffix(".0"))
+
+
+def test_inferred_clients_follow_a_change_of_task():
+    x, y = [[i / 40] for i in range(40)], [0, 1] * 20
+    plain, grouped, sites = (fl.from_arrays(x, y, **more) for more in ({}, {"group": y}, {"client": y}))
+    assert fl.Experiment(task=plain).changed(task=grouped) == fl.Experiment(task=grouped)
+    assert fl.Experiment(task=plain, partition=fl.IID()).changed(task=grouped).partition == fl.IID()
+    assert fl.Experiment(task=plain).changed(**{"partition.skew": 0.5}).partition == fl.ByGroup(skew=0.5)
+    assert fl.Experiment(task=sites, partition=fl.Noisy()).changed(task=plain).partition.of == fl.IID()

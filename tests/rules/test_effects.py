@@ -113,6 +113,15 @@ def own_loop(optimiser, epochs=1):
     return train
 
 
+def by_hand(epochs):
+    def train(self, model, loader, client):
+        for x, y in (batch for _ in range(epochs * self.epochs) for batch in loader):
+            weights = [*model.parameters()]
+            for weight, gradient in zip(weights, torch.autograd.grad(client.loss(model, x, y), weights), strict=True):
+                weight.data -= self.lr * gradient
+    return train
+
+
 def sgd(times=1, **options):
     def train(self, model, loader, client):
         for _ in range(times):
@@ -124,6 +133,7 @@ def departures_are_marked():
     for train, expected in [
             (sgd(), ""), (sgd(epochs=1, lr=0.1, momentum=0.0), ""), (own_loop(torch.optim.SGD), ""),
             (sgd(epochs=5), "epochs"), (sgd(times=2), "epochs"), (own_loop(torch.optim.SGD, 3), "epochs"),
+            (by_hand(1), ""), (by_hand(5), "epochs"),
             (sgd(lr=0.5), "lr"), (own_loop(lambda weights, lr: torch.optim.SGD(weights, 10 * lr)), "lr"),
             (sgd(momentum=0.9), "optimiser"), (own_loop(torch.optim.Adam), "optimiser")]:
         marks = [event.mark for event in warned(setting(method=subclass(fl.Method, train=train)()))]

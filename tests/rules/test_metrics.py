@@ -60,7 +60,9 @@ def expected(name, held, among=slice(None)):
         return math.nan
     if "likelihood" in key:
         return metric.sign * sk.class_likelihood_ratios(y, predicted)[key.startswith("negative")]
-    if key.startswith(CLASSES[:3]):
+    if key.startswith("precision") and options.get("average") in ("macro", "weighted"):
+        options["labels"] = np.flatnonzero((y + predicted).any(0)) if y.ndim == 2 else None
+    elif key.startswith(CLASSES[:3]):
         options["zero_division"] = np.nan
     elif key.startswith("jaccard") and y.ndim == 2:
         options["labels"] = np.flatnonzero((y + predicted).any(0))
@@ -129,7 +131,7 @@ def test_dice_and_iou_average_over_foreground_classes_and_then_images(classes, t
 def test_reports_give_the_selected_model_and_the_positive_class(tmp_path):
     run = trained(tmp_path, "binary", ["f1"], rounds=30, local=fl.SGD(lr=0.5),
                   evaluate=fl.Evaluation(monitor="mean_client", patience=2))
-    held = run.predict(best=True)
+    held = run.predict()
     value = expected("f1", held)
     assert held.round == run.selected_round < len(run.rows) and run.rows[-1]["f1"] != same(value)
     assert final_values(run)["f1"] == fl.list_runs(tmp_path).f1.iloc[0] == same(value)

@@ -222,7 +222,10 @@ class Scores:
             totals = totals[:, [positive]]
         elif not self._multilabel:
             totals = totals[:, 1:2] if not average and len(self.data.labels) <= 2 else totals[:, totals.any(0)]
-        return _mean(self._by_class(name, totals), totals[2] if average == "weighted" else None)
+        values = self._by_class(name, totals)
+        if len(values) > 1:   # or never predicting a class that occurs would raise the mean precision
+            values[np.isnan(values) & (totals[2] > 0)] = 0
+        return _mean(values, totals[2] if average == "weighted" else None)
 
     def _by_class(self, name: str, counts: np.ndarray) -> np.ndarray:
         hits, predicted, actual = counts

@@ -50,7 +50,8 @@ def value_or_nan(function: Callable, y: np.ndarray, predicted: np.ndarray, **opt
             return math.nan
         y, predicted = y[:, ~constant], predicted[:, ~constant]
     if default_of(function, "zero_division") == "warn" and name != "jaccard_score":   # which refuses NaN
-        options["zero_division"] = np.nan
+        over_classes = options.get("average", default_of(function, "average")) in ("macro", "weighted")
+        options["zero_division"] = 0 if name == "precision_score" and over_classes else np.nan
     try:
         with warnings.catch_warnings(record=True, action="always") as caught:
             value = function(y, predicted, **options)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar
@@ -62,6 +63,9 @@ class Hooks(Spec):
             return super().__getattr__(name)
 
         def __setattr__(self, name, value):
-            if RUNNING in vars(self):
-                setattr(vars(self)[RUNNING], name, value)   # refuses, and says where to keep the value
-            super().__setattr__(name, value)
+            if RUNNING not in vars(self):
+                super().__setattr__(name, value)
+                return
+            warnings.warn(f"{type(self).__name__} sets self.{name}, which lasts only until the hook returns; keep "
+                          "values in server.state or client.state", stacklevel=2)
+            vars(self)[name] = value

@@ -98,7 +98,7 @@ def _as_it_can_run(e: Experiment, method: Algorithm, asked: dict[str, Any]) -> A
     parent = named(combined(method.defined(), method._added())[0])
     if "local" in parent.parts or "local" in separate(e)[0]:
         reason = "another part does the local training; subclass fl.Method instead"
-    elif unsaved := sorted(vars(method).keys() - type(method).model_fields):
+    elif unsaved := _unsaved_attributes(method):
         reason = f"self.{unsaved[0]} would not be saved with the run; declare it as a setting, as in `mu: float = 0.1`"
     elif (problems := problems_of(method)) and not problems_of(parent):
         reason = problems[0]
@@ -106,6 +106,13 @@ def _as_it_can_run(e: Experiment, method: Algorithm, asked: dict[str, Any]) -> A
         return method
     warnings.warn(f"{method.label} runs as {parent.label}, without its hooks: {reason}", stacklevel=5)
     return parent
+
+
+def _unsaved_attributes(method: Algorithm) -> list[str]:
+    """Those that were set on the instance, and are no settings."""
+    private, usual = (each.__pydantic_private__ or {} for each in (method, method.model_construct()))
+    return [*(name for name in vars(method) if name not in type(method).model_fields),
+            *(name for name, value in private.items() if repr(value) != repr(usual.get(name)))]
 
 
 def _put_on(e: Experiment, method: Algorithm, hold: bool, asked: dict[str, Any]) -> tuple[Experiment, list[Problem]]:

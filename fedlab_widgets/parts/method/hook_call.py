@@ -76,7 +76,9 @@ class HookCall:
                 replaced.add("lr")
         expected = int(optimiser._steps_taken(context.world, context.cohort, context.cohort.sizes))
         counts_epochs = optimiser.steps and "epochs" in self.used   # which the setting lacks
-        if steps.count > expected or counts_epochs:
+        # Steps by hand show only as passes, of which one before training and one after it may merely read.
+        longer = steps.count > expected if groups else passes > (optimiser.epochs or 1) + 2
+        if longer or counts_epochs:
             replaced.add(unit)
         elif 0 < steps.count == expected or passes == optimiser.epochs:
             unused.discard(unit)

@@ -10,6 +10,7 @@ import numpy as np
 import torch
 
 from ...core.data.client_data import held_out_together
+from ...core.errors import BadInput
 from ...readers import splits
 from ...readers.dependent_samples import split_keys
 
@@ -43,7 +44,10 @@ class AllRows:
         if np.array_equal(used, self.labelled) or any(how is True for how in self.split_by.values()):
             return None
         count = int(self.labelled.sum())
-        keys = {name: torch.from_numpy(ranks) for name, ranks in self.keys(self.labelled, np.empty(count)).items()}
+        try:
+            keys = {name: torch.from_numpy(ranks) for name, ranks in self.keys(self.labelled, np.empty(count)).items()}
+        except BadInput:   # a row that is left out need not have a valid time
+            return None
         if keys:
             drawn = held_out_together(torch.zeros(count, dtype=torch.int64), share, 0, **keys)
         else:

@@ -75,7 +75,7 @@ def _predictions(run: Run, name: str) -> HeldOut:
     if (kind := started(run).kind) != "classification":
         raise BadInput(f"figure = {name!r} needs one class per sample, but the task's kind is {kind}; plot the arrays "
                        "of run.predict() instead")
-    return run.predict(best=run.selected_round is not None)
+    return run.predict()
 
 
 def _source(run: Run, held: HeldOut) -> str:

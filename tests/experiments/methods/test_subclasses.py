@@ -59,6 +59,7 @@ def test_it_is_saved_exported_changed_and_pickled_as_the_users_class():
     other = e.changed(**{"method.mu": 0.2, "method.factor": 0.8})
     assert other == setting(method=cls(mu=0.2, factor=0.8, encode=fl.Sign()))
     assert other.local.corrections == (fl.Proximal(mu=0.2),)
+    assert e.changed(local=fl.Adam(), rounds=2) == setting(local=fl.Adam(), rounds=2, method=e.method)
     assert cloudpickle.loads(cloudpickle.dumps(e)).method.factor == 0.9
 
 
@@ -97,11 +98,14 @@ def test_hooks_that_cannot_run_give_a_warning_and_the_parent():
             super().__init__()
             self._scale = 2
 
+    class Private(Unsaved):
+        _scale: int = 1
+
     class ReadsSamples(fl.FedProx):
         def train(self, model, loader, client):
             return len([*loader])
 
-    for cls, local in ((Unsaved, fl.SGD()), (ReadsSamples, fl.PrivateSGD(noise_multiplier=1.0))):
+    for cls, local in ((Unsaved, fl.SGD()), (Private, fl.SGD()), (ReadsSamples, fl.PrivateSGD(noise_multiplier=1.0))):
         with pytest.warns(UserWarning, match=cls.__name__):
             assert setting(local=local, method=cls()) == setting(local=local, method=fl.FedProx())
 
