@@ -32,6 +32,7 @@ from .sweep_record import Read, as_json, topic
 from .sweep_results import Sweep
 from .sweep_table import Names
 from .sweep_tuning import Search, tuned_paths
+from .sweep_versions import version_warnings
 
 
 def sweep(experiment: Experiment, axes: Mapping[str, Any], seeds: int = 3, out: str | Path | None = None,
@@ -109,6 +110,8 @@ def sweep(experiment: Experiment, axes: Mapping[str, Any], seeds: int = 3, out: 
         for text in failure_warnings(rows, grid.axes):
             warnings.warn(text, stacklevel=2)
         found = grid.manifest.opened(grid.path, grid.experiment) if shard else grid.found(rows)
+        for text in version_warnings(found.notes):
+            warnings.warn(text, stacklevel=2)
         if not found.missing and any(map(custom_parts, grid.cells.values())):
             with suppress(Exception):   # a part that cannot describe itself must not cost the results
                 announce(untuned, search, grid, found.methods_text())

@@ -7,8 +7,11 @@ import json
 from pathlib import Path
 from typing import Any
 
+from ..runs.store.stale import has_other_code
 from .sweep_manifest import Combination, Manifest, flattened
 from .sweep_table import Names
+
+EDITED = "was trained with another version of your code than the latest call"
 
 
 def earlier_calls(stored: Manifest | None, latest: Manifest) -> list[Manifest]:
@@ -27,6 +30,9 @@ def with_earlier_calls(latest: Manifest, path: Path) -> Manifest:
                 sources[each.names] = call, at
     axes = {axis: tuple(dict.fromkeys(names[i] for names in sources)) for i, axis in enumerate(latest.axes)}
     known = {names: call.combinations[at] for names, (call, at) in sources.items()}
+    for names, each in known.items():
+        if sources[names][0] is not latest and each.folder and has_other_code(path / each.folder, latest.code):
+            known[names] = each._replace(marks=(*each.marks, EDITED))
     seeds = {seed for call in calls for seed in call.seeds
              if call is latest or any((path / f"{each.folder}/seed-{seed}").exists() for each in known.values())}
     if len(sources) == len(latest.combinations) and len(seeds) == len(latest.seeds):

@@ -8,7 +8,7 @@ import os
 import re
 import warnings
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from pathlib import Path
@@ -39,14 +39,20 @@ from ..runs.store.external_files import check_unchanged
 from ..runs.store.folder_lock import new_folder
 from ..runs.store.placement import resized
 from ..runs.store.run_folder import PARENT, RunFolder
-from ..runs.store.stale import Reuse, same_settings
+from ..runs.store.stale import Reuse, code_digests, same_settings
 from .failures import is_retried
 from .sweep_manifest import Combination, Manifest, holds_run
 from .sweep_marks import marks_of, shared_setting, unused_parts
 from .sweep_methods import CONDITIONS, METHOD, changed, has_named_method, lacking, row_name, varied_parts
 from .sweep_record import ENDED, Read, RunRecord
 from .sweep_results import Sweep
-from .sweep_split import has_earlier_public_samples, with_stored_clients, with_stored_split
+from .sweep_split import (
+    earlier_experiments,
+    has_earlier_public_samples,
+    has_other_clients,
+    with_stored_clients,
+    with_stored_split,
+)
 from .sweep_stored import earlier_row, with_earlier_defaults, with_former_tests
 from .sweep_table import Names
 from .sweep_tuning import FOLDER, Choices
@@ -108,15 +114,18 @@ class Grid:
         changes = {names: common | {path: axes[path][name] for path, name in zip(axes, names, strict=True)}
                    for names in itertools.product(*axes.values())}
         cells, metrics, notes, marks = {}, [], [], {}
+        root = None if out is None else Path(out).expanduser()
+        older = earlier_experiments(root) if root else []
         for names, each in changes.items():
             with blaming(names):
-                cells[names] = _cell(experiment, each, methods.values(), executor, device)
-                if out is not None:
-                    cells[names] = _as_stored(cells[names], experiment, each, Path(out).expanduser(), names, tune)
+                cells[names] = marked = _cell(experiment, each, methods.values(), executor, device)
+                if root:
+                    cells[names], marked = _as_stored(marked, experiment, each, root, names, tune, older)
                 if methods:
-                    marks[names] = _marks(experiment, each, cells[names], methods.values(), tune)
-                if out is not None:
-                    cells[names] = with_former_tests(cells[names], Path(out).expanduser())
+                    marks[names] = _marks(experiment, each, marked, methods.values(), tune)
+                if root and older:
+                    cells[names] = with_former_tests(cells[names], root)
+        setting = with_stored_clients(experiment, {}, (), older)
         method_of = {names: names[[*axes].index(METHOD)] for names in cells if methods}
         for path in [path for path in axes if methods and path != METHOD]:
             if without := lacking(cells, path, experiment):
@@ -142,7 +151,7 @@ class Grid:
         return cls(experiment, {path: tuple(values) for path, values in axes.items()},
                    tuple(range(experiment.seed, experiment.seed + seeds)), cells, folder_for(experiment, out),
                    executor, device, metrics[0], workers, tuple(notes), own, marks=marks,
-                   shared=shared_setting(experiment, [*axes, *tune]) if methods else "")
+                   shared=shared_setting(setting, [*axes, *tune]) if methods else "")
 
     def reserved(self) -> Grid:
         """The same sweep in a new folder, which no sweep that starts at the same time can get."""
@@ -168,8 +177,11 @@ class Grid:
     @cached_property
     def reuse(self) -> Reuse:
         """Which stored runs may be reused. It is decided once, before any training."""
-        return Reuse(self.cells, {names: self.path.joinpath(*map(slug, (*names, *self.tuned.folder(names))))
-                                  for names in self.cells}, self.own, CONDITIONS, concurrent=bool(self.shard))
+        first = {names: self.path.joinpath(*map(slug, (*names, *self.tuned.folder(names)))) for names in self.cells}
+        for names, folder in first.items():
+            if has_other_clients(self.cells[names], [folder]):
+                first[names] = folder.with_name(f"{folder.name}@clients")
+        return Reuse(self.cells, first, self.own, CONDITIONS, concurrent=bool(self.shard))
 
     def ended(self, names: tuple[str, ...], seed: int, retry: bool = True) -> Run | None:
         """A run that finished or diverged; without `retry`, also one that failed otherwise. Raises as `stored`."""
@@ -237,7 +249,15 @@ class Grid:
             combinations=[*self._combinations.values()], notes=self.notes, shared=self.shared,
             private=all(cell.privatise is not None or cell.local.protected_unit for cell in self.cells.values()),
             tuned={path: [*map(chosen.get, self.cells)] for path, chosen in self.tuned.values.items()},
-            trials=None if trials is None else trials.to_dict("list"))
+            trials=None if trials is None else trials.to_dict("list"), code=self._shared_code())
+
+    def _shared_code(self) -> dict[str, str]:
+        e, varied = self.experiment, {path.partition(".")[0] for path in (*self.axes, *self.tuned.values)}
+        with suppress(BadInput):   # in a part that every row replaces
+            e = e.changed()   # takes up redefined classes
+        if METHOD in varied:
+            varied |= dict(e).keys() - {*CONDITIONS, "net"}
+        return code_digests(e.model_copy(update={slot: None for slot, _ in e if slot in varied}))
 
 
 @contextmanager
@@ -278,29 +298,37 @@ def _marks(e: Experiment, changes: Mapping[str, Any], cell: Experiment, methods:
 
 
 def _as_stored(cell: Experiment, experiment: Experiment, changes: dict[str, Any], out: Path, names: Names,
-               tuned: Collection[str]) -> Experiment:
-    """A combination as an earlier version began it, if `out` has such runs."""
+               tuned: Collection[str], older: Collection[Experiment]) -> tuple[Experiment, Experiment]:
+    """A combination as an earlier version began it, if `out` has such runs (`older`).
+
+    The second result is for its marks. It has today's samples and clients, since all rows get the stored ones alike.
+    """
     folder = Path(*map(slug, names))
     folders = out / folder, out / FOLDER / folder
 
-    def as_begun(e: Experiment) -> Experiment:
-        return with_earlier_defaults(with_stored_clients(with_stored_split(e, out), folders), folders)
+    def on_stored_data(e: Experiment) -> Experiment:
+        return with_stored_clients(with_stored_split(e, out), changes, folders, older)
 
     if has_earlier_public_samples(cell, folders):
         warnings.warn(f"the stored runs of {' with '.join(names)} took the public samples from their clients, with the "
                       "true labels, unlike new runs; choose a new folder for out to train all alike", stacklevel=4)
-    earlier = as_begun(cell)
+    restored = on_stored_data(cell)
+    if has_other_clients(restored, folders):
+        warnings.warn(f"the stored runs of {' with '.join(names)} have other clients than partition.of gives now, so "
+                      "they are kept but not used", stacklevel=4)
+    earlier = with_earlier_defaults(restored, folders)
     row = earlier_row(earlier, folders, tuned) if METHOD in changes else earlier
     # Any other difference in a row of the user's own is an edit, which is trained in a new folder.
-    if row != earlier and (isinstance(changes[METHOD], str) or same_settings(row, as_begun(
-            cut(changed(experiment, changes, hold=False))))):
+    if row != earlier and (isinstance(changes[METHOD], str) or same_settings(row, with_earlier_defaults(
+            on_stored_data(cut(changed(experiment, changes, hold=False))), folders))):
         earlier = row
     if earlier == cell:
-        return cell
+        return cell, cell
     slots = ", ".join(slot for slot, value in cell if value != getattr(earlier, slot))
     warnings.warn(f"{' with '.join(names)} continues as an earlier version stored it, which differs from today's "
                   f"in {slots}; choose a new folder for out to train that", stacklevel=4)
-    return earlier
+    alike = [slot for slot in ("task", "partition") if getattr(earlier, slot) == getattr(restored, slot)]
+    return earlier, earlier.model_copy(update={slot: getattr(cell, slot) for slot in alike})
 
 
 def by_name(path: str, values: Any, e: Experiment, argument: str = "axes",

@@ -26,6 +26,7 @@ from .sweep_record import ENDED, SELECTED, RunRecord, topic
 from .sweep_results import INCOMPLETE, Sweep
 from .sweep_table import MARK, Names
 from .sweep_tuning import Choices
+from .sweep_versions import MIXED, ORIGIN, version_marks
 
 
 class Combination(NamedTuple):
@@ -54,6 +55,7 @@ class Manifest(BaseModel):
     trials: dict[str, list[Any]] | None = None
     agreed: dict[str, str] = {}   # what all shards must have in common; empty without shards
     earlier: list[Manifest] = []   # the calls before it that had other runs
+    code: dict[str, str] = {}   # digests of the user's code and its values, in the slots that all rows share
 
     @property
     def runs(self) -> set[tuple[Names, int]]:
@@ -85,6 +87,8 @@ class Manifest(BaseModel):
 
         place = {each.names: i for i, each in enumerate(self.combinations)}
         rows = sorted(rows, key=lambda row: (place[tuple(row[axis] for axis in self.axes)], row["seed"]))
+        mixed = version_marks(rows)
+        rows = [row | {"marks": (*row["marks"], *its)} for row, its in zip(rows, mixed, strict=True)]
         clauses: dict[str, dict[str, str]] = {}
         known = [(each.names, each.marks) for each in self.combinations]
         for names, its in [*known, *((tuple(row[axis] for axis in self.axes), row["marks"]) for row in rows)]:
@@ -93,8 +97,10 @@ class Manifest(BaseModel):
                 clauses.setdefault(name, {}).setdefault(re.sub(r"\d+%", "", mark), mark)
         marks = {name: listed([*its.values()]) for name, its in clauses.items()}
         data = pd.DataFrame([row | {"marks": "; ".join(row["marks"])} for row in rows])
-        data = data.drop(columns="warnings", errors="ignore")
+        data = data.drop(columns=["warnings", ORIGIN], errors="ignore")
         notes = (*(f"{MARK} {name} {mark}." for name, mark in marks.items()), *self.notes)
+        if any(mixed):
+            notes = (*notes, MIXED)
         text = self.text
         if SELECTED in data:
             notes = (*notes, SELECTED_MODELS)

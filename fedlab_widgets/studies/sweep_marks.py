@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 from ..core.spec.data_fields import shown
 from ..core.spec.part import Part, Spec
 from ..core.text import listed
+from ..core.user_code.user_objects import map_objects
 from ..experiments.experiment import Experiment
 from ..experiments.labels import field_label, part_label, slot_label, value_label
 from ..experiments.methods.algorithm import Algorithm, is_mean, label_of
@@ -28,7 +29,8 @@ class Mark(NamedTuple):
 
 def marks_of(e: Experiment, changes: Mapping[str, Any], cell: Experiment, tuned: Collection[str] = ()) -> list[Mark]:
     """How the experiment of a combination differs from FedAvg's, in more than its method and the `tuned` paths."""
-    shared, setting = separate(swap(e, {**changes, METHOD: Algorithm()}).experiment)
+    fedavg = swap(e, {**changes, METHOD: Algorithm()}).experiment
+    shared, setting = separate(map_objects(fedavg, lambda part: part.refreshed()))   # as the cell's fingerprints are
     parts, kept = separate(cell)
     marks, own = [], dict.fromkeys(map(_noun, replaced(cell)))
     own |= dict.fromkeys(_noun(slot) for slot, part in shared.items()

@@ -25,6 +25,7 @@ from .sweep_methods import METHOD
 from .sweep_results import Sweep
 from .sweep_table import Names
 from .sweep_tuning import FOLDER, TRIALS
+from .sweep_versions import version_warnings
 
 INFERRED = "Axes and seeds are inferred from the stored runs, and marks may be missing."
 
@@ -55,7 +56,7 @@ def open_sweep(folder: str | Path) -> Sweep:
     with suppress(BadInput):   # a class that is not defined in this process
         experiment = Experiment.from_json(manifest.experiment)
     sweep = with_earlier_calls(manifest, path).opened(path, experiment, manifest.runs)
-    for text in failure_warnings(sweep.data.to_dict("records"), sweep.axes):
+    for text in (*failure_warnings(sweep.data.to_dict("records"), sweep.axes), *version_warnings(sweep.notes)):
         warnings.warn(text, stacklevel=2)
     if sweep.missing:
         warnings.warn(f"{sweep.notes[0]} Repeat the sweep or its shards to complete it", stacklevel=2)

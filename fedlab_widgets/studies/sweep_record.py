@@ -20,6 +20,7 @@ from ..runs.report.run_metrics import NO_METRICS, TOTALS, Metric, _curves, curve
 from ..runs.run import Run
 from ..runs.store.folder_lock import write_shared
 from .compare import Comparison
+from .sweep_versions import ORIGIN, Origin
 
 Read = Callable[[Run], Mapping[str, float]]   # more metrics of a finished run
 FILE = "results-{}.json"   # beside the folder of a run
@@ -53,7 +54,7 @@ class RunRecord(BaseModel):
         warned = [event.mark for event in run.events if isinstance(event, Warned)]
         caveats = [f"has a caveat on ε ({kind})" for kind in spent.caveat_kinds] if spent else []
         row = {"status": run.status, "reason": run.reason, "notes": len(warned),
-               "marks": (*filter(None, warned), *caveats), "warnings": _warnings(run),
+               "marks": (*filter(None, warned), *caveats), "warnings": _warnings(run), ORIGIN: Origin.of(run),
                **last, "round": len(history),
                **{name: float(history[name].sum()) for name in ("seconds", "simulated") if name in history},
                **(read(run) if read and finished else {})}
@@ -68,6 +69,7 @@ class RunRecord(BaseModel):
             record = cls.model_validate(json.loads(run.path.with_name(FILE.format(run.path.name)).read_bytes()))
             if record.events == len(run.events) and record.row["status"] == run.status:
                 record.row["warnings"] = _warnings(run)
+                record.row[ORIGIN] = Origin(*record.row[ORIGIN]) if ORIGIN in record.row else Origin.of(run)
                 if run.status == "finished" and SELECTED not in record.row and run.selected_round:
                     # An earlier version recorded the last round.
                     record.row |= {name: value for name, value in _reported(run).items() if name not in TOTALS}

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from ..core.errors import BadInput
 from ..engine.build_world import SHARED_SAMPLES
+from ..experiments.default_clients import usual_partition
 from ..experiments.experiment import Experiment
-from ..parts.partition.base import Partition
+from ..parts.partition.base import Partition, nested, unpooled
 from ..parts.partition.by_group import ByGroup
 from ..parts.partition.iid import IID
 from ..parts.task.arrays import Arrays, same_data
@@ -58,14 +59,66 @@ def _as_stored(task: Any, stored: dict[str, Any]) -> Any:
     return task.with_scaled_targets() if task.target_std else task
 
 
-def with_stored_clients(e: Experiment, folders: Iterable[Path]) -> Experiment:
-    """A combination with the partition of its stored runs, if that is what the same call used to give."""
-    if (former := _former(e.partition)) != e.partition:
-        stored = next(earlier_specs(folders, before=SHARED_SAMPLES), None)
-        if stored and stored.partition == former and not (isinstance(former, ByGroup) and e.task.has_groups):
-            with suppress(BadInput):
-                return e.changed(partition=former)
+def with_stored_clients(e: Experiment, changes: Mapping[str, Any], folders: Iterable[Path],
+                        others: Collection[Experiment]) -> Experiment:
+    """A combination with the clients of the stored runs, if these are what the same call used to give.
+
+    Args:
+        e: Its experiment.
+        changes: Its value of each axis.
+        folders: Those of its own runs, which decide if there are any.
+        others: The earlier version's runs in the whole sweep, whose clients a new row gets.
+    """
+    former = _former(e.partition)
+    if former == e.partition or isinstance(former, ByGroup) and e.task.has_groups or _names_clients(e, changes):
+        return e
+    if stored := next(earlier_specs(folders, before=SHARED_SAMPLES), None):
+        found = stored.partition == former
+    elif _wraps(former):
+        found = any(_wraps(each.partition) and nested(each.partition)[0] == nested(former)[0] for each in others)
+    elif e.partition.pools:
+        found = any(each.partition == former and each.name == e.name for each in others)
+        if not found:   # it pools the clients that the other rows have
+            apart = e.model_copy(update={"partition": unpooled(e.partition)})
+            clients = with_stored_clients(apart, changes, (), others).partition
+            found, former = clients != apart.partition, e.partition.model_copy(update={"of": clients})
+    else:
+        found = "partition" not in changes and any(each.partition == former for each in others)
+    if found:
+        with suppress(BadInput):
+            return e.changed(partition=former)
     return e
+
+
+def has_other_clients(e: Experiment, folders: Iterable[Path]) -> bool:
+    """Whether stored runs have this wrapper around its former default, while the experiment has other clients.
+
+    The call may be the same, since `changed(partition=wrapper)` now keeps the clients, so it must not be refused.
+    """
+    if not _wraps(e.partition) or not (stored := next(earlier_specs(folders, before=SHARED_SAMPLES), None)):
+        return False
+    then, now, default = (nested(each)[0] for each in (stored.partition, e.partition, _former(e.partition)))
+    return type(stored.partition) is type(e.partition) and type(then) is type(default) and then != now
+
+
+def _wraps(partition: Partition) -> bool:
+    return isinstance(dict(partition).get("of"), Partition) and not partition.pools
+
+
+def _names_clients(e: Experiment, changes: Mapping[str, Any]) -> bool:
+    """Whether the user may have chosen the partition inside a wrapper."""
+    if not _wraps(e.partition):
+        return False
+    if any(path.startswith("partition.of") for path in changes):
+        return True
+    if isinstance(given := changes.get("partition"), Partition):
+        return all("of" in part.model_fields_set for part in nested(given)[1:])
+    return nested(e.partition)[0] != usual_partition(e.task)
+
+
+def earlier_experiments(out: Path) -> list[Experiment]:
+    """The runs in a sweep's folder that were begun with the earlier defaults for clients."""
+    return [*earlier_specs([out], before=SHARED_SAMPLES)]
 
 
 def _former(partition: Partition) -> Partition:

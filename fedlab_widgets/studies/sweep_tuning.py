@@ -24,6 +24,7 @@ from ..runs.store.run_folder import RunFolder
 from .failures import failure_warnings
 from .sweep_methods import METHOD, lacking
 from .sweep_table import Names, counts_text
+from .sweep_versions import version_marks
 from .tune import NOT_COVERED, SEEDS, excludes_clients, for_trial, require_validation, separate_seeds, trial_seeds
 
 if TYPE_CHECKING:
@@ -147,6 +148,9 @@ class Search:
         chosen = {names: self.settings(trial) for names, trial in best.items()}
         values = {path: {names: each.get(path) for names, each in chosen.items()} for path in self.values}
         doubts = (*failure_warnings(rows, self.grid.axes), *self.doubts(best))
+        if any(version_marks(rows)):
+            doubts = (*doubts, "Some tuning trials have an earlier version's definitions or split, unlike the others. "
+                      "Choose a new folder for out to train all alike")
         return replace(grid, cells={names: cell.changed(**chosen.get(names, {})) for names, cell in grid.cells.items()},
                        tuned=Choices(best, values, table, doubts),
                        notes=(*grid.notes, *self.notes(best, grid.cells, table))).refreshed()

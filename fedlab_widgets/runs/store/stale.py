@@ -69,7 +69,7 @@ class Reuse:
 
     def digests(self, names: Names) -> dict[str, str]:
         """Those of a combination's code and values, as they were before any training."""
-        return {_key(name): _BEFORE.get(_state(name, each), each.digest) for name, each in self._values[names].items()}
+        return _digests(self._values[names])
 
     @contextmanager
     def recording(self, trained: Iterable[Names]) -> Iterator[None]:
@@ -87,6 +87,21 @@ class Reuse:
                 _note_changes(self._values[names], after, records.get(names, Record()))
                 if names in records:
                     _write(self.folders[names], records[names])
+
+
+def code_digests(experiment: Experiment) -> dict[str, str]:
+    """The digests of the user's code and values in an experiment, as they were before any training."""
+    return _digests(captured_values({0: experiment})[0])
+
+
+def has_other_code(folder: Path, digests: Mapping[str, str]) -> bool:
+    """Whether the runs of a combination were trained with another version of what these `code_digests` cover."""
+    record = _stored_record(folder)
+    return any(record.digests.get(key, now) != now for key, now in digests.items() if key not in record.changing)
+
+
+def _digests(values: Mapping[str, Value]) -> dict[str, str]:
+    return {_key(name): _BEFORE.get(_state(name, each), each.digest) for name, each in values.items()}
 
 
 def _note_changes(before: Mapping[str, Value], after: Mapping[str, Value], record: Record) -> None:
@@ -121,8 +136,10 @@ def _runs(folder: Path) -> list[Run]:
 
 
 def _record(folder: Path) -> Record:
-    if not _runs(folder):
-        return Record()
+    return _stored_record(folder) if _runs(folder) else Record()
+
+
+def _stored_record(folder: Path) -> Record:
     try:
         return Record.model_validate_json((folder / VALUES).read_bytes())
     except (OSError, ValueError):   # an earlier version wrote none, and a damaged one says as little
