@@ -296,11 +296,13 @@ def test_pdflatex_prints_any_name_as_it_is(tmp_path):
 def test_a_sweep_from_before_name_independent_splits_keeps_its_split(tmp_path):
     task = fl.from_arrays([[i / 40] for i in range(40)], [0, 1] * 20, name="named")
     e = fl.Experiment(task=task, partition=fl.IID(clients=2), rounds=1)
-    fl.sweep(e.changed(**{"task.split": ""}), {"local.lr": [0.1]}, seeds=1, out=tmp_path)
+    fl.sweep(e.changed(**{"task.stratified": False, "task.scaling_follows_model": False}), {"local.lr": [0.1]},
+             seeds=1, out=tmp_path)
     spec = next(tmp_path.rglob("spec.json"))
     spec.write_text(spec.read_text().replace('"split": "",', ""))
     wider = fl.sweep(e, {"local.lr": [0.1, 0.2]}, seeds=1, out=tmp_path)
-    assert task.split and [fl.open_run(tmp_path / f).experiment.task.split for f in wider.data.folder] == ["", ""]
+    tasks = [fl.open_run(tmp_path / f).experiment.task for f in wider.data.folder]
+    assert task.stratified and [(each.split, each.stratified) for each in tasks] == [("", False)] * 2
 
 
 @pytest.mark.long

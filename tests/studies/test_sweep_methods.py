@@ -86,7 +86,8 @@ def test_the_users_model_stays_and_a_methods_wrapper_goes():
 @pytest.mark.long
 def test_a_stored_sweep_keeps_its_runs(tmp_path, monkeypatch):
     e = BASE.changed(aggregate=fl.Median())
-    stored = {"FedAvg": e, "FedPer": e.changed(name="fedper", distribute=fl.KeepLayers(layers=("3.*",)))}
+    stored = {"FedAvg": e, "FedPer": e.changed(name="fedper", distribute=fl.KeepLayers(layers=("3.*",)),
+                                               **{"evaluate.test_personalised": "always"})}
     with monkeypatch.context() as patch:
         patch.setattr("fedlab_widgets.runs.session.__version__", "0.5.0")
         losses = [fl.run(each, tmp_path / name / "seed-0", progress=False).history.loss[0]

@@ -8,6 +8,7 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.studies import sweep_grid
+from fedlab_widgets.studies.sweep_calls import EDITED
 from fedlab_widgets.studies.sweep_versions import MIXED
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -74,4 +75,4 @@ def test_rows_from_before_an_edit_of_the_model_are_marked(sweep):
     sweep(e, TWO)
     assert not fl.open_sweep(sweep(e, ONE).path).marks
     scale = 0.01
-    assert [*fl.open_sweep(sweep(e, ONE).path).marks] == ["FedAdam"]
+    assert fl.open_sweep(sweep(e, ONE).path).marks == {"FedAdam": EDITED}
