@@ -13,6 +13,7 @@ from fedlab_widgets.contracts.runs import whole
 from fedlab_widgets.core.events import Warned
 from fedlab_widgets.experiments.methods.named import NAMED
 from fedlab_widgets.parts.method.base import HOOKS
+from fedlab_widgets.studies.sweep_marks import marks_of
 
 from ..contracts.test_contracts import SHORT, SUBJECTS
 from .changed_model import check_changed_model
@@ -138,6 +139,8 @@ def departures_are_marked():
             (sgd(momentum=0.9), "optimiser"), (own_loop(torch.optim.Adam), "optimiser")]:
         marks = [event.mark for event in warned(setting(method=subclass(fl.Method, train=train)()))]
         assert [expected in mark for mark in marks] == [True] * bool(expected), (expected, marks)
+    declared = subclass(fl.Method, train=own_loop(torch.optim.Adam), has_own_steps=True)()
+    assert not warned(cell := setting(method=declared)) and marks_of(setting(), {"method": declared}, cell)
 
 
 def checks():

@@ -67,6 +67,10 @@ class HookCall:
         if OPTIMISER not in self.used and not optimiser.takes_plain_steps:
             return {"correct" if optimiser.corrections else OPTIMISER}, set()
         unused, replaced = {"lr", unit} - self.used, set()
+        if self.method.has_own_steps:   # a sweep marks its row anyway, so only values that were set in vain count
+            fields = type(self.method).model_fields
+            given = {name for name in unused if getattr(optimiser, name) != fields[name].default}
+            return given | (unused & {"lr"} if context.lr != optimiser.lr else set()), replaced
         if groups := steps.groups:
             rule = groups_of(optimiser._torch([context.start.detach()], lr=context.lr))[0].rule
             if any(group.rule != rule for group in groups):

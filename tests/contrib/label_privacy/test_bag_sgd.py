@@ -107,9 +107,9 @@ def test_bad_input_is_refused(refused):
     refused(lambda: BagSGD(rho=1.5), "rho", "1.5")
     refused(lambda: BagSGD(epsilon=0), "epsilon", "0")
     refused(lambda: BagSGD(bag=0), "bag", "0")
-    client = np.repeat([0, 1], [30, 6])   # of six rows one is a test row, and one held out
+    client = np.repeat([0, 1], [30, 6])   # of six rows, three are test or validation samples
     refused(lambda: plan_of(np.zeros((36, 1)), np.arange(36) % 2, client, local=BagSGD(bag=8)),
-            "local.bag = 8", "4 training samples of the smallest client", "cannot span clients")
+            "local.bag = 8", "3 training samples of the smallest client", "cannot span clients")
     refused(lambda: fl.Experiment(local=BagSGD(), fairness=(fl.FairWeights(),)), "fair_weights", "unknown")
 
 

@@ -141,7 +141,7 @@ def test_the_counties_are_the_graph_in_their_file():
         """The order of a node's neighbours is random, so they are summed."""
         x, y = torch.cat([data.x, data.test_x]), torch.cat([data.y, data.test_y])
         summed = torch.cat([x.sum(1), y[:, None]], 1)
-        return summed[x[:, 0, 1].argsort()]
+        return summed[np.lexsort((y, *x[:, 0].T.round(decimals=3)))]   # counties may tie in a feature
 
     torch.testing.assert_close(nodes(ours), nodes(theirs))
     assert ours.client_names == tuple(f"state {code}" for code in sorted(set(table.fips.str[:2])))
