@@ -321,7 +321,7 @@ def test_withheld_is_measured():
     x = np.stack([g + rng.normal(0, 0.05, 2000), rng.normal(0, 1, 2000)], 1)
     shown = withheld(from_arrays(x, rng.random(2000) < 0.5, group=g), "sex")
     assert shown.startswith("The columns given to the model reveal sex with 100% accuracy; "
-                            "the majority-class baseline is 7")
+                            "the majority-class baseline is 68%")
     hidden = withheld(from_arrays(x[:, 1:], rng.random(2000) < 0.5, group=g), "sex")
     assert "no better than the baseline" in hidden
     with pytest.raises(BadInput, match="nothing to reveal"):

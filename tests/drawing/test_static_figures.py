@@ -18,7 +18,8 @@ def run(tmp_path_factory):
     group, y = draw.integers(0, 2, 600), draw.integers(0, 2, 600)
     task = fl.from_arrays(draw.normal(size=(600, 3)) + y[:, None] + group[:, None], y, group=group,
                           client=draw.choice(["<b>A", "$5 & $6", "Zürich"], 600))
-    experiment = fl.Experiment(task=task, net=fl.Logistic(), personalise=fl.FineTune(), rounds=2)
+    experiment = fl.Experiment(task=task, net=fl.Logistic(), personalise=fl.FineTune(), rounds=2,
+                               evaluate=fl.Evaluation(test_personalised="always"))
     return fl.run(experiment, tmp_path_factory.mktemp("static") / "run", progress=False)
 
 

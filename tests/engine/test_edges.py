@@ -175,7 +175,7 @@ def test_a_stop_drops_the_round_in_flight(some, played):
         _, steps = played(e, fl.Stacked(3), stop=lambda left=left: next(left, None) is None)
         last, state = steps[-1]
         done = sum(k > n for n in at_round)
-        assert last == Stopped(done, "stopped"), f"look {k}"
+        assert last == Stopped(done, "stopped", evaluation=last.evaluation), f"look {k}"
         assert [event.round for event, _ in steps if isinstance(event, RoundEnded)] == list(range(1, done + 1))
         found = copied(state)
         assert all(torch.equal(found[name], reference[done][name]) for name in reference[done]), f"look {k}"

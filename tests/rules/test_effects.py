@@ -130,6 +130,10 @@ def sgd(times=1, **options):
     return train
 
 
+def zero_a_weight(self, server, replies):
+    next(server.model.parameters()).detach().zero_()
+
+
 def departures_are_marked():
     for train, expected in [
             (sgd(), ""), (sgd(epochs=1, lr=0.1, momentum=0.0), ""), (own_loop(torch.optim.SGD), ""),
@@ -139,6 +143,8 @@ def departures_are_marked():
             (sgd(momentum=0.9), "optimiser"), (own_loop(torch.optim.Adam), "optimiser")]:
         marks = [event.mark for event in warned(setting(method=subclass(fl.Method, train=train)()))]
         assert [expected in mark for mark in marks] == [True] * bool(expected), (expected, marks)
+    on_server = subclass(fl.Method, train=lambda *_: None, after=zero_a_weight)()
+    assert len(warned(setting(method=on_server))) == 2
     declared = subclass(fl.Method, train=own_loop(torch.optim.Adam), has_own_steps=True)()
     assert not warned(cell := setting(method=declared)) and marks_of(setting(), {"method": declared}, cell)
 

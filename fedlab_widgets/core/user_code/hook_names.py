@@ -37,11 +37,13 @@ def uncalled_functions(cls: type, hooks: Collection[str]) -> Iterator[str]:
     for name, function in own.items():
         if name.startswith("_") or name in called or _inherited_from(cls, name):
             continue
+        takes = signature(function).parameters.keys() & METHOD_ARGUMENTS
+        callers = {"before", "after", "train", "personal"} if takes == {"loader"} else {"before", "after"}
         if name in FLOWER_HOOKS:
             fix = f"the corresponding hook of an fl.Method is {FLOWER_HOOKS[name]}"
         elif near := get_close_matches(name, [hook for hook in hooks if hook not in own], 1, cutoff=0.75):
             fix = f"did you mean {near[0]}?"
-        elif signature(function).parameters.keys() & METHOD_ARGUMENTS:
+        elif takes and not callers.intersection(own, hooks):   # a hook may reach it through another function
             fix = "the hooks of an fl.Method are before, train, after, personal, transmitted and summed"
         else:
             continue   # it may be meant for callers outside the class

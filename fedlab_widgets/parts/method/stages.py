@@ -18,6 +18,7 @@ from ...core.types import Cohort
 from ...core.user_code.user_objects import implements
 from ..encode.update import Update
 from ..local.client import has_batches
+from ..local.sgd import SGD
 from .hook_call import OPTIMISER
 from .replies import KINDS, ClientReply, HiddenReplies, Outcome, record
 from .server import MethodServer
@@ -131,7 +132,7 @@ def _report_ignored(method: Method, _: None, ctx: RoundContext) -> None:
     """Warn of settings that clients trained without. A round without training counts only if it is the last."""
     outcomes: list[Outcome] = ctx._round.outputs
     found = [outcome.ignored for outcome in outcomes if outcome.trained]
-    if ctx.round == ctx.world.rounds and outcomes:
+    if ctx.round == ctx.world.rounds and outcomes and not _only_computes(method, ctx):
         found.append(set.intersection(*(outcome.ignored for outcome in outcomes)))
     unused = set().union(*found) - ctx.scratch.get("used", set())
     for name in sorted(unused.union(*(outcome.replaced for outcome in outcomes))):
@@ -139,6 +140,11 @@ def _report_ignored(method: Method, _: None, ctx: RoundContext) -> None:
         value = method.optimiser_in_force.phrase() if name == OPTIMISER else getattr(method.optimiser_in_force, name)
         ctx.warn(f"{method.label}.train ignores {what} = {value}; train with self.sgd(model, loader, loss), and "
                  "count its steps with client.steps", f"ignores {what}")
+
+
+def _only_computes(method: Method, ctx: RoundContext) -> bool:
+    """Whether nobody has chosen an optimiser or changed the model, as in a method that gathers statistics."""
+    return method.optimiser_in_force == SGD() and torch.equal(ctx.run_state.model, ctx.world.flattened(ctx.world.net))
 
 
 def received_model(ctx: RoundContext, at: int) -> Tensor:

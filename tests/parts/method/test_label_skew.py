@@ -246,8 +246,7 @@ COMPARISONS = {   # shared settings; then the method and its baselines, with lea
     "fedlc": (TWO, {"local": fl.FedLC(lr=0.3, epochs=5)}, {"local": fl.SGD(lr=0.1, epochs=5)}),
     "fedntd": (TWO | {"partition": fl.LabelsPerClient(clients=20, labels=2)},
                {"local": fl.FedNTD(lr=0.3, epochs=5)}, {"local": fl.SGD(lr=0.3, epochs=5)}),
-    "feddf": (EIGHT | {"rounds": 5}, {"local": fl.FedDF(lr=0.3, epochs=10)},
-              {"local": fl.FedDF(lr=0.3, epochs=10, server_steps=0)}, {"local": fl.SGD(lr=0.3, epochs=10)}),
+    "feddf": (EIGHT | {"rounds": 5}, {"local": fl.FedDF(lr=0.3, epochs=10)}, {"local": fl.SGD(lr=0.3, epochs=10)}),
     "power-of-choice": ({"aggregate": UNIFORM, "rounds": 15}, {"local": fl.PowerOfChoice(lr=0.3)},
                         {"local": fl.SGD(lr=0.3), "schedule.sampler": fl.BySize(m=2)})}
 

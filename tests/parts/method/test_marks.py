@@ -32,7 +32,6 @@ def test_a_mark_is_stored_only_if_there_is_one():
 def test_late_messages_outside_a_codec_or_attack_are_marked_once_with_their_share(go, changes, bypassed, by):
     class Late(fl.Method):
         def train(self, model, loader, client):
-            super().train(model, loader, client)
             if by == "send" and client.round > 1:
                 client.send(values=torch.zeros(500 * client.round))
 
