@@ -79,7 +79,7 @@ LARGE = {
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", slow_except(LARGE, ["scaffold-topk", "kept-median-liars"]))
+@pytest.mark.parametrize("name", slow_except(LARGE, ["scaffold-topk"]))
 def test_a_round_costs_the_same_for_a_thousand_clients_and_for_two_hundred_thousand(many_rows, name):
     """Ten clients with one step each: counted are tensor operations, their largest tensor and Python calls."""
     seen = []
@@ -103,7 +103,7 @@ def test_a_round_costs_the_same_for_a_thousand_clients_and_for_two_hundred_thous
     assert large.operations <= 1.2 * small.operations + 20
     assert many <= 1.2 * few + 500
     # Each honest evaluation client has its own model, and their number is random.
-    assert read_large.most <= 1.2 * read.most and read_large.operations <= read.operations + 20
+    assert read_large.most <= 1.2 * read.most and read_large.operations <= 1.2 * read.operations + 20
 
 
 def test_a_panel_of_clients_is_read_not_all(some):

@@ -197,8 +197,8 @@ def test_permuted_clients(some, played, method):
     order = (7, 2, 19, 0, 11, 5, 1, 16, 3, 18, 9, 4, 12, 10, 6, 13, 17, 8, 14, 15)
     correct, weights = ((fl.ControlVariate(),), "uniform") if method == "scaffold" else ((), "samples")
     e = some(partition=Renamed(order=tuple(range(20))), schedule=fl.Lockstep(), precision="float64", rounds=3,
-             local=fl.SGD(batch=None, epochs=3, correct=correct), aggregate=fl.Mean(weights=weights))
-    e = e.changed(**{"evaluate.validation": 0})   # a stratified split rounds in the order of the clients
+             local=fl.SGD(batch=None, epochs=3, correct=correct), aggregate=fl.Mean(weights=weights),
+             evaluate=fl.Evaluation(validation=0))   # a stratified split rounds in the order of the clients
     plan, steps = played(e, fl.Stacked(6))
     other, others = played(e.changed(partition=Renamed(order=order)), fl.Stacked(6))
     assert torch.equal(other.world.shards.train[list(order)], plan.world.shards.train)

@@ -100,7 +100,7 @@ def test_a_scenario_is_not_inherited_and_a_field_may_have_its_name():
     assert fl.Experiment.from_json(experiment.to_json()).aggregate.scenario == "bank"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_users_classes_that_take_built_in_names_change_no_scenario():
     entries = featured()
     before = [experiments_of(entry) for entry in entries]

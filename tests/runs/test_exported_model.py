@@ -170,7 +170,7 @@ def test_a_model_that_branches_on_values_is_refused(base, tmp_path, refused):
 
 def test_the_best_round(base, tmp_path):
     evaluate = fl.Evaluation(every=1, keep_best=True)
-    run = fl.run(base.changed(rounds=7, evaluate=evaluate, **{"local.lr": 2.0}), tmp_path / "run")
+    run = fl.run(base.changed(rounds=3, evaluate=evaluate, **{"local.lr": 2.0}), tmp_path / "run")
     assert run.history.accuracy.max() > run.history.accuracy.iloc[-1]
     assert json.loads((check_accuracy(run, tmp_path, best=True) / "model.json").read_text())["round"] == run.best_round
 

@@ -110,7 +110,7 @@ def _as_it_can_run(e: Experiment, method: Algorithm, asked: dict[str, Any]) -> A
 
 def _unsaved_attributes(method: Algorithm) -> list[str]:
     """Those that were set on the instance, and are no settings."""
-    private, usual = (each.__pydantic_private__ or {} for each in (method, method.model_construct()))
+    private, usual = (each.__pydantic_private__ or {} for each in (method, type(method).model_construct()))
     return [*(name for name in vars(method) if name not in type(method).model_fields),
             *(name for name, value in private.items() if repr(value) != repr(usual.get(name)))]
 

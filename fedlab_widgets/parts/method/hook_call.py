@@ -66,7 +66,7 @@ class HookCall:
             return set(), set()
         if OPTIMISER not in self.used and not optimiser.takes_plain_steps:
             return {"correct" if optimiser.corrections else OPTIMISER}, set()
-        unused, replaced = {"lr", unit} - self.used, set()
+        unused, replaced = {"lr", unit} - self.used, set[str]()
         if self.method.has_own_steps:   # a sweep marks its row anyway, so only values that were set in vain count
             fields = type(self.method).model_fields
             given = {name for name in unused if getattr(optimiser, name) != fields[name].default}

@@ -30,6 +30,10 @@ class Pooled(Partition):
 
     of: Inner = IID(clients=10)
 
+    @property
+    def clients(self) -> int:
+        return 1
+
     def count(self, data: Data) -> int:
         return 1
 
