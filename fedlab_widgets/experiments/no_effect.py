@@ -62,4 +62,4 @@ def _unused_fields(part: Part, path: str) -> Iterator[tuple[str, Problem]]:
         else:
             fix = f"set {at} too" if values == [True] else "remove one of them"
         yield name, Problem(f"{path}.{name} = {value!r:.60} has no effect with {at} = {now!r:.60}", fix,
-                            (f"{path}.{name}", at), [{at: choice} for choice in choices])
+                            (f"{path}.{name}", at))   # without `changes`, which the lab would apply unasked
