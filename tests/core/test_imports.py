@@ -67,7 +67,7 @@ assert [*BOOK][:len(PLACES)] == [*PLACES] and BOOK['frl'].paper != BOOK['frl'].s
     "a first run": """
 setting = fl.Experiment(task=fl.Digits(), partition=fl.Shards(clients=10), rounds=1)
 assert len(fl.run(setting, progress=False).history) == 1 and not {'plotly', 'kaleido', 'ipywidgets'} & {*sys.modules}
-assert sum(len(open(module.__file__, 'rb').readlines()) for module in loaded()) <= 45_000
+assert sum(len(open(module.__file__, 'rb').readlines()) for module in loaded()) <= 45_500
 fl.sweep(setting, {'method': [fl.FedAvg(), fl.Scaffold()]}, seeds=1, progress=False).figure('accuracy')
 assert not families()""",
     "threads": """

@@ -144,7 +144,7 @@ def test_shared_noise_follows_from_the_whole_lineage(private, tmp_path):
     (lambda: {"local": fl.KMeans(), "net": fl.Centres(clusters=2, init=X[:2])}, (GIVEN,)),
     (lambda: {"local": fl.KMeans(), "net": fl.Centres(clusters=2)}, ()),
     (lambda: {"task": fl.from_arrays(X, TARGET, scale_targets=False)}, ()),
-    (lambda: {"task": fl.from_frame(FRAME, "y"), "privatise": None, "local": fl.BagSGD(bag=2, epsilon=1)}, ()),
+    (lambda: {"task": fl.from_frame(FRAME, "y"), "privatise": None, "local": fl.BagSGD(bag=2, epsilon=1)}, (FITTED,)),
     (lambda: {"task": fl.Digits()}, ())])
 def test_values_from_the_data_are_caveats_before_and_after_the_run(changes, expected, tmp_path):
     e = BASE.changed(rounds=1, **changes())
