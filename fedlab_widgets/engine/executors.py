@@ -73,6 +73,7 @@ class Executor(ABC):
 
     chunk: int | None   # clients side by side
     plain = False       # whether it asks for plain PyTorch even where a faster path is verified
+    is_cluster = False  # whether it is a Ray cluster, which can also train whole runs
     trial = None        # deprecated
     crew: Crew | None = None   # the worker processes of the run that it is settled for
     remote: Remote | None = None   # real sites, which replace `map`

@@ -83,6 +83,8 @@ class Ray(Executor):
         >>> run = fl.run(fl.Experiment(), executor=fl.Ray(num_cpus=2))  # doctest: +SKIP
     """
 
+    is_cluster = True
+
     address: str | None = None
     chunk: int | None = None
     way: str | None = None

@@ -16,7 +16,7 @@ from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 import psutil
 
@@ -31,7 +31,6 @@ from ..core.user_code.user_errors import UserFrames
 from ..core.user_code.user_objects import runs_user_code
 from ..engine.build_world import _rows, forget_worlds, pick_device
 from ..engine.executors import Executor
-from ..engine.ray_executor import Ray
 from ..engine.workers import inside, pool
 from ..engine.workers.shipment import Shipment, StaysHere, refuse_patches
 from ..experiments.experiment import Experiment
@@ -40,6 +39,9 @@ from .session import record, reopened
 from .store.external_files import check_unchanged
 from .store.placement import last_settings
 from .store.run_folder import BEST, EVENTS, INITIAL, SNAPSHOT, RunFolder
+
+if TYPE_CHECKING:
+    from ..engine.ray_executor import Ray
 
 SLICE = 0.25   # seconds that a worker trains before it reports
 FILES = (INITIAL, EVENTS, BEST, SNAPSHOT)   # a snapshot must follow its events
@@ -86,7 +88,7 @@ class Runs:
 
     def train(self, jobs: Sequence[Job]) -> None:
         waiting, workers = deque(jobs), self.workers
-        cluster = self.executor if isinstance(self.executor, Ray) else None
+        cluster = cast("Ray", self.executor) if self.executor and self.executor.is_cluster else None
         count = cluster.slots() if cluster else workers or processors()
         wanted = bool(cluster or workers)
         may = wanted or not getattr(self.executor, "workers", None) and pick_device(self.device).type == "cpu"

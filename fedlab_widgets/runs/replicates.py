@@ -11,7 +11,6 @@ from functools import cache
 from ..core.events import Event, Failed, RoundEnded, Warned
 from ..core.types import Stop
 from ..engine.executors import Executor
-from ..engine.ray_executor import Ray
 from ..experiments.experiment import Experiment
 from .parallel import Job, Runs
 from .progress import bar
@@ -48,7 +47,8 @@ def run_seeds(folders: Sequence[RunFolder], each: Sequence[Experiment], executor
 
     jobs = [Job(i, folder.path, each[0], e.seed) for i, (folder, e) in enumerate(zip(folders, each, strict=True))]
     with shown:
-        if on_round is not None or isinstance(executor, Ray):   # callbacks need the state of a run in this process
+        # Callbacks need the state of a run in this process.
+        if on_round is not None or executor is not None and executor.is_cluster:
             for job in jobs:
                 here(job, workers)
         else:

@@ -38,7 +38,7 @@ def marks_of(e: Experiment, changes: Mapping[str, Any], cell: Experiment, tuned:
                          and not any(within(path, slot) for path in (*changes, *tuned) if path != slot))
     if getattr(changes.get(METHOD), "hooks_class", None) and cell.local.written_as is None:
         marks.append(Mark("runs without its hooks"))
-    if getattr(cell.local, "has_own_steps", False) and not cell.local.needs_columns:
+    if cell.local.has_own_steps and not cell.local.needs_columns:
         own["update rule"] = None
     if {"local.epochs", "local.steps"} & {*tuned}:   # setting one clears the other
         tuned = [*tuned, "local.epochs", "local.steps"]

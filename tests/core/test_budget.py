@@ -13,7 +13,7 @@ import fedlab_widgets as fl
 
 ROOT = Path(fl.__file__).parent
 FOLDERS = {"parts", "contrib"}
-MOST_CHECKS, MOST_PROBES = 50, 76
+MOST_CHECKS, MOST_PROBES = 50, 75
 PART_VARIABLES = {*"task net partition schedule sampler distribute local personalise encode network attack privatise "
                    "aggregate server topology probe part mechanism codec rule of then inner".split()}
 

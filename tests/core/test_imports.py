@@ -18,8 +18,8 @@ import os, signal, sys, traceback
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec import index
 
-def loaded():
-    return {module for name, module in sys.modules.items() if name.startswith("fedlab_widgets")}
+def loaded():   # a lab's threads may be importing meanwhile
+    return {module for name, module in sys.modules.copy().items() if name.startswith("fedlab_widgets")}
 
 def families():
     return {index.family_of(module.__name__) for module in loaded()} - {""}
@@ -67,7 +67,7 @@ assert [*BOOK][:len(PLACES)] == [*PLACES] and BOOK['frl'].paper != BOOK['frl'].s
     "a first run": """
 setting = fl.Experiment(task=fl.Digits(), partition=fl.Shards(clients=10), rounds=1)
 assert len(fl.run(setting, progress=False).history) == 1 and not {'plotly', 'kaleido', 'ipywidgets'} & {*sys.modules}
-assert sum(len(open(module.__file__, 'rb').readlines()) for module in loaded()) <= 45_500
+assert sum(len(open(module.__file__, 'rb').readlines()) for module in loaded()) <= 45_000
 fl.sweep(setting, {'method': [fl.FedAvg(), fl.Scaffold()]}, seeds=1, progress=False).figure('accuracy')
 assert not families()""",
     "threads": """

@@ -40,6 +40,7 @@ class Local(LegacyLocal):
     updates_buffers: ClassVar[bool] = True   # whether it runs the whole model in train mode
     has_global_model: ClassVar[bool] = True  # whether personalised models can be compared with the server's
     needs_columns: ClassVar[bool] = False    # whether it is vertical FL, with a partition by columns
+    has_own_steps: ClassVar[bool] = False    # whether its update rule leaves no place for the setting's optimiser
 
     @classmethod
     def coerce(cls, value: Any) -> Part | None:

@@ -139,7 +139,8 @@ def test_a_run_between_two_looks_is_shown(lab, monkeypatch):
     lab.start()   # as many events as before, and the same phase in the end
     lab.runner.join(60)
     gate.set()
-    until(lambda: lab.board._run.title == "again" and lab.board._status["state"] == "done")
+    until(lambda: not lab._feed.behind)
+    assert lab.board._status["state"] == "done"
     assert lab.board._run.title == "again" and lab.board.before().name == "again" and len(lab.board.table()) == 3
 
 
