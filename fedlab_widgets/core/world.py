@@ -49,7 +49,8 @@ if TYPE_CHECKING:
 # that stay on their client are trained without its noise; secure aggregation also hides fairness statistics.
 # 8: public samples are drawn from the clients' training samples; class weights and single logits use explicit passes;
 # more methods take the optimiser's steps; a run leaves its fast paths when `forward` changes. Every method is scored on
-# the same clients, undefined metrics are NaN, Dice is per image, and patience restarts in each phase.
+# the same clients, undefined metrics are NaN, Dice is per image, and patience restarts in each phase. Adaptive
+# sampling divides a round as it divides the budget.
 REVISION = 8
 TRIAL_BATCH = 4
 # The fields of a world that hold a fast path, or None. Each is valid for one model, and the explicit forward and

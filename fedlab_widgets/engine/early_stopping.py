@@ -8,18 +8,22 @@ from collections.abc import Iterable
 from ..core.errors import BadInput
 from ..core.events import Branched, Evaluated, Event, RoundEnded, Started, Stopped
 from ..core.world import REVISION
-from ..experiments.experiment import Evaluation, Experiment
+from ..experiments.experiment import TEST, Evaluation, Experiment
 from ..parts.partition.changing import changing
 
-OF_PRIMARY = ("mean_client", "worst_client", "best_client", "worst_group")
+MEAN_CLIENT = "mean_client"
+OF_PRIMARY = (MEAN_CLIENT, "worst_client", "best_client", "worst_group")
 ON_VALIDATION = (*OF_PRIMARY, "group_gap", "parity_gap", "opportunity_gap", "odds_gap", "global_disparity",
                  "local_disparity", "unique", "redundant", "masked", "gain_mean", "gain_worst", "gain_best",
                  "gain_share")
 
 
 def selects_model(settings: Evaluation) -> bool:
-    """Whether the best model is kept, and chosen on validation samples. A choice on the test set would inflate it."""
-    return settings.keeps_best and settings.monitor in ON_VALIDATION
+    """Whether the best model is kept, and chosen on validation samples. A choice on the test set would inflate it.
+
+    Without validation samples, the default falls back to the test set: `Monitor.selected_round` tells.
+    """
+    return settings.prefers_validation or settings.keeps_best and settings.monitor in ON_VALIDATION
 
 
 class Monitor:
@@ -29,7 +33,8 @@ class Monitor:
     """
 
     def __init__(self, settings: Evaluation, events: Iterable[Event] = (), experiment: Experiment | None = None):
-        self.settings, self.metric, self.sign = settings, settings.monitor or "", 1
+        self.settings, self.metric, self.sign = settings, settings.monitor or TEST, 1
+        self._undecided = settings.prefers_validation   # until the first evaluation shows whether clients validate
         self.best_round: int | None = None
         self.verdict: str | None = None   # why training should end now
         self._best = self._reference = -math.inf
@@ -40,10 +45,17 @@ class Monitor:
         for event in events:
             self.observe(event)
 
+    @property
+    def selected_round(self) -> int | None:
+        """`best_round` if its model is kept and was chosen on validation samples, and otherwise None."""
+        return self.best_round if self.settings.keeps_best and self.metric in ON_VALIDATION else None
+
     def observe(self, event: Event) -> None:
         """Take in the next event. Raises BadInput if the metric is not recorded or has no known direction."""
         if isinstance(event, Started):
-            self.metric, self._clients = self.metric or event.metric, len(event.clients)
+            self._clients = len(event.clients)
+            if self.metric == TEST:
+                self.metric = event.metric
             if self.metric in OF_PRIMARY and not any(client["held_out"] for client in event.clients):
                 raise BadInput(f"evaluate.monitor = {self.metric!r} needs validation samples, but the clients have "
                                "none; create the task with validation above 0, or monitor a test metric")
@@ -54,6 +66,9 @@ class Monitor:
             self._training = {"train_loss": event.train_loss, **(event.training or {})}
         elif isinstance(event, Evaluated) and event.round > self._evaluated:
             metrics, self._evaluated = self._training | event.metrics, event.round
+            if self._undecided and (mean := metrics.get(MEAN_CLIENT)) is not None and math.isfinite(mean):
+                self.metric = MEAN_CLIENT
+            self._undecided = False
             value = metrics.get(self.metric)
             complete = metrics.get("sites_evaluated") in (None, self._clients)   # else it is of other samples
             if value is not None and math.isfinite(value) and complete:

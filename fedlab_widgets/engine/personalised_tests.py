@@ -17,7 +17,8 @@ def tests_always(plan: Plan) -> bool:
         return True
     if e.evaluate.test_personalised == "always" or plan.world.revision < 8:
         return True
-    if (e.evaluate.monitored or e.evaluate.monitor) and e.evaluate.monitor not in ON_VALIDATION:
+    on_validation = e.evaluate.prefers_validation or e.evaluate.monitor in ON_VALIDATION
+    if (e.evaluate.monitored or e.evaluate.monitor) and not on_validation:
         return True
     if runs_user_code(*e.evaluate.readings, changing(e.partition)):   # their hooks are given the test counts
         return True

@@ -65,10 +65,13 @@ from ..parts.task.base import Task
 from ..parts.task.benchmarks.shipped import Adult
 from .changes import draft, put
 from .default_clients import implied_clients, usual_partition, with_clients
+from .default_optimiser import implied_epochs, usual_optimiser
 from .fairness_conflicts import fairness_conflicts
 
 SCHEMA = 1
 ADAPT_STEPS = 10
+TEST = "test"   # as `monitor`, the primary metric on the test set. Saved specs mean it by an empty one.
+VALIDATION = "validation"   # so a spec's JSON has this for today's default
 MIGRATIONS: dict[int, Any] = {}   # version -> a function from that version's dictionary to the next one's
 
 
@@ -89,8 +92,9 @@ class Evaluation(Spec):
                                                                    "client metrics; the task's (usually 0.2) if empty")
     readings: slots(Evaluate) = Field((Accuracy(), Gaps(), Decomposition()),
                                       description="the metrics computed at each evaluation")
-    monitor: str | None = Field(None, description="metric for early stopping, the target value and the best model; the "
-                                                  "task's primary metric when empty")
+    monitor: str | None = Field(None, description=(
+        "metric for early stopping, the best model and the target value; 'test' is the primary metric on the test set. "
+        "When empty, it is that if there is a target, and otherwise its mean on the clients' validation samples"))
     mode: Literal["auto", "min", "max"] = Field("auto",
                                                 description="whether the monitored metric is minimised or maximised")
     patience: int | None = Field(None, ge=1, le=100_000, description="stop after this many evaluations without "
@@ -121,6 +125,11 @@ class Evaluation(Spec):
     @property
     def keeps_best(self) -> bool:
         return self.keep_best or self.patience is not None
+
+    @property
+    def prefers_validation(self) -> bool:
+        """Whether the best model is chosen on validation samples by default, provided that there are any."""
+        return self.keeps_best and self.monitor is None and self.target is None
 
     @property
     def monitored(self) -> bool:
@@ -195,10 +204,10 @@ class Experiment(Spec):
 
     @model_validator(mode="before")
     @classmethod
-    def _batch_size_of_the_data(cls, fields: Any) -> Any:
-        """A task made from DataLoaders brings their batch size, unless `local` is given."""
-        if isinstance(fields, dict) and (batch := getattr(fields.get("task"), "batch_size", None)):
-            return {"local": SGD(batch=batch)} | fields
+    def _optimiser_of_the_data(cls, fields: Any) -> Any:
+        """Unless `local` is given, DataLoaders bring their batch size, and a small table its number of epochs."""
+        if isinstance(fields, dict) and "local" not in fields:
+            return fields | {"local": usual_optimiser(fields.get("task"))}
         return fields
 
     @model_validator(mode="before")
@@ -305,6 +314,7 @@ class Experiment(Spec):
             return new._changed({path: value for path, value in changes.items() if path not in first}, cls)
         fields = self.draft() if is_current(self) else draft(self)   # parts that stay are not validated again
         changes = changes | implied_clients(changes, self.task, self.partition)
+        changes |= implied_epochs(changes, self.local, self.task)
         for path in sorted(changes, key=lambda p: p.count(".")):
             put(fields, path, changes[path], changes)
         # Wrapped objects that were rebuilt from their fields must still follow later edits of the user's object.
@@ -379,6 +389,8 @@ class Experiment(Spec):
             del fields["deterministic"]
         if self.own_models and fields["evaluate"].pop("test_personalised", "end") == "end":
             fields["evaluate"]["test_personalised"] = "end"   # without it, a saved spec means "always"
+        if self.evaluate.prefers_validation:
+            fields["evaluate"]["monitor"] = VALIDATION
         if custom := custom_parts(self):   # a later version may have built-in parts of the same names
             fields[CUSTOM_PARTS] = custom
         return json.dumps(fields, indent=2, ensure_ascii=False)
@@ -419,9 +431,14 @@ class Experiment(Spec):
                                        and all(isinstance(name, str) for name in custom)):
             raise BadInput(f'{CUSTOM_PARTS} = {custom!r:.60} is not valid; give a list of names such as ["task.cube"]')
         e = _validated(fields, SavedSpec(custom))
-        if e.own_models and "test_personalised" not in e.evaluate.model_fields_set:   # saved with the former default
-            return e.model_copy(update={"evaluate": e.evaluate.model_copy(update={"test_personalised": "always"})})
-        return e
+        meant = {}   # where the spec was saved with a former default
+        if e.own_models and "test_personalised" not in e.evaluate.model_fields_set:
+            meant["test_personalised"] = "always"
+        if e.evaluate.prefers_validation:
+            meant["monitor"] = TEST
+        elif e.evaluate.monitor == VALIDATION:
+            meant["monitor"] = None
+        return e.model_copy(update={"evaluate": e.evaluate.model_copy(update=meant)}) if meant else e
 
     def to_python(self) -> str:
         """Return Python code that recreates the experiment, naming what differs from its recipe or the defaults."""
@@ -471,7 +488,8 @@ def _between(e: Experiment):
     corrections = e.local.corrections
     for correct in corrections:
         name = type(correct).__name__
-        if correct.equal_weights and not e.aggregate.equal_weights:
+        adapts = correct.follows_weights and type(e.aggregate) is Mean
+        if correct.equal_weights and not (e.aggregate.equal_weights or adapts):
             other = ", or the correction's weighted to True" * (hasattr(correct, "weighted") and e.aggregate == Mean())
             by, fix = "its own rule", f"remove the correction, or replace aggregate = {e.aggregate.name}"
             if "weights" in dict(e.aggregate):

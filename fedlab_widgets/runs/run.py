@@ -40,7 +40,7 @@ from ..engine.evaluation import accuracies
 from ..engine.executors import Executor
 from ..engine.plan import begin
 from ..engine.privacy_record import PrivacyRecord
-from ..experiments.experiment import Experiment
+from ..experiments.experiment import VALIDATION, Experiment
 from .export.final_model import client_id, final_model
 from .export.trained_model import trained_model
 from .privacy.privacy_corrections import warn_if_epsilon_was_wrong
@@ -153,16 +153,17 @@ class Run:
 
     @property
     def best_round(self) -> int | None:
-        """The round with the best value of `evaluate.monitor`, by default the primary metric."""
+        """The round with the best value of `evaluate.monitor`."""
         return Monitor(self.experiment.evaluate, self.events, self.experiment).best_round
 
     @cached_property
     def selected_round(self) -> int | None:
         """`best_round` if `patience` or `keep_best` chose its model on validation samples, and otherwise None."""
         with suppress(BadInput):
-            return self.best_round if selects_model(self.experiment.evaluate) else None
+            e = self.experiment
+            return Monitor(e.evaluate, self.events, e).selected_round if selects_model(e.evaluate) else None
         with suppress(BadInput, OSError, ValueError, LookupError, TypeError):   # a custom part is not defined here
-            if json.loads((self.path / SPEC).read_bytes())["evaluate"]["monitor"] in ON_VALIDATION:
+            if json.loads((self.path / SPEC).read_bytes())["evaluate"]["monitor"] in (*ON_VALIDATION, VALIDATION):
                 return self._folder.checkpoint_round(BEST)
         return None
 

@@ -45,6 +45,8 @@ def changed(e: Experiment, changes: Mapping[str, Any], hold: bool = True, others
     if recipes.pools(own) and not (isinstance(changes[METHOD], Mapping) and "partition" in changes[METHOD]):
         varied = {path: value for path, value in axes.items() if path.partition(".")[0] in ("task", "partition")}
         own["partition"] = recipes.pooled(e._changed(varied, Unchecked).partition)
+        if axes.keys() & {"local", "local.schedule"}:   # the default optimiser's decay gives way
+            own = {path: value for path, value in own.items() if path not in ("local.schedule", "local.lr_decay")}
     if "partition" in own:
         axes = {path: value for path, value in axes.items() if path.partition(".")[0] != "partition"}
     new, _, rest = swap(e, own | axes, hold)

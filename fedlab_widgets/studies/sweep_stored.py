@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 from ..core.errors import BadInput
 from ..core.events import Started
 from ..core.spec.sharing import in_setting
-from ..experiments.experiment import Experiment
-from ..experiments.methods.algorithm import METHOD_SLOTS, SHARED_SLOTS
+from ..experiments.default_optimiser import has_centralised_decay
+from ..experiments.experiment import TEST, Experiment
+from ..experiments.methods.algorithm import DEFAULTS, METHOD_SLOTS, SHARED_SLOTS
 from ..experiments.methods.recipes import defining, is_method
 from ..experiments.methods.swap import separate
 from ..experiments.paths import has_path, paths_of, value_at
@@ -20,6 +22,8 @@ from ..runs.store.stale import specs_below
 EARLIER = ("0.1.", "0.2.", "0.3.", "0.4.", "0.5.", "0.6.")
 TARGET_BY_DEFAULT = 7   # the revision since which privacy mechanisms default to a target epsilon
 TESTS_AT_END = 8   # the revision since which personalised models see the test set only at the end
+SETTING_WEIGHTS = 8   # and since which these methods keep the setting's weights, and other defaults changed
+ONCE_UNIFORM = ("fedpaq", "per-fedavg", "pfedme")
 SLOTS = (*SHARED_SLOTS, *METHOD_SLOTS, "privatise", "name")   # what those rules decided
 
 
@@ -38,10 +42,26 @@ def with_earlier_defaults(cell: Experiment, folders: Collection[Path]) -> Experi
     cell = _with_former_noise(cell, folders)
     earlier = {f"{path}.{name}": value for path, part in paths_of(cell) for name, value in part.earlier_defaults.items()
                if getattr(part, name) == type(part).model_fields[name].default}
-    for stored in earlier_specs(folders if earlier else ()):
+    earlier |= _former_settings(cell)
+    for stored in earlier_specs(folders if earlier else (), before=SETTING_WEIGHTS):
         return cell.changed(**{path: value for path, value in earlier.items()
                                if has_path(stored, path) and value_at(stored, path) == value})
     return cell
+
+
+def _former_settings(cell: Experiment) -> dict[str, Any]:
+    """The values that a combination had where its default depends on the method or the task."""
+    former: dict[str, Any] = {}
+    weighted = cell.name in ONCE_UNIFORM or any(each.follows_weights for each in cell.local.corrections)
+    if weighted and cell.aggregate == DEFAULTS["aggregate"]:
+        former["aggregate.weights"] = "uniform"
+    if dict(cell.local).get("epochs") == cell.task.default_epochs > 1:
+        former["local.epochs"] = 1
+    if cell.stated_clients == 1 and has_centralised_decay(cell.local, cell.task):
+        former |= {"local.schedule": "constant", "local.lr_decay": DEFAULTS["local"].lr_decay}
+    if cell.evaluate.prefers_validation:
+        former["evaluate.monitor"] = TEST
+    return former
 
 
 def with_former_tests(cell: Experiment, out: Path) -> Experiment:

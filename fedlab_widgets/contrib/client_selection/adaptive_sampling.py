@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 AT_ONCE = 64   # clients whose rows go through the net together
 ANSWER = 4     # bytes of a loss
 LOSS = "client loss"
+LEAST_SLOPE = 1e-3
+WHOLE_PLAN = 8   # the revision since which a round follows the whole plan, and no curve is flat
 Positive = Annotated[float, Field(ge=0.001, le=1_000_000)]
 
 
@@ -41,13 +43,12 @@ class AdaptiveSampling(Schedule):
     client reports the global model's mean loss on its samples before training (4 bytes). For each group the server fits
     a learning curve `a n^-b + e`, where n counts the group's client participations so far. It then plans the split of
     the budget that minimises the worst loss ("worst") or the weighted sum of losses ("sum"), and fills the next round
-    according to each group's shortfall. In the first four rounds all groups get the same number of clients; afterwards
+    in the proportions of that plan. In the first four rounds all groups get the same number of clients; afterwards
     each gets at least one. With "shares", groups get fixed fractions of the budget. Within a group, clients are sampled
     uniformly. Once the budget is spent, no client is sampled.
 
     Losses are measured on samples that clients may already have trained on, so a small group whose clients are sampled
-    often looks better than it is. One group can fill most of a round; if groups have different labels, the model then
-    forgets the others, so use "shares".
+    often looks better than it is.
 
     Raises BadInput if the budget pays for no client, a group has no clients, `costs` or `weights` lack one value per
     group, `size` is below the number of groups or above the number of clients, clients do not start from the latest
@@ -101,8 +102,15 @@ class AdaptiveSampling(Schedule):
         round, mine = state.round + 1, {n: t.cpu() for n, t in state.memory["schedule"].shared.items()}
         had, known, members = mine["server places"], mine["server sums"], mine["server members"]
         costs, begun = self._each(self.costs, had), round > READINGS + 1   # the first answer comes after no place
-        plan = self._plan(had, known, world.rounds) if begun or self.aim == "shares" else had.max() + self.size
-        places = dealt(plan - had, costs, members, self.size, self.budget - float(had @ costs), self.aim != "shares")
+        if self.aim == "shares":
+            due = self._plan(had, known, world) - had
+        elif not begun:
+            due = had.max() + self.size - had
+        elif world.revision < WHOLE_PLAN:
+            due = self._plan(had, known, world) - had
+        else:   # by their shortfalls, one group would fill the round, and the model would forget the others
+            due = self._plan(had, known, world)
+        places = dealt(due, costs, members, self.size, self.budget - float(had @ costs), self.aim != "shares")
         chosen = [seeds.subset(world.keys("sampling", round, g), n, m)
                   for g, (n, m) in enumerate(zip(members.tolist(), places.tolist(), strict=True))]
         group = torch.arange(len(had)).repeat_interleave(places)
@@ -119,13 +127,16 @@ class AdaptiveSampling(Schedule):
     def _each(self, values: tuple[float, ...] | None, like: Tensor) -> Tensor:
         return torch.ones_like(like) if values is None else torch.tensor(values).to(like)
 
-    def _plan(self, had: Tensor, known: Tensor, rounds: int) -> Tensor:
+    def _plan(self, had: Tensor, known: Tensor, world: World) -> Tensor:
         """How many places each group should have in the whole run [G], where it has had so many [G]."""
         costs, weights = self._each(self.costs, had), self._each(self.weights, had)
         if self.aim == "shares":
             return self.budget * weights / weights.sum() / costs
-        return best_split(fitted(known), had, costs, weights if self.aim == "sum" else None, self.budget,
-                          rounds * self.size)
+        curves = fitted(known)
+        if world.revision >= WHOLE_PLAN:   # a flat curve would get no budget, however high its loss
+            curves = curves._replace(a=curves.a.clamp(min=LEAST_SLOPE))
+        return best_split(curves, had, costs, weights if self.aim == "sum" else None, self.budget,
+                          world.rounds * self.size)
 
     def misfits(self, e: Experiment) -> Iterator[str]:
         hands_out = type(e.distribute)

@@ -19,7 +19,8 @@ class DeepToShallow(fl.Method):
     head, which is the server's model from that cut on, turns the latter into soft labels. A copy of the server's model
     learns these and then the labels from the first layer's features, and the copies are averaged. The client downloads
     the new head and predictions, trains its layers before the cut to give these predictions through the frozen head,
-    and then trains its whole model on the labels. The cut starts at the outputs, and moves through `cuts`.
+    and then trains its whole model on the labels. The cut starts at the outputs, and moves through `cuts`. At cut 1
+    a client's target is its own prediction, so the default stops at 2.
 
     Raises BadInput without classes, if the model cannot be cut there, and with differential privacy.
 
@@ -33,8 +34,11 @@ class DeepToShallow(fl.Method):
     needs_classes = sends_messages = reads_samples = True
     has_global_model = False
 
-    cuts: tuple[int, ...] = Field((1,), max_length=100, title="successive cuts", description=(
-        "numbers of layers with a weight matrix that remain after each drop, descending; nothing is dropped if empty"))
+    earlier_defaults = {"cuts": (1,)}
+
+    cuts: tuple[int, ...] | None = Field(None, max_length=100, title="successive cuts", description=(
+        "numbers of layers with a weight matrix that remain after each drop, descending; by default, one layer is "
+        "dropped at a time until two remain"))
     drop_every: int = Field(3, ge=1, le=100_000, title="rounds per cut",
                             description="rounds that a client takes part in before it moves to the next cut")
     temperature: float = Field(1.0, ge=0.01, le=100, title="temperature τ", description="softens all predictions")
@@ -46,10 +50,17 @@ class DeepToShallow(fl.Method):
         model.load_state_dict(client.state.get("model", {}), strict=False)
         return model
 
+    def _cuts(self, model: nn.Module) -> tuple[int, ...]:
+        if self.cuts is not None:
+            return self.cuts
+        layers = sum(any(w.dim() > 1 for w in layer.parameters(False)) for layer in model.modules())
+        return tuple(range(layers - 1, 1, -1))
+
     def _client_side(self, model: nn.Module, loader: fl.ClientLoader, client: fl.Client) -> Iterator[None]:
         client.state.update(client.received)
-        drops = min(client.state.get("rounds", 0) // self.drop_every, len(self.cuts))
-        cut, (inputs, labels) = (0, *self.cuts)[drops], zip(*loader.pairs(), strict=True)   # 0: the whole model
+        cuts = self._cuts(model)
+        drops = min(client.state.get("rounds", 0) // self.drop_every, len(cuts))
+        cut, (inputs, labels) = (0, *cuts)[drops], zip(*loader.pairs(), strict=True)   # 0: the whole model
         own = deepcopy(self.personal(model, loader, client)).eval()
         with torch.no_grad():
             client.send(cut=cut, labels=[*labels], features=[*map(fl.ModelCut(own, 1).client, inputs)])
@@ -103,9 +114,10 @@ class DeepToShallow(fl.Method):
         return loss
 
     def problems_with_data(self, plan: fl.Plan) -> Iterator[str]:
-        if [*self.cuts] != sorted({*self.cuts}, reverse=True):
-            yield fl.Problem(f"local.cuts = {self.cuts} must descend", "list the deepest first", "local.cuts")
-        for cut in sorted({1, *self.cuts}):
+        cuts = self._cuts(plan.world.net)
+        if [*cuts] != sorted({*cuts}, reverse=True):
+            yield fl.Problem(f"local.cuts = {cuts} must descend", "list the deepest first", "local.cuts")
+        for cut in sorted({1, *cuts}):
             try:
                 fl.ModelCut.check(plan.world.net, cut, plan.world.trial_batch()[0])
             except fl.BadInput as error:
@@ -114,6 +126,9 @@ class DeepToShallow(fl.Method):
 
     def remarks(self, plan: fl.Plan) -> Iterator[str]:
         yield "the server sees the label and the first layer's features of every training sample: they are not private"
+        if 1 in (self.cuts or ()):
+            yield fl.Problem("at cut 1, clients learn nothing from the server but still upload their samples' features",
+                             "end local.cuts at 2", "local.cuts")
 
     def example(self) -> dict[str, fl.Net]:
         return {"net": fl.MLP(hidden=(6,))}

@@ -143,7 +143,10 @@ class Algorithm(Hooks):
         return hash(frozenset(self.parts))
 
     def __repr_args__(self) -> Any:
-        return [*((name, value) for name, value in self if name not in Algorithm.model_fields), *self._added().items()]
+        fields = type(self).model_fields
+        own = [(name, value) for name, value in self
+               if name not in Algorithm.model_fields and (value is not None or fields[name].default is not None)]
+        return [*own, *self._added().items()]
 
     def __str__(self) -> str:
         return repr(self)

@@ -29,8 +29,6 @@ from ...parts.server.extrapolation import Extrapolation
 from ...parts.server.momentum import Momentum
 from .algorithm import Algorithm, argument
 
-UNIFORM = Mean(weights="uniform")
-
 
 class FedAvg(Algorithm):
     """Averages the client updates, weighted by their numbers of samples.
@@ -59,7 +57,8 @@ class Scaffold(Algorithm):
     """
 
     recipe = "scaffold"
-    brings = {"correct": (ControlVariate(),), "aggregate": UNIFORM}
+    brings = {"correct": (ControlVariate(),)}
+    weighted: bool | None = argument(ControlVariate, "weighted")
 
 
 class FedDyn(Algorithm):
@@ -69,7 +68,7 @@ class FedDyn(Algorithm):
     """
 
     recipe = "feddyn"
-    brings = {"correct": (DynamicRegulariser(),), "aggregate": UNIFORM}
+    brings = {"correct": (DynamicRegulariser(),)}
     alpha: float = argument(DynamicRegulariser, "alpha")
 
 
@@ -284,7 +283,7 @@ class FedPAQ(Algorithm):
     """
 
     recipe = "fedpaq"
-    brings = {"encode": Quantise(), "aggregate": UNIFORM}
+    brings = {"encode": Quantise()}
     levels: int = argument(Quantise, "levels", 5)
 
 

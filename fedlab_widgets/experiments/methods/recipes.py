@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from ...core.errors import BadInput
 from ...core.spec.part import Part, built_in_name, parts_in
 from ...parts.partition.base import Partition, unpooled
+from ..default_optimiser import centralised_decay, has_centralised_decay, usual_optimiser
 from ..experiment import Experiment
 from ..labels import method_label
 from ..paths import value_at
@@ -102,6 +103,7 @@ def recipe_changes(e: Experiment, name: str, whole: bool = False) -> dict[str, A
         changes["net"] = changes["net"].model_copy(update={"of": _unadapted(e)})
     if pools(changes):
         changes["partition"] = pooled(e.partition)
+        changes |= centralised_decay(separate(e)[1].local, e.task, e.rounds)
     return changes
 
 
@@ -124,6 +126,8 @@ def without_recipe(e: Experiment) -> dict[str, Any]:
     changes = {path: value_at(DEFAULT, path) for path in paths}
     if "partition" in changes and e.partition.pools:
         changes["partition"] = unpooled(e.partition)
+    if "partition" in changes and has_centralised_decay(e.local, e.task):
+        changes["local"] = usual_optimiser(e.task)
     if "local.steps" in changes:
         changes["local.epochs"] = DEFAULT.local.epochs
     return changes | ({"net": _unadapted(e)} if "net" in changes else {})

@@ -14,6 +14,7 @@ from ...core.errors import BadInput
 from ...core.spec.problem import PrivacyProblem, Problem
 from ...core.spec.sharing import in_setting, on_setting, setting_of, shared_fields, without_setting
 from ..conflicts import BOUNDED_MEAN
+from ..default_optimiser import has_usual_epochs, usual_optimiser
 from ..experiment import Experiment, Unchecked, misfits
 from ..labels import table, value_label
 from ..paths import differences, has_path, value_at
@@ -187,6 +188,8 @@ def _method_in(changes: Mapping[str, Any], e: Experiment) -> Algorithm:
 
 def _lost(method: Algorithm, setting: Experiment, kept: Experiment) -> Iterator[Problem]:
     for path, now in setting_differences(setting, kept):
+        if path == "local.epochs" and setting.task.default_epochs > 1 and has_usual_epochs(setting.local, setting.task):
+            continue   # a method's own number replaces a small table's, which nobody chose
         text = f"method = {method.label} cannot keep {path} = {value_label(value_at(setting, path))}"
         if loses_privacy(setting, kept, path):
             yield PrivacyProblem(f"{text}, so it would run without that protection", "choose another method, or "
@@ -197,10 +200,8 @@ def _lost(method: Algorithm, setting: Experiment, kept: Experiment) -> Iterator[
 
 
 def _default(e: Experiment, slot: str) -> Any:
-    """What a slot holds where nobody has chosen: a task made from DataLoaders brings their batch size."""
-    if slot == "local" and (batch := getattr(e.task, "batch_size", None)):
-        return DEFAULTS[slot].model_copy(update={"batch": batch})
-    return DEFAULTS[slot]
+    """What a slot holds where nobody has chosen: the optimiser depends on the task."""
+    return usual_optimiser(e.task) if slot == "local" else DEFAULTS[slot]
 
 
 def _central(e: Experiment) -> bool:

@@ -3,6 +3,7 @@
 from ...parts.distribute.keep_layers import KeepLayers
 from ...parts.local.sgd import SGD
 from ...parts.partition.iid import IID
+from ..default_optimiser import DECAY
 from ..methods.named import FedAvg, LocalOnly
 from .book import SAME, group, named
 
@@ -26,9 +27,10 @@ enter(
 )
 
 enter(
-    "centralised", "Baseline that pools all data in one place. No model is transmitted.",
+    "centralised", "Baseline that pools all data in one place, with a decaying learning rate. No model is transmitted.",
     "baseline",
     label="Centralised training", defines="partition", differences=UNPUBLISHED,
     partition=IID(clients=1),
+    local=SGD(schedule="exponential", lr_decay=DECAY),
     distribute=KeepLayers(layers=("*",)),
 )

@@ -3,7 +3,6 @@
 from functools import partial
 
 from ...core.spec.scenario import Scenario
-from ...parts.aggregate.mean import Mean
 from ...parts.method.fedala import FedALA
 from ...parts.method.fedbabu import FedBABU
 from ...parts.method.fedrod import FedRoD
@@ -30,8 +29,9 @@ enter(
     "per-fedavg", "Meta-learning: trains the global model so that one gradient step adapts it to a client.",
     "Fallah et al. (2020)", label="Per-FedAvg",
     differences="First-order variant only, for epochs instead of a fixed number of steps. PFLlib halves a double batch "
-    "instead of drawing two, uses one learning rate for both steps, and weights clients by their samples.",
-    local=PerFedAvg(epochs=2, batch=16), aggregate=Mean(weights="uniform"),
+    "instead of drawing two, and uses one learning rate for both steps. Unlike in the paper, clients keep the "
+    "setting's weights.",
+    local=PerFedAvg(epochs=2, batch=16),
     scenario=Scenario(
         "Two groups of clients label the same digits differently, and 30% of the clients never train. Per-FedAvg "
         "is better on the others, but with equal adaptation FedAvg serves the unseen ones about as well.",
@@ -43,9 +43,9 @@ enter(
     "pfedme", "Each client solves for a personalised model near the global one, which then moves towards it.",
     "Dinh et al. (2020)", label="pFedMe",
     differences="Epochs instead of a fixed number of batches, and no weight decay, which the authors' code and PFLlib "
-    "add; both weight clients by their samples. Personalised models are recomputed from the current global model "
+    "add. Clients keep the setting's weights. Personalised models are recomputed from the current global model "
     "for each evaluation; PFLlib's are overwritten by the global model before it evaluates them.",
-    local=PFedMe(epochs=2, batch=16), aggregate=Mean(weights="uniform"), scenario=conflicting_labels(lr=1.0),
+    local=PFedMe(epochs=2, batch=16), scenario=conflicting_labels(lr=1.0),
 )
 
 enter(

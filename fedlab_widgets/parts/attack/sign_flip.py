@@ -14,7 +14,8 @@ from .base import Attack
 class SignFlip(Attack):
     """Malicious clients send their update negated and scaled.
 
-    Access: own update. Each malicious client sends `-scale` times its update [D].
+    Access: own update. Each malicious client sends `-scale` times its update [D]. The default lets one client in ten
+    outweigh the others.
 
     Raises BadInput if a field is out of range.
 
@@ -27,7 +28,9 @@ class SignFlip(Attack):
         "A few reversed, enlarged updates outweigh the honest ones in the mean, and the accuracy collapses.",
         changes={"attack.scale": 5.0})
 
-    scale: float = Field(1.0, gt=0, le=1000, description="factor by which the negated update is scaled")
+    earlier_defaults = {"scale": 1.0}
+
+    scale: float = Field(10.0, gt=0, le=1000, description="factor by which the negated update is scaled")
 
     def lie(self, rows, bad, keys, space=None):
         return torch.where(bad[:, None], -self.scale * rows, rows)

@@ -47,6 +47,7 @@ class Correct(LegacyCorrect):
     }
     rescales: ClassVar[bool] = False      # whether it changes the update's norm
     equal_weights: ClassVar[bool] = False   # whether its server half assumes an unweighted mean
+    follows_weights: ClassVar[bool] = False   # whether it then adapts to the other weights of `Mean`
     divides_by_path: ClassVar[bool] = False   # whether it takes update / path as the mean gradient of SGD
     supports_dp_sgd: ClassVar[bool] = False   # whether it reads no samples; not inherited
     # For older programs, which may read these flags.

@@ -8,6 +8,7 @@ from ...core.types import Block, Memory, Table
 from ..aggregate.mean import Mean
 from ..no_effect import single_client, single_step
 from .base import Correct
+from .client_weights import privacy_misfits, relative_weights
 
 
 @part
@@ -20,43 +21,45 @@ class ControlVariate(Correct):
     weighted mean of the client's gradients. Clients upload the change of c_i in a block "control" and download c; both
     count towards the communication cost.
 
-    With `weighted`, c is the mean of the c_i under the aggregation weights, such as sample counts. It stays exact under
+    By default, c is the mean of the c_i under the aggregation weights, such as sample counts. It stays exact under
     client sampling, because each client scales its upload by its weight relative to the mean weight.
 
-    Raises BadInput unless clients use SGD or DP-SGD and the server a mean, which must be unweighted without `weighted`.
+    Raises BadInput unless clients use SGD or DP-SGD, and the aggregator is the mean or weights clients equally.
 
-    Source: Karimireddy et al. (2020), option II. The weighted form is that of FLamby.
+    Source: Karimireddy et al. (2020), option II, with equal weights. The weighted form is that of FLamby.
     """
 
     label = "Control variates (SCAFFOLD)"
     tag = "clients remember"
     supports_dp_sgd = True
     divides_by_path = True
+    earlier_defaults = {"weighted": False}
 
-    weighted: bool = Field(False, description="weight the control variates like the updates instead of equally")
+    weighted: bool | None = Field(None, description="whether the control variates are weighted like the updates "
+                                                    "instead of equally; if empty, as the aggregator requires")
 
     @property
     def equal_weights(self):
         return not self.weighted
 
+    @property
+    def follows_weights(self):
+        return self.weighted is None
+
     def misfits(self, e):
         if self.weighted and not isinstance(e.aggregate, Mean):
             yield Problem("local.correct = ControlVariate with weighted = True needs aggregate = mean",
                           "choose that, or set weighted to False", "aggregate")
-        elif self.weighted and not e.aggregate.equal_weights and e.privatise is not None and e.privatise.central:
-            yield Problem(f"privatise = {e.privatise.name} releases only the weighted sum, in which weighted control "
-                          "variates would be weighted twice", "set aggregate.weights to 'uniform'",
-                          "privatise aggregate.weights")
+        elif self.weighted is not False:
+            yield from privacy_misfits(e, "weighted control variates")
 
     def stages(self, e):
-        if self.weighted:
+        if self.weighted or not e.aggregate.equal_weights:
             yield Stage(Point.UPDATE, self._scale_by_weight)
 
     def _scale_by_weight(self, updates, ctx):
-        weigh, sizes, eligible = ctx.plan.experiment.aggregate.weigh, ctx.world.shards.train, ctx.world.eligible
-        mean = weigh(sizes if isinstance(eligible, range) else sizes[list(eligible)]).mean()
         updates = updates.clone()
-        ctx.blocks(updates)["control"].mul_((weigh(ctx.cohort.sizes) / mean.clamp(min=1e-300)).to(updates)[:, None])
+        ctx.blocks(updates)["control"].mul_(relative_weights(ctx).to(updates)[:, None])
         return updates
 
     def blocks(self, world):
@@ -83,5 +86,5 @@ class ControlVariate(Correct):
             yield from single_step(self, plan)
 
     def phrase(self):
-        return (f"control variates{' weighted like the updates' * self.weighted} (SCAFFOLD, Karimireddy et al., 2020, "
-                "option II)")
+        weights = "" if self.weighted is False else " weighted like the updates"
+        return f"control variates{weights} (SCAFFOLD, Karimireddy et al., 2020, option II)"

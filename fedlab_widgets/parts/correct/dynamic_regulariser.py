@@ -2,8 +2,10 @@ import torch
 from pydantic import Field
 
 from ...core.spec.part import part
+from ...core.stages import Point, Stage
 from ...core.types import Memory, Table
 from .base import Correct
+from .client_weights import privacy_misfits, relative_weights
 
 
 @part
@@ -14,21 +16,37 @@ class DynamicRegulariser(Correct):
     alpha (w - start)`. After the round, `h_i -= alpha (end - start)`, which is the final local gradient if the client
     converged. With s the fraction of clients that participated and d their mean update, the server computes `u += s d`
     and `model += d + u`. In the paper's notation u = -h / alpha. If a schedule weights clients, this affects d in the
-    model update but not u, which must track the mean of the h_i.
+    model update but not u, which must track the mean of the h_i. If the aggregator weights them, as by their samples,
+    d is the weighted mean and s the participants' share of all weight, so that the weighted loss is minimised.
 
     Only the update is transmitted, as in FedAvg. Layers that stay local get the proximal term but not the linear term.
 
-    Raises BadInput if alpha is outside [1e-6, 100] or the aggregator is not an unweighted mean.
+    Raises BadInput if alpha is outside [1e-6, 100] or an aggregator other than the mean weights clients.
 
-    Source: Acar et al. (2021). Differs: a fixed number of local steps instead of exact minimisation.
+    Source: Acar et al. (2021). Differs: a fixed number of local steps instead of exact minimisation, and the
+    paper weights clients equally.
     """
 
     label = "Dynamic regulariser (FedDyn)"
     tag = "clients remember"
     supports_dp_sgd = True
-    equal_weights = True
+    equal_weights = follows_weights = True
 
     alpha: float = Field(0.1, ge=1e-6, le=100, description="regularisation strength")
+
+    def misfits(self, e):
+        yield from privacy_misfits(e, "the regulariser's state")
+
+    def stages(self, e):
+        if not e.aggregate.equal_weights:
+            yield Stage(Point.AGGREGATE, self._weighted_mean)
+
+    def _weighted_mean(self, blocks, ctx):
+        """`settle` gets the participants' share of the clients, so d is rescaled to their share of the weight."""
+        mean, expected = ctx.plan.experiment.aggregate, ctx.plan.expected
+        weight, count = float(mean.weigh(ctx.cohort.sizes).sum()), len(ctx.cohort)
+        scale = float(relative_weights(ctx).sum()) / max(weight, 1e-300) * mean.stands_for(weight, expected)
+        return blocks | {"mean update": blocks["update"] * (scale / max(mean.stands_for(count, expected), 1e-300))}
 
     def init(self, world):
         zero = torch.zeros(world.sent.width, dtype=world.dtype, device=world.device)

@@ -31,6 +31,9 @@ class QFFL(ClientLoss):
     (lr F_k), where lr is the client learning rate. q = 0 is plain averaging. Each client uploads 4 more bytes in
     float32. Under DP-SGD an update's norm is mostly noise, so the divisor is 1 + q.
 
+    The divisor grows with the number of local steps. With whole epochs, q = 1 slows training so much that the worst
+    client loses too, so a large q needs few local steps or many rounds.
+
     Raises BadInput for q outside 0 to 20, with an aggregator that ignores weights or returns a model per client, with
     secure aggregation, and with local training other than SGD, whose updates are not sums of gradients. Source:
     Li et al. (2020a), with L = 1 / lr, and its code.
@@ -42,7 +45,9 @@ class QFFL(ClientLoss):
         "The mean neglects clients that hold only high earners. q-FFL raises the worst client's accuracy: choose "
         "“Clients” in the enlarged middle plot to compare.", changes={"fairness.0.q": 5.0})
 
-    q: float = Field(1.0, ge=0, le=20,
+    earlier_defaults = {"q": 1.0}
+
+    q: float = Field(0.1, ge=0, le=20,
                      description="exponent of the loss: 0 is plain averaging, and larger values give more uniform "
                                  "performance")
 

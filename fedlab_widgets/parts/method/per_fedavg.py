@@ -16,7 +16,6 @@ class PerFedAvg(fl.Method):
     Source: Fallah et al. (2020), and PFLlib's code.
     """
 
-    method_parts = {"aggregate": {"part": "fl.mean", "weights": "uniform"}}
     catalogue_name = "per_fedavg"
     label = "Per-FedAvg"
     when = "when new clients must adapt the model in one step"

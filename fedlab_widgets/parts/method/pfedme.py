@@ -22,7 +22,6 @@ class PFedMe(fl.Method):
     Source: Dinh et al. (2020), and the authors' code.
     """
 
-    method_parts = {"aggregate": {"part": "fl.mean", "weights": "uniform"}}
     catalogue_name = "pfedme"
     label = "pFedMe"
     when = "when each client's model should stay close to the global one"

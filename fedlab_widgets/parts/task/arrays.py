@@ -27,7 +27,7 @@ from ...readers.report import REPORTS, Report
 from ...readers.unlabelled import is_unlabelled, links, marker_notes
 from . import array_fields
 from .array_fields import encoded, per_sample
-from .base import NODE
+from .base import NODE, epochs_for_table
 from .objective import Options
 from .supervised import NO_TARGETS, Supervised
 
@@ -97,6 +97,12 @@ class Arrays(Supervised):
     def names_clients(self) -> bool:
         """Whether the data assign each sample to a client."""
         return bool(self.clients) or has_rows(self) and "client" in _ROWS[self.sha256]
+
+    @property
+    def default_epochs(self) -> int:
+        if self.kind == "classification" and has_rows(self) and schema_of(self):
+            return epochs_for_table(len(_ROWS[self.sha256]["y"]))
+        return 1
 
     def load(self):
         rows = rows_of(self)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from abc import abstractmethod
 from collections.abc import Callable, Iterable
 from typing import Any, ClassVar, NamedTuple
@@ -37,6 +38,19 @@ class Batching(NamedTuple):
         return self.size if self.drop_last else None
 
 
+def epochs_for_table(rows: int) -> int:
+    """Enough epochs for 20 steps per round, if ten clients train on 64% of the rows in batches of 32.
+
+    With fewer steps, a classifier barely learns a rare class. It depends on the table alone, so that comparing
+    partitions does not change the optimiser.
+
+    >>> epochs_for_table(150), epochs_for_table(2000), epochs_for_table(10_000)
+    (20, 5, 1)
+    """
+    steps_per_epoch = math.ceil(max(rows, 1) / 500)
+    return math.ceil(20 / steps_per_epoch)
+
+
 class OutputSpec(NamedTuple):
     """What a task expects of a model's outputs."""
 
@@ -64,6 +78,11 @@ class Task(LegacyTask):
         """How the data ask to be batched: by default as its attributes batch_size, drop_last and trial_size say."""
         return Batching(getattr(self, "batch_size", None), getattr(self, "drop_last", False),
                         getattr(self, "trial_size", None))
+
+    @property
+    def default_epochs(self) -> int:
+        """The local epochs of an experiment that names no optimiser."""
+        return 1
 
     @property
     def output_spec(self) -> OutputSpec:

@@ -16,7 +16,7 @@ from ...core.spec.part import part
 from ...core.text import listed
 from ...core.world import World
 from ...readers.tables.declared_schema import Scale, Schema
-from .base import Classification
+from .base import Classification, epochs_for_table
 from .site_parts import unsupported
 
 MAX_SITES, MAX_SAMPLES = 100, 20_000_000
@@ -55,6 +55,10 @@ class SiteTables(Classification):
     @property
     def favourable(self) -> int | None:
         return self.table.favourable_index if self.table else None
+
+    @property
+    def default_epochs(self) -> int:
+        return epochs_for_table(sum(map(sum, (*self.counts, *self.test_counts))))
 
     def table_schema(self) -> dict[str, Any] | None:
         return self.table.stored(self.scales) if self.table else None

@@ -21,7 +21,7 @@ from ...engine.build_world import cpu_world, trains_privately
 from ...engine.forecast import expected_bytes
 from ...engine.plan import begin, prepare
 from ...engine.privacy_record import PrivacyRecord
-from ...experiments.experiment import Experiment
+from ...experiments.experiment import TEST, Experiment
 from ...parts.contributions import BUFFER_MESSAGES, declared_messages
 from ...parts.correct.base import Correct
 from ...parts.fairness.releases import MASKED_SINCE, releases_of
@@ -285,8 +285,12 @@ def _other_uses(e: Experiment, sent: Counter[str] | None) -> Iterator[Disclosure
                          "" if who else "used without noise")
     if e.evaluate.monitored:
         choice = "the best round's model" if e.evaluate.keeps_best else "the last round"
-        yield Disclosure("training", "model selection",
-                         f"{choice}, chosen by {e.evaluate.monitor or 'the primary test metric'}",
+        metric = e.evaluate.monitor
+        if e.evaluate.prefers_validation:
+            metric = "the primary metric on the clients' validation samples, or without any on the test set"
+        elif metric in (None, TEST):
+            metric = "the primary test metric"
+        yield Disclosure("training", "model selection", f"{choice}, chosen by {metric}",
                          "whoever has the exported model", "no",
                          "the choice depends on exact scores; it is safe only if they come from a public test set")
 

@@ -211,7 +211,8 @@ def _results(runs, start):
     when = f"After round {last['round']:.0f}"
     if run.selected_round:
         rounds = listed(f"{end['round']:.0f}" for end in ends)
-        yield (f"We report the model with the best {run.experiment.evaluate.monitor} on the validation samples "
+        monitored = run.experiment.evaluate.monitor or f"mean {metric.label}"
+        yield (f"We report the model with the best {monitored} on the validation samples "
                f"({'rounds' if len(ends) > 1 else 'round'} {rounds}), so validation metrics are optimistic.")
         when = "For the selected model"
     if _known(last, metric.name) and (not metric.is_class_accuracy or math.isnan(metric.baseline)):

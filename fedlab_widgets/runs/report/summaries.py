@@ -55,7 +55,7 @@ def convergence_summary(experiment: Experiment, events: Sequence[Event]) -> Summ
 def _selected(experiment: Experiment, events: Sequence[Event]) -> int | None:
     """`Run.selected_round`, but only once training has ended: a live plot's headline follows its curve."""
     if selects_model(experiment.evaluate) and events and isinstance(events[-1], (Stopped, Failed)):
-        return Monitor(experiment.evaluate, events, experiment).best_round
+        return Monitor(experiment.evaluate, events, experiment).selected_round
     return None
 
 

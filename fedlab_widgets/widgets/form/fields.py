@@ -446,7 +446,6 @@ def begun(slot: str, choice: str) -> Any:
     name = meant(choice)
     cls = catalogue(slot).get(name)
     needs = {n: start(cls, n) for n, f in cls.model_fields.items() if f.is_required()} if cls else {}
-    needs |= field_texts.FROM_A_MENU.get((slot, name), {})
     return {"part": name, **needs} if needs else name
 
 

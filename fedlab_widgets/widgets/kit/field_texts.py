@@ -42,9 +42,6 @@ PLAIN = {"weights uniform": "uniform weights", "denominator expected": "divided 
 # A value to begin with when the other of two alternatives is chosen, whose own default is empty.
 STARTS: dict[str, typing.Any] = {"local.steps": 20, "partition.columns": ((0,), (1,))}
 
-# What a part begins with in the lab, where its default would show nothing: one attacker in ten is to outweigh the rest.
-FROM_A_MENU: dict[tuple[str, str], dict[str, typing.Any]] = {("attack", "sign_flip"): {"scale": 10.0}}
-
 # Parts made from objects that a form does not have: menus list the objects instead.
 NOT_BY_HAND = set(SUPPLIED)
 

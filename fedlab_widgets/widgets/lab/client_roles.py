@@ -18,7 +18,7 @@ from ..kit import field_texts
 
 ROLES = ("included", "excluded", "malicious")
 MAX_IDS = 10_000   # client IDs that a click may write into an experiment; a million take seconds to validate
-DEFAULT_ATTACK = SignFlip(**field_texts.FROM_A_MENU["attack", "sign_flip"])
+DEFAULT_ATTACK = SignFlip()
 
 
 def mask(clients: int, of: Iterable[int]) -> Tensor:

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from ...core.errors import BadInput
 from ...core.events import Event
 from ...core.spec.sharing import on_setting
+from ...experiments.default_optimiser import centralised_decay
 from ...experiments.experiment import Experiment
 from ...experiments.methods.swap import separate
 from ...experiments.privacy_choice import without_dp_sgd
@@ -51,7 +52,7 @@ def _centralised(e: Experiment) -> dict[str, Any]:
     if not plain or not _iid(e):
         return {}
     return plain | {"partition": IID(clients=1), "distribute": KeepLayers(layers=("*",)), "schedule": USUAL.schedule,
-                    "attack": None}
+                    "attack": None} | centralised_decay(plain["local"], e.task, e.rounds)
 
 
 BASELINES = {"no attack": Baseline("No attack", lambda e: {"attack": None}),

@@ -24,7 +24,6 @@ from ...experiments.recipes import BOOK
 from ...experiments.supplied import hidden_fields, is_supplied
 from ..form.user_code import current_version
 from ..kit.controls import members, parsed, start
-from ..kit.field_texts import FROM_A_MENU
 
 COMMON = "Common"
 # Listed first, with values to begin with. Parts are given by their catalogue names.
@@ -164,7 +163,7 @@ def _fresh(cls: type[Part], current: Any) -> dict[str, Any]:
     required = {name: start(cls, name) for name, info in cls.model_fields.items() if info.is_required()}
     kept = {name: getattr(current, name) for name in {"partition": ["clients"], "attack": ["liars"]}.get(cls.slot, ())
             if name in cls.model_fields and getattr(current, name, None)}
-    return {"part": cls.name, **required, **FROM_A_MENU.get((cls.slot, cls.name), {}), **kept}
+    return {"part": cls.name, **required, **kept}
 
 
 def _base_of(kinds: list[Any]) -> type[Part] | None:

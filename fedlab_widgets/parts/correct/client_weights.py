@@ -1,0 +1,28 @@
+"""What corrections share that keep a mean of their clients' states under the aggregator's weights."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from torch import Tensor
+
+from ...core.spec.problem import Problem
+
+if TYPE_CHECKING:
+    from ...core.round_state import RoundContext
+    from ...experiments.experiment import Experiment
+
+
+def relative_weights(ctx: RoundContext) -> Tensor:
+    """The aggregator's weight [C] of each client of the cohort, divided by the mean over all eligible clients."""
+    weigh, sizes, eligible = ctx.plan.experiment.aggregate.weigh, ctx.world.shards.train, ctx.world.eligible
+    mean = weigh(sizes if isinstance(eligible, range) else sizes[list(eligible)]).mean()
+    return weigh(ctx.cohort.sizes) / mean.clamp(min=1e-300)
+
+
+def privacy_misfits(e: Experiment, state: str) -> Iterator[Problem]:
+    """Central privacy hides the sums that unequal weights need."""
+    if not e.aggregate.equal_weights and e.privatise is not None and e.privatise.central:
+        yield Problem(f"privatise = {e.privatise.name} releases only the weighted sum, in which {state} would be "
+                      "weighted twice", "set aggregate.weights to 'uniform'", "privatise aggregate.weights")
