@@ -65,6 +65,7 @@ nav:
       - coming-from-flower.md
   - Studies:
       - comparing-methods.md
+      - leaderboards.md
       - reproducing.md
       - runs.md
       - scaling.md

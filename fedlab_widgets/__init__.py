@@ -114,6 +114,7 @@ _LATER = {"Ray": ".engine.ray_executor", "check_part": ".contracts",
           "privacy_guarantees": ".runs.privacy.privacy_guarantees",
           "privacy_tradeoff": ".studies.privacy_tradeoff",
           "reproduce": ".studies.reproduce", "open_sweep": ".studies.sweep_open",
+          "leaderboard": ".studies.leaderboards.leaderboard",
           "tune": ".studies.tune", "wish": ".experiments.wishes.wish", "recipe": ".experiments.recipes",
           **dict.fromkeys(("AggregationResult", "Block", "ClientTable", "Cohort", "Coordinates", "LocalStep", "Message",
                            "ModelState", "PartState", "Payload", "Point", "Protection", "RoundContext", "RunInfo",
@@ -134,7 +135,7 @@ _LATER = {"Ray": ".engine.ray_executor", "check_part": ".contracts",
           **dict.fromkeys(("max_sum_by_trees", "max_sum_recomputed", "max_sum_selected", "prefix_sums"),
                           ".parts.privatise.continual_release")}
 _FRONT = """Experiment Evaluation run open_run list_runs sweep compare tune reproduce recipe wish audit privacy_report
-    open_sweep Lab SweepPanel catalogue part check_part BadInput Problem Method
+    leaderboard open_sweep Lab SweepPanel catalogue part check_part BadInput Problem Method
     FedALA FedBABU FedDF FedLC FedNTD FedRoD LGFedAvg PerFedAvg PFedMe PowerOfChoice SplitFed
     from_arrays from_datasets from_file from_folder from_frame Adult Digits Mnist Cifar10
     Logistic MLP CNN ResNet18 HuggingFace Lora IID Dirichlet Shards Natural SGD Adam AdamW PrivateSGD

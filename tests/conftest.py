@@ -30,6 +30,7 @@ from fedlab_widgets.engine import build_world
 from fedlab_widgets.engine import round as engine
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
+from fedlab_widgets.experiments.moved_recipes import MOVED
 from fedlab_widgets.parts.net.base import Net
 from fedlab_widgets.parts.task.base import Task
 
@@ -153,6 +154,8 @@ SHORTER |= {"dp-sgd-local": {"partition.clients": 5, "local.noise_multiplier": 1
             "distributed-dp": {"partition.clients": 20}, "local-dp": {"partition.clients": 30}}
 SHORTER |= dict.fromkeys(("ditto", "fedlc", "fedntd", "per-fedavg", "pfedme", "fedbabu", "fedrod", "fedala",
                           "lg-fedavg"), {"partition.clients": 6, "local.epochs": 1, "local.batch": 128})
+SHORTER |= {name: {"task": "digits", "partition.clients": min(fl.recipe(name).partition.clients, 20)}
+            for name in MOVED if name != "fednova"}
 SHORTER |= {"fedcac-top-k": {"local.epochs": 1}}   # its masks are discontinuous, so longer runs differ between devices
 
 

@@ -1,6 +1,7 @@
 """Plain text as LaTeX."""
 
 import re
+from collections.abc import Sequence
 
 GREEK = dict(zip("αβγδεζηθικλμνξπρστυφχψωΓΔΘΛΞΠΣΦΨΩ", (
     "alpha beta gamma delta varepsilon zeta eta theta iota kappa lambda mu nu xi pi rho sigma tau upsilon varphi chi "
@@ -20,3 +21,12 @@ def latex(text: str) -> str:
     R\&D\_2: $\alpha$ $\leq$ 5\% \textbackslash{}input\{x\}
     """
     return re.sub(r"[\s\x00-\x1f\x7f]+", " ", text).translate(REPLACEMENTS)
+
+
+def booktabs(columns: str, header: Sequence[str], body: Sequence[Sequence[str]], caption: str,
+             above: Sequence[str] = ()) -> str:
+    """A table float. The caption is plain text; the cells, and the lines `above` the header, are LaTeX."""
+    head, *rows = (" & ".join(cells) + r" \\" for cells in (header, *body))
+    return "\n".join([r"% Needs \usepackage{booktabs}", r"\begin{table}", r"\centering",
+                      rf"\caption{{{latex(caption)}}}", rf"\begin{{tabular}}{{{columns}}}", r"\toprule", *above, head,
+                      r"\midrule", *rows, r"\bottomrule", r"\end{tabular}", r"\end{table}", ""])

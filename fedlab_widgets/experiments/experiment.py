@@ -67,6 +67,7 @@ from .changes import draft, put
 from .default_clients import implied_clients, usual_partition, with_clients
 from .default_optimiser import implied_epochs, usual_optimiser
 from .fairness_conflicts import fairness_conflicts
+from .moved_recipes import setting_that_fits
 
 SCHEMA = 1
 ADAPT_STEPS = 10
@@ -273,7 +274,7 @@ class Experiment(Spec):
             >>> Experiment().changed(rounds=5, **{"local.lr": 0.05}).rounds
             5
         """
-        return self._changed(changes, Experiment)
+        return setting_that_fits(self, [changes])._changed(changes, Experiment)
 
     def problems(self, **changes: Any) -> list[Problem]:
         """List everything that would keep the experiment from running. It loads the data and tries the model on a few

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from ..core.spec.part import parts_in
 from ..core.spec.problem import Problem
 from ..parts.fairness.base import Fairness, couples_samples, sends_statistics, statistic_of
 from ..parts.fairness.releases import Release, accounts_for_statistics, mechanisms, releases_of
@@ -13,6 +14,11 @@ if TYPE_CHECKING:
     from .experiment import Experiment
 
 USE_DP_SGD = "use DP-SGD, which protects each sample instead of each client"
+
+
+def lacks_groups(e: Experiment) -> bool:
+    """Whether a part compares groups, but the task is not known to have any."""
+    return not e.task.has_groups and any(part.fair_between == "groups" for part in parts_in(e))
 
 
 def fairness_conflicts(e: Experiment) -> Iterator[Problem]:

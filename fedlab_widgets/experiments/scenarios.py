@@ -8,6 +8,7 @@ from ..core.errors import BadInput
 from ..core.spec.part import Part, catalogue, catalogue_key
 from ..core.spec.scenario import Scenario
 from .experiment import Experiment
+from .moved_recipes import on_former_setting, on_standard_setting
 from .paths import slot_path
 from .recipes import BOOK, Recipe
 
@@ -53,6 +54,8 @@ def experiments_of(entry: Entry) -> tuple[Experiment, Experiment]:
         raise BadInput(f"{entry.name} has no scenario")
     if isinstance(entry, Recipe):
         start, chosen = entry.experiment, {}
+        if on_standard_setting(start):   # a scenario states its setting relative to the default experiment
+            start = on_former_setting(start)
     else:
         start, chosen = Experiment(), {slot_path(entry.slot): catalogue_key(entry)}
     # Copies, because a dotted path is written into the dictionary that a shorter path gave.

@@ -53,7 +53,7 @@ from .sweep_split import (
     with_stored_clients,
     with_stored_split,
 )
-from .sweep_stored import earlier_row, with_earlier_defaults, with_former_tests
+from .sweep_stored import earlier_row, with_earlier_defaults, with_former_tests, with_recipe_setting
 from .sweep_table import Names
 from .sweep_tuning import FOLDER, Choices
 
@@ -109,13 +109,14 @@ class Grid:
         many = seeds * math.prod(map(len, axes.values()))
         if many > MOST:
             raise BadInput(f"axes and seeds make {many:,} runs, but the limit is {MOST:,}. Use fewer values")
+        root = None if out is None else Path(out).expanduser()
+        older = earlier_experiments(root) if root else []
+        experiment = with_recipe_setting(experiment, axes, older)
         methods, tune = axes.get(METHOD, {}), [*tune]
         common = varied_parts(experiment, axes, methods.values()) if methods else {}
         changes = {names: common | {path: axes[path][name] for path, name in zip(axes, names, strict=True)}
                    for names in itertools.product(*axes.values())}
         cells, metrics, notes, marks = {}, [], [], {}
-        root = None if out is None else Path(out).expanduser()
-        older = earlier_experiments(root) if root else []
         for names, each in changes.items():
             with blaming(names):
                 cells[names] = marked = _cell(experiment, each, methods.values(), executor, device)

@@ -134,7 +134,7 @@ class Sweep:
         Returns:
             The text. Example: `results.to_csv("accuracy.csv")`.
         """
-        return _written(path, csv_text(self.table(read, formatted=True)), ENCODING)
+        return written(path, csv_text(self.table(read, formatted=True)), ENCODING)
 
     def to_latex(self, path: str | Path | None = None, read: str | Sequence[str] | None = None) -> str:
         """The same table for LaTeX's booktabs, with a caption and the best means in bold.
@@ -146,7 +146,7 @@ class Sweep:
         Returns:
             The text. Example: `print(results.to_latex(read=["accuracy", "loss"]))`.
         """
-        return _written(path, as_latex(self._summaries(read)), "utf-8")
+        return written(path, as_latex(self._summaries(read)), "utf-8")
 
     def figure(self, read: str | None = None, good: str | None = None, kind: str | None = None) -> Figure:
         """A metric as a figure whose `data` are the numbers drawn.
@@ -334,7 +334,7 @@ def _from_rows(run: Run, name: str) -> float:
     return reported_value(run, name, [math.nan if row.get(name) is None else row[name] for row in run.rows])
 
 
-def _written(path: str | Path | None, text: str, encoding: str) -> str:
+def written(path: str | Path | None, text: str, encoding: str) -> str:
     if path is not None:
         from ..drawing.figure import write_files
 

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+import warnings
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +16,8 @@ from ..experiments.default_optimiser import has_centralised_decay
 from ..experiments.experiment import TEST, Experiment
 from ..experiments.methods.algorithm import DEFAULTS, METHOD_SLOTS, SHARED_SLOTS
 from ..experiments.methods.recipes import defining, is_method
-from ..experiments.methods.swap import separate
+from ..experiments.methods.swap import METHOD, separate
+from ..experiments.moved_recipes import on_former_setting, on_standard_setting, setting_that_fits
 from ..experiments.paths import has_path, paths_of, value_at
 from ..runs.run import Run
 from ..runs.store.stale import specs_below
@@ -25,6 +28,20 @@ TESTS_AT_END = 8   # the revision since which personalised models see the test s
 SETTING_WEIGHTS = 8   # and since which these methods keep the setting's weights, and other defaults changed
 ONCE_UNIFORM = ("fedpaq", "per-fedavg", "pfedme")
 SLOTS = (*SHARED_SLOTS, *METHOD_SLOTS, "privatise", "name")   # what those rules decided
+
+
+def with_recipe_setting(e: Experiment, axes: Mapping[str, Mapping[str, Any]],
+                        older: Collection[Experiment]) -> Experiment:
+    """A sweep's experiment. A recipe keeps its former setting if any row needs it, or the `older` runs had it."""
+    if not on_standard_setting(e):
+        return e
+    former = on_former_setting(e)
+    if any(stored.task == former.task or stored.partition == former.partition for stored in older):
+        warnings.warn(f'the recipe "{e.name}" keeps the setting of the stored runs; choose a new folder for out to '
+                      "train in its present one", stacklevel=4)
+        return former
+    varied = {path: values.values() for path, values in axes.items() if path != METHOD}
+    return setting_that_fits(e, [dict(zip(varied, each, strict=True)) for each in product(*varied.values())])
 
 
 def earlier_row(cell: Experiment, folders: Iterable[Path], tuned: Collection[str]) -> Experiment:

@@ -10,7 +10,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..core.errors import BadInput
-from ..drawing.latex import latex
+from ..drawing.latex import booktabs, latex
 from ..drawing.spreadsheet import csv_text
 from ..runs.report.run_metrics import Metric
 
@@ -217,13 +217,10 @@ def as_latex(tables: Sequence[SweepTable]) -> str:
         above += [spanning([first.column_title] * len(tables)),
                   " ".join(rf"\cmidrule(lr){{{left + sum(widths[:i]) + 1}-{left + sum(widths[:i + 1])}}}"
                            for i in range(len(tables)))]
-    header = " & ".join(map(latex, [*first.row_titles, *(name for table in tables for name in table.headers)]))
-    body = [" & ".join([*map(latex, first.labels(row)),
-                        *(cell(table, row + column) for table in tables for column in table.columns)]) + r" \\"
-            for row in first.rows]
+    header = [*map(latex, [*first.row_titles, *(name for table in tables for name in table.headers)])]
+    body = [[*map(latex, first.labels(row)),
+             *(cell(table, row + column) for table in tables for column in table.columns)] for row in first.rows]
     text = caption(tables)
     if any(table.winners for table in tables):
         text += f" The best {'mean of each column' if first.methods is None else 'method in each setting'} is bold."
-    return "\n".join([r"% Needs \usepackage{booktabs}", r"\begin{table}", r"\centering", rf"\caption{{{latex(text)}}}",
-                      rf"\begin{{tabular}}{{{'l' * left}{'c' * sum(widths)}}}", r"\toprule", *above,
-                      header + r" \\", r"\midrule", *body, r"\bottomrule", r"\end{tabular}", r"\end{table}", ""])
+    return booktabs("l" * left + "c" * sum(widths), header, body, text, above)

@@ -13,12 +13,13 @@ from pydantic import BaseModel
 import fedlab_widgets as fl
 from fedlab_widgets.experiments import labels
 from fedlab_widgets.experiments.recipes import BOOK, GROUPS
+from fedlab_widgets.studies.leaderboards.problems import CHALLENGES
+from fedlab_widgets.studies.leaderboards.ranking import direction
 
 from ..manual.bibliography import linked
-from .catalogue_figures import FIGURES
 from .comparisons import Comparison, comparisons
 from .measurements import FILE, Store, load
-from .scores import METRICS, Row, direction, rows, seeds
+from .scores import METRICS, Row, rows, seeds
 
 # Each problem's groups, each named by one of its recipes, and then single recipes from other groups.
 PROBLEMS = {
@@ -159,17 +160,25 @@ def entry(name: str, results: list[Result], store: Store) -> Iterator[str]:
             yield f"See also {link(result.title or f'`{result.recipes[0]}`')}."
 
 
+def leaderboards() -> Iterator[str]:
+    yield "## Leaderboards"
+    for problem in CHALLENGES:
+        board = fl.leaderboard(problem)
+        yield f"### {problem.capitalize()} leaderboard"
+        yield f"![The leaderboard for {problem}; the table below has its values](assets/methods/{problem}.png)"
+        yield table(board.table(formatted=True).to_dict("records"))
+        yield board.caption
+
+
 def method_catalogue() -> Iterator[str]:
     results, store = read_results(), load()
+    yield from leaderboards()
     yield "## Find a method by problem"
     yield problem_index()
     for tag, when in GROUPS.items():
         names = [name for name in BOOK if BOOK[name].tag == tag]
         yield f"## {labels.method_group_label(tag)}"
         yield f"Use {'these recipes' if len(names) > 1 else 'this recipe'} {when}."
-        for file, plot in FIGURES.items():
-            if plot.recipes.split()[0] in names:
-                yield f"![{plot.title}](assets/methods/{file}.png)"
         yield group_table([each for each in comparisons() if each.recipe in names], store)
         for name in names:
             yield from entry(name, results, store)

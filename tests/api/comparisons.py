@@ -17,7 +17,6 @@ FEDAVG = {"FedAvg": PLAIN}
 ALONE = {"Local only": {"method": fl.recipe("local-only").method}}
 NO_PRIVACY = {"No privacy": {"privatise": None}}
 NO_ATTACK = {"No attack": {"attack": None}}
-DIGITS: Changes = {"task": fl.Digits(), "local.epochs": 2, "local.batch": 16}
 BYTES = "accuracy upload"
 UNTUNED = "Before tuning"   # one round at a negligible learning rate
 
@@ -48,7 +47,7 @@ def compare(names: str, baselines: dict[str, Changes], metrics: str = "accuracy"
 def derived(run: fl.Experiment, changes: Changes) -> fl.Experiment:
     # The method goes first, so that the other changes address the parts that replace its own.
     if "method" in changes:
-        run = run.changed(method=changes["method"])
+        run = run.changed(method=changes["method"], attack=changes.get("attack", run.attack))
     return run.changed(**{path: value for path, value in changes.items() if path != "method"})
 
 
@@ -80,8 +79,7 @@ def basics() -> Iterator[Comparison]:
 def skew() -> Iterator[Comparison]:
     # A larger learning rate tells a better direction from a longer step.
     both = FEDAVG | at_rate(0.3)
-    yield from compare("fedprox scaffold feddyn fednova moon fedavgm fedadam fedyogi fedadagrad", both,
-                       setting="label skew", changes=DIGITS | {"partition": fl.recipe("fedsam").partition})
+    yield from compare("fedprox scaffold feddyn fednova moon fedavgm fedadam fedyogi fedadagrad", FEDAVG)
     yield from scenarios("fedprox scaffold feddyn fednova fedavgm fedadam")
     yield from compare("fedsam fedexp pcb-merging", both)
     yield from compare("fedamd fedamd-sequential", {"FedAvg": sgd(steps=10)})
@@ -132,22 +130,15 @@ def communication() -> Iterator[Comparison]:
 def attacks() -> Iterator[Comparison]:
     means = {"Mean": PLAIN, "Mean, no attack": PLAIN | {"attack": None}}
     flip = {"attack": fl.SignFlip(scale=3.0)}
-    attacked = DIGITS | flip | {"partition": fl.recipe("alie").partition}
-    yield from compare("krum multi-krum trimmed-mean geometric-median centred-clipping norm-clipping foolsgold flag",
-                       means, setting="sign flip", changes=attacked)
-    yield from compare("flag", means)
-    yield from compare("bulyan", means, setting="sign flip, 20 clients",
-                       changes=attacked | {"partition": fl.Dirichlet(clients=20, alpha=0.3)})
-    trusted = {"attack": fl.SignFlip(liars=(8, 9), scale=3.0)}   # client 0 must be honest
-    yield from compare("fltrust", means, setting="sign flip, IID", changes=DIGITS | trusted)
+    yield from compare("krum multi-krum trimmed-mean geometric-median centred-clipping norm-clipping foolsgold flag "
+                       "bulyan fltrust", means)
     fedsgd = {label: changes | {"local.lr": fl.recipe("fedsgd").local.lr} for label, changes in means.items()}
-    yield from compare("signsgd-majority", fedsgd, setting="sign flip", changes=flip)
+    yield from compare("signsgd-majority", fedsgd)
     yield from compare("foolsgold", {"Mean": PLAIN}, "attack_score accuracy", "Sybils",
-                       attacked | {"attack": fl.Sybils(liars=0.5)})
+                       {"attack": fl.Sybils(liars=0.5)})
     # No attack applies to both rankings and weights, so each method faces its own kind of reversal.
-    fedavg = dict(derived(fl.recipe("frl"), sgd(epochs=2, batch=16)))
-    yield from compare("frl", {"Mean, sign flip": fedavg | flip, "Mean, no attack": fedavg}, BYTES, "reversed ranks",
-                       {"attack": fl.ReverseRanks(liars=0.2)})
+    fedavg = dict(derived(fl.recipe("frl"), sgd(epochs=2, batch=16) | {"attack": None}))
+    yield from compare("frl", {"Mean, sign flip": fedavg | flip, "Mean, no attack": fedavg}, BYTES)
     yield from compare("frl-reputation", {"FRL": {"aggregate": fl.Mean(weights="uniform")}})
     yield from compare("rffl", means)
     yield from compare("fedbuff-trimmed-mean", {"Mean": {"aggregate": fl.recipe("fedbuff").aggregate}})

@@ -101,12 +101,3 @@ def rows(comparison: Comparison, store: Store) -> list[Row]:
             label, stored_as = trivial
             found.setdefault(label, Row(label, {})).values[metric] = by_seed(comparison.experiment, metric, stored_as)
     return list(found.values())
-
-
-def direction(values: np.ndarray, baseline: np.ndarray) -> int:
-    """1 if higher on every seed and by more than both standard deviations on average, -1 if lower, otherwise 0."""
-    gains = values - baseline
-    spread = max(values.std(ddof=1), baseline.std(ddof=1)) if len(gains) > 1 else 0
-    if gains.min() * gains.max() <= 0 or abs(gains.mean()) <= spread:
-        return 0
-    return int(np.sign(gains[0]))

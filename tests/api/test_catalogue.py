@@ -6,13 +6,13 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated
 from fedlab_widgets.experiments.recipes import BOOK, GROUPS
+from fedlab_widgets.studies.leaderboards.ranking import direction
 
 from ..regenerate.recipes import missing
 from .catalogue import PROBLEMS
 from .catalogue_figures import stale_figures
 from .comparisons import compare, comparisons
 from .measurements import SEEDS, fingerprint, load, measure, save
-from .scores import direction
 
 FIX = "run python -m tests.regenerate recipes"
 
@@ -30,7 +30,7 @@ def test_the_stored_runs_and_figures_have_the_current_settings():
     store = load()
     assert not [run.name for run, _ in missing(comparisons(), store, SEEDS[:1])], FIX
     assert set(store) == {fingerprint(run) for each in comparisons() for run in each.runs}, FIX
-    assert not stale_figures(store), FIX
+    assert not stale_figures(), FIX
     for each in comparisons():   # a missing epsilon would be shown as no privacy
         assert "epsilon" not in each.metrics or "epsilon" in store[fingerprint(each.experiment)]["1"], each.recipe
 

@@ -4,8 +4,9 @@ import argparse
 from importlib import import_module
 
 # Each is a module with `NAMES` and `write(names, options)`. They run in this order, because the reference pages
-# need the recipes' measurements.
+# need the measurements.
 TARGETS = {
+    "leaderboards": "missing or stale baselines of the leaderboards",
     "recipes": "missing measurements of the recipes, then the catalogue and its figures (*)",
     "reference": "the index of parts, the editors' stub, reference pages and lists of references (default)",
     "results": "the figures of results.md, from measurements.toml (*)",
@@ -25,9 +26,9 @@ def command_line() -> argparse.ArgumentParser:
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("targets", nargs="*", metavar="TARGET", default=["reference"], help="see below")
     parser.add_argument("--only", action="append", default=[], metavar="NAME",
-                        help="one page, notebook, image or recipe, without folder or suffix; can be repeated")
+                        help="one page, notebook, image, problem or recipe, without folder or suffix; can be repeated")
     parser.add_argument("--list", action="store_true", help="print the selected names, and write nothing")
-    recipes = parser.add_argument_group("options for recipes")
+    recipes = parser.add_argument_group("options for leaderboards and recipes")
     recipes.add_argument("--again", action="store_true", help="discard their stored runs, after a change to the code")
     recipes.add_argument("--max-seconds", type=float, default=float("inf"), metavar="S",
                          help="leave slower runs at one seed")

@@ -63,4 +63,4 @@ def write(names: list[str], options: Namespace) -> None:
     cheap = [each for each in chosen if cost(each, store) <= options.max_seconds]
     train(missing(sorted(cheap, key=lambda each: cost(each, store)), store, SEEDS), store, options.processes)
     write_pages()
-    write_figures(store)
+    write_figures()

@@ -17,6 +17,7 @@ from ...core.spec.scenario import Scenario
 from ..experiment import Experiment
 from ..labels import part_source
 from ..methods.algorithm import Algorithm
+from ..standard_settings import standard
 
 
 @dataclass(frozen=True)
@@ -73,10 +74,11 @@ def enter(name: str, says: str, paper: str, tag: str = "", differences: str = ""
     return BOOK[name]
 
 
-def named(method: type[Algorithm]) -> dict[str, Any]:
-    """The arguments of `enter` that a named method states itself."""
+def named(method: type[Algorithm], problem: str = "") -> dict[str, Any]:
+    """The arguments of `enter` that a named method states itself, with a problem's standard setting if one is given."""
     summary = " ".join((method.__doc__ or "").partition("\n\n")[0].split())
-    return {"name": method.recipe, "says": summary, "paper": part_source(method).removesuffix("."), "method": method()}
+    fields = standard(problem, method()) if problem else {"method": method()}
+    return {"name": method.recipe, "says": summary, "paper": part_source(method).removesuffix("."), **fields}
 
 
 def enter_built_in(*args: Any, **kwargs: Any) -> Recipe:

@@ -8,7 +8,7 @@ from .book import group, named
 enter = group("clients that differ")
 
 enter(
-    **named(FedProx),
+    **named(FedProx, "skew"),
     label="FedProx", differences="A fixed number of local steps replaces the inexact solver's tolerance.",
     scenario=Scenario(
         "Most clients are stragglers. FedAvg drops their updates, while FedProx uses their partial work: this, not "
@@ -19,7 +19,7 @@ enter(
 )
 
 enter(
-    **named(Scaffold),
+    **named(Scaffold, "skew"),
     label="SCAFFOLD", differences="None known; control variates are updated by option II.",
     scenario=client_drift(
         "Each client holds one digit, and few participate per round. SCAFFOLD corrects the drift and reaches a "
@@ -28,7 +28,7 @@ enter(
 )
 
 enter(
-    **named(FedDyn),
+    **named(FedDyn, "skew"),
     label="FedDyn", differences="Clients take SGD steps instead of minimising their objective exactly.",
     scenario=client_drift(
         "Each client holds one digit, and few participate per round. FedDyn reaches a higher accuracy than FedAvg "
@@ -42,9 +42,11 @@ enter(
     scenario=unequal_clients(
         "Large clients take many more local steps and dominate FedAvg. FedNova normalises the updates and reaches a "
         "higher accuracy.", changes={"local.lr": 0.03}),
+    # In the standard setting all clients take equally many steps, so it would equal FedAvg.
+    task="fl.synthetic_clients", partition="fl.natural", net="fl.logistic",
 )
 
 enter(
-    **named(Moon),
+    **named(Moon, "skew"),
     label="MOON", differences="There is no projection head: the representation is the input of the last layer.",
 )

@@ -11,6 +11,7 @@ from ...parts.net.shared_weights import SharedWeights
 from ...parts.schedule.lockstep import Lockstep
 from ...parts.schedule.samplers import Fixed
 from ..methods.named import FedPAQ
+from ..standard_settings import standard
 from .book import SAME, group, named
 
 enter = group("fewer bytes")
@@ -20,7 +21,7 @@ enter(
     "Alistarh et al. (2017)", label="QSGD",
     differences=("Codes have a fixed length instead of Elias coding, and model updates are quantised instead of "
                  "gradients."),
-    encode=Quantise(levels=16),
+    **standard("bytes", Quantise(levels=16)),
 )
 
 enter(
@@ -35,7 +36,7 @@ enter(
     "Karimireddy et al. (2019)", label="EF-signSGD",
     differences=("The paper has one worker; here each client keeps its own error, and the server averages the scaled "
                  "signs."),
-    encode=Sign(),
+    **standard("bytes", Sign()),
 )
 
 enter(
@@ -43,20 +44,20 @@ enter(
     "Vogels et al. (2019)", label="PowerSGD",
     differences=("Each client factorises its own update in one exchange, where the paper averages both factors "
                  "across workers in two."),
-    encode=LowRank(rank=2),
+    **standard("bytes", LowRank(rank=2)),
 )
 
 enter(
     "random-mask", "Sparsification to a random tenth of the coordinates: about 10 times less upload.",
     "Konečný et al. (2016)", label="Random mask", differences="Each update keeps a fixed number of coordinates.",
-    encode=RandomMask(fraction=0.1),
+    **standard("bytes", RandomMask(fraction=0.1)),
 )
 
 enter(
     "drive", "Stateless one-bit quantisation after a random rotation: 25 to 30 times less upload.",
     "Vargaftik et al. (2021)", label="DRIVE",
     differences="Updates are rotated in blocks, which need less padding than one rotation of the whole vector.",
-    encode=Drive(),
+    **standard("bytes", Drive()),
 )
 
 enter(

@@ -7,7 +7,7 @@ from .book import SAME, group, named
 enter = group("server optimisers")
 
 enter(
-    **named(FedAvgM),
+    **named(FedAvgM, "skew"),
     label="FedAvgM", differences="The default is heavy-ball momentum; set server.nesterov for Nesterov's.",
     scenario=unequal_clients(
         "FedAvg converges slowly on these heterogeneous clients. With server momentum, the accuracy is higher after "
@@ -15,7 +15,7 @@ enter(
 )
 
 enter(
-    **named(FedAdam),
+    **named(FedAdam, "skew"),
     label="FedAdam", differences=SAME,
     scenario=unequal_clients(
         "FedAvg converges slowly on these heterogeneous clients. With Adam at the server, the accuracy is higher "
@@ -23,11 +23,11 @@ enter(
 )
 
 enter(
-    **named(FedYogi),
+    **named(FedYogi, "skew"),
     label="FedYogi", differences=SAME,
 )
 
 enter(
-    **named(FedAdagrad),
+    **named(FedAdagrad, "skew"),
     label="FedAdagrad", differences=SAME,
 )

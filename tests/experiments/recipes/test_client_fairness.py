@@ -21,7 +21,8 @@ def served(e, seed, out):
 def test_the_worst_served_client_gains(tmp_path):
     found, plain = {}, fl.Experiment(name="fedavg", **COMMON)
     longer = plain.changed(name="lr 0.3", **{"local.lr": 0.3})   # remedies make some steps longer: is it that?
-    for e in (plain, longer, *map(fl.recipe, NAMES)):
+    strong = fl.recipe("q-fedavg").changed(**{"method.q": 1.0})   # ten steps leave room for more than the default
+    for e in (plain, longer, strong, *map(fl.recipe, NAMES[1:])):
         found[e.name] = rows = np.array([served(e, seed, tmp_path / f"{e.name}-{seed}") for seed in SEEDS])
         print(f"\n{e.name:9} test %.1f  mean client %.1f  worst %.1f  spread %.1f" % tuple(rows.mean(0)),
               "  worst by seed", *(f"{worst:.0f}" for worst in rows[:, 2]), end="", flush=True)

@@ -1,0 +1,39 @@
+"""One standard setting for each problem of federated learning. Leaderboards and recipes share them.
+
+Each follows a paper's setting, with fewer rounds and a smaller model, so that a run takes seconds.
+"""
+
+from typing import Any
+
+from ..parts.aggregate.mean import Mean
+from ..parts.attack.sign_flip import SignFlip
+from ..parts.local.sgd import SGD
+from ..parts.net.logistic import Logistic
+from ..parts.partition.dirichlet import Dirichlet
+from ..parts.partition.iid import IID
+from ..parts.partition.shards import Shards
+from ..parts.privatise.gaussian import Gaussian
+from ..parts.schedule.lockstep import Lockstep
+from ..parts.schedule.samplers import Fixed, Poisson
+from ..parts.task.benchmarks.shipped import Mnist
+from .experiment import Experiment
+
+_SILOS = Experiment(task=Mnist(), partition=Dirichlet(clients=10, alpha=0.5), local=SGD(steps=5))
+
+SETTINGS = {
+    "skew": Experiment(task=Mnist(), partition=Shards(clients=100), schedule=Lockstep(sampler=Fixed(m=10)), rounds=50),
+    "personalisation": Experiment(task=Mnist(), partition=Dirichlet(clients=100, alpha=0.3, min_rows=20),
+                                  schedule=Lockstep(sampler=Fixed(m=10)), rounds=50),
+    "attacks": _SILOS.changed(attack=SignFlip()),
+    "bytes": _SILOS,
+    "privacy": Experiment(task=Mnist(), partition=IID(clients=1000), net=Logistic(), privatise=Gaussian(epsilon=2),
+                          schedule=Lockstep(sampler=Poisson(q=0.1)), rounds=20,
+                          aggregate=Mean(weights="uniform", denominator="expected")),
+    "fairness": Experiment(local=SGD(steps=10, batch=128)),
+}
+
+
+def standard(problem: str, method: Any, **changes: Any) -> dict[str, Any]:
+    """The fields of a recipe that puts a method on a problem's setting."""
+    experiment = SETTINGS[problem].changed(**changes).changed(method=method)
+    return {slot: value for slot, value in experiment if slot != "name"}

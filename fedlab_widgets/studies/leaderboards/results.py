@@ -1,0 +1,191 @@
+"""A leaderboard with its table, figure and LaTeX."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from ...drawing.html_table import Html, html_table, tag
+from ...drawing.latex import booktabs, latex
+from ...experiments.experiment import Experiment
+from ...experiments.standard_settings import SETTINGS
+from ...runs.report.run_metrics import Metric
+from ..sweep_results import Sweep, written
+from ..sweep_table import MARK
+from ..sweep_tuning import EDGE
+from ..tune import separate_seeds
+from .charts import frontier_chart, ranking_chart
+from .entries import Row
+from .problems import Challenge
+from .ranking import Standing, has_failed, standings, values_of
+
+if TYPE_CHECKING:
+    import pandas as pd
+
+    from ...drawing.figure import Figure
+
+
+@dataclass(frozen=True, eq=False)
+class Leaderboard:
+    """The tuned baselines of one problem, and any methods of your own among them. `fl.leaderboard` returns it.
+
+    Attributes:
+        challenge: The problem's rules.
+        rows: The results by name.
+        sweeps: The `Sweep` of each of your methods, with its runs and tuning trials.
+    """
+
+    challenge: Challenge
+    rows: Mapping[str, Row]
+    sweeps: Mapping[str, Sweep] = field(default_factory=dict)
+
+    @property
+    def setting(self) -> Experiment:
+        """The standard setting, on which you can try a method with `changed(method=...)`."""
+        return SETTINGS[self.challenge.name]
+
+    def table(self, formatted: bool = False) -> pd.DataFrame:
+        """The rows from the best to the worst, or by falling cost in a trade-off.
+
+        Args:
+            formatted: Return the table as a paper prints it, with mean ± standard deviation as text.
+
+        Returns:
+            One row per `method`, with its `rank`, the mean and `_std` of each metric, the names that it is
+            `tied_with`, the `tuned` values, the number of `trials`, and whether it is `yours`. In a trade-off, rank 1
+            is the frontier, rank 2 that of the remaining rows, and so on. The metrics are NaN if a run failed.
+            Example: `fl.leaderboard("skew").table()`.
+        """
+        import pandas as pd
+
+        if formatted:
+            return pd.DataFrame(self._texts())
+        return pd.DataFrame([{"method": name, "rank": rank, **self._numbers(self.rows[name]), "tied_with": tied,
+                              "tuned": self.rows[name].tuned.get("", self.rows[name].tuned),
+                              "trials": self.rows[name].trials, "at_edge": self.rows[name].at_edge,
+                              "marks": self.rows[name].marks, "yours": name in self.sweeps}
+                             for name, rank, tied in self._order])
+
+    def figure(self) -> Figure:
+        """The ranking, or the frontier of a trade-off. Your methods are orange diamonds.
+
+        Returns:
+            The figure. Example: `fl.leaderboard("bytes").figure().save("bytes.pdf", width="page")`.
+        """
+        from ...drawing.figure import Figure
+        from ...drawing.plotly_figure import plotly_figure
+
+        draw = frontier_chart if self.challenge.cost else ranking_chart
+        return Figure(f"leaderboard_{self.challenge.name}",
+                      plotly_figure(draw(self.challenge, self.rows, self._order, self.sweeps)),
+                      self.table().drop(columns=["tied_with", "tuned"]))
+
+    def to_latex(self, path: str | Path | None = None) -> str:
+        """The formatted table for LaTeX's booktabs, with its caption, and your methods in bold.
+
+        Args:
+            path: A file to write it to.
+
+        Returns:
+            The text. Example: `print(fl.leaderboard("skew").to_latex())`.
+        """
+        texts = self._texts()
+        body = [[rf"\textbf{{{latex(text)}}}" if name in self.sweeps else latex(text) for text in row.values()]
+                for row, (name, _, _) in zip(texts, self._order, strict=True)]
+        columns = "rl" + "c" * (len(texts[0]) - 2)
+        return written(path, booktabs(columns, [*map(latex, texts[0])], body, self.caption), "utf-8")
+
+    @property
+    def caption(self) -> str:
+        """The setting, and how to read the table."""
+        said = [f"{self.challenge.description}. Mean ± standard deviation over three seeds, after tuning on "
+                f"validation samples with {separate_seeds(self.challenge.tune_seeds)}. Two rows are tied unless one "
+                "leads on every seed, and on average by more than both standard deviations."]
+        if self.challenge.attacks:
+            said.append("Each method is tuned for each attack.")
+        if any(row.at_edge for row in self.rows.values()):
+            said.append(f"{EDGE} marks a value at the edge of its grid.")
+        said += [f"{MARK} {name} {row.marks}." for name, row in self.rows.items() if row.marks]
+        return " ".join(said)
+
+    def __repr__(self) -> str:
+        return f"{self.table(formatted=True).to_string(index=False)}\n{self.caption}"
+
+    def _repr_html_(self) -> str:
+        from ...drawing.svg import svg
+
+        texts, draw = self._texts(), frontier_chart if self.challenge.cost else ranking_chart
+        body = [[tag("b", text) if name in self.sweeps else text for text in row.values()]
+                for row, (name, _, _) in zip(texts, self._order, strict=True)]
+        chart = svg(draw(self.challenge, self.rows, self._order, self.sweeps), f"Leaderboard: {self.challenge.name}")
+        return tag("div", html_table(texts[0], body), tag("p", self.caption), Html(chart))
+
+    @cached_property
+    def _order(self) -> list[Standing]:
+        return standings(self.challenge, self.rows)
+
+    @property
+    def _columns(self) -> list[Metric]:
+        return [*self.challenge.metrics, *(Metric(name, name, "%") for name in self.challenge.attacks)]
+
+    def _numbers(self, row: Row) -> dict[str, float]:
+        found = {}
+        for metric in self._columns:
+            values = values_of(row, metric.name)
+            found[metric.name] = float(values.mean())
+            found[f"{metric.name}_std"] = float(values.std(ddof=1)) if np.isfinite(values).all() else math.nan
+        return found
+
+    def _texts(self) -> list[dict[str, str]]:
+        numbers = {each.name: number for number, each in enumerate(self._order, 1)}
+        texts = []
+        for name, rank, tied in self._order:
+            row = self.rows[name]
+            text = {"#": str(numbers[name]), "Method": name + MARK if row.marks else name}
+            text |= {metric.title: _cell(row, metric) for metric in self._columns}
+            if self.challenge.cost:
+                text["Frontier"] = "yes" if rank == 1 and not has_failed(row) else ""
+            text["Tied with"] = _ranges([numbers[other] for other in tied])
+            texts.append(text | {"Tuned": _tuned(row), "Trials": str(row.trials)})
+        return texts
+
+
+def _cell(row: Row, metric: Metric) -> str:
+    values = metric.factor * values_of(row, metric.name)
+    if np.isnan(values).any():
+        return "failed" if has_failed(row) else "–"
+    if not metric.unit:   # a cost that hardly depends on the seed
+        return np.format_float_positional(values.mean(), 3, fractional=False, trim="-").replace("inf", "∞")
+    return f"{values.mean():.1f} ± {values.std(ddof=1):.1f}"
+
+
+def _tuned(row: Row) -> str:
+    """Such as "lr 0.1, server.lr 0.01". Values that differ between attacks are divided by a slash."""
+    chosen: dict[str, list[Any]] = {}
+    for settings in row.tuned.values():
+        for path, value in settings.items():
+            chosen.setdefault(path, []).append(value)
+    said = []
+    for path, values in chosen.items():
+        name = path.rpartition(".")[2]
+        if name == "lr" and path != "local.lr":
+            name = path
+        shown = ["–" if value is None else f"{value:g}" if isinstance(value, float) else str(value) for value in values]
+        said.append(f"{name} {' / '.join(dict.fromkeys(shown))}")
+    return ", ".join(said) + (EDGE if row.at_edge else "")
+
+
+def _ranges(numbers: Sequence[int]) -> str:
+    """
+    >>> _ranges([1, 2, 3, 5, 7, 8])
+    '1–3, 5, 7–8'
+    """
+    firsts = [n for n in numbers if n - 1 not in numbers]
+    lasts = [n for n in numbers if n + 1 not in numbers]
+    return ", ".join(str(a) if a == b else f"{a}–{b}" for a, b in zip(firsts, lasts, strict=True))

@@ -1,0 +1,194 @@
+"""Defaults work without tuning, and explicit values, saved specs and stored sweeps keep their meaning."""
+
+import json
+from functools import cache, partial
+
+import numpy as np
+import pandas as pd
+import pytest
+import torch
+from sklearn import datasets
+from sklearn.linear_model import LogisticRegression
+from sklearn.metrics import balanced_accuracy_score
+from sklearn.model_selection import train_test_split
+from sklearn.pipeline import make_pipeline
+from sklearn.preprocessing import StandardScaler
+
+import fedlab_widgets as fl
+from fedlab_widgets.core.spec import index
+from fedlab_widgets.experiments.moved_recipes import MOVED, on_standard_setting
+from fedlab_widgets.experiments.recipes import BOOK
+from fedlab_widgets.studies import sweep_grid
+
+from ..grids import slow_except
+
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+QUIET = {"every": 30, "readings": (fl.Accuracy(),), "record_updates": False}
+UNIFORM = fl.Mean(weights="uniform")
+
+
+@cache
+def wine(**how):
+    return fl.from_frame(datasets.load_wine(as_frame=True).frame, "target", **how)
+
+
+# --- client weights --------------------------------------------------------------------------------------------------
+
+def test_only_methods_that_need_their_own_weights_bring_them():
+    methods = [*(entry.load() for entry in index.METHODS.values()),
+               *(cls for cls in fl.catalogue("local").values() if issubclass(cls, fl.Method))]
+    own = set()
+    for cls in methods:
+        mean = fl.FedAvg(**cls.method_parts).aggregate if issubclass(cls, fl.Method) else cls().parts.get("aggregate")
+        if type(mean) is fl.Mean:
+            own.add(cls.__name__)
+    # The first two sample clients in their own way, and the others add up statistics.
+    assert own == {"FedBuff", "PowerOfChoice", "KMeans", "BoostedTrees"}
+
+
+@pytest.mark.cases("all")
+@pytest.mark.parametrize("method", [fl.Scaffold(), fl.FedDyn(alpha=1.0)], ids=str)
+@pytest.mark.parametrize("mean, sampled", [(fl.Mean(), 2), (fl.Mean(denominator="expected"), 2), (UNIFORM, 3)])
+def test_drift_corrections_find_the_minimum_of_the_weighted_loss(line, played, method, mean, sampled):
+    rows = ((1.0, 1, 0), (2.0, 0, 0), (1.0, 0, 0), (1.0, 2, 1), (0.5, 1, 2), (1.0, 1, 2))
+    e = line(rows, local=fl.SGD(lr=0.1, steps=4, batch=None), schedule=fl.Lockstep(sampler=fl.Fixed(m=sampled)),
+             rounds=100, evaluate=fl.Evaluation(**QUIET)).experiment.changed(method=method, aggregate=mean)
+    x, y, client = torch.tensor(rows, dtype=torch.float64).T
+    weight = 1 / client.long().bincount()[client.long()] if mean == UNIFORM else 1
+    state = [state for _, state in played(e, fl.Stacked())[1] if state is not None][-1]
+    assert float(state.model) == pytest.approx(float((weight * x * y).sum() / (weight * x * x).sum()), abs=1e-4)
+
+
+# --- small tables ----------------------------------------------------------------------------------------------------
+
+def shipped(task, rows=None):
+    data = task.load()
+    return pd.DataFrame(data.x[:rows].numpy()).add_prefix("x"), pd.Series(data.y[:rows].numpy())
+
+
+def rare_eights():
+    x, digit = datasets.load_digits(return_X_y=True, as_frame=True)
+    kept = (digit != 8) | (digit.index % 2 == 0)
+    return x[kept], (digit[kept] == 8).astype(int)
+
+
+def severe_diabetes():
+    x, progression = datasets.load_diabetes(return_X_y=True, as_frame=True)
+    return x, (progression > progression.quantile(0.85)).astype(int)
+
+
+TABLES = {**{name: partial(getattr(datasets, f"load_{name}"), return_X_y=True, as_frame=True)
+             for name in ("iris", "wine", "breast_cancer", "digits")},
+          "5% eights": rare_eights, "15% severe diabetes": severe_diabetes,
+          "heart disease": lambda: shipped(fl.HeartDisease()), "2,000 of Adult": lambda: shipped(fl.Adult(), 2000),
+          "counties": lambda: shipped(fl.Counties())}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", slow_except(TABLES, ["5% eights", "iris"]))
+def test_a_small_table_comes_close_to_pooled_logistic_regression(name, tmp_path):
+    (x, y), scores = TABLES[name](), []
+    for seed in (1, 2, 3):
+        train, test, y_train, y_test = train_test_split(x, y, test_size=0.3, random_state=seed, stratify=y)
+        e = fl.Experiment(task=fl.from_frame(train.assign(y=y_train), "y", test=test.assign(y=y_test)), seed=seed,
+                          evaluate=fl.Evaluation(**QUIET))
+        models = (fl.run(e, tmp_path / f"{seed}", progress=False),
+                  fl.run(e.changed(local=fl.SGD()), tmp_path / f"{seed}-one-epoch", progress=False),
+                  make_pipeline(StandardScaler(), LogisticRegression(max_iter=500)).fit(train, y_train))
+        scores.append([100 * balanced_accuracy_score(y_test, model.predict(test)) for model in models])
+    default, one_epoch, pooled = np.mean(scores, 0)
+    print(f"\n| {name} | {len(x):,} | {one_epoch:.1f} | {default:.1f} | {pooled:.1f} |")
+    assert default > pooled - 3
+
+
+def test_only_an_optimiser_that_nobody_chose_follows_the_table():
+    class Own(fl.Method):
+        epochs: int = 1
+
+    task, default = wine(), fl.Experiment()
+    followed = [fl.Experiment(task=task), default.changed(task=task), fl.Experiment(task=task, method=fl.FedLC()),
+                default.changed(method=fl.FedProx()).changed(task=task), default.changed(task=task, **{"local.lr": 1}),
+                default.changed(method=fl.FedLC()).changed(task=task), default.changed(task=task, method=fl.FedRep()),
+                default.changed(task=task).changed(task=fl.Digits()).changed(task=task)]
+    assert [e.local.epochs for e in followed] == [20] * len(followed)
+    regression = fl.from_frame(datasets.load_diabetes(as_frame=True).frame, "target")
+    kept = [fl.Experiment(task=task, local=fl.SGD()), fl.Experiment(local=fl.SGD(epochs=1)).changed(task=task),
+            default.changed(task=task, **{"local.epochs": 1}), fl.Experiment(task=task).changed(method=Own()),
+            fl.Experiment.from_json(fl.Experiment(task=task, local=fl.SGD()).to_json()),
+            fl.Experiment(task=task).changed(task=fl.Digits()), fl.Experiment(task=regression)]
+    assert [e.local.epochs for e in kept] == [1] * len(kept)
+
+
+@pytest.mark.parametrize("local", [None, fl.SGD()], ids=["default", "one epoch"])
+def test_exported_code_keeps_the_epochs(local):
+    e, names = fl.Experiment(task=wine(), **{"local": local} if local else {}), {}
+    for each in (e, e.changed(method=fl.FedProx()), e.changed(**{"local.lr": 0.5})):
+        exec(each.to_python(), names)
+        assert names["experiment"] == each
+
+
+# --- the best model --------------------------------------------------------------------------------------------------
+
+@pytest.mark.cases("all")
+@pytest.mark.parametrize("validation, saved_earlier, column", [
+    (0.2, False, "mean_client"), (0.0, False, "accuracy"), (0.2, True, "accuracy")])
+def test_the_best_model_is_chosen_on_validation_samples_if_there_are_any(validation, saved_earlier, column, some,
+                                                                         tmp_path):
+    e = some(local=fl.SGD(lr=1.0), rounds=8,
+             evaluate=fl.Evaluation(keep_best=True, validation=validation, readings=(fl.Accuracy(),)))
+    spec = json.loads(e.to_json())
+    if saved_earlier:
+        spec["evaluate"]["monitor"] = None
+    loaded = fl.Experiment.from_json(json.dumps(spec))
+    assert (loaded == e) is not saved_earlier and fl.Experiment.from_json(loaded.to_json()) == loaded
+    run = fl.open_run(fl.run(loaded, tmp_path / "run", progress=False).path)
+    best = run.history.set_index("round")[["accuracy", "mean_client"] if validation else ["accuracy"]].idxmax()
+    assert best.is_unique and run.best_round == best[column]
+    assert run.selected_round == (run.best_round if column == "mean_client" else None)
+
+
+# --- recipes and stored sweeps ---------------------------------------------------------------------------------------
+
+def test_every_defence_has_an_attacker():
+    defences = [recipe for recipe in BOOK.values() if recipe.tag == BOOK["krum"].tag]
+    assert len(defences) > 10 and not [recipe.name for recipe in defences if recipe.experiment.attack is None]
+    assert all(on_standard_setting(fl.recipe(name)) for name in MOVED)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name, changes", [
+    ("scaffold", {"partition.skew": 0.5}), ("krum", {"fairness": fl.Reweigh()}), ("bulyan", {"partition.skew": 0.5}),
+    ("fedadam", {"method": fl.FairFed()}), ("fedprox", {"task": fl.Parkinsons()})])
+def test_a_change_that_fits_only_a_recipes_former_setting_keeps_it(name, changes):
+    with pytest.warns(UserWarning, match=name):
+        found = fl.recipe(name).changed(rounds=2).changed(**changes)
+    former = fl.Experiment(name=name, method=fl.recipe(name).method, rounds=2,
+                           partition=fl.ByGroup(clients=20 if name == "bulyan" else 10))
+    assert found == former.changed(**changes)
+
+
+@pytest.mark.long
+def test_all_rows_of_a_sweep_share_the_setting_of_a_recipe():
+    grid = sweep_grid.Grid.of(fl.recipe("krum"), {"fairness": {"none": (), "reweighing": fl.Reweigh()}})
+    assert {cell.task for cell in grid.cells.values()} == {fl.Adult()}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("then, now", [
+    (lambda: {"method": fl.Scaffold(weighted=False), "aggregate": UNIFORM}, lambda: {"method": fl.Scaffold()}),
+    (lambda: {"method": fl.FedPAQ(), "aggregate": UNIFORM}, lambda: {"method": fl.FedPAQ()}),
+    (lambda: {"attack": fl.SignFlip(scale=1)}, lambda: {"attack": fl.SignFlip()}),
+    (lambda: {"method": fl.QFedAvg(q=1)}, lambda: {"method": fl.QFedAvg()}),
+    (lambda: {"task": wine(), "local": fl.SGD()}, lambda: {"task": wine()}),
+    (lambda: {"evaluate": fl.Evaluation(patience=2, monitor="test")}, lambda: {"evaluate": fl.Evaluation(patience=2)}),
+    (lambda: {"name": "krum", "aggregate": fl.Krum(), "task": fl.Adult(), "partition": fl.ByGroup()},
+     lambda: dict(fl.recipe("krum")))])
+def test_a_stored_sweep_keeps_the_former_defaults(then, now, tmp_path, monkeypatch):
+    def sweep(fields):
+        e = fl.Experiment(**{"task": fl.Digits(), "partition": fl.IID()} | fields | {"rounds": 1})
+        return fl.sweep(e, {"local.batch": [512]}, seeds=1, out=tmp_path, workers=1)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(sweep_grid, "ready", partial(sweep_grid.ready, revision=7))
+        stored = sweep(then()).data
+    assert sweep(now()).data[["folder", "seconds"]].equals(stored[["folder", "seconds"]])
