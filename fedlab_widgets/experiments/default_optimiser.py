@@ -17,7 +17,7 @@ def usual_optimiser(task: Any) -> SGD:
     """SGD with the batch size of a task's DataLoaders, and with several epochs for a small table."""
     if not isinstance(task, Task):
         return PLAIN_SGD
-    return _unchosen(PLAIN_SGD, batch=task.batching.size or PLAIN_SGD.batch, epochs=task.default_epochs)
+    return unchosen(PLAIN_SGD, batch=task.batching.size or PLAIN_SGD.batch, epochs=task.default_epochs)
 
 
 def has_usual_epochs(local: Local, task: Task) -> bool:
@@ -32,7 +32,7 @@ def implied_epochs(changes: dict[str, Any], local: Local, task: Task) -> dict[st
     if "local" in changes or not isinstance(changes.get("task"), Task) or not has_usual_epochs(local, task):
         return {}
     epochs = changes["task"].default_epochs
-    return {} if epochs == task.default_epochs else {"local": _unchosen(local, epochs=epochs)}
+    return {} if epochs == task.default_epochs else {"local": unchosen(local, epochs=epochs)}
 
 
 def centralised_decay(optimiser: Local, task: Task, rounds: int) -> dict[str, Any]:
@@ -53,7 +53,8 @@ def has_centralised_decay(optimiser: Local, task: Task) -> bool:
     return dict(optimiser).get("schedule") == "exponential" and constant in (usual_optimiser(task), PLAIN_SGD)
 
 
-def _unchosen(part: Any, **values: Any) -> Any:
+def unchosen(part: Any, **values: Any) -> Any:
+    """A copy with these values, which count as defaults and not as the user's choice."""
     copy = part.model_copy(update=values)
     copy.model_fields_set.difference_update(values)
     return copy

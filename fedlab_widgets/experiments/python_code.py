@@ -12,6 +12,7 @@ from ..core.errors import BadInput
 from ..core.spec.part import Part, Spec
 from ..core.user_code.user_objects import UserObject
 from ..parts.task.arrays import Arrays
+from .default_optimiser import usual_optimiser
 from .experiment import Experiment, usual_partition
 from .methods.named import FedAvg
 from .methods.swap import separate
@@ -72,7 +73,7 @@ def expression(experiment) -> str:
     from .recipes import BOOK  # imports every part
 
     written = [_with_method(experiment) or _made(experiment)]
-    entry = BOOK.get(experiment.name)
+    entry = BOOK.get(experiment.name) if experiment.task.default_epochs == 1 else None   # `changed` would add epochs
     # A changed recipe that is only a method on the default setting is clearer as `method=`.
     if entry and (entry.experiment == experiment or separate(entry.experiment)[1] != Experiment(name=entry.name)):
         for deep in (False, True):
@@ -177,6 +178,8 @@ def _given(spec: Spec) -> dict[str, Any]:
     usual = {name: field.get_default(call_default_factory=True) for name, field in cls.model_fields.items()}
     if isinstance(spec, Experiment) and usual_partition(spec.task) != usual["partition"]:
         del usual["partition"]   # the rows have clients of their own: whoever reads the code should see who they are
+    if isinstance(spec, Experiment) and usual_optimiser(spec.task) != usual["local"]:
+        del usual["local"]   # without it, the task would decide
     if getattr(spec, "slot", "") == "partition":   # without `of`, a wrapper takes the experiment's clients
         usual.pop("of", None)
     if cls.former_default:   # stated even at its default, so that the code means the same in every version

@@ -26,7 +26,7 @@ EARLIER = ("0.1.", "0.2.", "0.3.", "0.4.", "0.5.", "0.6.")
 TARGET_BY_DEFAULT = 7   # the revision since which privacy mechanisms default to a target epsilon
 TESTS_AT_END = 8   # the revision since which personalised models see the test set only at the end
 SETTING_WEIGHTS = 8   # and since which these methods keep the setting's weights, and other defaults changed
-ONCE_UNIFORM = ("fedpaq", "per-fedavg", "pfedme")
+ONCE_UNIFORM = {"fedpaq", "per_fedavg", "pfedme"}   # by the name of the experiment or of its local training
 SLOTS = (*SHARED_SLOTS, *METHOD_SLOTS, "privatise", "name")   # what those rules decided
 
 
@@ -69,8 +69,8 @@ def with_earlier_defaults(cell: Experiment, folders: Collection[Path]) -> Experi
 def _former_settings(cell: Experiment) -> dict[str, Any]:
     """The values that a combination had where its default depends on the method or the task."""
     former: dict[str, Any] = {}
-    weighted = cell.name in ONCE_UNIFORM or any(each.follows_weights for each in cell.local.corrections)
-    if weighted and cell.aggregate == DEFAULTS["aggregate"]:
+    follows = any(each.follows_weights for each in cell.local.corrections)
+    if (follows or ONCE_UNIFORM & {cell.name, cell.local.name}) and cell.aggregate == DEFAULTS["aggregate"]:
         former["aggregate.weights"] = "uniform"
     if dict(cell.local).get("epochs") == cell.task.default_epochs > 1:
         former["local.epochs"] = 1

@@ -47,7 +47,7 @@ def compare(names: str, baselines: dict[str, Changes], metrics: str = "accuracy"
 def derived(run: fl.Experiment, changes: Changes) -> fl.Experiment:
     # The method goes first, so that the other changes address the parts that replace its own.
     if "method" in changes:
-        run = run.changed(method=changes["method"], attack=changes.get("attack", run.attack))
+        run = run.changed(method=changes["method"])
     return run.changed(**{path: value for path, value in changes.items() if path != "method"})
 
 
@@ -131,14 +131,13 @@ def attacks() -> Iterator[Comparison]:
     means = {"Mean": PLAIN, "Mean, no attack": PLAIN | {"attack": None}}
     flip = {"attack": fl.SignFlip(scale=3.0)}
     yield from compare("krum multi-krum trimmed-mean geometric-median centred-clipping norm-clipping foolsgold flag "
-                       "bulyan fltrust", means)
-    fedsgd = {label: changes | {"local.lr": fl.recipe("fedsgd").local.lr} for label, changes in means.items()}
-    yield from compare("signsgd-majority", fedsgd)
+                       "bulyan fltrust signsgd-majority", means)
     yield from compare("foolsgold", {"Mean": PLAIN}, "attack_score accuracy", "Sybils",
                        {"attack": fl.Sybils(liars=0.5)})
     # No attack applies to both rankings and weights, so each method faces its own kind of reversal.
-    fedavg = dict(derived(fl.recipe("frl"), sgd(epochs=2, batch=16) | {"attack": None}))
-    yield from compare("frl", {"Mean, sign flip": fedavg | flip, "Mean, no attack": fedavg}, BYTES)
+    fedavg = dict(derived(fl.recipe("frl"), sgd(epochs=2, batch=16)))
+    yield from compare("frl", {"Mean, sign flip": fedavg | flip, "Mean, no attack": fedavg}, BYTES, "reversed ranks",
+                       {"attack": fl.ReverseRanks(liars=0.2)})
     yield from compare("frl-reputation", {"FRL": {"aggregate": fl.Mean(weights="uniform")}})
     yield from compare("rffl", means)
     yield from compare("fedbuff-trimmed-mean", {"Mean": {"aggregate": fl.recipe("fedbuff").aggregate}})

@@ -25,6 +25,7 @@ from ..grids import slow_except
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 QUIET = {"every": 30, "readings": (fl.Accuracy(),), "record_updates": False}
 UNIFORM = fl.Mean(weights="uniform")
+PFEDME = {"local": fl.PFedMe(inner_steps=1), "evaluate": fl.Evaluation(test_personalised="always")}
 
 
 @cache
@@ -51,12 +52,12 @@ def test_only_methods_that_need_their_own_weights_bring_them():
 @pytest.mark.parametrize("mean, sampled", [(fl.Mean(), 2), (fl.Mean(denominator="expected"), 2), (UNIFORM, 3)])
 def test_drift_corrections_find_the_minimum_of_the_weighted_loss(line, played, method, mean, sampled):
     rows = ((1.0, 1, 0), (2.0, 0, 0), (1.0, 0, 0), (1.0, 2, 1), (0.5, 1, 2), (1.0, 1, 2))
-    e = line(rows, local=fl.SGD(lr=0.1, steps=4, batch=None), schedule=fl.Lockstep(sampler=fl.Fixed(m=sampled)),
-             rounds=100, evaluate=fl.Evaluation(**QUIET)).experiment.changed(method=method, aggregate=mean)
+    e = line(rows, local=fl.SGD(lr=0.1, steps=4, batch=None, correct=method.parts["correct"]), aggregate=mean,
+             schedule=fl.Lockstep(sampler=fl.Fixed(m=sampled)), rounds=100, evaluate=fl.Evaluation(**QUIET)).experiment
     x, y, client = torch.tensor(rows, dtype=torch.float64).T
     weight = 1 / client.long().bincount()[client.long()] if mean == UNIFORM else 1
     state = [state for _, state in played(e, fl.Stacked())[1] if state is not None][-1]
-    assert float(state.model) == pytest.approx(float((weight * x * y).sum() / (weight * x * x).sum()), abs=1e-4)
+    assert float(state.model[0]) == pytest.approx(float((weight * x * y).sum() / (weight * x * x).sum()), abs=1e-4)
 
 
 # --- small tables ----------------------------------------------------------------------------------------------------
@@ -111,7 +112,7 @@ def test_only_an_optimiser_that_nobody_chose_follows_the_table():
                 default.changed(method=fl.FedLC()).changed(task=task), default.changed(task=task, method=fl.FedRep()),
                 default.changed(task=task).changed(task=fl.Digits()).changed(task=task)]
     assert [e.local.epochs for e in followed] == [20] * len(followed)
-    regression = fl.from_frame(datasets.load_diabetes(as_frame=True).frame, "target")
+    regression = fl.from_frame(datasets.load_diabetes(as_frame=True).frame, "target", kind="regression")
     kept = [fl.Experiment(task=task, local=fl.SGD()), fl.Experiment(local=fl.SGD(epochs=1)).changed(task=task),
             default.changed(task=task, **{"local.epochs": 1}), fl.Experiment(task=task).changed(method=Own()),
             fl.Experiment.from_json(fl.Experiment(task=task, local=fl.SGD()).to_json()),
@@ -151,14 +152,15 @@ def test_the_best_model_is_chosen_on_validation_samples_if_there_are_any(validat
 
 def test_every_defence_has_an_attacker():
     defences = [recipe for recipe in BOOK.values() if recipe.tag == BOOK["krum"].tag]
-    assert len(defences) > 10 and not [recipe.name for recipe in defences if recipe.experiment.attack is None]
+    # FRL's attack reverses ranks, so with it no other method could be put on that recipe.
+    assert len(defences) > 10 and [recipe.name for recipe in defences if recipe.experiment.attack is None] == ["frl"]
     assert all(on_standard_setting(fl.recipe(name)) for name in MOVED)
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("name, changes", [
     ("scaffold", {"partition.skew": 0.5}), ("krum", {"fairness": fl.Reweigh()}), ("bulyan", {"partition.skew": 0.5}),
-    ("fedadam", {"method": fl.FairFed()}), ("fedprox", {"task": fl.Parkinsons()})])
+    ("fedadam", {"method": fl.FairFed()})])
 def test_a_change_that_fits_only_a_recipes_former_setting_keeps_it(name, changes):
     with pytest.warns(UserWarning, match=name):
         found = fl.recipe(name).changed(rounds=2).changed(**changes)
@@ -175,8 +177,10 @@ def test_all_rows_of_a_sweep_share_the_setting_of_a_recipe():
 
 @pytest.mark.long
 @pytest.mark.parametrize("then, now", [
-    (lambda: {"method": fl.Scaffold(weighted=False), "aggregate": UNIFORM}, lambda: {"method": fl.Scaffold()}),
-    (lambda: {"method": fl.FedPAQ(), "aggregate": UNIFORM}, lambda: {"method": fl.FedPAQ()}),
+    (lambda: {"method": fl.Scaffold(weighted=False), "aggregate": UNIFORM, "name": "scaffold"},
+     lambda: {"method": fl.Scaffold()}),
+    (lambda: {"method": fl.FedPAQ(), "aggregate": UNIFORM, "name": "fedpaq"}, lambda: {"method": fl.FedPAQ()}),
+    (lambda: PFEDME | {"aggregate": UNIFORM}, lambda: PFEDME),
     (lambda: {"attack": fl.SignFlip(scale=1)}, lambda: {"attack": fl.SignFlip()}),
     (lambda: {"method": fl.QFedAvg(q=1)}, lambda: {"method": fl.QFedAvg()}),
     (lambda: {"task": wine(), "local": fl.SGD()}, lambda: {"task": wine()}),

@@ -21,7 +21,7 @@ enter(
     differences="One score serves for the mask and the ranking, and the learning rate is constant within a round.",
     task=Digits(), partition=Dirichlet(clients=20, alpha=1.0), net=SuperMask(of=MLP(hidden=(128, 128)), keep=0.5),
     distribute=Order(), local=RankSGD(schedule="linear", lr_end=0.135),   # 0.999^2000 is where the released code ends
-    aggregate=Mean(weights="uniform"), server=ScoresByRank(), attack=ReverseRanks(liars=0.2),
+    aggregate=Mean(weights="uniform"), server=ScoresByRank(),
 )
 
 compose("frl-reputation", "FRL in which clients that disagree with the vote lose weight and are excluded.", "frl",

@@ -61,7 +61,7 @@ def on_setting(part: Part, given: Part, default: Part, hold: bool = True) -> Par
     Values for which it has no place are dropped; comparing `setting_of` the result with `given` finds them. Without
     `hold`, a part that could keep all of `given` takes only its shared fields.
     """
-    own = {name: value for name, value in _shared_values(part).items() if name in _chosen(part)}
+    own = {name: value for name, value in _shared_values(part).items() if name in chosen_fields(part)}
     if hold and (holder := part.holds_setting):
         if (held := getattr(part, holder)) is not None and not in_setting(held):
             given = on_setting(held, given, default)
@@ -85,7 +85,7 @@ def _declaring(part: Part) -> type[Part]:
     return next(cls for cls in type(part).__mro__ if vars(cls).keys() & {"in_setting", "from_setting"})
 
 
-def _chosen(part: Part) -> set[str]:
+def chosen_fields(part: Part) -> set[str]:
     """The fields that were passed to a part, or that a user's subclass declares again."""
     classes = type(part).__mro__
     below = [cls for cls in classes[:classes.index(_declaring(part))] if not is_parts_module(cls.__module__)]

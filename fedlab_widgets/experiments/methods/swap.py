@@ -12,9 +12,9 @@ from typing import Any, NamedTuple
 
 from ...core.errors import BadInput
 from ...core.spec.problem import PrivacyProblem, Problem
-from ...core.spec.sharing import in_setting, on_setting, setting_of, shared_fields, without_setting
+from ...core.spec.sharing import chosen_fields, in_setting, on_setting, setting_of, shared_fields, without_setting
 from ..conflicts import BOUNDED_MEAN
-from ..default_optimiser import has_usual_epochs, usual_optimiser
+from ..default_optimiser import has_usual_epochs, unchosen, usual_optimiser
 from ..experiment import Experiment, Unchecked, misfits
 from ..labels import table, value_label
 from ..paths import differences, has_path, value_at
@@ -128,6 +128,9 @@ def _put_on(e: Experiment, method: Algorithm, hold: bool, asked: dict[str, Any])
         given["local"] = given["local"].model_copy(update={"correct": correct})
     for slot, part in given.items():
         parts[slot] = on_setting(parts[slot], part, _default(e, slot), hold) if slot in parts else part
+    own = method.parts.get("local")
+    if own and "epochs" in dict(own).keys() - chosen_fields(own) and has_usual_epochs(setting.local, e.task):
+        parts["local"] = unchosen(parts["local"], epochs=parts["local"].epochs)   # so they follow a later task
     new = setting._changed(parts, Unchecked)
     if any(each not in separate(new)[0].get("correct", ()) for each in correct):
         raise BadInput(f"method = {method.label} has corrections, which local = {new.local.name} cannot apply; "
