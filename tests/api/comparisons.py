@@ -130,10 +130,9 @@ def communication() -> Iterator[Comparison]:
 def attacks() -> Iterator[Comparison]:
     means = {"Mean": PLAIN, "Mean, no attack": PLAIN | {"attack": None}}
     flip = {"attack": fl.SignFlip(scale=3.0)}
-    yield from compare("krum multi-krum trimmed-mean geometric-median centred-clipping norm-clipping foolsgold flag "
-                       "bulyan fltrust signsgd-majority", means)
-    yield from compare("foolsgold", {"Mean": PLAIN}, "attack_score accuracy", "Sybils",
-                       {"attack": fl.Sybils(liars=0.5)})
+    yield from compare("krum multi-krum trimmed-mean geometric-median centred-clipping norm-clipping flag bulyan "
+                       "fltrust signsgd-majority", means)
+    yield from compare("foolsgold", {"Mean": PLAIN}, "attack_score accuracy")
     # No attack applies to both rankings and weights, so each method faces its own kind of reversal.
     fedavg = dict(derived(fl.recipe("frl"), sgd(epochs=2, batch=16)))
     yield from compare("frl", {"Mean, sign flip": fedavg | flip, "Mean, no attack": fedavg}, BYTES, "reversed ranks",

@@ -9,6 +9,7 @@ from ...parts.aggregate.krum import Krum
 from ...parts.aggregate.majority_sign import MajoritySign
 from ...parts.aggregate.norm_clipping import NormClipping
 from ...parts.aggregate.trimmed_mean import TrimmedMean
+from ...parts.attack.sybils import Sybils
 from ...parts.local.sgd import SGD
 from ...parts.partition.iid import IID
 from ..standard_settings import standard
@@ -66,7 +67,7 @@ enter(
     "foolsgold", "Lowers the weight of clients with similar update histories, against Sybil attacks.",
     "Fung et al. (2020)", label="FoolsGold",
     differences="Coordinates are not weighted by importance, and updates are averaged instead of summed.",
-    **standard("attacks", FoolsGold()),
+    **standard("attacks", FoolsGold(), attack=Sybils(liars=0.5)),
 )
 
 enter(
