@@ -154,8 +154,6 @@ SHORTER |= {"dp-sgd-local": {"partition.clients": 5, "local.noise_multiplier": 1
             "distributed-dp": {"partition.clients": 20}, "local-dp": {"partition.clients": 30}}
 SHORTER |= dict.fromkeys(("ditto", "fedlc", "fedntd", "per-fedavg", "pfedme", "fedbabu", "fedrod", "fedala",
                           "lg-fedavg"), {"partition.clients": 6, "local.epochs": 1, "local.batch": 128})
-SHORTER |= {name: {"task": "digits", "partition.clients": min(fl.recipe(name).partition.clients, 20)}
-            for name in MOVED if name != "fednova"}
 SHORTER |= {"fedcac-top-k": {"local.epochs": 1}}   # its masks are discontinuous, so longer runs differ between devices
 
 
@@ -165,6 +163,9 @@ def shortened():
 
     def shorten(name, **changes):
         e, local = fl.recipe(name), dict(fl.recipe(name).local)
+        if name in MOVED and e.task == fl.Mnist():   # `changed` would drop the attack together with the data
+            e = fl.Experiment(**dict(e) | {"task": fl.Digits()})
+            e = e.changed(**{"partition.clients": min(e.partition.clients, 20)})
         few = {"local.batch": 512} if e.task.name == "adult" and local.get("epochs") and local.get("batch") else {}
         few |= {f"evaluate.readings.{i}.length": 2 for i, reading in enumerate(e.evaluate.readings)
                 if reading.name == "writing"}

@@ -1,7 +1,7 @@
 """Recipes that ran on Adult until version 0.7, and now have a standard setting.
 
-A program may change one in a way that fits only Adult's setting, as by adding a mitigation for groups. It keeps that
-setting, with a warning.
+A program that gives one other data did not ask for MNIST's attackers or sampling, and one that adds a mitigation for
+groups needs Adult. Both keep the former setting, with a warning.
 """
 
 from __future__ import annotations
@@ -10,8 +10,11 @@ import warnings
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from ..core.errors import BadInput
+from ..core.spec.problem import problems_of
 from .fairness_conflicts import lacks_groups
 from .paths import differences, has_path, value_at
+from .supplied import supplied_in
 
 if TYPE_CHECKING:
     from .experiment import Experiment
@@ -47,10 +50,20 @@ def on_former_setting(e: Experiment) -> Experiment:
     return e._changed(changes, Experiment)
 
 
+def bare_recipe(name: str) -> Experiment:
+    """A recipe without a standard setting, which is what a menu's choice of that method is compared with."""
+    recipe = _recipe(name)
+    return on_former_setting(recipe) if on_standard_setting(recipe) else recipe
+
+
 def setting_that_fits(e: Experiment, alternatives: Sequence[Mapping[str, Any]]) -> Experiment:
-    """The experiment to which each of these sets of changes is applied: `e`, unless only its former setting fits."""
+    """The experiment to which each of these sets of changes is applied: `e`, or `e` on its former setting."""
     if not on_standard_setting(e):
         return e
+    if any(_changes_data(e, changes) for changes in alternatives):
+        warnings.warn(f'on other data, the recipe "{e.name}" brings only its method; give any partition, sampling or '
+                      "attack yourself", stacklevel=3)
+        return on_former_setting(e)
     doubtful = [changes for changes in alternatives if any(path.partition(".")[0] in DEPEND_ON_DATA
                                                            and not path.startswith("method.") for path in changes)]
     problem = next((problem for changes in doubtful for problem in _problems(e, changes)), None)
@@ -65,10 +78,21 @@ def setting_that_fits(e: Experiment, alternatives: Sequence[Mapping[str, Any]]) 
 
 
 def _problems(e: Experiment, changes: Mapping[str, Any]) -> Sequence[str]:
-    if problems := e.problems(**changes):
-        return problems
-    new = e._changed(dict(changes), type(e))
-    return ["its data have no groups"] if new.task == e.task and lacks_groups(new) else []
+    try:
+        new = e._changed(dict(changes), type(e))
+    except BadInput as error:
+        return problems_of(error)
+    if lacks_groups(new):
+        return ["its data have no groups"]
+    # Trying the data is slow, and the lab's menus try many changes.
+    needs_data = type(new.partition) is not type(e.partition) or new.net != e.net and supplied_in(new.net)
+    return new.problems() if needs_data else []
+
+
+def _changes_data(e: Experiment, changes: Mapping[str, Any]) -> bool:
+    from .experiment import Unchecked  # which imports this module
+
+    return "task" in changes and Unchecked(task=changes["task"]).task.name != e.task.name
 
 
 def _recipe(name: str) -> Experiment:

@@ -14,8 +14,10 @@ from ..core.user_code.user_objects import UserObject
 from ..parts.task.arrays import Arrays
 from .default_optimiser import usual_optimiser
 from .experiment import Experiment, usual_partition
+from .fairness_conflicts import lacks_groups
 from .methods.named import FedAvg
 from .methods.swap import separate
+from .moved_recipes import MOVED
 from .supplied import is_supplied, settings_of
 
 WIDTH = 100   # columns that a call may take on one line
@@ -41,7 +43,7 @@ def as_python(experiment, branches: Sequence[tuple[int, Any]] = ()) -> str:
     """A cell that makes this experiment and runs it, and then branches: each a round and the experiment after it.
 
     >>> import fedlab_widgets as fl
-    >>> print(as_python(fl.recipe("fedprox").changed(rounds=5)))
+    >>> print(as_python(fl.Experiment(method=fl.FedProx(), rounds=5)))
     import fedlab_widgets as fl
     <BLANKLINE>
     experiment = fl.Experiment(rounds=5, method=fl.FedProx())
@@ -73,7 +75,10 @@ def expression(experiment) -> str:
     from .recipes import BOOK  # imports every part
 
     written = [_with_method(experiment) or _made(experiment)]
-    entry = BOOK.get(experiment.name) if experiment.task.default_epochs == 1 else None   # `changed` would add epochs
+    entry = BOOK.get(experiment.name)
+    moved = entry and entry.name in MOVED and (entry.experiment.task != experiment.task or lacks_groups(experiment))
+    if moved or experiment.task.default_epochs > 1:   # `changed` would also change the setting or the epochs
+        entry = None
     # A changed recipe that is only a method on the default setting is clearer as `method=`.
     if entry and (entry.experiment == experiment or separate(entry.experiment)[1] != Experiment(name=entry.name)):
         for deep in (False, True):

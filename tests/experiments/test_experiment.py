@@ -115,9 +115,10 @@ def test_the_example_of_the_issue():
 
 def test_changes_are_checked_together(refused):
     """Each of these alone would be refused."""
-    e = same_in_any_order(**{"local.correct": (fl.ControlVariate(),), "aggregate.weights": "uniform"})
-    assert e.local.correct == (fl.ControlVariate(),)
-    refused(lambda: fl.Experiment().changed(**{"local.correct": (fl.ControlVariate(),)}), "aggregate.weights")
+    unweighted = (fl.ControlVariate(weighted=False),)
+    e = same_in_any_order(**{"local.correct": unweighted, "aggregate.weights": "uniform"})
+    assert e.local.correct == unweighted
+    refused(lambda: fl.Experiment().changed(**{"local.correct": unweighted}), "aggregate.weights")
     e = same_in_any_order(**{"privatise": "gaussian", "aggregate.denominator": "expected",
                              "aggregate.weights": "capped"})
     assert e.privatise == fl.Gaussian()

@@ -21,9 +21,10 @@ def private(**fields):
 
 
 @pytest.mark.parametrize("make, words", [
-    (lambda: fl.Experiment(local=fl.SGD(correct=(fl.ControlVariate(),))),
+    (lambda: fl.Experiment(local=fl.SGD(correct=(fl.ControlVariate(weighted=False),))),
      ["local.correct = ControlVariate", "'samples'", "aggregate.weights to 'uniform'"]),
-    (lambda: fl.Experiment(local=fl.SGD(correct=(fl.ControlVariate(),)), aggregate=fl.Mean(weights="capped")),
+    (lambda: fl.Experiment(local=fl.SGD(correct=fl.ControlVariate(weighted=False)),
+                           aggregate=fl.Mean(weights="capped")),
      ["local.correct = ControlVariate", "'capped'", "aggregate.weights to 'uniform'"]),
     (lambda: fl.Experiment(local=fl.Adam(correct=(fl.ControlVariate(),)), aggregate=UNIFORM),
      ["local = adam", "ControlVariate", "to 'sgd'"]),

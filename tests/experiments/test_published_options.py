@@ -159,7 +159,7 @@ def test_sampling_by_size_equals_successive_weighted_draws():
 @pytest.mark.parametrize(("changes", "words"), [
     ({"local.stragglers": 0.5}, "raise local.epochs"),
     ({"local": fl.SGD(momentum=0.5, keep_momentum=True, correct=fl.NormaliseSteps())}, "keep_momentum to False"),
-    ({"local.correct": fl.ControlVariate()}, "weighted to True"),
+    ({"local.correct": fl.ControlVariate(weighted=False)}, "weighted to True"),
     ({"local.correct": fl.ControlVariate(weighted=True), "aggregate": fl.Median()}, "needs aggregate = mean"),
     ({"schedule.sampler": fl.BySize(), "aggregate.denominator": "expected"}, "favours large clients"),
     ({"task": fl.Digits(), "partition": fl.IID(), "net": fl.Logistic(single_logit=True)}, "needs two classes"),

@@ -29,7 +29,7 @@ def test_a_recipe_is_its_name():
 @pytest.mark.parametrize("e, source", [
     (fl.Experiment(rounds=3), "fl.Experiment(rounds=3)"),
     (fl.Experiment(local=fl.SGD(steps=5)), "fl.Experiment(local=fl.SGD(steps=5))"),
-    (fl.recipe("fedadam").changed(rounds=3), "fl.Experiment(rounds=3, method=fl.FedAdam())"),
+    (fl.Experiment(method=fl.FedAdam()).changed(rounds=3), "fl.Experiment(rounds=3, method=fl.FedAdam())"),
     (fl.recipe("dp-fedavg").changed(**{"privatise.epsilon": 3}),
      'fl.recipe("dp-fedavg").changed(**{"privatise.epsilon": 3.0})'),
     (fl.recipe("dp-fedavg").changed(**{"partition.clients": 500, "seed": 1}),

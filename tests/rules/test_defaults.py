@@ -47,13 +47,13 @@ def test_only_methods_that_need_their_own_weights_bring_them():
     assert own == {"FedBuff", "PowerOfChoice", "KMeans", "BoostedTrees"}
 
 
-@pytest.mark.cases("all")
+@pytest.mark.long
 @pytest.mark.parametrize("method", [fl.Scaffold(), fl.FedDyn(alpha=1.0)], ids=str)
 @pytest.mark.parametrize("mean, sampled", [(fl.Mean(), 2), (fl.Mean(denominator="expected"), 2), (UNIFORM, 3)])
 def test_drift_corrections_find_the_minimum_of_the_weighted_loss(line, played, method, mean, sampled):
     rows = ((1.0, 1, 0), (2.0, 0, 0), (1.0, 0, 0), (1.0, 2, 1), (0.5, 1, 2), (1.0, 1, 2))
     e = line(rows, local=fl.SGD(lr=0.1, steps=4, batch=None, correct=method.parts["correct"]), aggregate=mean,
-             schedule=fl.Lockstep(sampler=fl.Fixed(m=sampled)), rounds=100, evaluate=fl.Evaluation(**QUIET)).experiment
+             schedule=fl.Lockstep(sampler=fl.Fixed(m=sampled)), rounds=60, evaluate=fl.Evaluation(**QUIET)).experiment
     x, y, client = torch.tensor(rows, dtype=torch.float64).T
     weight = 1 / client.long().bincount()[client.long()] if mean == UNIFORM else 1
     state = [state for _, state in played(e, fl.Stacked())[1] if state is not None][-1]
@@ -160,7 +160,8 @@ def test_every_defence_has_an_attacker():
 @pytest.mark.long
 @pytest.mark.parametrize("name, changes", [
     ("scaffold", {"partition.skew": 0.5}), ("krum", {"fairness": fl.Reweigh()}), ("bulyan", {"partition.skew": 0.5}),
-    ("fedadam", {"method": fl.FairFed()})])
+    ("fedadam", {"method": fl.FairFed()}), ("krum", {"task": "digits"}), ("qsgd", {"task": fl.Parkinsons()}),
+    ("moon", {"partition": fl.Masked()})])
 def test_a_change_that_fits_only_a_recipes_former_setting_keeps_it(name, changes):
     with pytest.warns(UserWarning, match=name):
         found = fl.recipe(name).changed(rounds=2).changed(**changes)

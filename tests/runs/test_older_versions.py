@@ -86,6 +86,8 @@ def built(code, names):
 
 
 def with_former_default(e):
+    if e.local.corrections == (fl.ControlVariate(),):
+        e = e.changed(**{"local.correct.0.weighted": False, "aggregate.weights": "uniform"})
     return e.changed(**{"evaluate.test_personalised": "always"}) if e.own_models else e
 
 

@@ -86,7 +86,7 @@ def test_different_runs_have_different_names():
 
 def test_recipes_go_by_their_names():
     recipes = [settings(json.loads(fl.recipe(name).to_json())) for name in ("fedavg", "scaffold", "krum")]
-    assert names([*recipes, recipes[1] | {"rounds": 5}]) == ["fedavg", "scaffold, 30 rounds", "krum",
+    assert names([*recipes, recipes[1] | {"rounds": 5}]) == ["fedavg", "scaffold, 50 rounds", "krum",
                                                              "scaffold, 5 rounds"]
 
 

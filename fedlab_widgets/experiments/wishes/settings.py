@@ -20,6 +20,7 @@ from ..experiment import Evaluation, Experiment, Unchecked
 from ..methods.algorithm import METHOD_SLOTS, combined, named
 from ..methods.recipes import is_method, recipe_changes
 from ..methods.swap import METHOD, separate, swap
+from ..moved_recipes import bare_recipe
 from ..paths import NESTED_SLOTS, slot_path
 from ..privacy_choice import are_few, budget_of, with_dp_sgd, without_dp_sgd
 from ..recipes import BOOK
@@ -265,7 +266,7 @@ class Settings:
         free = [slot for slot in USUAL if slot != "name" and slot not in {path.split(".")[0] for path in self.asked}]
         free = [slot for slot in free if not supplied_in(getattr(self.start, slot))]
         if "name" in self.asked:   # the method that was asked for is not given up for another's parts
-            book = BOOK[self.asked["name"]].experiment
+            book = bare_recipe(self.asked["name"])
             yield {slot: getattr(book, slot) for slot in free}
             return
         free = [slot for slot in free if slot != "privatise" or self.fields[slot] is None]   # never less privacy

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from torch import Tensor
-
 from ...core.spec.problem import Problem
 
 if TYPE_CHECKING:
@@ -14,11 +12,10 @@ if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
 
 
-def relative_weights(ctx: RoundContext) -> Tensor:
-    """The aggregator's weight [C] of each client of the cohort, divided by the mean over all eligible clients."""
+def mean_weight(ctx: RoundContext) -> float:
+    """The mean of the aggregator's weights over all eligible clients."""
     weigh, sizes, eligible = ctx.plan.experiment.aggregate.weigh, ctx.world.shards.train, ctx.world.eligible
-    mean = weigh(sizes if isinstance(eligible, range) else sizes[list(eligible)]).mean()
-    return weigh(ctx.cohort.sizes) / mean.clamp(min=1e-300)
+    return max(float(weigh(sizes if isinstance(eligible, range) else sizes[list(eligible)]).mean()), 1e-300)
 
 
 def privacy_misfits(e: Experiment, state: str) -> Iterator[Problem]:

@@ -8,7 +8,7 @@ from ...core.types import Block, Memory, Table
 from ..aggregate.mean import Mean
 from ..no_effect import single_client, single_step
 from .base import Correct
-from .client_weights import privacy_misfits, relative_weights
+from .client_weights import mean_weight, privacy_misfits
 
 
 @part
@@ -54,12 +54,18 @@ class ControlVariate(Correct):
             yield from privacy_misfits(e, "weighted control variates")
 
     def stages(self, e):
-        if self.weighted or not e.aggregate.equal_weights:
+        if e.encode.sums and not e.aggregate.equal_weights:   # clients weight their whole upload before masking it
+            yield Stage(Point.AGGREGATE, self._divide_by_mean_weight)
+        elif self.weighted or not e.aggregate.equal_weights:
             yield Stage(Point.UPDATE, self._scale_by_weight)
 
+    def _divide_by_mean_weight(self, blocks, ctx):
+        return blocks | {"control": blocks["control"] / mean_weight(ctx)}
+
     def _scale_by_weight(self, updates, ctx):
+        weights = ctx.plan.experiment.aggregate.weigh(ctx.cohort.sizes) / mean_weight(ctx)
         updates = updates.clone()
-        ctx.blocks(updates)["control"].mul_(relative_weights(ctx).to(updates)[:, None])
+        ctx.blocks(updates)["control"].mul_(weights.to(updates)[:, None])
         return updates
 
     def blocks(self, world):

@@ -5,7 +5,7 @@ from ...core.spec.part import part
 from ...core.stages import Point, Stage
 from ...core.types import Memory, Table
 from .base import Correct
-from .client_weights import privacy_misfits, relative_weights
+from .client_weights import mean_weight, privacy_misfits
 
 
 @part
@@ -44,9 +44,9 @@ class DynamicRegulariser(Correct):
     def _weighted_mean(self, blocks, ctx):
         """`settle` gets the participants' share of the clients, so d is rescaled to their share of the weight."""
         mean, expected = ctx.plan.experiment.aggregate, ctx.plan.expected
-        weight, count = float(mean.weigh(ctx.cohort.sizes).sum()), len(ctx.cohort)
-        scale = float(relative_weights(ctx).sum()) / max(weight, 1e-300) * mean.stands_for(weight, expected)
-        return blocks | {"mean update": blocks["update"] * (scale / max(mean.stands_for(count, expected), 1e-300))}
+        weight = mean.stands_for(float(mean.weigh(ctx.cohort.sizes).sum()), expected)
+        count = mean.stands_for(len(ctx.cohort), expected)
+        return blocks | {"mean update": blocks["update"] * (weight / max(count * mean_weight(ctx), 1e-300))}
 
     def init(self, world):
         zero = torch.zeros(world.sent.width, dtype=world.dtype, device=world.device)

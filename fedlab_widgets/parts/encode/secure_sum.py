@@ -125,7 +125,9 @@ class SecureSum(Encode):
         if not plan.space.width:
             yield Problem(f"encode = secure_sum has nothing to hide: with distribute = {e.distribute.name} no layer "
                           "is transmitted", "set encode to 'update'", "distribute")
-        if len(plan.meant.blocks) > 1 and not e.aggregate.equal_weights:
+        adapted = {block.name for each in e.local.corrections if each.follows_weights
+                   for block in each.blocks(plan.world)}
+        if any(block.name not in adapted for block in plan.meant.blocks[1:]) and not e.aggregate.equal_weights:
             yield Problem(f"encode = secure_sum computes one weighted sum, but local = {e.local.name} also needs an "
                           "unweighted one", "set aggregate.weights to 'uniform'", "local aggregate.weights")
 

@@ -417,8 +417,9 @@ class Method(Local):
 
     def phrase(self) -> str:
         held = self.base_optimiser
+        unset = {name for name, value in self if value is None and type(self).model_fields[name].default is None}
         fields = [f"{name} = {shown(value, type(self), name)}" for name, value in self
-                  if name != "base_optimiser" and not (held and name in ("lr", "epochs", "batch"))]
+                  if name not in ("base_optimiser", *unset) and not (held and name in ("lr", "epochs", "batch"))]
         text = f"{self.label} ({', '.join(fields)})" if fields else self.label
         if built_in_name(self) and (works := cited(source_paragraph(type(self)))):
             text += f" after {' and '.join(work.key for work in works)}"

@@ -167,7 +167,8 @@ class FormState:
     def tried(self, changes: dict[str, Any]) -> tuple[Experiment | None, str]:
         """(the experiment with the changes, "") or (None, the sentence that says why not)."""
         try:
-            return self.experiment.changed(**{**following(self.experiment, changes), **changes, **self.fixed}), ""
+            # Unlike `changed`, it never takes a recipe back to its former setting.
+            return self.experiment._changed(following(self.experiment, changes) | changes | self.fixed, Experiment), ""
         except BadInput as error:
             return None, Problem(str(error), paths=problems_of(error)[0].paths)
         except Exception as error:   # a part of the user's own whose validator is broken must not break the form

@@ -16,6 +16,7 @@ from ...experiments.methods.algorithm import as_method
 from ...experiments.methods.named import FedAvg
 from ...experiments.methods.recipes import defining, is_method, recipe_changes, without_recipe
 from ...experiments.methods.swap import METHOD, separate
+from ...experiments.moved_recipes import bare_recipe, on_standard_setting
 from ...experiments.paths import differences, has_path, value_at
 from ...experiments.recipes import BOOK, GROUPS
 from ...experiments.supplied import supplied_in
@@ -107,6 +108,8 @@ class Method(Field):
         if name not in BOOK:
             return ""
         e, book = self.host.experiment, BOOK[name].experiment
+        if not on_standard_setting(e):
+            book = bare_recipe(name)
         apart = [called(e, p) for slot in (*TRAINING, "attack")
                  for p, _ in differences(getattr(book, slot), getattr(e, slot), slot)]
         return f"Differs from the recipe in: {', '.join(dict.fromkeys(apart))}." if apart else ""

@@ -41,7 +41,7 @@ def ways_out(wanted: Experiment, problems: Sequence[Problem], accept: Callable[[
     """
     def attempt(start: Experiment, changes: dict[str, Any]) -> Experiment | None:
         try:
-            new = start.changed(**changes)
+            new = start._changed(changes, Experiment)
         except Exception:   # noqa: BLE001   a user's validator may raise anything
             return None
         intact = new.name != wanted.name or _kept_of_recipe(new) >= _kept_of_recipe(wanted)

@@ -222,6 +222,9 @@ class FedAvg:
     def weight(self, i):
         return self.sizes[i]
 
+    def share(self, clients):
+        return sum(self.sizes[i] for i in clients) / sum(self.sizes)
+
     def play(self, cohort):
         self.asked = cohort
         updates = {i: self.received(i, (self.train(i) - self.w)[self.shared]) for i in self.select(cohort)}
@@ -270,7 +273,7 @@ def distance(loop, i):
     return w
 
 
-class Scaffold(Uniform):
+class Scaffold(FedAvg):
     def begin(self):
         self.c, self.changes = self.zero, {}
 
@@ -283,10 +286,10 @@ class Scaffold(Uniform):
 
     def serve(self, updates):
         super().serve(updates)
-        self.c = self.c + len(updates) / len(self.sizes) * self.mean({i: self.changes[i] for i in updates})
+        self.c = self.c + self.share(updates) * self.mean({i: self.changes[i] for i in updates})
 
 
-class FedDyn(Uniform):
+class FedDyn(FedAvg):
     h = 0
 
     def train(self, i):
@@ -297,7 +300,7 @@ class FedDyn(Uniform):
         return end
 
     def serve(self, updates):
-        self.h = self.h - self.alpha * len(updates) / len(self.sizes) * self.mean(updates)
+        self.h = self.h - self.alpha * self.share(updates) * self.mean(updates)
         self.move(self.mean(updates) - self.h / self.alpha)
 
 
@@ -624,7 +627,7 @@ class FedRoD(FedAvg):
         return self.w + F.pad(self.own.get(i, self.zero[BODY:]), (BODY, 0))
 
 
-class PerFedAvg(Uniform):
+class PerFedAvg(FedAvg):
     def train(self, i):
         w, data = self.w, self.shuffled(i, self.key("training", i))
         step, pairs = self.stepper(i, w), (pair for epoch in data for pair in zip(epoch, next(data), strict=True))
@@ -636,7 +639,7 @@ class PerFedAvg(Uniform):
         return sgd(self.w, self.loss, next(self.shuffled(i, self.key("personal", i)))[:1], self.alpha)
 
 
-class PFedMe(Uniform):
+class PFedMe(FedAvg):
     def both(self, i, purpose, lr, steps):
         def objective(theta, batch):
             return self.loss(theta, batch) + self.mu / 2 * (theta - w).square().sum()
@@ -744,7 +747,7 @@ class FedFB(FedAvg):
 # --- communication, participation and capacity ----------------------------------------------------------------------
 
 
-class FedPAQ(Uniform):
+class FedPAQ(FedAvg):
     def received(self, i, update):
         unit = update.norm() / self.levels
         return update.sign() * unit * (update.abs() / unit + seeds.uniforms(self.key("encode", i), len(update))).floor()

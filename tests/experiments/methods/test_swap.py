@@ -69,7 +69,7 @@ def test_every_argument_reaches_a_part_and_is_read_back(cls):
     for name in cls.model_fields.keys() - fl.Algorithm.model_fields.keys():
         value = getattr(cls(), name)
         other = {bool: lambda v: not v, int: lambda v: v + 1, float: lambda v: v / 2 or 0.5,
-                 tuple: lambda v: v[:-1] or ("1.*",)}
+                 tuple: lambda v: v[:-1] or ("1.*",), type(None): lambda v: True}
         method = cls(**{name: other[type(value)](value)})
         found = BASE.changed(net=fl.MLP(hidden=(8, 8)), method=method)
         assert method != cls() and repr(found.method) == repr(method)
@@ -145,7 +145,7 @@ def test_the_constructor_lets_a_method_replace_defaults_but_no_given_value():
 
 
 @pytest.mark.parametrize("method, default", [
-    (fl.FedAdam(), fl.Apply()), (fl.FedPAQ(), fl.Update()), (fl.FedPer(), fl.Broadcast()), (fl.Scaffold(), fl.Mean())])
+    (fl.FedAdam(), fl.Apply()), (fl.FedPAQ(), fl.Update()), (fl.FedPer(), fl.Broadcast())])
 def test_a_default_that_is_asked_for_does_not_give_way_to_the_method(method, default):
     for make in (fl.Experiment, BASE.changed):
         problem = refusal(lambda make=make: make(method=method, **{default.slot: default}))[0]
@@ -153,8 +153,8 @@ def test_a_default_that_is_asked_for_does_not_give_way_to_the_method(method, def
 
 
 def test_a_mean_that_is_asked_for_replaces_the_methods():
-    assert BASE.changed(method=fl.FedPAQ()).aggregate.weights == "uniform"
-    assert BASE.changed(method=fl.FedPAQ(), aggregate=fl.Mean()).aggregate.weights == "samples"
+    assert BASE.changed(method=fl.PowerOfChoice()).aggregate.weights == "uniform"
+    assert BASE.changed(method=fl.PowerOfChoice(), aggregate=fl.Mean()).aggregate.weights == "samples"
 
 
 def test_the_optimisers_paths_lead_through_a_method():

@@ -48,7 +48,7 @@ HEADLINES = {name: headline for headline, names in {
     ("Recall@10", "recall"): "federated-mf graphhash",
     ("NDCG", "ndcg"): "g-rank",
     ("Attack success rate", "attack_success"): "backdoor",
-    ("Attack success rate", "attack_score"): "sybilwall",
+    ("Attack success rate", "attack_score"): "sybilwall foolsgold",
     ("Sample precision", "sample_precision"): "diffusion-experts",
     ("Marginal error", "count_error"): "private-gsd private-gsd-adaptive",
 }.items() for name in names.split()}

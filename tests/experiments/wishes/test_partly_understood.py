@@ -105,7 +105,8 @@ def test_a_criterion_and_a_device_in_one_request():
 
 
 @pytest.mark.parametrize(("text", "start", "keeps"), [
-    ("20 clients, Dirichlet 0.1, Krum, epsilon 3", DEFAULT, "Krum"), ("epsilon 3", fl.recipe("krum"), "Krum"),
+    ("20 clients, Dirichlet 0.1, Krum, epsilon 3", DEFAULT, "Krum"),
+    ("epsilon 3", DEFAULT.changed(method="krum"), "Krum"),
     ("median", ask("epsilon 3").experiment, "Median"), ("private and robust", DEFAULT, "Median"),
     ("trimmed mean with central DP", DEFAULT, "Trimmed mean"), ("ε = 3, FLTrust, on the GPU", DEFAULT, "FLTrust")])
 def test_a_conflict_is_offered_as_a_choice(text, start, keeps):

@@ -44,7 +44,8 @@ def test_a_wish_is_read_exactly_and_every_change_is_said(case):
     ("fedntd with adam, learning rate 0.01", {"method": fl.FedNTD(), "local": fl.Adam(lr=0.01)}),
     ("fedprox and fedadam", {"method": fl.FedProx(server=fl.Adaptive())})])
 def test_a_method_and_an_optimiser_are_both_applied(text, changes):
-    assert fl.wish(text, fl.recipe("scaffold")).experiment.changed(name="x") == fl.Experiment(name="x", **changes)
+    start = fl.Experiment(method=fl.Scaffold())
+    assert fl.wish(text, start).experiment.changed(name="x") == fl.Experiment(name="x", **changes)
 
 
 def test_a_method_does_not_take_the_privacy_away():

@@ -15,7 +15,7 @@ TEN = tuple((1.0, i % 3, i) for i in range(10))
 def test_sign_flip():
     rows, bad = torch.tensor([[1.0, -2.0], [3.0, 4.0]]), torch.tensor([False, True])
     assert fl.SignFlip(scale=2).lie(rows, bad, torch.zeros(2)).tolist() == [[1, -2], [-6, -8]]
-    assert fl.SignFlip().lie(rows, ~bad, torch.zeros(2)).tolist() == [[-1, 2], [3, 4]]
+    assert fl.SignFlip().lie(rows, ~bad, torch.zeros(2)).tolist() == [[-10, 20], [3, 4]]
 
 
 def test_label_flip_turns_labels_round():

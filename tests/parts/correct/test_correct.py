@@ -73,7 +73,7 @@ def test_scaffold_is_priced_both_ways(line):
 @pytest.mark.parametrize("wrong, said", [
     ({"local": fl.AdamW(correct=(fl.ControlVariate(),)), "aggregate": fl.Mean(weights="uniform")},
      "steps of SGD"),
-    ({"local": fl.SGD(correct=(fl.ControlVariate(),))}, "aggregate.weights"),
+    ({"local": fl.SGD(correct=(fl.ControlVariate(weighted=False),))}, "aggregate.weights"),
     ({"local": fl.SGD(correct=(fl.Proximal(), fl.Proximal(mu=1)))}, "twice")])
 def test_neighbours_that_break_the_formula_are_refused(wrong, said):
     with pytest.raises(fl.BadInput, match=said):

@@ -76,9 +76,10 @@ def test_feddyn_comes_to_the_common_minimum_and_fedavg_does_not(line):
     assert found == pytest.approx([5 / 7, 1.1], abs=1e-3)
 
 
-def test_feddyn_needs_clients_that_count_the_same():
+def test_feddyn_needs_equal_weights_under_central_privacy():
     with pytest.raises(fl.BadInput, match="aggregate.weights"):
-        fl.Experiment(local=fl.SGD(correct=(DynamicRegulariser(),)), aggregate=fl.Mean(weights="samples"))
+        fl.Experiment(local=fl.SGD(correct=(DynamicRegulariser(),)), privatise=fl.Gaussian(),
+                      aggregate=fl.Mean(weights="capped", denominator="expected"))
 
 
 # --- FedNova --------------------------------------------------------------------------------------------------------

@@ -282,7 +282,7 @@ def test_a_choice_sets_what_it_needs_and_says_so(form):
     form.show(fl.Experiment())
     added(form, "local.correct", "control_variate")
     assert form.experiment.local.correct == (fl.ControlVariate(),) and form.problem == ""
-    assert "This also set" in form.field("local.correct").says.value
+    assert form.experiment.aggregate == fl.Mean()   # it needs nothing else
 
 
 def test_noise_asks_for_clients_to_hide_among(form):

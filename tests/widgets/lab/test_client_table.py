@@ -324,5 +324,5 @@ def test_a_tick_that_would_name_a_crowd_is_refused_with_the_way_out():
 @pytest.mark.parametrize(("change", "said"), [({}, True), ({"attack.scale": 10}, False), *(
     ({"aggregate": rule}, False) for rule in ("median", "majority_sign", "norm_clipping"))])
 def test_a_lie_too_weak_to_show_is_said(change, said):
-    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), attack=fl.SignFlip(liars=0.2))
+    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), attack=fl.SignFlip(liars=0.2, scale=1))
     assert ("set attack.scale above 4 " in str([*fl.stream(e.changed(rounds=1, **change))])) is said   # 8 against 2
