@@ -23,7 +23,7 @@ def usual_optimiser(task: Any) -> SGD:
 def has_usual_epochs(local: Local, task: Task) -> bool:
     """Whether the optimiser is still the task's default, and nobody has named its number of epochs."""
     usual = usual_optimiser(task)
-    optimiser = setting_of(local, usual).with_settings(correct=())
+    optimiser = setting_of(local, usual).model_copy(update={"correct": ()})
     return optimiser == usual and "epochs" in dict(local) and "epochs" not in local.model_fields_set
 
 

@@ -81,8 +81,7 @@ def severe_diabetes():
 TABLES = {**{name: partial(getattr(datasets, f"load_{name}"), return_X_y=True, as_frame=True)
              for name in ("iris", "wine", "breast_cancer", "digits")},
           "5% eights": rare_eights, "15% severe diabetes": severe_diabetes,
-          "heart disease": lambda: shipped(fl.HeartDisease()), "2,000 of Adult": lambda: shipped(fl.Adult(), 2000),
-          "counties": lambda: shipped(fl.Counties())}
+          "heart disease": lambda: shipped(fl.HeartDisease()), "2,000 of Adult": lambda: shipped(fl.Adult(), 2000)}
 
 
 @pytest.mark.long

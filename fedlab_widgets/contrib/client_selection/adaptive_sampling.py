@@ -134,7 +134,10 @@ class AdaptiveSampling(Schedule):
             return self.budget * weights / weights.sum() / costs
         curves = fitted(known)
         if world.revision >= WHOLE_PLAN:   # a flat curve would get no budget, however high its loss
-            curves = curves._replace(a=curves.a.clamp(min=LEAST_SLOPE))
+            least = torch.full_like(had, LEAST_SLOPE)
+            if self.aim == "sum":   # only slopes count here, so a loss that rose is taken to be reducible
+                least = torch.where(curves.a > 0, least, curves.e * had.clamp(min=1) ** curves.b)
+            curves = curves._replace(a=curves.a.maximum(least))
         return best_split(curves, had, costs, weights if self.aim == "sum" else None, self.budget,
                           world.rounds * self.size)
 

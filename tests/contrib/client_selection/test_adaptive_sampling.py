@@ -1,5 +1,7 @@
 """Adaptive sampling: what a round asks and costs, where the budget ends, refusals, and who is better off for it."""
 
+from dataclasses import replace
+
 import numpy as np
 import pytest
 import torch
@@ -7,9 +9,12 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import each_round, plan_of
 from fedlab_widgets.contrib.client_selection.adaptive_sampling import losses
+from fedlab_widgets.contrib.client_selection.learning_curves import sums
 from fedlab_widgets.contrib.client_selection.majority_group import majority_group
 from fedlab_widgets.core.errors import BadInput
 from fedlab_widgets.core.events import RoundEnded, Shown, Warned
+from fedlab_widgets.core.types import Memory
+from fedlab_widgets.engine.plan import begin
 
 RECIPE = fl.recipe("equitable-sampling").changed(**{"evaluate.clients": 3})
 SMALL = RECIPE.changed(**{"task.clients": 60, "schedule.size": 6})   # 42, 12 and 6 clients
@@ -49,6 +54,17 @@ def test_groups_begin_alike_and_later_each_keeps_a_place():
     _, state, counts = asked(SMALL, 8)
     assert counts[:4] == [[2, 2, 2]] * 4 and all(min(c) >= 1 and sum(c) == 6 for c in counts[4:])
     assert state.memory["schedule"].shared["server places"].tolist() == np.sum(counts, 0).tolist()
+
+
+@pytest.mark.parametrize("aim", ["worst", "sum"])
+def test_a_group_whose_loss_rises_is_not_starved(aim):
+    plan = plan_of(SMALL.changed(**{"schedule.aim": aim, "schedule.budget": 180.0}))
+    state, had = begin(plan), torch.full((3,), 20.0, dtype=torch.float64)
+    known = sum(sums(had * 0 + n, torch.tensor([0.2 + 1 / n, 0.2 + 1 / n, 2 + n / 100]), had * 0 + 1)
+                for n in (5, 10, 20))
+    memory = Memory(shared=state.memory["schedule"].shared | {"server places": had, "server sums": known})
+    cohort, _ = plan.experiment.schedule.next(plan.world, replace(state, round=10, memory={"schedule": memory}))
+    assert majority_group(plan.world)[cohort.ids].bincount().tolist() == [1, 1, 4]
 
 
 def test_fixed_shares_are_kept():

@@ -57,3 +57,10 @@ def test_both_directions_with_a_cut_for_each_client(tmp_path):
 def test_invalid_cuts(cuts):
     [problem] = setting().problems(method=fl.DeepToShallow(cuts=cuts))
     assert "local.cuts" in problem.paths
+
+
+def test_by_default_layers_are_dropped_until_two_remain(tmp_path):
+    default, two, one = (
+        fl.run(setting().changed(method=fl.DeepToShallow(cuts=cuts, drop_every=1)), tmp_path / f"{i}", progress=False)
+        .model(0)[1].weight for i, cuts in enumerate([None, (2,), (2, 1)]))
+    assert torch.equal(default, two) and not torch.equal(default, one)
