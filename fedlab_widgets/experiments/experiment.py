@@ -392,6 +392,8 @@ class Experiment(Spec):
             fields["evaluate"]["test_personalised"] = "end"   # without it, a saved spec means "always"
         if self.evaluate.prefers_validation:
             fields["evaluate"]["monitor"] = VALIDATION
+        elif self.evaluate.monitor == TEST and self.evaluate.keeps_best and self.evaluate.target is None:
+            fields["evaluate"]["monitor"] = None   # the JSON of earlier experiments stays the same
         if custom := custom_parts(self):   # a later version may have built-in parts of the same names
             fields[CUSTOM_PARTS] = custom
         return json.dumps(fields, indent=2, ensure_ascii=False)

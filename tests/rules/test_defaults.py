@@ -140,7 +140,7 @@ def test_the_best_model_is_chosen_on_validation_samples_if_there_are_any(validat
     if saved_earlier:
         spec["evaluate"]["monitor"] = None
     loaded = fl.Experiment.from_json(json.dumps(spec))
-    assert (loaded == e) is not saved_earlier and fl.Experiment.from_json(loaded.to_json()) == loaded
+    assert (loaded == e) is not saved_earlier and json.loads(loaded.to_json()) == spec
     run = fl.open_run(fl.run(loaded, tmp_path / "run", progress=False).path)
     best = run.history.set_index("round")[["accuracy", "mean_client"] if validation else ["accuracy"]].idxmax()
     assert best.is_unique and run.best_round == best[column]

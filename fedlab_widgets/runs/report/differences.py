@@ -17,7 +17,6 @@ from ...core.spec.part import find_part, parts_named
 from ...core.spec.saved_spec import CUSTOM_PARTS
 from ...core.user_code.user_function import UserFunction
 from ...experiments.experiment import Experiment
-from ...experiments.moved_recipes import bare_recipe
 from ...experiments.paths import without_data
 from ...experiments.supplied import SUPPLIED
 
@@ -166,7 +165,7 @@ def recipe_settings(name: str) -> dict[str, Any]:
     """The settings of the recipe of a name, or of the default experiment."""
     from ...experiments.recipes import BOOK
 
-    experiment = bare_recipe(name) if name in BOOK else Experiment()
+    experiment = BOOK[name].experiment if name in BOOK else Experiment()
     usual = {path: hashable(value) for path, value in settings(json.loads(experiment.to_json())).items()}
     return usual | {"name": "fedavg"}
 

@@ -16,7 +16,7 @@ from ...experiments.methods.algorithm import as_method
 from ...experiments.methods.named import FedAvg
 from ...experiments.methods.recipes import defining, is_method, recipe_changes, without_recipe
 from ...experiments.methods.swap import METHOD, separate
-from ...experiments.moved_recipes import bare_recipe, on_standard_setting
+from ...experiments.moved_recipes import MOVED
 from ...experiments.paths import differences, has_path, value_at
 from ...experiments.recipes import BOOK, GROUPS
 from ...experiments.supplied import supplied_in
@@ -24,13 +24,15 @@ from ..kit import field_texts
 from ..kit.controls import Kind
 from ..kit.menu import Menu
 from .fields import Field, begun
-from .form_state import TRAINING, FormState
+from .form_state import TRAINING, USUAL, FormState
 from .menu_groups import grouped
 from .quick_starts import STARTS
 from .user_code import OWN
 
 QUICK = {quick.experiment.name: quick.title for quick in STARTS}
 Brought = dict[str, tuple[Any, Any]]   # by path: the value that a recipe set in the setting, and the one before
+# What recipes have from a standard setting. A menu does not bring these, so their defaults are no difference.
+STANDARD = ("schedule.sampler", "attack", "local.steps", "local.epochs")
 
 
 def choose(host: FormState, name: str, brought: Brought | None) -> Brought:
@@ -108,10 +110,9 @@ class Method(Field):
         if name not in BOOK:
             return ""
         e, book = self.host.experiment, BOOK[name].experiment
-        if not on_standard_setting(e):
-            book = bare_recipe(name)
         apart = [called(e, p) for slot in (*TRAINING, "attack")
-                 for p, _ in differences(getattr(book, slot), getattr(e, slot), slot)]
+                 for p, now in differences(getattr(book, slot), getattr(e, slot), slot)
+                 if not (name in MOVED and p in STANDARD and now == value_at(USUAL, p))]
         return f"Differs from the recipe in: {', '.join(dict.fromkeys(apart))}." if apart else ""
 
     def refresh(self) -> None:
