@@ -19,6 +19,8 @@ def candidates(name, setting):
     baselines = {"fedavg": [sgd], "local-only": [sgd.changed(distribute=fl.KeepLayers())],
                  "fine-tuning": [sgd.changed(personalise=fl.FineTune(epochs=epochs, scale=scale))
                                  for epochs in (2, 5) for scale in (0.3, 1)]}
+    if name in ("per-fedavg", "pfedme"):   # as in their papers
+        baselines[name] = [fl.recipe(name).changed(aggregate=fl.Mean(weights="uniform"))]
     return [e.changed(rounds=20, **SETTINGS[setting], **{"evaluate.every": 20, "local.lr": lr})
             for e in baselines.get(name) or [fl.recipe(name)] for lr in (0.1, 0.3, 1.0)]
 

@@ -107,7 +107,7 @@ def test_who_is_not_asked_keeps_the_choice_and_the_first_is_everybodys_at_first(
 
 def test_a_liar_spoils_its_own_branch_alone(forked):
     """Client 1 sends -0.05: branch 1 moves by (-0.05 - 2 * 0.075)/3, the others as without it."""
-    plan = forked(attack=fl.SignFlip(liars=(1,)))
+    plan = forked(attack=fl.SignFlip(liars=(1,), scale=1))
     state, _ = next_of(plan, started(plan, 0.0, 1.5, 9.0))
     assert at(plan, state) == pytest.approx([0.05, 1.5 - 0.2 / 3, 9.0], abs=1e-15)
 
