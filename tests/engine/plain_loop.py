@@ -18,9 +18,10 @@ def slope(w, x, y):
     return wrong.T @ x / len(y)
 
 
-def play(w, data, cohorts, correct, counts, rule, over=len, in_step=True, send=lambda row, k: row):
+def play(w, data, cohorts, correct, counts, rule, over=len, in_step=True, send=lambda row, k: row, own=None):
     """The model after each round, beginning with w. data: (x, y) of each client; cohorts: who comes, round by round;
-    counts[t][k]: what client k counts in round t; send(row, k): what the server decodes of client k's row."""
+    counts[t][k]: what client k counts in round t; send(row, k): what the server decodes of client k's row;
+    own[k]: the aggregator's weight of client k, if they differ."""
     data = [(torch.cat([x, torch.ones(len(x), 1, dtype=x.dtype)], 1), y) for x, y in data]
     c, N, size = torch.zeros_like(w), len(data), w.numel()
     h, sent = [c] * N, [(w, c)] * N
@@ -45,6 +46,8 @@ def play(w, data, cohorts, correct, counts, rule, over=len, in_step=True, send=l
             made = rule(rows, torch.tensor([count[k] for k in cohort], dtype=w.dtype))
             mean = rule(rows, torch.ones(len(cohort), dtype=w.dtype))   # what is remembered counts everybody once
             share = over(cohort) / N
+            if own is not None:   # the server tracks the weighted mean of the clients' states
+                mean, share = torch.tensor([own[k] for k in cohort], dtype=w.dtype) @ rows / sum(own), 1
             move = made[:size].view_as(w)
             if correct == "scaffold":
                 c = c + share * mean[size:].view_as(w)

@@ -160,7 +160,7 @@ def compare(correct, schedule, aggregate):
         expected = sum(map(sum, what_clients_count(whole, rows, SCHEDULE[schedule][1]))) / len(whole)
     over = (lambda cohort: expected) if rule is mean_of_expected else len
     loop = play(models[0], data, cohorts, correct, counts, lambda rows, weights: rule(rows, weights, expected), over,
-                SCHEDULE[schedule][1] is None)
+                SCHEDULE[schedule][1] is None, own=None if e.aggregate.equal_weights else rows)
     return max(float((ours - plain).abs().max()) / t
                for t, (ours, plain) in enumerate(zip(models[1:], loop, strict=True), 1))
 

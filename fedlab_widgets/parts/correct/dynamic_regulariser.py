@@ -2,7 +2,7 @@ import torch
 from pydantic import Field
 
 from ...core.spec.part import part
-from ...core.stages import Point, Stage
+from ...core.stages import Order, Point, Stage
 from ...core.types import Memory, Table
 from .base import Correct
 from .client_weights import mean_weight, privacy_misfits
@@ -38,15 +38,25 @@ class DynamicRegulariser(Correct):
         yield from privacy_misfits(e, "the regulariser's state")
 
     def stages(self, e):
-        if not e.aggregate.equal_weights:
-            yield Stage(Point.AGGREGATE, self._weighted_mean)
+        if e.aggregate.equal_weights:
+            return
+        if not e.encode.sums:
+            yield Stage(Point.CONTRIBUTION, self._add_weighted, Order.OBSERVE)
+        yield Stage(Point.AGGREGATE, self._weighted_mean)
+
+    def _add_weighted(self, updates, ctx):
+        """Sum the updates under the aggregator's weights alone, without those of a schedule or a mitigation."""
+        weights = ctx.plan.experiment.aggregate.weigh(ctx.cohort.sizes).to(updates)
+        ctx.scratch["weighted"] = ctx.scratch.get("weighted", 0) + weights @ ctx.blocks(updates)["update"]
+        return updates
 
     def _weighted_mean(self, blocks, ctx):
-        """`settle` gets the participants' share of the clients, so d is rescaled to their share of the weight."""
+        """`settle` multiplies by the participants' share of the clients, which must give their share of the weight."""
         mean, expected = ctx.plan.experiment.aggregate, ctx.plan.expected
-        weight = mean.stands_for(float(mean.weigh(ctx.cohort.sizes).sum()), expected)
+        if (total := ctx.scratch.get("weighted")) is None:   # secure aggregation hides the single updates
+            total = blocks["update"] * mean.stands_for(float(mean.weigh(ctx.cohort.sizes).sum()), expected)
         count = mean.stands_for(len(ctx.cohort), expected)
-        return blocks | {"mean update": blocks["update"] * (weight / max(count * mean_weight(ctx), 1e-300))}
+        return blocks | {"mean update": total / max(count * mean_weight(ctx), 1e-300)}
 
     def init(self, world):
         zero = torch.zeros(world.sent.width, dtype=world.dtype, device=world.device)
