@@ -74,7 +74,8 @@ def test_a_request_sets_the_centralised_baseline_and_undo_takes_it_back(lab):
     lab.wish_line.ask("3 rounds, compared with pooled data")
     trained(lab)
     pooled, rows = lab.board.runs()[1].made, lab.board.runs()[1].rows.values()
-    assert (pooled.partition.clients, pooled.attack, pooled.rounds, pooled.local) == (1, None, 3, ATTACKED.local)
+    assert (pooled.partition.clients, pooled.attack, pooled.rounds) == (1, None, 3)
+    assert pooled.local == ATTACKED.local.with_settings(schedule="exponential")
     assert all(row["bytes_up"] == row["bytes_down"] == 0 and row["accuracy"] > 0.5 for row in rows) and len(rows) == 3
 
 
