@@ -30,7 +30,7 @@ from fedlab_widgets.engine import build_world
 from fedlab_widgets.engine import round as engine
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
-from fedlab_widgets.experiments.moved_recipes import MOVED
+from fedlab_widgets.experiments.moved_recipes import bare_recipe
 from fedlab_widgets.parts.net.base import Net
 from fedlab_widgets.parts.task.base import Task
 
@@ -147,6 +147,8 @@ SHORTER |= dict.fromkeys(("lora", "ffa-lora", "fedex-lora", "adapters", "prompt-
                          SMALL_LM | {"net.of.layers": 1})
 SHORTER |= dict.fromkeys(("offsite", "crash"),
                          SMALL_LM | {"net.of.layers": 4, "net.kept": 1, "net.distil": 1, "net.rows": 20})
+SHORTER["crash"] = SHORTER["crash"] | {"net.inner": 1}
+SHORTER |= {"fedka": {"local.epochs": 1, "local.batch": 128}, "fedd2s": {"local.batch": 128}}
 SHORTER |= dict.fromkeys(("federated-mf", "graphhash", "g-rank"), {"task.min_visits": 15})
 SHORTER |= dict.fromkeys(("dp-fedavg", "dp-fedavg-adaptive"),   # calibrating the noise takes seconds
                          {"partition.clients": 200, "privatise.noise_multiplier": 1.0})
@@ -162,10 +164,11 @@ def shortened():
     """shortened(name, **changes) -> two rounds of a recipe, with less data, a smaller model or larger batches."""
 
     def shorten(name, **changes):
-        e, local = fl.recipe(name), dict(fl.recipe(name).local)
-        if name in MOVED and e.task == fl.Mnist():   # `changed` would drop the attack together with the data
-            e = fl.Experiment(**dict(e) | {"task": fl.Digits()})
+        e = bare_recipe(name)   # the standard settings have more data
+        if fl.recipe(name).task == fl.Mnist() and e.task == fl.Adult() and not e.is_private:
+            e = fl.Experiment(**dict(fl.recipe(name)) | {"task": fl.Digits()})   # `changed` would drop the attack
             e = e.changed(**{"partition.clients": min(e.partition.clients, 20)})
+        local = dict(e.local)
         few = {"local.batch": 512} if e.task.name == "adult" and local.get("epochs") and local.get("batch") else {}
         few |= {f"evaluate.readings.{i}.length": 2 for i, reading in enumerate(e.evaluate.readings)
                 if reading.name == "writing"}

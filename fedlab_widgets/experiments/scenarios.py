@@ -11,6 +11,7 @@ from .experiment import Experiment
 from .moved_recipes import on_former_setting, on_standard_setting
 from .paths import slot_path
 from .recipes import BOOK, Recipe
+from .standard_settings import SETTINGS
 
 Entry = type[Part] | Recipe
 
@@ -52,16 +53,19 @@ def experiments_of(entry: Entry) -> tuple[Experiment, Experiment]:
     scenario = scenario_of(entry)
     if scenario is None:
         raise BadInput(f"{entry.name} has no scenario")
+    if scenario.problem not in ("", *SETTINGS):
+        raise BadInput(f"problem = {scenario.problem!r:.60} has no setting; choose one of {', '.join(SETTINGS)}")
+    setting = SETTINGS.get(scenario.problem, Experiment())
     if isinstance(entry, Recipe):
         start, chosen = entry.experiment, {}
-        if on_standard_setting(start):   # a scenario states its setting relative to the default experiment
+        if not scenario.problem and on_standard_setting(start):   # its settings are relative to the default experiment
             start = on_former_setting(start)
     else:
-        start, chosen = Experiment(), {slot_path(entry.slot): catalogue_key(entry)}
+        start, chosen = setting, {slot_path(entry.slot): catalogue_key(entry)}
     # Copies, because a dotted path is written into the dictionary that a shorter path gave.
     run = start.changed(**deepcopy({**scenario.shared, **chosen, **scenario.changes}))
     baseline = deepcopy({"name": f"{run.name[:51]}-baseline", **scenario.shared, **scenario.baseline})
-    return run, Experiment().changed(**baseline)
+    return run, setting.changed(**baseline)
 
 
 def featured() -> list[Entry]:

@@ -1,4 +1,4 @@
-"""One standard setting for each problem of federated learning. Leaderboards and recipes share them.
+"""One standard setting for each problem of federated learning. Leaderboards, recipes and scenarios share them.
 
 Each follows a paper's setting, with fewer rounds and a smaller model, so that a run takes seconds.
 """
@@ -16,14 +16,15 @@ from ..parts.privatise.gaussian import Gaussian
 from ..parts.schedule.lockstep import Lockstep
 from ..parts.schedule.samplers import Fixed, Poisson
 from ..parts.task.benchmarks.shipped import Mnist
-from .experiment import Experiment
+from .experiment import Evaluation, Experiment
 
 _SILOS = Experiment(task=Mnist(), partition=Dirichlet(clients=10, alpha=0.5), local=SGD(steps=5))
 
 SETTINGS = {
     "skew": Experiment(task=Mnist(), partition=Shards(clients=100), schedule=Lockstep(sampler=Fixed(m=10)), rounds=50),
     "personalisation": Experiment(task=Mnist(), partition=Dirichlet(clients=100, alpha=0.3, min_rows=20),
-                                  schedule=Lockstep(sampler=Fixed(m=10)), rounds=50),
+                                  schedule=Lockstep(sampler=Fixed(m=10)), rounds=50,
+                                  evaluate=Evaluation(every=5)),   # a hundred models take longer to score than to train
     "attacks": _SILOS.changed(attack=SignFlip()),
     "bytes": _SILOS,
     "privacy": Experiment(task=Mnist(), partition=IID(clients=1000), net=Logistic(), privatise=Gaussian(epsilon=2),
@@ -33,7 +34,9 @@ SETTINGS = {
 }
 
 
-def standard(problem: str, method: Any, **changes: Any) -> dict[str, Any]:
-    """The fields of a recipe that puts a method on a problem's setting."""
-    experiment = SETTINGS[problem].changed(**changes).changed(method=method)
+def standard(problem: str, method: Any = None, **changes: Any) -> dict[str, Any]:
+    """The fields of a recipe that puts a method, or else FedAvg, on a problem's setting."""
+    experiment = SETTINGS[problem].changed(**changes)
+    if method is not None:
+        experiment = experiment.changed(method=method)
     return {slot: value for slot, value in experiment if slot != "name"}

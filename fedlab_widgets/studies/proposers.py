@@ -7,6 +7,7 @@ import math
 import os
 import random
 from collections.abc import Callable, Mapping
+from functools import partial
 from importlib.util import find_spec
 from typing import Any
 
@@ -20,6 +21,7 @@ from ..experiments.wishes.local_model import LocalModel
 Point = tuple[int, ...]   # one index per setting, so nothing outside the search space can run
 Scores = dict[Point, float]   # validation scores in the order of the trials; higher is better, and a failure is -inf
 STARTUP, TIMEOUT = 3, 120.0   # trials that every proposer leaves to chance; seconds for a model's answer
+DRAWS = 1000   # of the untried settings among which a local model chooses
 
 
 class Space:
@@ -72,9 +74,15 @@ def proposer_of(name: str, space: Space, e: Experiment) -> Callable[[Scores], st
         return lambda scores: complete(name, _prompt(space, scores, e), TIMEOUT)
     if "/" not in name and not os.path.isdir(name):
         raise BadInput(f"proposer = {name!r:.60} must be 'random', 'tpe', or a model's folder, owner/name or URL")
-    model, begun = LocalModel("proposer", name), f'{{"{next(iter(space.labels))}":'
-    return lambda scores: model.reply(_prompt(space, scores, e), begun, 24 * len(space.labels), TIMEOUT, end="}",
-                                      seed=space.rng.getrandbits(32))
+    return partial(_chosen_by, LocalModel("proposer", name), space, e)
+
+
+def _chosen_by(model: LocalModel, space: Space, e: Experiment, scores: Scores) -> str:
+    """The model's choice among untried settings. Left to write freely, a small model mostly invents values."""
+    begun = f'{{"{next(iter(space.labels))}":'
+    untried = {space.text(space.untried(scores)).removeprefix(begun) for _ in range(DRAWS)}
+    return model.reply(_prompt(space, scores, e), begun, 0, TIMEOUT, end="}", among=sorted(untried),
+                       seed=space.rng.getrandbits(32))
 
 
 def _tpe(space: Space, scores: Scores) -> Point:

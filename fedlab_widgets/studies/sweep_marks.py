@@ -48,7 +48,7 @@ def marks_of(e: Experiment, changes: Mapping[str, Any], cell: Experiment, tuned:
             marks.append(Mark(f"runs without {part_label(getattr(setting, slot))}", lost_privacy=True))
         elif slot == "aggregate" and setting.privatise != kept.privatise or any(within(path, at) for at in tuned):
             continue   # the mean's weights follow the privacy mechanism
-        elif not field or slot in replaced(cell) or slot == "partition":
+        elif not field or slot in replaced(cell) or slot == "partition" or is_supplied(getattr(kept, slot)):
             own[_noun(slot)] = None
         elif value is not None or path not in ("local.epochs", "local.steps"):
             owner, _, name = path.rpartition(".")

@@ -15,9 +15,10 @@ from ..core.spec.sharing import in_setting
 from ..experiments.default_optimiser import has_centralised_decay
 from ..experiments.experiment import TEST, Experiment
 from ..experiments.methods.algorithm import DEFAULTS, METHOD_SLOTS, SHARED_SLOTS
+from ..experiments.methods.named import FedAdagrad
 from ..experiments.methods.recipes import defining, is_method
 from ..experiments.methods.swap import METHOD, separate
-from ..experiments.moved_recipes import on_former_setting, on_standard_setting, setting_that_fits
+from ..experiments.moved_recipes import REVISED, on_former_setting, on_standard_setting, setting_that_fits
 from ..experiments.paths import has_path, paths_of, value_at
 from ..runs.run import Run
 from ..runs.store.stale import specs_below
@@ -33,10 +34,10 @@ SLOTS = (*SHARED_SLOTS, *METHOD_SLOTS, "privatise", "name")   # what those rules
 def with_recipe_setting(e: Experiment, axes: Mapping[str, Mapping[str, Any]],
                         older: Collection[Experiment]) -> Experiment:
     """A sweep's experiment. A recipe keeps its former setting if any row needs it, or the `older` runs had it."""
-    if not on_standard_setting(e):
+    if not on_standard_setting(e) and e.name not in REVISED:
         return e
     former = on_former_setting(e)
-    if any(stored.task == former.task or stored.partition == former.partition for stored in older):
+    if former != e and any(stored.task == former.task or stored.partition == former.partition for stored in older):
         warnings.warn(f'the recipe "{e.name}" keeps the setting of the stored runs; choose a new folder for out to '
                       "train in its present one", stacklevel=4)
         return former
@@ -76,6 +77,8 @@ def _former_settings(cell: Experiment) -> dict[str, Any]:
         former["local.epochs"] = 1
     if cell.stated_clients == 1 and has_centralised_decay(cell.local, cell.task):
         former |= {"local.schedule": "constant", "local.lr_decay": DEFAULTS["local"].lr_decay}
+    if cell.server == FedAdagrad().parts["server"]:
+        former["server.lr"] = 0.1
     if cell.evaluate.prefers_validation:
         former["evaluate.monitor"] = TEST
     return former

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import tomllib
 from collections.abc import Iterator
+from functools import cache
 from statistics import mode
 from typing import Any, NamedTuple
 
@@ -13,12 +14,13 @@ from pydantic import BaseModel
 import fedlab_widgets as fl
 from fedlab_widgets.experiments import labels
 from fedlab_widgets.experiments.recipes import BOOK, GROUPS
+from fedlab_widgets.studies.leaderboards.baselines import baselines, stored_results
 from fedlab_widgets.studies.leaderboards.problems import CHALLENGES
 from fedlab_widgets.studies.leaderboards.ranking import direction
 
 from ..manual.bibliography import linked
 from .comparisons import Comparison, comparisons
-from .measurements import FILE, Store, load
+from .measurements import FILE, Store, fingerprint, load
 from .scores import METRICS, Row, rows, seeds
 
 # Each problem's groups, each named by one of its recipes, and then single recipes from other groups.
@@ -117,6 +119,27 @@ def setting(comparison: Comparison, store: Store) -> str:
     return ", ".join(filter(None, [type(comparison.experiment.task).__name__, comparison.setting, count]))
 
 
+def training(e: fl.Experiment) -> str:
+    """A digest of the settings that decide the weights."""
+    return fingerprint(e.changed(seed=0, evaluate=fl.Evaluation()))
+
+
+@cache
+def ranked() -> dict[str, tuple[str, str]]:
+    """The problem and name of each leaderboard's rows, by their training. A row with several attacks has the first."""
+    found = {}
+    for problem, rows_by_name in stored_results().items():
+        for name, row in rows_by_name.items():
+            untuned = baselines(problem)[name].experiment(CHALLENGES[problem])
+            found[training(untuned.changed(**next(iter(row.tuned.values()))))] = problem, name
+    return found
+
+
+def leaderboard_with(e: fl.Experiment) -> str:
+    """The problem whose leaderboard already has the result of an experiment, or ""."""
+    return ranked().get(training(e), ("", ""))[0]
+
+
 def group_table(group: list[Comparison], store: Store) -> str:
     records, usual = [], mode(each.metrics[0] for each in group)
     for each in group:
@@ -125,34 +148,34 @@ def group_table(group: list[Comparison], store: Store) -> str:
         shown = [other for other in others if other.experiment
                  or metric in other.values and direction(own.values[metric], other.values[metric]) < 1]
         label, result = METRICS[metric].label, own.text(metric)
+        if problem := leaderboard_with(each.experiment):
+            result = f"[on the leaderboard](#{problem}-leaderboard)"
         records.append({
             "Recipe": link(own.label), "Setting": setting(each, store),
             METRICS[usual].label: result if metric == usual else f"{label}: {result}",
-            "Against": "<br>".join(f"{verdict(each, own, other)} *{other.label}* ({other.text(metric, False)})"
+            "Against": "<br>".join(f"{verdict(each, own, other)} *{other.label}* ({other.text(metric)})"
                                    for other in shown),
             "Also (first baseline)": "<br>".join(
                 f"{METRICS[name].label}: {own.text(name, False)} ({others[0].text(name, False)})" for name in further)})
     return table(records)
 
 
-def comparison_table(comparison: Comparison, store: Store) -> str:
-    records = []
-    for row in rows(comparison, store):
-        start = comparison.experiment if records else fl.recipe(comparison.recipe)
-        records.append({setting(comparison, store): row.label,
-                        **{METRICS[metric].label: row.text(metric) for metric in comparison.metrics},
-                        "Changes": changes(start, row.experiment) if row.experiment else ""})
-    return table(records)
+def definitions(comparison: Comparison) -> Iterator[str]:
+    """How the runs of a comparison differ from the recipe, and from each other."""
+    if comparison.setting:
+        yield f"- Changes for \"{comparison.setting}\": {changes(fl.recipe(comparison.recipe), comparison.experiment)}"
+    for label, baseline in comparison.baselines.items():
+        yield f"- Baseline *{label}*: {changes(comparison.experiment, baseline)}"
 
 
-def entry(name: str, results: list[Result], store: Store) -> Iterator[str]:
+def entry(name: str, results: list[Result]) -> Iterator[str]:
     recipe = BOOK[name]
     facts = {"Paper": linked(recipe.source, "reference/bibliography.md"), "Differences": recipe.differences,
              "Settings": changes(fl.Experiment(), recipe.experiment)}
     yield f"### `{name}`"
     yield f"**{labels.method_label(name)}.** {labels.method_description(name)}"
-    yield "\n".join(f"- {kind}: {fact}" for kind, fact in facts.items() if fact)
-    yield from (comparison_table(each, store) for each in comparisons() if each.recipe == name)
+    yield "\n".join([*(f"- {kind}: {fact}" for kind, fact in facts.items() if fact),
+                     *(line for each in comparisons() if each.recipe == name for line in definitions(each))])
     for result in results:
         if name == result.recipes[0] and not result.title:
             yield result.markdown()
@@ -181,7 +204,7 @@ def method_catalogue() -> Iterator[str]:
         yield f"Use {'these recipes' if len(names) > 1 else 'this recipe'} {when}."
         yield group_table([each for each in comparisons() if each.recipe in names], store)
         for name in names:
-            yield from entry(name, results, store)
+            yield from entry(name, results)
         for result in results:
             if result.title and result.recipes[0] in names:
                 yield f"### {result.title}"

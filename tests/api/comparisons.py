@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 import fedlab_widgets as fl
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.scenarios import experiments_of
+from fedlab_widgets.experiments.standard_settings import SETTINGS
 
 Changes = dict[str, Any]   # as `Experiment.changed` takes them
 
@@ -77,34 +78,32 @@ def basics() -> Iterator[Comparison]:
 
 
 def skew() -> Iterator[Comparison]:
+    yield from compare("fedprox scaffold feddyn fednova moon fedavgm fedadam fedyogi fedadagrad fedsam fedexp", FEDAVG)
+    yield from scenarios("fedprox")
     # A larger learning rate tells a better direction from a longer step.
-    both = FEDAVG | at_rate(0.3)
-    yield from compare("fedprox scaffold feddyn fednova moon fedavgm fedadam fedyogi fedadagrad", FEDAVG)
-    yield from scenarios("fedprox scaffold feddyn fednova fedavgm fedadam")
-    yield from compare("fedsam fedexp pcb-merging", both)
+    yield from compare("pcb-merging", FEDAVG | at_rate(0.3))
     yield from compare("fedamd fedamd-sequential", {"FedAvg": sgd(steps=10)})
     yield from compare("fedlc fedntd feddf fedka", FEDAVG)
     yield from compare("feddf-architectures", {"FedAvg per architecture": PLAIN})
     yield from compare("power-of-choice", {"2 clients drawn by size": {"local.candidates": 2}})
+    skewed = {slot: getattr(SETTINGS["skew"], slot) for slot in ("task", "partition", "rounds")}
+    yield from compare("power-of-choice", {"10 clients drawn by size": {"local.candidates": 10}}, "accuracy",
+                       "10 of 20 candidates", skewed | {"local": fl.PowerOfChoice(candidates=20, selected=10)})
     for name in ("gce", "pseudo-label", "replay", "drift-reset"):
         yield from compare(name, FEDAVG | at_rate(BOOK[name].scenario.baseline["local.lr"]))
 
 
 def personalisation() -> Iterator[Comparison]:
     yield from compare("fedper fedbn ditto apfl fine-tuning ifca fed-pub fed-pub-gcn functional-similarity fedproto "
-                       "per-fedavg pfedme fedbabu fedrod fedala lg-fedavg fedcac", FEDAVG | ALONE, "mean_client")
-    # FedRep trains the head and the body for one epoch each.
-    two_epochs = {label: changes | {"local.epochs": 2} for label, changes in (FEDAVG | ALONE).items()}
-    yield from compare("fedrep", two_epochs, "mean_client")
+                       "per-fedavg pfedme fedbabu fedrod fedala lg-fedavg fedcac fedrep fedd2s", FEDAVG | ALONE,
+                       "mean_client")
     whole = {"net": fl.recipe("fedins").net.of, "local.lr": 0.1}
     yield from compare("fedins", {"One adapter": {"net.entries": 1, "net.chosen": 1}, "Whole model": whole}, BYTES)
     yield from compare("fedmd", ALONE | {"FedAvg per architecture": PLAIN}, BYTES)
-    local = fl.recipe("fedd2s").local
-    same = fl.SGD(lr=local.lr, epochs=local.epochs, batch=local.batch)
-    yield from compare("fedd2s", {"Local only": {"local": same}}, "mean_client")
     yield from compare("fedcac-top-k", recipe("fedcac"), "mean_client upload")
-    sizes = {"Smallest model for all": PLAIN | {"net": fl.MLP(hidden=(8, 8))}, "Full model for all": PLAIN}
-    yield from compare("heterofl fjord mixture-of-supernets", sizes, "on_device_accuracy accuracy_width_1 upload")
+    sizes = {"Smallest model for all": PLAIN | {"net": fl.MLP(hidden=(8, 8)), "local.lr": 0.5},
+             "Full model for all": PLAIN}
+    yield from compare("heterofl fjord mixture-of-supernets", sizes, "accuracy_width_1 on_device_accuracy upload")
     yield from compare("fedrolex", sizes | recipe("heterofl"), "accuracy_width_1 on_device_accuracy upload")
 
 
@@ -138,7 +137,7 @@ def attacks() -> Iterator[Comparison]:
     yield from compare("frl", {"Mean, sign flip": fedavg | flip, "Mean, no attack": fedavg}, BYTES, "reversed ranks",
                        {"attack": fl.ReverseRanks(liars=0.2)})
     yield from compare("frl-reputation", {"FRL": {"aggregate": fl.Mean(weights="uniform")}})
-    yield from compare("rffl", means)
+    yield from compare("rffl", {"Mean": PLAIN}, "attacker_accuracy accuracy")
     yield from compare("fedbuff-trimmed-mean", {"Mean": {"aggregate": fl.recipe("fedbuff").aggregate}})
     yield from compare("fedkseed-trimmed-mean", {"Mean": {"aggregate": fl.Mean()}})
     gossip = fl.Gossip(topology=fl.recipe("sybilwall").aggregate.topology)

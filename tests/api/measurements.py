@@ -42,25 +42,29 @@ def measure(experiment: fl.Experiment, seed: int) -> Metrics:
             match event:
                 case Started():
                     found["majority"] = event.majority
+                    attackers = [i for i, client in enumerate(event.clients) if client.get("liar")]
                 case RoundEnded():
                     found["upload"] += event.bytes_up
                     found["download"] += event.bytes_down
                     found |= {"time": event.time, "simulated": event.simulated}
                 case Evaluated():
-                    found |= from_counts(event) | event.metrics
+                    found |= from_counts(event, attackers) | event.metrics
                 case Failed():
                     raise RuntimeError(event.text)
     found["cpu_seconds"] = round(time.process_time() - began, 1)
     return {name: float(f"{value:.5g}") for name, value in found.items() if value is not None and math.isfinite(value)}
 
 
-def from_counts(event: Evaluated) -> Metrics:
-    """On validation samples: the worst group's accuracy, and the mean accuracy of each client's best constant."""
+def from_counts(event: Evaluated, attackers: list[int]) -> Metrics:
+    """Accuracies on validation samples: of the worst group, the attackers' models and each client's best constant."""
     if not event.counts or not any(event.counts):
         return {}
     counts = np.reshape(event.counts, event.shape)   # [client, group, label, prediction]
-    return {"worst_group": min(group.trace() / group.sum() for group in counts.sum(0) if group.any()),
-            "client_majority": np.mean([own.max() / own.sum() for own in counts.sum((1, 3)) if own.any()])}
+    found = {"worst_group": min(group.trace() / group.sum() for group in counts.sum(0) if group.any()),
+             "client_majority": np.mean([own.max() / own.sum() for own in counts.sum((1, 3)) if own.any()])}
+    if (theirs := counts[attackers].sum((0, 1))).any():
+        found["attacker_accuracy"] = theirs.trace() / theirs.sum()
+    return found
 
 
 def load(file: Path = FILE) -> Store:

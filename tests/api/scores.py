@@ -27,6 +27,7 @@ METRICS = {
     "mean_client": Metric("Mean client accuracy, %", 100, 1, trivial=("Best constant per client", "client_majority")),
     "worst_client": Metric("Worst client's accuracy, %", 100, 1),
     "worst_group": Metric("Worst group's accuracy, %", 100, 1),
+    "attacker_accuracy": Metric("Accuracy of the free rider's model, %", 100, 1, False),
     "on_device_accuracy": Metric("On-device accuracy, %", 100, 1, trivial=MAJORITY),
     "accuracy_width_1": Metric("Full-model accuracy, %", 100, 1, trivial=MAJORITY),
     "parity_gap": Metric("Parity gap, points", 100, 1, False),

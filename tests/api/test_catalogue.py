@@ -6,10 +6,11 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated
 from fedlab_widgets.experiments.recipes import BOOK, GROUPS
+from fedlab_widgets.studies.leaderboards.baselines import stored_results
 from fedlab_widgets.studies.leaderboards.ranking import direction
 
 from ..regenerate.recipes import missing
-from .catalogue import PROBLEMS
+from .catalogue import PROBLEMS, ranked, training
 from .catalogue_figures import stale_figures
 from .comparisons import compare, comparisons
 from .measurements import SEEDS, fingerprint, load, measure, save
@@ -36,8 +37,20 @@ def test_the_stored_runs_and_figures_have_the_current_settings():
 
 
 @pytest.mark.long
+def test_a_recipe_that_is_on_a_leaderboard_gives_its_figure():
+    store, boards = load(), stored_results()
+    shared = [each for each in comparisons() if training(each.experiment) in ranked()]
+    assert len(shared) >= 5
+    for each in shared:
+        problem, name = ranked()[training(each.experiment)]
+        metric, values = each.metrics[0], boards[problem][name].values
+        on_board = values.get("Sign flip") or values[metric]
+        assert store[fingerprint(each.experiment)]["1"][metric] == pytest.approx(on_board[0], abs=0.005), each.recipe
+
+
+@pytest.mark.long
 @pytest.mark.cases("all")
-@pytest.mark.parametrize("name", ["scaffold", "fedper", "trimmed-mean", "fedpaq"])
+@pytest.mark.parametrize("name", ["scaffold", "ifca", "trimmed-mean", "fedpaq"])
 def test_a_stored_result_can_be_measured_again(name):
     run = next(each.experiment for each in comparisons() if each.recipe == name)
     found, stored = measure(run, 2), load()[fingerprint(run)]["2"]

@@ -16,7 +16,7 @@ from sklearn.preprocessing import StandardScaler
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec import index
-from fedlab_widgets.experiments.moved_recipes import MOVED, on_standard_setting
+from fedlab_widgets.experiments.moved_recipes import MOVED, former_recipe, on_standard_setting
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.studies import sweep_grid
 
@@ -170,6 +170,16 @@ def test_a_change_that_fits_only_a_recipes_former_setting_keeps_it(name, changes
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("name, changes", [
+    ("fedd2s", {"local.mu": 1.0}), ("crash", {"net.kept": 1}), ("dp-fedavg", {"task": "digits"}),
+    ("dp-fedavg", {"fairness": fl.Reweigh()}), ("backdoor", {"task": "digits"}), ("fairfed", {"task": "two_gaussians"})])
+def test_an_earlier_program_gets_the_recipe_that_it_was_written_for(name, changes):
+    with pytest.warns(UserWarning, match=name):
+        found = fl.recipe(name).changed(**changes)
+    assert found == former_recipe(name).changed(**changes) and former_recipe(name) != fl.recipe(name)
+
+
+@pytest.mark.long
 def test_all_rows_of_a_sweep_share_the_setting_of_a_recipe():
     grid = sweep_grid.Grid.of(fl.recipe("krum"), {"fairness": {"none": (), "reweighing": fl.Reweigh()}})
     assert {cell.task for cell in grid.cells.values()} == {fl.Adult()}
@@ -183,6 +193,10 @@ def test_all_rows_of_a_sweep_share_the_setting_of_a_recipe():
     (lambda: PFEDME | {"aggregate": UNIFORM}, lambda: PFEDME),
     (lambda: {"attack": fl.SignFlip(scale=1)}, lambda: {"attack": fl.SignFlip()}),
     (lambda: {"method": fl.QFedAvg(q=1)}, lambda: {"method": fl.QFedAvg()}),
+    (lambda: {"method": fl.FedAdagrad(lr=0.1)}, lambda: {"method": fl.FedAdagrad()}),
+    (lambda: {"method": fl.Moon(mu=1)}, lambda: {"method": fl.Moon()}),
+    (lambda: dict(former_recipe("fairfed")), lambda: dict(fl.recipe("fairfed"))),
+    (lambda: dict(former_recipe("fedka")), lambda: dict(fl.recipe("fedka"))),
     (lambda: {"task": wine(), "local": fl.SGD()}, lambda: {"task": wine()}),
     (lambda: {"evaluate": fl.Evaluation(patience=2, monitor="test")}, lambda: {"evaluate": fl.Evaluation(patience=2)}),
     (lambda: {"name": "krum", "aggregate": fl.Krum(), "task": fl.Adult(), "partition": fl.ByGroup()},

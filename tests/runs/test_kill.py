@@ -11,6 +11,7 @@ from safetensors.torch import load_file
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated, RoundEnded
+from fedlab_widgets.experiments.moved_recipes import former_recipe
 
 pytestmark = pytest.mark.skipif(not hasattr(signal, "SIGKILL"), reason="Windows has no kill -9")
 
@@ -20,7 +21,7 @@ SCAFFOLD = fl.recipe("scaffold").changed(**{
 RECIPES = {
     "scaffold+top_k": SCAFFOLD,
     "fedadam": fl.recipe("fedadam").changed(**{"net.hidden": (8,), "rounds": 12, "local.steps": 5}),
-    "dp-fedavg": fl.recipe("dp-fedavg").changed(**{"privatise.noise_multiplier": 1.0, "net.hidden": (8,),
+    "dp-fedavg": former_recipe("dp-fedavg").changed(**{"privatise.noise_multiplier": 1.0, "net.hidden": (8,),
                                                    "rounds": 12}),
     "local-only": fl.recipe("local-only").changed(**{
         "task": "digits", "partition": {"part": "iid", "clients": 10}, "net.hidden": (16,), "rounds": 40}),

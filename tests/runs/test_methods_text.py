@@ -9,6 +9,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.part import Part
+from fedlab_widgets.experiments.moved_recipes import former_recipe
 
 from ..grids import slow_except
 
@@ -69,7 +70,7 @@ def test_the_gap_is_of_the_counts(run):
 
 
 def test_privacy_is_told_with_its_assumptions(tmp_path):
-    e = fl.recipe("dp-fedavg").changed(rounds=3, **{"privatise.noise_multiplier": 1.0})
+    e = former_recipe("dp-fedavg").changed(rounds=3, **{"privatise.noise_multiplier": 1.0})
     run = fl.run(e, out=tmp_path / "run", progress=False)
     text = run.methods_text()
     assert f"epsilon is {run.history.epsilon.iloc[-1]:.3g} at delta = 1e-05" in text

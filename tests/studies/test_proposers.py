@@ -8,6 +8,8 @@ from torch import nn
 import fedlab_widgets as fl
 from fedlab_widgets.studies import proposers, tune
 
+from ..tiny_language import tiny_model
+
 START = fl.Experiment(task=fl.Points(rows=100), partition=fl.IID(clients=2), rounds=2)
 SPACE, URL = {"local.batch": range(1, 1001)}, "http://127.0.0.1/mock"
 
@@ -60,6 +62,15 @@ def test_a_model_without_a_usable_answer_is_random_search(log, says):
     assert found.trials == chance.trials and len(found.trials) == 11 and found.summary()
     with pytest.raises(fl.BadInput):   # it never answered
         fl.tune(START, 600, proposer=URL, space=SPACE)
+
+
+@pytest.mark.long
+def test_a_local_model_proposes_only_untried_settings(log, tmp_path):
+    pytest.importorskip("transformers")
+    tiny_model(tmp_path / "model", positions=1024)   # untrained, so on its own it would never write JSON
+    space = {"local.batch": [1, 10, 100], "local.lr": [0.1, 0.15]}
+    found = fl.tune(START, 600, proposer=str(tmp_path / "model"), space=space)
+    assert found.rejected == () and len({tuple(settings.values()) for settings in log[1:]}) == 6
 
 
 @pytest.mark.long

@@ -84,6 +84,18 @@ def test_a_method_trains_with_the_settings_optimiser(optimiser):
     assert found.cells["Shrink",].local.base_optimiser == optimiser and not found.found([]).notes
 
 
+def test_a_value_that_overrides_a_methods_own_default_survives():
+    chosen = BASE.changed(local=Careful(lr=0.007))
+    assert chosen.method.lr == row(chosen).local.lr == 0.007
+
+
+@pytest.mark.filterwarnings("ignore::UserWarning")
+def test_a_mark_names_a_users_model_and_not_its_digests():
+    base = BASE.changed(net=torch.nn.Sequential(torch.nn.Flatten(), torch.nn.Linear(64, 10)))
+    other = base.changed(net=torch.nn.Sequential(torch.nn.Flatten(), torch.nn.Linear(64, 10, bias=False)))
+    assert [*grid({"other": other}, base).marks.values()] == [("has its own model",)]
+
+
 def test_recipes_that_are_methods_inherit_as_the_users_do():
     for name, recipe in BOOK.items():
         if isinstance(local := recipe.experiment.local, fl.Method) and is_method(name) and local.batch == 32:

@@ -1,10 +1,9 @@
 """Clients of unequal capacity, each of which trains the sub-model that it can afford."""
 
 from ...experiments.recipes.book import group, named
+from ...experiments.standard_settings import SETTINGS
 from ...parts.local.sgd import SGD
 from ...parts.net.mlp import MLP
-from ...parts.partition.dirichlet import Dirichlet
-from ...parts.task.benchmarks.shipped import Digits
 from .methods import FjORD, HeteroFL
 from .ordered_dropout import OrderedDropout
 from .sub_models import SubModels
@@ -12,7 +11,9 @@ from .supernet_mixture import SupernetMixture
 
 enter = group("unequal devices")
 
-DATA = {"task": Digits(), "partition": Dirichlet(clients=12, alpha=0.3, min_rows=10)}
+# Data on which width matters: on Digits, the narrowest sub-model alone is nearly as good as the whole.
+DATA = {slot: getattr(SETTINGS["personalisation"], slot)
+        for slot in ("task", "partition", "schedule", "evaluate", "rounds")}
 MODEL = MLP(hidden=(64, 64))
 WIDTHS = (1.0, 0.5, 0.25, 0.125)
 

@@ -72,9 +72,11 @@ class FeatureDistillation(Distillation):
 
     Source: a reconstruction from the abstract of Atapour et al. (2024). Distillation without public data and
     deep-to-shallow layer dropping are theirs; all formulas are ours. On digits it is no better than local training.
+    Superseded by `fl.DeepToShallow`, and kept for earlier programs and runs.
     """
 
-    label = "Feature distillation (FedD2S)"
+    in_menu = "no"
+    label = "Feature distillation"
     needs_classes = True
     when = "when clients have different architectures and no public data, and the server may see labels"
 

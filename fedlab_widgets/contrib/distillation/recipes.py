@@ -8,7 +8,7 @@ from ...parts.net.mlp import MLP
 from ...parts.partition.dirichlet import Dirichlet
 from ...parts.task.benchmarks.shipped import Digits
 from .answer_distillation import AnswerDistillation
-from .feature_distillation import FeatureDistillation
+from .deep_to_shallow import DeepToShallow
 
 enter = group("different nets")
 
@@ -21,11 +21,10 @@ enter(
     partition=Dirichlet(clients=9, alpha=0.5), distribute=KeepLayers(), local=AnswerDistillation(epochs=3), rounds=30,
 )
 enter(
-    "fedd2s", "Data-free distillation between different architectures, with deep layers dropped first. A "
-              "reconstruction.",
-    "after Atapour et al. (2024)", label="FedD2S",
-    differences=("A reconstruction from the abstract: all formulas are ours, and clients upload labels. "
-                 "fl.DeepToShallow has the paper's head models, but needs one architecture."),
-    task=Digits(), net=DifferentNets(nets=(MLP(hidden=(128, 64, 32)), MLP(hidden=(64, 32)))),
-    partition=Dirichlet(clients=8, alpha=0.2), distribute=KeepLayers(), local=FeatureDistillation(), rounds=40,
+    "fedd2s", "Personalised models and the server's distil each other without public data; deep layers are dropped "
+              "first.",
+    "Atapour et al. (2024)", label="FedD2S",
+    differences="Implemented from the abstract and a published summary, and not compared with the authors' code.",
+    task=Digits(), net=MLP(hidden=(128, 64, 32)), partition=Dirichlet(clients=8, alpha=0.2), local=DeepToShallow(),
+    rounds=40,
 )

@@ -6,17 +6,18 @@ from ...parts.net.mlp import MLP
 from ...parts.partition.domains import Domains
 from ...parts.schedule.lockstep import Lockstep
 from ...parts.task.benchmarks.shipped import Digits
+from .domain_adversarial import DomainAdversarial
 from .match_features import MatchFeatures
 from .voted_labels import VotedLabels
 
 enter = group("data that look different")
 
 enter(
-    "fedka", "Domain generalisation: clients vote on pseudo-labels for a target domain, and the server trains on them.",
+    "fedka", "Domain generalisation: clients align their features with an unlabelled domain, and vote on its labels.",
     "Sun et al. (2022)", label="FedKA",
     differences=("The feature loss has a constant weight, and clients continue from the model that the server "
-                 "fine-tuned. The domain classifier (fl.DomainAdversarial) and fl.GroupEffect are optional."),
+                 "fine-tuned. The domain classifier has no BatchNorm."),
     task=Digits(), net=MLP(hidden=(64,)), partition=Domains(target="turned"), schedule=Lockstep(clients=(1, 2, 3, 4)),
-    local=SGD(lr=0.05, epochs=5, batch=16, correct=(MatchFeatures(mu=0.3, target=0),)), aggregate=VotedLabels(target=0),
-    rounds=10,
+    local=DomainAdversarial(base_optimiser=SGD(lr=0.05, epochs=5, batch=16, correct=(MatchFeatures(mu=0.3),))),
+    aggregate=VotedLabels(target=0), rounds=10,
 )

@@ -27,6 +27,6 @@ enter(
 enter(
     "crash", "Offsite-Tuning in which one block replaces each cluster of similar blocks.",
     "Zhang et al. (2023a)", label="CRaSh", defines="net",
-    differences="Several clients tune the blocks at the ends; `net.inner` adds inner blocks, as in the paper.",
-    net=Offsite(choose="clustered", repeat=True),
+    differences="Several clients tune the model. A dropped block is replaced by its cluster's centre.",
+    net=Offsite(choose="clustered", repeat=True, inner=2),
 )

@@ -1,9 +1,9 @@
 """Recipes for the Flag aggregator and RFFL."""
 
 from ...experiments.recipes.book import group
+from ...experiments.standard_settings import standard
 from ...parts.aggregate.mean import Mean
 from ...parts.attack.free_rider import FreeRider
-from ...parts.attack.gaussian_noise import GaussianNoise
 from ...parts.distribute.own_models import OwnModels
 from ...parts.local.sgd import SGD
 from ...parts.net.mlp import MLP
@@ -15,11 +15,11 @@ from .reputation import Reputation
 enter = group("robust to liars")
 
 enter(
-    "flag", "Averages the updates within the subspace that most of them share. Two of the ten clients send noise.",
+    "flag", "Averages the updates within the subspace that most of them share.",
     "Almasi et al. (2024)", label="Flag Aggregator",
     differences=("Updates are normalised, and the result has their median norm. The regulariser aggregate.pairwise is "
                  "off, as in the released code, which does not normalise its differences and weights them otherwise."),
-    aggregate=Flag(), attack=GaussianNoise(liars=0.2),
+    **standard("attacks", Flag()),
 )
 
 # Five honest clients of sizes 16 : 1, and one that sends noise for the others' work. clip as in the released code for

@@ -12,8 +12,8 @@ class Scenario:
     """Two short runs, with and without a part or recipe, in which its effect is visible.
 
     The lab's menus feature the entries that have one. All settings are dotted paths and values, as
-    `Experiment.changed` takes them, and are applied to the default experiment or to the recipe's. Assign it to a
-    part's class attribute `scenario`, or pass it to a recipe's `enter`.
+    `Experiment.changed` takes them, and are applied to the `problem`'s setting or the default experiment, or to the
+    recipe. Assign it to a part's class attribute `scenario`, or pass it to a recipe's `enter`.
 
     Built-in scenarios are tuned on seed 0, and a baseline gets its best learning rate of 0.01, 0.03, 0.1, 0.3, 1 and 3.
     `pytest -m slow tests/experiments/test_scenarios.py` checks that each effect holds on three other seeds and exceeds
@@ -27,6 +27,7 @@ class Scenario:
         baseline: Further settings of the baseline, such as its own tuned learning rate.
         expect: How the final value of each history column compares with the baseline's: "higher", "lower" or "similar".
         featured: False to leave the entry behind "More…"; the lab still offers its scenario.
+        problem: The name of a leaderboard, whose standard setting both runs start from.
 
     Example:
         >>> Scenario("The mean follows the attackers; this rule does not.", "Mean",
@@ -41,3 +42,4 @@ class Scenario:
     baseline: Mapping[str, Any] = field(default_factory=dict)
     expect: Mapping[str, Literal["higher", "lower", "similar"]] = field(default_factory=lambda: {"accuracy": "higher"})
     featured: bool = True
+    problem: str = ""

@@ -45,7 +45,7 @@ def without_setting(part: Part, default: Part) -> Part | None:
     if in_setting(part):
         return None
     fields = type(part).model_fields
-    blank = {name: fields[name].default for name in shared_fields(part)}
+    blank = {name: fields[name].default for name in shared_fields(part) if name not in _redeclared(part)}
     if holder := part.holds_setting:
         blank[holder] = None
         if fields[holder].default is not None:   # a wrapper, which may hold another one
@@ -87,9 +87,14 @@ def _declaring(part: Part) -> type[Part]:
 
 def chosen_fields(part: Part) -> set[str]:
     """The fields that were passed to a part, or that a user's subclass declares again."""
+    return part.model_fields_set | _redeclared(part)
+
+
+def _redeclared(part: Part) -> set[str]:
+    """The fields that a user's subclass declares. They belong to its method, whatever the setting says."""
     classes = type(part).__mro__
     below = [cls for cls in classes[:classes.index(_declaring(part))] if not is_parts_module(cls.__module__)]
-    return part.model_fields_set.union(*map(inspect.get_annotations, below))
+    return {name for cls in below for name in inspect.get_annotations(cls)}
 
 
 def _with(part: Part, values: dict[str, Any]) -> Part:

@@ -154,7 +154,7 @@ class FedAdagrad(Algorithm):
 
     recipe = "fedadagrad"
     brings = {"server": Adaptive(rule="adagrad")}
-    lr: float = argument(Adaptive, "lr", 0.1)
+    lr: float = argument(Adaptive, "lr", 0.03)
     beta1: float = argument(Adaptive, "beta1", 0.0)
     tau: float = argument(Adaptive, "tau")
 

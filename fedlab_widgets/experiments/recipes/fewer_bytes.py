@@ -25,10 +25,8 @@ enter(
 )
 
 enter(
-    **named(FedPAQ),
+    **named(FedPAQ, "bytes") | {"schedule": Lockstep(sampler=Fixed(m=5))},
     label="FedPAQ", differences=SAME,
-    schedule=Lockstep(sampler=Fixed(m=5)),
-    local=SGD(steps=10),
 )
 
 enter(

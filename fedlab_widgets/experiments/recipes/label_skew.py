@@ -1,6 +1,6 @@
 """Methods for one global model under label skew, written with `Method`."""
 
-from functools import partial
+from typing import Any
 
 from ...core.spec.scenario import Scenario
 from ...parts.aggregate.mean import Mean
@@ -11,14 +11,16 @@ from ...parts.method.power_of_choice import PowerOfChoice
 from ...parts.partition.dirichlet import Dirichlet
 from ...parts.shared_scenarios import DIGITS
 from ...parts.task.benchmarks.shipped import Digits
+from ..standard_settings import standard
 from .book import group
 
-enter = partial(group("clients that differ"), task=Digits(),
-                partition=Dirichlet(clients=20, alpha=0.1, min_rows=10))
+enter = group("clients that differ")
+
+FEW_CLIENTS: dict[str, Any] = {"task": Digits(), "partition": Dirichlet(clients=20, alpha=0.1, min_rows=10)}
 
 enter(
     "fedlc", "Clients calibrate their logits by their label counts, so that they do not unlearn missing classes.",
-    "Zhang et al. (2022)", label="FedLC", local=FedLC(lr=0.3),
+    "Zhang et al. (2022)", label="FedLC", **standard("skew", FedLC()),
     differences="The true class stays in the softmax's denominator; the printed loss omits it and has no lower bound. "
     "A missing class counts as 1e-8 samples. Counts are each client's own, whereas PFLlib sums them over all clients.",
     scenario=Scenario(
@@ -29,14 +31,14 @@ enter(
 )
 
 enter(
-    "fedntd", "Clients distil the global model's predictions for the wrong classes. No gain on digits.",
-    "Lee et al. (2022)", label="FedNTD", local=FedNTD(lr=0.3),
+    "fedntd", "Clients distil the global model's predictions for the wrong classes.",
+    "Lee et al. (2022)", label="FedNTD", **standard("skew", FedNTD()),
     differences="Plain SGD, without the authors' momentum, weight decay and learning rate decay.",
 )
 
 enter(
     "feddf", "The server distils the ensemble of client models into their average, on unlabelled samples.",
-    "Lin et al. (2020)", label="FedDF", local=FedDF(lr=0.3),
+    "Lin et al. (2020)", label="FedDF", **standard("skew", FedDF()),
     differences="The unlabelled samples are copies of training inputs, not another dataset. The server takes "
     "100 steps on independent batches, not up to 10,000 with early stopping.",
     scenario=Scenario(
@@ -51,6 +53,7 @@ enter(
     "feddf-architectures", "FedDF for clients with different models: each architecture learns from all clients.",
     "Lin et al. (2020)",
     label="FedDF (different models)", net="fl.different_nets", local=FedDF(lr=0.3, server_steps=30, server_lr=0.01),
+    **FEW_CLIENTS,
     differences="As in feddf, with a linear model and an MLP in place of three convolutional networks.",
     scenario=Scenario(
         "Each architecture sees few digits. FedDF distils all clients into each, and reaches a higher accuracy.",
@@ -60,7 +63,8 @@ enter(
 )
 
 enter(
-    "power-of-choice", "Asks a few candidates for their loss, and trains those with the highest. No gain on digits.",
+    "power-of-choice", "Asks a few candidates for their loss, and trains those with the highest.",
     "Cho et al. (2022)", label="Power-of-Choice", local=PowerOfChoice(lr=0.3), aggregate=Mean(weights="uniform"),
+    **FEW_CLIENTS,   # it samples clients itself, which the standard setting does too
     differences="Only the variant pow-d, with local epochs instead of a fixed number of steps.",
 )

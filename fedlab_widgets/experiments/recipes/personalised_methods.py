@@ -1,7 +1,5 @@
 """The personalised baselines that are written with `fl.Method`."""
 
-from functools import partial
-
 from ...core.spec.scenario import Scenario
 from ...parts.method.fedala import FedALA
 from ...parts.method.fedbabu import FedBABU
@@ -10,9 +8,8 @@ from ...parts.method.lg_fedavg import LGFedAvg
 from ...parts.method.per_fedavg import PerFedAvg
 from ...parts.method.pfedme import PFedMe
 from ...parts.shared_scenarios import DIGITS
-from . import personalisation
-
-enter = partial(personalisation.enter, **personalisation.COMMON)
+from ..standard_settings import standard
+from .personalisation import enter
 
 
 def conflicting_labels(lr: float) -> Scenario:
@@ -31,7 +28,7 @@ enter(
     differences="First-order variant only, for epochs instead of a fixed number of steps. PFLlib halves a double batch "
     "instead of drawing two, and uses one learning rate for both steps. Unlike in the paper, clients keep the "
     "setting's weights.",
-    local=PerFedAvg(epochs=2, batch=16),
+    **standard("personalisation", PerFedAvg()),
     scenario=Scenario(
         "Two groups of clients label the same digits differently, and 30% of the clients never train. Per-FedAvg "
         "is better on the others, but with equal adaptation FedAvg serves the unseen ones about as well.",
@@ -45,7 +42,7 @@ enter(
     differences="Epochs instead of a fixed number of batches, and no weight decay, which the authors' code and PFLlib "
     "add. Clients keep the setting's weights. Personalised models are recomputed from the current global model "
     "for each evaluation; PFLlib's are overwritten by the global model before it evaluates them.",
-    local=PFedMe(epochs=2, batch=16), scenario=conflicting_labels(lr=1.0),
+    **standard("personalisation", PFedMe()), scenario=conflicting_labels(lr=1.0),
 )
 
 enter(
@@ -53,7 +50,7 @@ enter(
     "Oh et al. (2022)", label="FedBABU",
     differences="Clients fine-tune a copy at every evaluation, not once at the end, and for 5 epochs (PFLlib: 10). No "
     "momentum and no learning rate decay.",
-    local=FedBABU(epochs=2, batch=16), scenario=conflicting_labels(lr=0.3),
+    **standard("personalisation", FedBABU()), scenario=conflicting_labels(lr=0.3),
 )
 
 enter(
@@ -61,7 +58,7 @@ enter(
     "Chen and Chao (2022)", label="FedRoD",
     differences="The linear variant, without the hypernetwork. The personalised head starts at zero (PFLlib: as the "
     "initial head), takes a forward pass of its own, and is evaluated on the global body instead of the client's last.",
-    local=FedRoD(epochs=2, batch=16), scenario=conflicting_labels(lr=1.0),
+    **standard("personalisation", FedRoD()), scenario=conflicting_labels(lr=1.0),
 )
 
 enter(
@@ -69,7 +66,7 @@ enter(
     "Zhang et al. (2023b)", label="FedALA",
     differences="Only the last layer is mixed (p = 1). Each pass draws new batches, and the first phase stops by their "
     "mean loss or after 100 passes. PFLlib also mixes in rounds in which a client is not sampled.",
-    local=FedALA(epochs=2, batch=16), scenario=conflicting_labels(lr=1.0),
+    **standard("personalisation", FedALA()), scenario=conflicting_labels(lr=1.0),
 )
 
 enter(
@@ -77,5 +74,5 @@ enter(
     "Liang et al. (2020)", label="LG-FedAvg",
     differences="As in PFLlib, one layer is global and training starts from scratch. The authors start from a model "
     "trained by FedAvg, can share more layers, and test new clients with an ensemble.",
-    local=LGFedAvg(epochs=2, batch=16), scenario=conflicting_labels(lr=0.3),
+    **standard("personalisation", LGFedAvg()), scenario=conflicting_labels(lr=0.3),
 )

@@ -4,8 +4,6 @@ from ...parts.aggregate.mean import Mean
 from ...parts.encode.secure_sum import SecureSum
 from ...parts.local.private_sgd import PrivateSGD
 from ...parts.local.sgd import SGD
-from ...parts.net.logistic import Logistic
-from ...parts.partition.by_group import ByGroup
 from ...parts.partition.iid import IID
 from ...parts.partition.quantity import Quantity
 from ...parts.privatise.adaptive_clip import AdaptiveClip
@@ -14,9 +12,10 @@ from ...parts.privatise.discrete_gaussian import DiscreteGaussian
 from ...parts.privatise.gaussian import Gaussian
 from ...parts.privatise.local_noise import LocalNoise
 from ...parts.schedule.lockstep import Lockstep
-from ...parts.schedule.samplers import InTurn, Poisson
+from ...parts.schedule.samplers import InTurn
 from ...parts.server.momentum import Momentum
 from ...parts.task.benchmarks.shipped import Digits
+from ..standard_settings import standard
 from .book import group
 
 enter = group("private")
@@ -26,11 +25,7 @@ enter(
     "McMahan et al. (2018)", label="DP-FedAvg",
     differences=("Flat clipping and the fixed-denominator estimator only, accounted for by privacy loss "
                  "distributions instead of the moments accountant."),
-    partition=ByGroup(clients=1000),
-    schedule=Lockstep(sampler=Poisson(q=0.1)),
-    local=SGD(lr=0.1, epochs=2, batch=8),
-    privatise=Gaussian(clip=0.5, epsilon=4.0),
-    aggregate=Mean(weights="uniform", denominator="expected"),
+    **standard("privacy", privatise=Gaussian(clip=0.5, epsilon=4.0)),
 )
 
 enter(
@@ -38,11 +33,7 @@ enter(
     "Andrew et al. (2021)", label="DP-FedAvg (adaptive clipping)",
     differences=("The trusted server counts the unclipped updates itself, clients are Poisson-sampled, and the "
                  "count's noise is at least the noise multiplier."),
-    partition=ByGroup(clients=1000),
-    schedule=Lockstep(sampler=Poisson(q=0.1)),
-    local=SGD(lr=0.1, epochs=2, batch=8),
-    privatise=AdaptiveClip(start=0.1, epsilon=4.0),
-    aggregate=Mean(weights="uniform", denominator="expected"),
+    **standard("privacy", privatise=AdaptiveClip(start=0.1, epsilon=4.0)),
 )
 
 enter(
@@ -59,10 +50,7 @@ enter(
     "Dwork and Roth (2014)", label="Local DP",
     differences=("The book's Gaussian mechanism, applied by each client to its clipped update; it describes no "
                  "federated algorithm."),
-    net=Logistic(),   # noise grows with the square root of the columns: small nets suffer less
-    partition=IID(clients=300),
-    local=SGD(lr=0.1, epochs=2, batch=8),
-    privatise=LocalNoise(clip=0.5, epsilon=8.0),
+    **standard("privacy", privatise=LocalNoise(clip=0.5, epsilon=8.0), aggregate=Mean()),
 )
 
 enter(
@@ -80,11 +68,7 @@ enter(
     differences=("The rotation is a Hartley transform instead of a padded Walsh-Hadamard transform. encode.fraction "
                  "sets the grid, which is checked for overflow but not tuned. No amplification by sampling is "
                  "claimed, and dropout is refused."),
-    partition=ByGroup(clients=200),
-    local=SGD(lr=0.1, epochs=2, batch=8),
-    encode=SecureSum(),
-    privatise=DiscreteGaussian(clip=0.5, epsilon=8.0),
-    aggregate=Mean(weights="uniform", denominator="expected"),
+    **standard("privacy", privatise=DiscreteGaussian(clip=0.5, epsilon=8.0), encode=SecureSum()),
 )
 
 enter(

@@ -1,6 +1,6 @@
 """Optimisers at the server, which take the mean update for a gradient."""
 
-from ...parts.shared_scenarios import unequal_clients
+from ...parts.shared_scenarios import client_drift
 from ..methods.named import FedAdagrad, FedAdam, FedAvgM, FedYogi
 from .book import SAME, group, named
 
@@ -9,17 +9,17 @@ enter = group("server optimisers")
 enter(
     **named(FedAvgM, "skew"),
     label="FedAvgM", differences="The default is heavy-ball momentum; set server.nesterov for Nesterov's.",
-    scenario=unequal_clients(
-        "FedAvg converges slowly on these heterogeneous clients. With server momentum, the accuracy is higher after "
-        "the same number of rounds.", changes={"local.lr": 0.3}),
+    scenario=client_drift(
+        "Each round sees only a few clients with about two digits each. Server momentum averages over rounds, and "
+        "reaches a higher accuracy.", changes={"server.beta": 0.7}),
 )
 
 enter(
     **named(FedAdam, "skew"),
     label="FedAdam", differences=SAME,
-    scenario=unequal_clients(
-        "FedAvg converges slowly on these heterogeneous clients. With Adam at the server, the accuracy is higher "
-        "after the same number of rounds.", changes={"local.lr": 0.03, "server.lr": 0.1}),
+    scenario=client_drift(
+        "Each round sees only a few clients with about two digits each. Adam at the server averages over rounds, and "
+        "reaches a higher accuracy."),
 )
 
 enter(

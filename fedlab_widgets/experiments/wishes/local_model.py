@@ -61,8 +61,13 @@ class LocalModel:
         return begun + self.continued([prompt + begun], tokens, timeout, **options)[0]
 
     def continued(self, prompts: Sequence[str], tokens: int, timeout: float, end: str = "",
-                  seed: int | None = None) -> list[str]:
-        """What follows each prompt, up to a token that contains `end`. Sampled if there is a seed, and else greedy."""
+                  seed: int | None = None, among: Sequence[str] = ()) -> list[str]:
+        """What follows each prompt, up to a token that contains `end`. Sampled if there is a seed, and else greedy.
+
+        With `among`, only tokens that lead to one of these texts can be chosen. Each must finish with `end`.
+        """
+        options = [token_ids(self.tokenizer, text) for text in among]
+        tokens = max(map(len, options), default=tokens)
         rows, pad = [token_ids(self.tokenizer, prompt) for prompt in prompts], pad_id(self.tokenizer)
         known, length = self.net.get_input_embeddings().num_embeddings, max(map(len, rows))
         if not all(rows) or max(map(max, rows)) >= known:
@@ -75,12 +80,17 @@ class LocalModel:
         def ended(ids: torch.Tensor, *_: Any, **__: Any) -> torch.Tensor:
             return torch.tensor([bool(end) and end in self.tokenizer.decode(row[-1:]) for row in ids])
 
+        def allowed(_: int, row: torch.Tensor) -> list[int]:
+            begun = row[length:].tolist()
+            return [*{each[len(begun)] for each in options if each[:-1][:len(begun)] == begun}] or [pad]
+
         ids = torch.tensor([[pad] * (length - len(row)) + row for row in rows])
         mask = torch.tensor([[0] * (length - len(row)) + [1] * len(row) for row in rows])
         began = time.monotonic()
         with seeded(seed or 0):
             out = self.net.generate(ids, attention_mask=mask, max_new_tokens=tokens, do_sample=seed is not None,
-                                    max_time=timeout, pad_token_id=pad, stopping_criteria=[ended])
+                                    max_time=timeout, pad_token_id=pad, stopping_criteria=[ended],
+                                    prefix_allowed_tokens_fn=allowed if among else None)
         if time.monotonic() - began > timeout:
             raise BadInput(f"{self.called} did not respond within {timeout:g} s; choose a smaller one.")
         return [self.tokenizer.decode(row[length:], skip_special_tokens=True) for row in out]

@@ -4,7 +4,7 @@ import torch
 from pydantic import Field
 
 from ...core.spec.part import part
-from ..shared_scenarios import SIGN_FLIPPING, defence
+from ..shared_scenarios import defence
 from . import byzantine_tolerance, row_math
 from .base import Aggregate
 
@@ -31,7 +31,7 @@ class Bulyan(Aggregate):
     scenario = defence(
         "Attackers send reversed, enlarged updates, and the mean learns nothing. Bulyan selects updates and then "
         "trims them, so its accuracy rises.",
-        shared=SIGN_FLIPPING | {"partition.clients": 15}, changes={"aggregate.f": 3}, baseline={"local.lr": 0.03})
+        shared={"partition.clients": 20}, changes={"aggregate.f": 4})
 
     f: int = Field(1, ge=0, le=100_000, description="number of Byzantine clients tolerated per round")
 

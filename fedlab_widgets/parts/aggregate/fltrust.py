@@ -5,7 +5,7 @@ from pydantic import Field
 from ...core.float64 import double
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
-from ..shared_scenarios import SIGN_FLIPPING, defence
+from ..shared_scenarios import defence
 from . import row_math
 from .base import Aggregate
 
@@ -32,7 +32,7 @@ class FLTrust(Aggregate):
     needs_one_model = "compares every update with that of one trusted client"
     scenario = defence(
         "Most clients are malicious, and the mean learns nothing. FLTrust follows one trusted client, so its accuracy "
-        "rises.", shared=SIGN_FLIPPING | {"attack.liars": (4, 5, 6, 7, 8, 9)})
+        "rises.", shared={"partition": "fl.iid", "attack.scale": 1.0, "attack.liars": (4, 5, 6, 7, 8, 9)})
 
     trusted: int = Field(0, ge=0, description="ID of the trusted client whose update is the reference")
 

@@ -12,7 +12,7 @@ from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import State
-from ..shared_scenarios import DIGITS, attack_on_mean
+from ..shared_scenarios import attack_on_mean
 from .base import Attack
 from .victims import BATCH, TEST_ACCURACY, honest_models
 
@@ -37,7 +37,7 @@ class Backdoor(Attack):
     scenario = attack_on_mean(
         "Images with the trigger get the attackers' label: the attack success rate soars, while the test accuracy "
         "reveals little.",
-        shared=DIGITS | {"local.lr": 1.0, "rounds": 30}, changes={"attack.factor": 2.0},
+        changes={"attack.factor": 2.0},
         baseline={"attack": {"part": "fl.backdoor", "liars": 0.0}},   # measures the success rate without attackers
         expect={"attack_success": "higher", "accuracy": "similar"})
 

@@ -4,7 +4,7 @@ from pydantic import Field
 
 from ...core.random import noise
 from ...core.spec.part import part
-from ..shared_scenarios import DIGITS, attack_on_mean
+from ..shared_scenarios import attack_on_mean
 from .base import Attack
 
 
@@ -25,7 +25,7 @@ class FreeRider(Attack):
     access: ClassVar[str] = "own row"
     scenario = attack_on_mean(
         "Most clients send empty updates, which dilute the mean: the accuracy rises more slowly.",
-        shared=DIGITS | {"local.lr": 1.0, "rounds": 10}, changes={"attack.liars": 0.8})
+        changes={"attack.liars": 0.8})
 
     size: float = Field(0.0, ge=0, le=1e6, description="norm of the random update; 0 sends a zero update")
 

@@ -21,8 +21,7 @@ class GaussianNoise(Attack):
 
     access: ClassVar[str] = "own row"
     scenario = attack_on_mean(
-        "The mean passes the attackers' noise on to the model, which lowers the accuracy.",
-        changes={"attack.std": 3.0})
+        "The mean passes the attackers' noise on to the model, which lowers the accuracy.")
 
     std: float = Field(1.0, gt=0, le=1e6, description="standard deviation of the noise per coordinate")
     how: Literal["replace", "add"] = Field("replace", description="replace the update with noise, or add noise to it")

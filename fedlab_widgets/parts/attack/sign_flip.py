@@ -26,7 +26,7 @@ class SignFlip(Attack):
     access: ClassVar[str] = "own row"
     scenario = attack_on_mean(
         "A few reversed, enlarged updates outweigh the honest ones in the mean, and the accuracy collapses.",
-        changes={"attack.scale": 5.0})
+        changes={"local.lr": 0.1})
 
     earlier_defaults = {"scale": 1.0}
 

@@ -31,7 +31,9 @@ class Contrastive(ExtraLoss):
     label = "Model-contrastive loss (MOON)"
     tag = "clients remember"
 
-    mu: float = Field(1.0, ge=0, le=100, description="weight of the contrastive loss")
+    earlier_defaults = {"mu": 1.0}
+
+    mu: float = Field(0.1, ge=0, le=100, description="weight of the contrastive loss")
     temperature: float = Field(0.5, ge=0.01, le=100,
                                description="temperature of the contrastive loss; smaller values sharpen it")
 

@@ -5,7 +5,7 @@ from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.types import VALUES, Memory, Table
 from ..no_effect import no_saving
-from ..shared_scenarios import compression
+from ..shared_scenarios import lossy_compression
 from .base import Encode
 from .error_feedback import kept, residual
 
@@ -28,8 +28,8 @@ class LowRank(Encode):
 
     label = "Low rank (PowerSGD)"
     tag = "low rank"
-    scenario = compression(
-        "Clients send two thin factors of each matrix: the upload shrinks, and the accuracy stays about the same.")
+    scenario = lossy_compression(
+        "Clients send two thin factors of each matrix: the upload shrinks, and the accuracy is a little lower.")
 
     takes, smooth = VALUES, False   # where a matrix has a lower rank, rounding chooses the other directions
 

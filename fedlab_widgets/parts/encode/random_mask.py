@@ -5,7 +5,7 @@ from ...core.random import seeds
 from ...core.spec.part import part
 from ...core.types import VALUES, Memory
 from ..no_effect import no_saving
-from ..shared_scenarios import compression
+from ..shared_scenarios import lossy_compression
 from .base import Encode
 from .error_feedback import kept, residual
 
@@ -25,9 +25,8 @@ class RandomMask(Encode):
 
     tag = "fewer entries"
     takes = VALUES
-    scenario = compression(
-        "Clients send a random subset of their coordinates: the upload shrinks, and the accuracy stays about the "
-        "same.")
+    scenario = lossy_compression(
+        "Clients send a random subset of their coordinates: the upload shrinks, and the accuracy is a little lower.")
 
     fraction: float = Field(0.1, gt=0, le=1, description="fraction of the coordinates that are sent")
     feedback: bool = Field(

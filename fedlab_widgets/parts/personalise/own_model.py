@@ -36,7 +36,9 @@ class OwnModel(KeepsModel):
     label = "Personalised model (Ditto)"
     when = "when data are highly non-IID"
 
-    mu: float = Field(0.1, ge=0, le=100, description="strength of the regularisation towards the global model")
+    earlier_defaults = {"mu": 0.1}
+
+    mu: float = Field(1.0, ge=0, le=100, description="strength of the regularisation towards the global model")
 
     def misfits(self, e):
         if not hasattr(e.local, "correct"):

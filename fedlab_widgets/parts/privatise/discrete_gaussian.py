@@ -55,7 +55,7 @@ class DiscreteGaussian(Privatise):
         "Under secure aggregation, each client adds only a share of the noise. At the same ε, the accuracy is far "
         "above that of local DP.",
         baseline_label="Local DP", changes={"encode": "fl.secure_sum", **PRIVATE},
-        baseline={"privatise": "fl.local_noise", "local.lr": 3.0, **PRIVATE})
+        baseline={"privatise": "fl.local_noise", **PRIVATE})
 
     clip: float = Field(1.0, gt=0, le=1e6, description="clipping norm: the maximum L2 norm of a client's update")
     noise_multiplier: float | None = Field(None, ge=0, le=1e4,

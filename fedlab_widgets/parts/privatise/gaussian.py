@@ -30,7 +30,7 @@ class Gaussian(Privatise):
     releases_statistics: ClassVar[bool] = True
     scenario = client_privacy(
         "The server clips the updates and adds noise to hide each client. The model still learns, but privacy costs "
-        "accuracy.", baseline_label="No privacy", baseline={"local.lr": 3.0}, expect={"accuracy": "lower"})
+        "accuracy.", baseline_label="No privacy", baseline={"privatise": None}, expect={"accuracy": "lower"})
 
     clip: float = Field(1.0, gt=0, le=1e6, description="clipping norm: the maximum L2 norm of a client's update")
     noise_multiplier: float | None = Field(None, ge=0, le=1e4,

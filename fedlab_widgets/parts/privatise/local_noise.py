@@ -40,7 +40,7 @@ class LocalNoise(Privatise):
     scenario = client_privacy(
         "Without a trusted server, each client adds all the noise itself. At the same ε, the accuracy is far below "
         "that of central DP.",
-        baseline_label="Central DP", baseline={"privatise": "fl.gaussian", **PRIVATE}, expect={"accuracy": "lower"})
+        baseline_label="Central DP", baseline=PRIVATE, expect={"accuracy": "lower"})
 
     mechanism: Literal["gaussian", "laplace"] = Field("gaussian",
                                                       description="noise distribution, which also determines the norm "

@@ -22,7 +22,9 @@ class Extrapolation(fl.Server):
     label = "Extrapolation (FedExP)"
     when = "when data are non-IID and the averaged update is small"
 
-    eps: float = Field(1e-3, gt=0, le=1e6, description="added to the squared norm; larger is closer to FedAvg")
+    earlier_defaults = {"eps": 1e-3}
+
+    eps: float = Field(0.1, gt=0, le=1e6, description="added to the squared norm; larger is closer to FedAvg")
 
     def stages(self, e: fl.Experiment) -> Iterator[fl.Stage]:
         yield fl.Stage(fl.Point.CONTRIBUTION, self._measure)

@@ -18,6 +18,7 @@ from fedlab_widgets.contrib.domain_adaptation.voted_labels import held
 from fedlab_widgets.core.random.seeds import normals
 from fedlab_widgets.engine.evaluation import accuracies, measure, readings
 from fedlab_widgets.engine.plan import begin
+from fedlab_widgets.experiments.moved_recipes import former_recipe
 from fedlab_widgets.widgets.form.partition_preview import Preview
 
 
@@ -150,7 +151,7 @@ def test_fedmd_beats_learning_alone():
 @pytest.mark.slow
 def test_fedd2s_is_about_as_good_as_learning_alone():
     """The gain that the paper reports of dropping layers does not show."""
-    e = fl.recipe("fedd2s")
+    e = former_recipe("fedd2s")
     found = compared((3, 4, 5, 6, 7), {
         "fedd2s": e, "no layer leaves": e.changed(**{"local.drop_every": None}), "alone": e.changed(local=e.local.sgd),
         "FedAvg, largest net": e.changed(net=e.net.nets[0], local=e.local.sgd, distribute="broadcast")})

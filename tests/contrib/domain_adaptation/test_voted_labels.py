@@ -11,6 +11,7 @@ from fedlab_widgets.contrib.domain_adaptation.voted_labels import poll
 from fedlab_widgets.core.events import Evaluated, Shown
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
+from fedlab_widgets.experiments.moved_recipes import former_recipe
 
 
 def test_the_commonest_label_wins_and_the_likelier_of_two():
@@ -71,7 +72,7 @@ def test_what_it_cannot_work_with(some, played, refused):
 
 def last(played, **changes):
     """The last figures of the recipe, of three seeds by which none of its settings was chosen."""
-    return [[e.metrics for e, _ in played(fl.recipe("fedka").changed(seed=seed, **changes), fl.Stacked())[1]
+    return [[e.metrics for e, _ in played(former_recipe("fedka").changed(seed=seed, **changes), fl.Stacked())[1]
              if isinstance(e, Evaluated) and "accuracy" in e.metrics][-1] for seed in (3, 4, 5)]
 
 

@@ -10,6 +10,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
 from fedlab_widgets.contrib.offsite.emulator import blocks_of, clustered, hidden_states, linear_cka, uniform
 from fedlab_widgets.engine.evaluation import measure, readings
+from fedlab_widgets.experiments.moved_recipes import former_recipe
 
 from ...parts.net.test_hugging_face import save_tokenizer
 
@@ -153,7 +154,7 @@ def test_on_a_model_of_transformers(kind, lora, tmp_path):
 @pytest.mark.slow
 def test_the_claims_of_the_papers():
     offsite = fl.recipe("offsite")
-    ways = {"offsite": offsite, "uniform": offsite.changed(**{"net.distil": 0}), "crash": fl.recipe("crash"),
+    ways = {"offsite": offsite, "uniform": offsite.changed(**{"net.distil": 0}), "crash": former_recipe("crash"),
             "full": offsite.changed(net=fl.AustenTransformer(), **{"local.lr": 0.003})}
     found = {}
     for name, e in ways.items():

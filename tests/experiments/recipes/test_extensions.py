@@ -14,6 +14,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
+from fedlab_widgets.experiments.moved_recipes import former_recipe
 from fedlab_widgets.runs.session import ready
 
 from ...engine.test_independent_loop import batches
@@ -24,7 +25,7 @@ EXECUTORS = pytest.mark.parametrize("executor", [fl.Stacked(5), fl.OneByOne(plai
 
 
 def played(name, executor, **changes):
-    plan, executor = ready(fl.recipe(name).changed(**SMALL | changes), executor, "cpu", workers=1)
+    plan, executor = ready(former_recipe(name).changed(**SMALL | changes), executor, "cpu", workers=1)
     state, ended = begin(plan), []
     for _ in range(3):
         state, events = run_round(plan, state, executor, never)
@@ -114,7 +115,7 @@ def test_fedproto(executor):
 @pytest.mark.long
 @EXECUTORS
 def test_fedproto_pools_the_features_of_different_architectures(executor):
-    e = fl.recipe("fedproto").changed(**SMALL).changed(
+    e = former_recipe("fedproto").changed(**SMALL).changed(
         net=[fl.MLP(hidden=(4,)), fl.MLP(hidden=(5, 8))], partition=fl.IID(clients=2), schedule=fl.Lockstep())
     plan, executor = ready(e, executor, "cpu", workers=1)
     world, state, prototypes = plan.world, begin(plan), None
@@ -153,7 +154,7 @@ class Residual(nn.Module):
 @pytest.mark.parametrize("name", ["fedsam", "fedexp", "fedproto"])
 def test_they_train_a_module_with_batch_norm_and_dropout(name):
     torch.manual_seed(0)
-    e = fl.recipe(name).changed(net=Residual(), rounds=3, **{"partition.clients": 3, "local.steps": 3})
+    e = former_recipe(name).changed(net=Residual(), rounds=3, **{"partition.clients": 3, "local.steps": 3})
     first, again = ([event.train_loss for event in fl.stream(e) if hasattr(event, "train_loss")] for _ in range(2))
     assert first == again and first[-1] < first[0]
 
@@ -167,7 +168,7 @@ def test_they_train_a_module_with_batch_norm_and_dropout(name):
     ("fedsam", {"fairness": fl.PropFair()}, "would drop the penalty")], ids=range(6))
 def test_refusals(name, changes, message):
     with pytest.raises(fl.BadInput, match=message):
-        ready(fl.recipe(name).changed(**changes), None, "cpu")
+        ready(former_recipe(name).changed(**changes), None, "cpu")
 
 
 @pytest.mark.parametrize("part", ["SharpnessAware", "Extrapolation", "Prototypes"])

@@ -12,8 +12,8 @@ from fedlab_widgets.core.stages import Point
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.evaluation import measure, readings
 from fedlab_widgets.engine.plan import begin, prepare
-from fedlab_widgets.experiments.recipes.fairness import COMMON
 
+COMMON = {"local": fl.SGD(lr=0.1, steps=50, batch=128), "rounds": 60}
 SPLITS, SEEDS, ROUNDS = ("pid-iid", "pid-sex-skew", "pid-masked"), range(5), COMMON["rounds"]
 READ = ("accuracy", "mean_client", "parity_gap", "opportunity_gap", "unique", "redundant", "masked")
 TRAINED = {"none": (), "fedfb": (fl.FairBatch(),), "fedminmax": (fl.WorstGroup(),)}

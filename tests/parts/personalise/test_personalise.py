@@ -13,6 +13,7 @@ from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, models, prepare
 from fedlab_widgets.engine.round import run_round
+from fedlab_widgets.experiments.moved_recipes import former_recipe
 from fedlab_widgets.parts.net.base import Net
 from fedlab_widgets.runs import session
 from fedlab_widgets.runs.figures.client_gains import gain_table, gains
@@ -235,7 +236,7 @@ def test_what_has_no_step_size_or_takes_no_corrections():
 
 @pytest.fixture(scope="module")
 def ditto(tmp_path_factory):
-    e = fl.recipe("ditto").changed(rounds=4, **{"partition.clients": 12})
+    e = former_recipe("ditto").changed(rounds=4, **{"partition.clients": 12})
     return fl.run(e, out=tmp_path_factory.mktemp("runs") / "ditto", progress=False)
 
 
@@ -279,7 +280,7 @@ def test_figures_of_the_last_round_are_those_of_its_clients(ditto):
 @pytest.mark.long
 @pytest.mark.parametrize("name", ["ditto", "apfl", "fedrep"])
 def test_a_run_that_stopped_goes_on_to_the_same_end(name, tmp_path):
-    e = fl.recipe(name).changed(rounds=4, **{"partition.clients": 12, "local.batch": 64})
+    e = former_recipe(name).changed(rounds=4, **{"partition.clients": 12, "local.batch": 64})
     whole = fl.run(e, out=tmp_path / "whole", progress=False)
     events = tmp_path / "part" / "events.jsonl"
     part = fl.run(e, out=tmp_path / "part", progress=False, stop=lambda: events.read_text().count("RoundEnded") >= 2)
@@ -311,7 +312,7 @@ def test_the_gains_are_rows_of_the_clients(ditto, fedavg):
 def test_where_there_is_nothing_to_hold_them_against(ditto, fedavg, tmp_path):
     with pytest.raises(fl.BadInput, match="no personalised models"):
         gains(fedavg)
-    kept = fl.run(fl.recipe("fedper").changed(rounds=2, **{"partition.clients": 12}), out=tmp_path / "kept",
+    kept = fl.run(former_recipe("fedper").changed(rounds=2, **{"partition.clients": 12}), out=tmp_path / "kept",
                   progress=False)
     with pytest.raises(fl.BadInput, match="stay local.*against="):
         gains(kept)
