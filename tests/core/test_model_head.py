@@ -81,7 +81,7 @@ MODELS = {
 
 
 def fedper(net, name="fedper", **changes):
-    return former_recipe(name).changed(task=fl.from_arrays(X, Y), net=net, partition=fl.IID(clients=2), rounds=2, **changes)
+    return fl.recipe(name).changed(task=fl.from_arrays(X, Y), net=net, partition=fl.IID(clients=2), rounds=2, **changes)
 
 
 @pytest.mark.cases("all")

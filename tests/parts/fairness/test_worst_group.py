@@ -8,7 +8,6 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
-from fedlab_widgets.experiments.recipes.fairness import COMMON
 from fedlab_widgets.parts.fairness.group_losses import group_losses
 from fedlab_widgets.parts.fairness.simplex import onto_simplex
 
@@ -79,7 +78,8 @@ def test_worst_group_on_adult():
     for parts in ((), (fl.WorstGroup(),)):
         each = []
         for seed in range(5):
-            e = fl.Experiment(**COMMON | {"partition": fl.IID(clients=2), "seed": seed, "fairness": parts})
+            e = fl.Experiment(partition=fl.IID(clients=2), local=fl.SGD(steps=50, batch=128), rounds=60, seed=seed,
+                              fairness=parts)
             each.append(losses(prepare(e, world_of(e, torch.device("cpu"))), e.rounds))
         mean = torch.stack(each).mean(0).tolist()
         print(f"{'fedminmax' if parts else 'none':10}", *(f"{loss:.4f}" for loss in mean), flush=True)

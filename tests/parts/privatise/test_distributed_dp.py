@@ -11,11 +11,10 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import plan_of, run
 from fedlab_widgets.core.accounting.accountant import Everyone, FixedSampling, PoissonSampling
 from fedlab_widgets.core.random import seeds
-from fedlab_widgets.experiments.moved_recipes import former_recipe
 from fedlab_widgets.parts.privatise.quantisation import conditionally_rounded, rotated, rounded_norm_bound
 
 KEYS = seeds.keys(0, "test", 0, torch.arange(2000))
-SUM = former_recipe("distributed-dp").changed(task="digits", partition=fl.IID(clients=20), rounds=1, local=fl.SGD(steps=2),
+SUM = fl.recipe("distributed-dp").changed(task="digits", partition=fl.IID(clients=20), rounds=1, local=fl.SGD(steps=2),
                                           **{"privatise.noise_multiplier": 1.0})
 
 

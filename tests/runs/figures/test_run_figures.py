@@ -15,7 +15,6 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.core import events
 from fedlab_widgets.drawing.figure import drawings
-from fedlab_widgets.experiments.moved_recipes import former_recipe
 from fedlab_widgets.runs.report.primary_metric import PrimaryMetric
 
 plotly = pytest.importorskip("plotly")
@@ -42,7 +41,7 @@ def run(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def private(tmp_path_factory):
-    e = former_recipe("dp-fedavg").changed(task=fl.Digits(), partition=fl.IID(clients=50), net=fl.Logistic(), rounds=3)
+    e = fl.recipe("dp-fedavg").changed(task=fl.Digits(), partition=fl.IID(clients=50), net=fl.Logistic(), rounds=3)
     return fl.run(e, out=tmp_path_factory.mktemp("private") / "run", progress=False)
 
 

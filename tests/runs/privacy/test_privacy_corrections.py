@@ -8,11 +8,10 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Started
-from fedlab_widgets.experiments.moved_recipes import former_recipe
 from fedlab_widgets.runs.privacy.privacy_corrections import correction
 from fedlab_widgets.runs.privacy.privacy_guarantees import privacy_guarantees
 
-DISTRIBUTED = former_recipe("distributed-dp").changed(task="digits", net="logistic", partition=fl.IID(clients=20), rounds=5,
+DISTRIBUTED = fl.recipe("distributed-dp").changed(task="digits", net="logistic", partition=fl.IID(clients=20), rounds=5,
                                                   local=fl.SGD(steps=1), **{"privatise.noise_multiplier": 2.0})
 CENTRAL = DISTRIBUTED.changed(privatise=fl.Gaussian(clip=0.5, noise_multiplier=1.0))
 FRAME = pd.DataFrame({"income": range(40), "ill": ["yes", "no"] * 20})
