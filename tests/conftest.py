@@ -147,7 +147,7 @@ SHORTER |= dict.fromkeys(("lora", "ffa-lora", "fedex-lora", "adapters", "prompt-
                          SMALL_LM | {"net.of.layers": 1})
 SHORTER |= dict.fromkeys(("offsite", "crash"),
                          SMALL_LM | {"net.of.layers": 4, "net.kept": 1, "net.distil": 1, "net.rows": 20})
-SHORTER["crash"] = SHORTER["crash"] | {"net.inner": 1}
+SHORTER["crash"] = SHORTER["crash"] | {"net.inner": 1, "net.distil": 0}
 SHORTER |= {"fedka": {"local.epochs": 1, "local.batch": 128}, "fedd2s": {"local.batch": 128}}
 SHORTER |= dict.fromkeys(("federated-mf", "graphhash", "g-rank"), {"task.min_visits": 15})
 SHORTER |= dict.fromkeys(("dp-fedavg", "dp-fedavg-adaptive"),   # calibrating the noise takes seconds

@@ -67,7 +67,6 @@ from .changes import draft, put
 from .default_clients import implied_clients, usual_partition, with_clients
 from .default_optimiser import implied_epochs, usual_optimiser
 from .fairness_conflicts import fairness_conflicts
-from .moved_recipes import setting_that_fits
 
 SCHEMA = 1
 ADAPT_STEPS = 10
@@ -274,6 +273,10 @@ class Experiment(Spec):
             >>> Experiment().changed(rounds=5, **{"local.lr": 0.05}).rounds
             5
         """
+        if self.name == Experiment.model_fields["name"].default:   # a first run need not load the former recipes
+            return self._changed(changes, Experiment)
+        from .moved_recipes import setting_that_fits
+
         return setting_that_fits(self, [changes])._changed(changes, Experiment)
 
     def problems(self, **changes: Any) -> list[Problem]:

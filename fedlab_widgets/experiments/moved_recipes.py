@@ -79,6 +79,12 @@ def on_standard_setting(e: Experiment) -> bool:
     return (e.task, e.partition) == (recipe.task, recipe.partition)
 
 
+def has_other_data(e: Experiment) -> bool:
+    """Whether changing the recipe that an experiment is named after to its data would give the former setting."""
+    recipe = _recipe(e.name)
+    return e.task != recipe.task or _changes_data(recipe, {"partition": e.partition})
+
+
 def on_former_setting(e: Experiment) -> Experiment:
     """Such an experiment with the former values in place of those that it has from its recipe."""
     recipe, former = _recipe(e.name), former_recipe(e.name)
@@ -116,8 +122,8 @@ def setting_that_fits(e: Experiment, alternatives: Sequence[Mapping[str, Any]]) 
     elif not on_standard_setting(e):
         return e
     elif any(_changes_data(e, changes) for changes in alternatives):
-        warnings.warn(f'on other data, the recipe "{e.name}" keeps the setting that it had until version 0.7; check '
-                      "its partition, sampling and attack", stacklevel=3)
+        warnings.warn(f'with other data or clients, the recipe "{e.name}" keeps the setting that it had until version '
+                      "0.7; check its task, partition, sampling and attack", stacklevel=3)
         return on_former_setting(e)
     else:
         doubtful = [changes for changes in alternatives if any(path.partition(".")[0] in DEPEND_ON_DATA
@@ -150,6 +156,9 @@ def _problems(e: Experiment, changes: Mapping[str, Any]) -> Sequence[str]:
 def _changes_data(e: Experiment, changes: Mapping[str, Any]) -> bool:
     from .experiment import Unchecked  # which imports this module
 
+    # Code that earlier versions exported names such a recipe, with another partition, only to get its dataset.
+    if "partition" in changes and "task" not in changes and "task" in MOVED[e.name]:
+        return Unchecked(partition=changes["partition"]).partition != e.partition
     return "task" in changes and Unchecked(task=changes["task"]).task.name != e.task.name
 
 

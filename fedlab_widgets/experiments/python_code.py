@@ -17,7 +17,7 @@ from .experiment import Experiment, usual_partition
 from .fairness_conflicts import lacks_groups
 from .methods.named import FedAvg
 from .methods.swap import separate
-from .moved_recipes import MOVED
+from .moved_recipes import MOVED, has_other_data
 from .supplied import is_supplied, settings_of
 
 WIDTH = 100   # columns that a call may take on one line
@@ -76,7 +76,7 @@ def expression(experiment) -> str:
 
     written = [_with_method(experiment) or _made(experiment)]
     entry = BOOK.get(experiment.name)
-    moved = entry and entry.name in MOVED and (entry.experiment.task != experiment.task or lacks_groups(experiment))
+    moved = entry and entry.name in MOVED and (has_other_data(experiment) or lacks_groups(experiment))
     if moved or experiment.task.default_epochs > 1:   # `changed` would also change the setting or the epochs
         entry = None
     # A changed recipe that is only a method on the default setting is clearer as `method=`.

@@ -86,7 +86,7 @@ def with_stored_clients(e: Experiment, changes: Mapping[str, Any], folders: Iter
         found = "partition" not in changes and any(each.partition == former for each in others)
     if found:
         with suppress(BadInput):
-            return e.changed(partition=former)
+            return e._changed({"partition": former}, Experiment)   # a recipe keeps its other settings
     return e
 
 

@@ -15,10 +15,8 @@ from ..core.spec.sharing import in_setting
 from ..experiments.default_optimiser import has_centralised_decay
 from ..experiments.experiment import TEST, Experiment
 from ..experiments.methods.algorithm import DEFAULTS, METHOD_SLOTS, SHARED_SLOTS
-from ..experiments.methods.named import FedAdagrad
 from ..experiments.methods.recipes import defining, is_method
 from ..experiments.methods.swap import METHOD, separate
-from ..experiments.moved_recipes import REVISED, on_former_setting, on_standard_setting, setting_that_fits
 from ..experiments.paths import has_path, paths_of, value_at
 from ..runs.run import Run
 from ..runs.store.stale import specs_below
@@ -34,6 +32,8 @@ SLOTS = (*SHARED_SLOTS, *METHOD_SLOTS, "privatise", "name")   # what those rules
 def with_recipe_setting(e: Experiment, axes: Mapping[str, Mapping[str, Any]],
                         older: Collection[Experiment]) -> Experiment:
     """A sweep's experiment. A recipe keeps its former setting if any row needs it, or the `older` runs had it."""
+    from ..experiments.moved_recipes import REVISED, on_former_setting, on_standard_setting, setting_that_fits
+
     if not on_standard_setting(e) and e.name not in REVISED:
         return e
     former = on_former_setting(e)
@@ -69,6 +69,8 @@ def with_earlier_defaults(cell: Experiment, folders: Collection[Path]) -> Experi
 
 def _former_settings(cell: Experiment) -> dict[str, Any]:
     """The values that a combination had where its default depends on the method or the task."""
+    from ..experiments.methods.named import FedAdagrad  # a first run need not load the named methods
+
     former: dict[str, Any] = {}
     follows = any(each.follows_weights for each in cell.local.corrections)
     if (follows or ONCE_UNIFORM & {cell.name, cell.local.name}) and cell.aggregate == DEFAULTS["aggregate"]:

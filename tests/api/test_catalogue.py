@@ -5,6 +5,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated
+from fedlab_widgets.experiments.moved_recipes import former_recipe
 from fedlab_widgets.experiments.recipes import BOOK, GROUPS
 from fedlab_widgets.studies.leaderboards.baselines import stored_results
 from fedlab_widgets.studies.leaderboards.ranking import direction
@@ -61,7 +62,7 @@ def test_a_stored_result_can_be_measured_again(name):
 @pytest.mark.long
 @pytest.mark.parametrize("name", ["fine-tuning", "fedbuff"])
 def test_skipping_earlier_evaluations_changes_no_result(name):
-    run = fl.recipe(name).changed(rounds=3, seed=1)
+    run = former_recipe(name).changed(rounds=3, seed=1, **{"evaluate.every": 1})
     losses = [event.metrics["loss"] for event in fl.stream(run, device="cpu")
               if isinstance(event, Evaluated) and "loss" in event.metrics]
     assert len(losses) == 3 and measure(run, 1)["loss"] == pytest.approx(losses[-1], rel=1e-4)

@@ -148,7 +148,8 @@ def test_a_partition_that_cannot_be_is_a_sentence_and_no_table(cell):
 
 
 def test_a_click_shows_who_is_alike_and_sets_up_ifca(cell):
-    page = cell(CELL.replace("fl.Experiment()", "fl.recipe('fedbn')"))
+    rotated = "fl.recipe('fedbn').changed(partition=fl.Rotated(turns=4, of=fl.IID(clients=8)))"
+    page = cell(CELL.replace("fl.Experiment()", rotated))
     page.page.get_by_role("button", name="client 1", exact=True).click(timeout=120_000)
     page.page.get_by_text("Most similar to client 1").wait_for()
     assert page.page.locator(".flc-alike li button").first.inner_text() == "client 5"

@@ -33,7 +33,7 @@ def test_a_recipe_is_its_name():
     (fl.recipe("dp-fedavg").changed(**{"privatise.epsilon": 3}),
      'fl.recipe("dp-fedavg").changed(**{"privatise.epsilon": 3.0})'),
     (fl.recipe("dp-fedavg").changed(**{"partition.clients": 500, "seed": 1}),
-     'fl.recipe("dp-fedavg").changed(**{"partition.clients": 500, "seed": 1})'),
+     'fl.recipe("dp-fedavg").changed(partition=fl.IID(clients=500), seed=1)'),
     (fl.Experiment(name="mine", distribute=fl.KeepLayers(layers=("1.*",))),
      'fl.Experiment(name="mine", method=fl.FedPer(layers=("1.*",)))'),
 ])

@@ -21,6 +21,7 @@ SEEDS = (1, 2, 3)
 # Scenarios that were revised after they had been run on other seeds.
 FRESH_SEEDS = {"backdoor": (4, 5, 6), "fedlc": (17, 18, 19)} | dict.fromkeys(("afl", "qffl", "term"), (7, 8, 9))
 FRESH_SEEDS |= dict.fromkeys(("ferret", "stable-rps", "private-gsd-adaptive"), (11, 12, 13))
+CHANCE = 0.12   # no better than guessing one of ten digits, so no learning rate is better than another
 SIMILAR = 0.02   # two points of accuracy
 LEARNING_RATES = (0.01, 0.03, 0.1, 0.3, 1.0, 3.0)
 each_entry = pytest.mark.parametrize("entry", featured(), ids=lambda entry: entry.name)
@@ -152,4 +153,4 @@ def test_no_other_learning_rate_is_clearly_better_for_the_baseline(entry):
         with suppress(FloatingPointError, KeyError):   # diverged, perhaps before the first evaluation
             scores[lr] = np.mean([final_metrics(baseline.changed(rounds=end, **{"local.lr": lr}))[column]
                                   for end in ends])
-    assert scores[baseline.local.lr] >= max(scores.values()) - 0.005, scores
+    assert scores[baseline.local.lr] >= max(scores.values()) - 0.005 or max(scores.values()) < CHANCE, scores

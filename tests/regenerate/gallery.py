@@ -17,6 +17,7 @@ from ..stored_png import decoded, small_png
 from .environment import COURSE, isolated
 from .outputs import PLOTLY, image_output, table_output
 
+WIDGET = "application/vnd.jupyter.widget-view+json"
 NAMES = {path.stem: path for path in notebooks(COURSE / "gallery")}
 
 
@@ -39,8 +40,8 @@ def store_outputs(path: Path) -> None:
     print("   ", note.cells.pop().outputs[0].text, end="")
     for cell in note.cells:
         if cell.cell_type == "code":
-            cell.outputs = [static(output) for output in cell.outputs   # without finished progress bars
-                            if output.get("data", {}).get("text/plain") not in ("", "Output()")]
+            cell.outputs = [static(output) for output in cell.outputs   # without progress bars
+                            if WIDGET not in output.get("data", {}) and output.get("data", {}).get("text/plain") != ""]
     note.metadata.pop("widgets", None)
     nbformat.write(note, path)
 

@@ -17,6 +17,7 @@ from sklearn.preprocessing import StandardScaler
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec import index
 from fedlab_widgets.experiments.moved_recipes import MOVED, former_recipe, on_standard_setting
+from fedlab_widgets.experiments.python_code import expression
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.studies import sweep_grid
 
@@ -173,11 +174,18 @@ def test_a_change_that_fits_only_a_recipes_former_setting_keeps_it(name, changes
 @pytest.mark.parametrize("name, changes", [
     ("fedd2s", {"local.mu": 1.0}), ("crash", {"net.kept": 1}), ("dp-fedavg", {"task": "digits"}),
     ("dp-fedavg", {"fairness": fl.Reweigh()}), ("backdoor", {"task": "digits"}),
-    ("fairfed", {"task": "two_gaussians"})])
+    ("ditto", {"partition": fl.IID()}), ("fairfed", {"task": "two_gaussians"})])
 def test_an_earlier_program_gets_the_recipe_that_it_was_written_for(name, changes):
     with pytest.warns(UserWarning, match=name):
         found = fl.recipe(name).changed(**changes)
     assert found == former_recipe(name).changed(**changes) and former_recipe(name) != fl.recipe(name)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", ["ditto", "heterofl", "dp-fedavg", "fairfed", "crash"])
+def test_exported_code_does_not_fall_back_to_a_former_recipe(name):
+    e = fl.recipe(name).changed(**{"partition.clients": 50 if name != "crash" else 3})
+    assert eval(expression(e), {"fl": fl}) == e
 
 
 @pytest.mark.long

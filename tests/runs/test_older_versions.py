@@ -88,6 +88,8 @@ def built(code, names):
 def with_former_default(e):
     if e.local.corrections == (fl.ControlVariate(),):
         e = e.changed(**{"local.correct.0.weighted": False, "aggregate.weights": "uniform"})
+    if e.personalise == fl.OwnModel():
+        e = e.changed(**{"personalise.mu": 0.1})
     return e.changed(**{"evaluate.test_personalised": "always"}) if e.own_models else e
 
 

@@ -18,8 +18,8 @@ enter(
     scenario=Scenario(
         "Most clients are stragglers. FedAvg drops their updates, while FedProx uses their partial work: this, not "
         "the proximal term, raises the accuracy.",
-        "FedAvg (drops stragglers)", changes={"local.stragglers": 0.9}, baseline={"schedule.dropout": 0.9},
-        shared={"local.epochs": 5}, problem="skew"),
+        "FedAvg (drops stragglers)", changes={"local.stragglers": 0.9},
+        baseline={"schedule.dropout": 0.9, "local.lr": 0.03}, shared={"local.epochs": 5}, problem="skew"),
 )
 
 enter(

@@ -43,7 +43,7 @@ PLAIN = {"weights uniform": "uniform weights", "denominator expected": "divided 
 STARTS: dict[str, typing.Any] = {"local.steps": 20, "partition.columns": ((0,), (1,))}
 
 # Parts made from objects that a form does not have: menus list the objects instead.
-NOT_BY_HAND = set(SUPPLIED)
+NOT_BY_HAND = {*SUPPLIED, ("local", "feature_distillation")}   # the latter is kept only for earlier programs
 
 TRY = "Change only this setting, press Start, and compare with the previous run."
 

@@ -112,7 +112,7 @@ def settings_of(e: Experiment) -> dict[str, Setting]:
 def prepared(e: Experiment, paths: list[str]) -> Experiment:
     """The experiment with the parts that these axes need: a Dirichlet partition for α, and central DP for ε."""
     if "partition.alpha" in paths and not hasattr(e.partition, "alpha"):
-        e = e.changed(partition={"part": "dirichlet", "clients": e.stated_clients or 10})
+        e = e._changed({"partition": {"part": "dirichlet", "clients": e.stated_clients or 10}}, Experiment)
     if "privatise.epsilon" in paths and e.privatise is None:
         bounded = {"aggregate.weights": "uniform", "aggregate.denominator": "expected"}
         e = e.changed(privatise="gaussian", **bounded if hasattr(e.aggregate, "denominator") else {})

@@ -80,7 +80,7 @@ def test_fedexp(executor):
     def server_lr(updates, shares):
         return max(1.0, float(shares @ updates.square().sum(1) / (2 * ((shares @ updates).square().sum() + 1e-3))))
 
-    plan, state, ended, model = played("fedexp", executor)
+    plan, state, ended, model = played("fedexp", executor, **{"server.eps": 1e-3})
     expected, rates = federated(model, plan.world, ended, lambda m, x, y: cross_entropy(m(x), y).backward(), server_lr)
     assert torch.allclose(plan.world.sent.take(state.model), expected, rtol=0, atol=1e-12)
     assert [event.columns()["server_lr"] for event in ended] == pytest.approx(rates) and min(rates) > 1.5

@@ -60,7 +60,7 @@ def test_the_lab_requests_and_sweeps_agree_on_every_entry(name):
 
 @pytest.mark.parametrize("name", DEFENCES)
 def test_a_defence_keeps_the_current_attack(name):
-    for start in (ONE_ATTACKER, fl.recipe("backdoor")):
+    for start in (ONE_ATTACKER, fl.recipe("backdoor").changed(**{"local.epochs": 1})):   # FRL counts only epochs
         found = picked(start, name)
         assert (found.name, found.attack, found.aggregate) == (name, start.attack, fl.recipe(name).aggregate)
 
