@@ -64,7 +64,7 @@ REVISED: dict[str, dict[str, Any]] = {
                                                              {"part": "fl.mlp", "hidden": (64, 32)}]}},
     "fedbn": {"partition": {"part": "fl.rotated", "turns": 4, "of": {"part": "fl.iid", "clients": 8}}},
 }
-DEPEND_ON_DATA = {"task", "partition", "net", "fairness", "schedule", "method"}
+DEPEND_ON_DATA = {"task", "partition", "net", "fairness", "schedule", "attack", "method"}
 
 
 def on_standard_setting(e: Experiment) -> bool:

@@ -172,8 +172,8 @@ def test_a_change_that_fits_only_a_recipes_former_setting_keeps_it(name, changes
 
 @pytest.mark.long
 @pytest.mark.parametrize("name, changes", [
-    ("fedd2s", {"local.mu": 1.0}), ("crash", {"net.kept": 1}), ("dp-fedavg", {"task": "digits"}),
-    ("dp-fedavg", {"fairness": fl.Reweigh()}), ("backdoor", {"task": "digits"}),
+    ("flag", {"attack.std": 3.0}), ("fedd2s", {"local.mu": 1.0}), ("crash", {"net.kept": 1}),
+    ("dp-fedavg", {"task": "digits"}), ("dp-fedavg", {"fairness": fl.Reweigh()}), ("backdoor", {"task": "digits"}),
     ("ditto", {"partition": fl.IID()}), ("fairfed", {"task": "two_gaussians"})])
 def test_an_earlier_program_gets_the_recipe_that_it_was_written_for(name, changes):
     with pytest.warns(UserWarning, match=name):

@@ -1,13 +1,16 @@
 """The stored baselines are current, rows are ranked as the seeds allow, and a user's method is treated like them."""
 
 import math
+from contextlib import suppress
 from dataclasses import replace
+from pathlib import Path
 
 import numpy as np
 import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.experiments.standard_settings import SETTINGS
+from fedlab_widgets.studies import sweep_grid
 from fedlab_widgets.studies.leaderboards.baselines import baselines, stored_results
 from fedlab_widgets.studies.leaderboards.entries import Row
 from fedlab_widgets.studies.leaderboards.problems import CHALLENGES
@@ -122,6 +125,24 @@ def test_a_users_method_is_tuned_ranked_and_not_trained_twice(small):
     assert board.rows["Shrunk"].values["accuracy"] == pytest.approx(alone)
     rounds = len(trained)
     assert fl.leaderboard("skew", Shrunk(), **how).rows == board.rows and len(trained) == rounds
+
+
+@pytest.mark.long
+def test_an_interrupted_call_resumes(small, monkeypatch):
+    def interrupted(*args, **how):
+        if len(begun) == 3:   # both trials and the first seed
+            raise KeyboardInterrupt
+        begun.append(None)
+        return events(*args, **how)
+
+    begun, events = [], sweep_grid.Grid.events
+    whole = fl.leaderboard("skew", fl.FedYogi(), out="whole", workers=1)
+    with monkeypatch.context() as patch, suppress(KeyboardInterrupt):
+        patch.setattr(sweep_grid.Grid, "events", interrupted)
+        fl.leaderboard("skew", fl.FedYogi(), workers=1)
+    finished = {path: path.stat().st_mtime_ns for path in Path("runs").rglob("events.jsonl")}
+    assert len(finished) == 3 and fl.leaderboard("skew", fl.FedYogi(), workers=1).rows == whole.rows
+    assert {path: path.stat().st_mtime_ns for path in finished} == finished
 
 
 @pytest.mark.long

@@ -3,6 +3,7 @@
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.experiments.moved_recipes import former_recipe
 
 WIDTHS = (1, 1 / 2, 1 / 4, 1 / 8, 1 / 16)
 SHARED = {"batch": 64, "clip": 1.0, "lr_decay": 0.95}
@@ -45,7 +46,7 @@ def test_sub_models_against_dropping_weak_clients_and_the_smallest_model(tmp_pat
 @pytest.mark.parametrize("seed", [11, 12, 13])
 def test_fedrolex_against_heterofl_with_two_labels_per_client(tmp_path, seed):
     """The regime of the authors' example, on Digits."""
-    e = fl.recipe("fedrolex").changed(
+    e = former_recipe("fedrolex").changed(
         seed=seed, partition=fl.Shards(clients=20), schedule=fl.Lockstep(sampler=fl.Fixed(m=10)), rounds=192,
         evaluate=fl.Evaluation(every=192, readings=(fl.Accuracy(),)), **{"local.widths": WIDTHS, "local.steps": 2})
     rolling, *static = (fl.run(e.changed(**changes), out=tmp_path / str(i), progress=False).history.accuracy.iloc[-1]

@@ -66,6 +66,12 @@ def test_fedproto_shares_too_little_to_leave_local_training_behind():
     assert abs(weak - alone) < 1
 
 
+def test_fedbn_cannot_undo_rotations():
+    rotated = fl.recipe("fedbn").changed(partition=fl.Rotated(turns=4, of=fl.IID(clients=8)))
+    alone = rotated.changed(method=fl.LocalOnly())
+    assert score("FedBN", rotated, "mean_client") < score("alone", alone, "mean_client")
+
+
 def test_no_weighting_helps_adults_worst_group():
     data = fl.Adult().load()
     men = data.groups.index("Male")
