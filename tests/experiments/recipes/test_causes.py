@@ -66,6 +66,11 @@ def test_fedproto_shares_too_little_to_leave_local_training_behind():
     assert abs(weak - alone) < 1
 
 
+def test_fedbabu_falls_behind_before_it_fine_tunes():
+    frozen_head = score("FedBABU's global model", PERSONAL.changed(method=fl.FedBABU()), "shared_accuracy")
+    assert frozen_head < score("FedAvg", PERSONAL) - 2
+
+
 def test_fedbn_cannot_undo_rotations():
     rotated = fl.recipe("fedbn").changed(partition=fl.Rotated(turns=4, of=fl.IID(clients=8)))
     alone = rotated.changed(method=fl.LocalOnly())
