@@ -25,6 +25,7 @@ EARLIER = ("0.1.", "0.2.", "0.3.", "0.4.", "0.5.", "0.6.")
 TARGET_BY_DEFAULT = 7   # the revision since which privacy mechanisms default to a target epsilon
 TESTS_AT_END = 8   # the revision since which personalised models see the test set only at the end
 SETTING_WEIGHTS = 8   # and since which these methods keep the setting's weights, and other defaults changed
+FULL_METHODS = 8   # and since which the revised recipes run their papers' full methods
 ONCE_UNIFORM = {"fedpaq", "per_fedavg", "pfedme"}   # by the name of the experiment or of its local training
 SLOTS = (*SHARED_SLOTS, *METHOD_SLOTS, "privatise", "name")   # what those rules decided
 
@@ -47,7 +48,9 @@ def with_recipe_setting(e: Experiment, axes: Mapping[str, Mapping[str, Any]],
 
 def earlier_row(cell: Experiment, folders: Iterable[Path], tuned: Collection[str]) -> Experiment:
     """A row of a method axis as an earlier version stored it in one of these folders, or else as it is."""
-    for stored in earlier_specs(folders):
+    from ..experiments.moved_recipes import REVISED
+
+    for stored in earlier_specs(folders, before=FULL_METHODS if cell.name in REVISED else 0):
         with suppress(BadInput):
             untuned = {path: value_at(cell, path) for path in tuned if has_path(cell, path) and has_path(stored, path)}
             row = cell.changed(**{slot: getattr(stored, slot) for slot in SLOTS}, **untuned)

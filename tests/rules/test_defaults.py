@@ -1,6 +1,7 @@
 """Defaults work without tuning, and explicit values, saved specs and stored sweeps keep their meaning."""
 
 import json
+from dataclasses import replace
 from functools import cache, partial
 
 import numpy as np
@@ -219,3 +220,16 @@ def test_a_stored_sweep_keeps_the_former_defaults(then, now, tmp_path, monkeypat
         patch.setattr(sweep_grid, "ready", partial(sweep_grid.ready, revision=7))
         stored = sweep(then()).data
     assert sweep(now()).data[["folder", "seconds"]].equals(stored[["folder", "seconds"]])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", ["fedka", "fedd2s"])
+def test_a_stored_row_keeps_its_recipes_former_method(name, tmp_path, monkeypatch):
+    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), schedule=fl.Lockstep(clients=(1, 2)), rounds=1,
+                      evaluate=PFEDME["evaluate"])   # as revision 7 evaluated personalised models
+    sweep = partial(fl.sweep, e, {"method": [name]}, seeds=1, out=tmp_path, workers=1)
+    with monkeypatch.context() as patch:
+        patch.setattr(sweep_grid, "ready", partial(sweep_grid.ready, revision=7))
+        patch.setitem(BOOK, name, replace(BOOK[name], experiment=former_recipe(name)))
+        stored = sweep().data
+    assert sweep().data[["folder", "seconds"]].equals(stored[["folder", "seconds"]])
