@@ -113,7 +113,7 @@ def open_lab(wanted: Path | None = None, browser: bool = True) -> int:
                f"--LabApp.default_url=/lab/tree/{FIRST}", "-y", *QUIET, *([] if browser else ["--no-browser"])]
     if hasattr(os, "geteuid") and os.geteuid() == 0:
         command.append("--allow-root")   # in a container there is often nobody else
-    # Whether it asks about news is a setting of the page, which no flag reaches; the user's own settings still count.
+    # No flag reaches the page's settings (no news, rendered Markdown); the user's own settings still count.
     folders = os.environ.get("JUPYTER_CONFIG_PATH"), str(Path(__file__).with_name("jupyter"))
     os.environ["JUPYTER_CONFIG_PATH"] = os.pathsep.join(filter(None, folders))
     if os.name != "nt":   # JupyterLab in this very process: it gets every signal itself, and its status is ours

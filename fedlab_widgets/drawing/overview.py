@@ -10,12 +10,14 @@ from textwrap import wrap
 from typing import NamedTuple
 
 from .chart import Axis, Band, Chart, Label, Line, Mark, Segments, last_of
+from .stage import style
 from .stage.shapes import fitted, printable
-from .stage.style import HEIGHT, STYLE, WIDTH
 from .svg import drawing
 from .text_width import text_width
 from .theme import INK, SOFT
 
+ZOOM = 1.26   # of the stage, so that three plots fit beside it
+WIDTH, HEIGHT = round(ZOOM * style.WIDTH), round(ZOOM * style.HEIGHT)
 PLOT, LEFT, NAMES = 380, 48, 200   # the widths of a plot, of its left margin, and of the names beside it
 TOTAL_WIDTH = WIDTH + PLOT + NAMES + 32
 ROW = 14
@@ -40,9 +42,10 @@ def overview(stage: Sequence[str], rounds: Axis, panels: Sequence[Panel]) -> str
         plots += f'<g transform="translate({WIDTH + 26} {8 + i * step})">{_panel(panel, x, step)}</g>'
     plots += f'<text x="{WIDTH + PLOT + 56}" y="{12 + step * len(panels)}" fill="{SOFT}">{escape(rounds.title)}</text>'
     return (f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {TOTAL_WIDTH} {HEIGHT + 16}" color="{INK}" '
-            f'fill="currentColor" font-family="Helvetica,Arial,sans-serif" font-size="13"><style>{STYLE}</style>'
-            '<rect width="100%" height="100%" rx="16" fill="#fff"/><g class="fl-federation" transform="translate(8 8)">'
-            f'<rect class="panel" width="{WIDTH}" height="{HEIGHT}" rx="12"/>{"".join(stage)}</g>'
+            f'fill="currentColor" font-family="Helvetica,Arial,sans-serif" font-size="13"><style>{style.STYLE}</style>'
+            '<rect width="100%" height="100%" rx="16" fill="#fff"/>'
+            f'<g class="fl-federation" transform="translate(8 8) scale({ZOOM})">'
+            f'<rect class="panel" width="{style.WIDTH}" height="{style.HEIGHT}" rx="12"/>{"".join(stage)}</g>'
             f"{printable(plots)}</svg>")
 
 

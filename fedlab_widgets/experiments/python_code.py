@@ -18,6 +18,7 @@ from .fairness_conflicts import lacks_groups
 from .methods.named import FedAvg
 from .methods.swap import separate
 from .moved_recipes import MOVED, has_other_data
+from .reading_code import reading_of
 from .supplied import is_supplied, settings_of
 
 WIDTH = 100   # columns that a call may take on one line
@@ -100,7 +101,7 @@ def _with_method(experiment: Any) -> str:
 
 
 def _before(experiment) -> list[str]:
-    """Lines that say what the cell cannot hold, and a task's fingerprint in place of its rows."""
+    """Lines that say what the cell cannot hold, and that define the task if its samples are the user's."""
     own = sorted({type(p).__name__ for p in _parts(experiment) if not _house(type(p))})
     lines = [f"# {name} is a custom part: run the cell that defines it first." for name in own]
     task = experiment.task
@@ -110,17 +111,28 @@ def _before(experiment) -> list[str]:
         objects.setdefault(_variable(part), part)
     lines += [f"# Define `{name}` first: your {_described(part)}." for name, part in objects.items()
               if part is not task or not by_fingerprint]
-    if by_fingerprint:
-        form = " × ".join(map(str, task.shape)) or "unknown shape"
-        group = ", group=…" if task.groups not in ((), ("all",)) else ""
-        made = task.made_by
-        if made.startswith("fl.from_arrays"):
-            made = f"fl.from_arrays(X, y{group}, name={_plain(task.title)})"
-        lines += [f"# Your data ({form}) cannot be written as code; this is their fingerprint. In a new session,",
-                  "# first recreate the task from the same data (with client= if it had one), so that they are found.",
-                  f"#     {_printable(made)}",
-                  f"task = {_made(task)}"]
-    return lines
+    return lines + _own_data(task) if by_fingerprint else lines
+
+
+def _own_data(task: Arrays) -> list[str]:
+    """The call that reads the task's files or, where that is not enough, the task's fingerprint."""
+    if reading := reading_of(task):
+        keywords = "".join(f", {name}={_plain(value)}" for name, value in reading.keywords.items())
+        call = f"{reading.reader}({_plain(reading.source)}{keywords})"
+        if reading.is_whole:
+            notes = [f"# Put {_printable(name)} beside this notebook, or give its path." for name in reading.absent]
+            return [*notes, f"task = {call}"]
+        if not reading.absent:
+            return [f"data = {call}   # the task below finds its samples by their fingerprint", f"task = {_made(task)}"]
+    form = " × ".join(map(str, task.shape)) or "unknown shape"
+    group = ", group=…" if task.groups not in ((), ("all",)) else ""
+    made = task.made_by
+    if made.startswith("fl.from_arrays"):
+        made = f"fl.from_arrays(X, y{group}, name={_plain(task.title)})"
+    return [f"# Your data ({form}) cannot be written as code; this is their fingerprint. In a new session,",
+            "# first recreate the task from the same data (with client= if it had one), so that they are found.",
+            f"#     {_printable(made)}",
+            f"task = {_made(task)}"]
 
 
 def _printable(text: str) -> str:

@@ -88,8 +88,9 @@ class Comparison:
     curve: Any = staticmethod(curve)
     guarantee: Any = staticmethod(guarantee)
 
-    def __init__(self, runs: Mapping[str, Run]):
-        self.runs = runs
+    def __init__(self, runs: Mapping[str, Run], styles: Sequence[int] = ()):
+        """`styles` are the runs' line styles; by default their positions."""
+        self.runs, self.styles = runs, styles
         self.finals = {name: self.final_values(run) for name, run in runs.items()}
         self.headlines = [headline for run in runs.values() for headline in headlines(run)]
 
@@ -122,6 +123,7 @@ class Comparison:
             if (run := self.runs.get(key)) is None or not (rows := _over_seeds(run, name, x, self.curve)):
                 missing.append(called)
                 continue
+            look = style(self.styles[i] if self.styles else i)
             spent = self.guarantee(run) if name == "epsilon" else None
             caveats = {"caveats": ", ".join(spent.caveat_kinds)} if spent and spent.caveats else {}
             best = self._selected(run, name)
@@ -132,8 +134,8 @@ class Comparison:
             if run.replicates:
                 low, high = ([metric.factor * (m + sign * s) for m, s in zip(mean, std, strict=True)]
                              for sign in (-1, 1))
-                marks.insert(0, Band(at, low, high, colour=style(i)["colour"], opacity=0.15))
-            marks.append(Line(at, [metric.factor * m for m in mean], name=called, rank=i, **style(i),
+                marks.insert(0, Band(at, low, high, colour=look["colour"], opacity=0.15))
+            marks.append(Line(at, [metric.factor * m for m in mean], name=called, rank=i, **look,
                               value=metric.format(best.get("selected", mean[-1]))))
         at = [row[AXES[x][0]] for row in table] or [0]
         across = Axis.between(min(at) if x == "rounds" else 0, max(at), AXES[x][1], whole=x == "rounds")

@@ -34,7 +34,8 @@ OUT_OF_SIGHT = """() => {
     const panel = document.querySelector('.jp-WindowedPanel-outer').getBoundingClientRect();
     const start = find('.flb-buttons button').filter(b => ['Start', 'Pause'].includes(b.textContent.trim()));
     const needed = {settings: [8, find('.fls-field').slice(0, 8)], stage: [1, find('.flb-stage')], Start: [1, start],
-        round: [1, find('.flb-round')], headlines: [3, find('.flb-value')], plots: [3, find('.flb-plot')]}, out = {};
+        round: [1, find('.flb-round')], headlines: [3, find('.flb-plots .flb-value')],
+        plots: [3, find('.flb-plots .flb-plot')]}, out = {};
     for (const [name, [count, found]] of Object.entries(needed)) {
         if (found.length !== count) out[name] = `${found.length} instead of ${count}`;
         for (const e of found) { const r = e.getBoundingClientRect();
@@ -44,6 +45,31 @@ OUT_OF_SIGHT = """() => {
     if (find('.flb-grid')[0].getBoundingClientRect().bottom > find('.flb-foot')[0].getBoundingClientRect().top + 1)
         out.plots = 'behind the buttons';
     return out; }"""
+# The texts within an element that are smaller than 11 px on the screen, or cut off by a box that does not scroll.
+UNREADABLE = """lab => {
+    const found = {};
+    const walker = document.createTreeWalker(lab, NodeFilter.SHOW_TEXT), range = document.createRange();
+    for (let node; node = walker.nextNode(); ) {
+        const holder = node.parentElement, text = node.data.trim().slice(0, 40), around = [];
+        range.selectNodeContents(node);
+        const box = range.getBoundingClientRect();
+        if (!text || !box.width || !holder.checkVisibility({visibilityProperty: true})) continue;
+        for (let e = holder; e !== lab.parentElement; e = e.parentElement) around.push([e, getComputedStyle(e)]);
+        if (around.some(([, style]) => style.clipPath === 'inset(50%)')) continue;   // for screen readers
+        const matrix = holder.getScreenCTM?.(), scale = matrix ? Math.hypot(matrix.a, matrix.b) : 1;
+        const size = parseFloat(around[0][1].fontSize) * scale;
+        if (size < 10.99) found[text] = `${size.toFixed(1)} px`;
+        for (const [e, style] of around) {
+            if (/auto|scroll/.test(style.overflow) && e.matches('.flb-rows, .fl-data, pre, .flb-own')) break;
+            const edge = e.getBoundingClientRect();
+            const beyond = Math.max(edge.left - box.left, box.right - edge.right, edge.top - box.top - 2,
+                                    box.bottom - edge.bottom - 2);
+            if (style.overflow !== 'visible' && edge.width && beyond > 1) found[text] = `cut by ${e.classList}`;
+        } }
+    for (const e of lab.querySelectorAll('select, input:not([type=range])'))
+        if (e.checkVisibility() && Math.max(e.scrollWidth - e.clientWidth, e.scrollHeight - e.clientHeight) > 1)
+            found[e.ariaLabel] = 'cut by its control';
+    return found; }"""
 POSITION = """(stage, id) => { const { x, y } = stage.targets.find(t => t.id === id);
     const at = new DOMPoint(x, y).matrixTransform(stage.querySelector('svg').getScreenCTM());
     const box = stage.getBoundingClientRect();

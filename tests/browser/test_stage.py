@@ -29,7 +29,8 @@ end = 4 + struct.unpack_from("<I", board.snapshot)[0]
 new = json.loads(board.snapshot[4:end])
 old = {key: new[key] for key in ("op", "seq", "columns", "n", "ghosts", "say")}
 for key, run in (("run", new["run"]), ("ghost", new["others"][0])):
-    old[key] = {k: v for k, v in run.items() if k not in ("name", "place", "style", "hidden", "against", "n")}
+    old[key] = {k: v for k, v in run.items() if k not in ("name", "place", "style", "against", "n",
+                                                             "relation", "results")}
 head = json.dumps(old).encode()
 board.snapshot = struct.pack("<I", len(head)) + head + board.snapshot[end:]
 board.send = lambda *_: None
@@ -143,8 +144,8 @@ def test_the_stage_and_all_plots_follow_the_round_slider(page):
         expect(find(".flb-stage")).to_have_attribute("data-round", str(i + 1))
         expect(find(".flb-scene text.card")).to_have_text([str(client) for client in sorted(cohorts[i])])
         expect(find("[data-card=convergence] .flb-value strong")).to_have_text(accuracy[i])
-        expect(find(".flb-legend [title=redundant] b")).to_have_text(f"{redundant[i]:.3f}")
-        expect(find(".flb-legend [title=upload] b")).to_have_text(f"{uploaded[i] / 1e3:.3g} kB")
+        expect(find(".flb-legend [data-name=redundant] b")).to_have_text(f"{redundant[i]:.3f}")
+        expect(find(".flb-legend [data-name=upload] b")).to_have_text(f"{uploaded[i] / 1e3:.3g} kB")
     find(".flb-slider").press("ArrowLeft")
     expect(find(".flb-stage")).to_have_attribute("data-round", "4")
 
@@ -185,15 +186,13 @@ def test_a_setting_chip_is_edited_removed_and_restored(page):
 
 
 @pytest.mark.slow
-def test_a_run_chip_is_selected_hidden_renamed_and_removed(page):
+def test_a_run_chip_is_selected_renamed_and_removed(page):
     find = open_lab(page)
     first = train(page)
     page.set("Rounds", 3)
     train(page)
     names = find(".flb-name")
-    for action, others in (("Hide", ""), ("Show", "6")):
-        find(".flb-chip").first.get_by_label(action).click()
-        expect(page.board()).to_have_attribute("data-others", others)
+    expect(find(".flb-against")).to_contain_text(first[-1])   # runs that differ in their rounds: at their ends
     names.last.click()
     find(".flb-chip input").fill(MARKUP)
     page.page.keyboard.press("Enter")
@@ -205,9 +204,10 @@ def test_a_run_chip_is_selected_hidden_renamed_and_removed(page):
     expect(find("[data-key=rounds] input")).to_have_value("6")
     expect(find(".flb-against")).to_contain_text(MARKUP)
     assert not find(".fedlab-lab img").count() and page.page.evaluate("window.ran") is None
-    for left in (1, 0):
-        find(".flb-chip").last.get_by_label("Remove").click()
-        expect(names).to_have_count(left)
+    names.last.press("Delete")
+    expect(names).to_have_count(1)
+    find(".flb-chip").get_by_label("Remove").click()
+    expect(names).to_have_count(0)
     page.wait_for("b.dataset.n === '0' && b.dataset.others === ''")
     page.kernel(f"assert fl.open_run(second).about.title == {MARKUP!r}")
 
@@ -221,14 +221,15 @@ def test_runs_are_compared_in_their_last_common_round(page, other, own, slider, 
     find(".flb-slider").fill(str(slider))
     expect(find(".flb-round")).to_contain_text(f"Round {slider} of")
     expect(find(".flb-against")).to_have_text(
-        f"Accuracy −{2 * common}.0 points against “Fast” in round {common}." if common else "")
+        f"Against “Fast” in round {common}: accuracy fell from {50 + 3 * common}.0% to {50 + common}.0%." if common
+        else "")
 
 
 def test_a_snapshot_of_an_earlier_release_is_drawn(page):
     find = show(page, BOARD + OLD_SNAPSHOT)
     page.wait_for("b.dataset.n === '4' && b.dataset.others === '5' && b.dataset.seq === '-1'")
     expect(find(".flb-name")).to_have_text(["Before", "After"])
-    expect(find(".flb-against")).to_contain_text("+8.0 points")
+    expect(find(".flb-against")).to_contain_text("54.0% to 62.0%")
     expect(find(".flb-plots canvas:visible")).to_have_count(3)
 
 
@@ -278,7 +279,7 @@ def test_a_reload_restores_the_stage_the_chips_and_the_slider(page):
     find(".flb-slider").fill("3")
     expect(find(".flb-stage")).to_have_attribute("data-round", "3")
     page.until_in_kernel("lab.board.round == 3")
-    chips, scene = find(".fls-chip, .flb-chip"), find(".flb-scene > svg > g")
+    chips, scene = find(".fls-chip, .flb-chip"), find(".flb-scene > svg")
     texts, drawn = chips.all_text_contents(), scene.inner_html()
     page.save()
     page.ready()

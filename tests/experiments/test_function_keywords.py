@@ -19,7 +19,7 @@ from fedlab_widgets.core.user_code import user_objects
 from fedlab_widgets.experiments.paths import differences, value_at
 from fedlab_widgets.runs.report.differences import differing, settings
 from fedlab_widgets.studies.tune import candidates
-from fedlab_widgets.widgets.lab import board_feed
+from fedlab_widgets.widgets.lab import run_changes
 from fedlab_widgets.widgets.sweep.sweep_settings import settings_of
 
 BASE = fl.Experiment(task="digits", partition=fl.IID(clients=2), net="logistic", rounds=1)
@@ -156,7 +156,7 @@ def test_python_code_and_differences():
     assert dict(differences(other.local, e.local, "local")) == {"local.smoothing": 0.0}
     assert differing([settings(json.loads(each.to_json())) for each in (e, other)]) == [
         "local.smoothing", "aggregate.scale"]
-    assert "0.5" in board_feed.compared(e, other)
+    assert "0.5" in run_changes.relation(e, other).text
     assert settings_of(other)["local.lr"].kinds == (float,)
 
 

@@ -26,8 +26,8 @@ def variables(statement: ast.stmt, context: type) -> set[str]:
     return {node.id for node in ast.walk(statement) if isinstance(node, ast.Name) and isinstance(node.ctx, context)}
 
 
-def lab_of(cells: list[NotebookNode]) -> Lab:
-    """The lab that the last cell shows. Of earlier cells, which may train for minutes, only what it needs runs."""
+def statements_of(cells: list[NotebookNode]) -> list[str]:
+    """The last cell's statements, after those of earlier cells that it needs. The others may train for minutes."""
     *earlier, own = (ast.parse(cell.source).body for cell in cells if cell.cell_type == "code")
     wanted = {name for statement in own for name in variables(statement, ast.Load)}
     for statement in reversed([statement for cell in earlier for statement in cell]):
@@ -35,9 +35,15 @@ def lab_of(cells: list[NotebookNode]) -> Lab:
         if defined & wanted or isinstance(statement, (ast.Import, ast.ImportFrom)):
             own.insert(0, statement)
             wanted = wanted - defined | variables(statement, ast.Load)
+    return [*map(ast.unparse, own)]
+
+
+def lab_of(cells: list[NotebookNode]) -> Lab:
+    """The lab that the last cell shows."""
+    *before, last = statements_of(cells)
     scope = {"__name__": "__main__"}
-    exec("\n".join(map(ast.unparse, own[:-1])), scope)
-    return eval(ast.unparse(own[-1]), scope)
+    exec("\n".join(before), scope)
+    return eval(last, scope)
 
 
 def store_lab(path: Path, index: int) -> None:

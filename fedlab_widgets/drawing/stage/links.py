@@ -43,7 +43,7 @@ class Links:
     def __init__(self, federation: Federation, layout: Layout, exchange: Exchange, active: frozenset[int]):
         self._federation, self._layout, self._exchange, self._active = federation, layout, exchange, active
         self._most = max(1, exchange.forwarded, *exchange.up.values(), *exchange.down.values())
-        self._widest = 7.0 if len(federation.ids) <= ROOMY else 3.0
+        self._widest = 5.5 if len(federation.ids) <= ROOMY else 3.0
         self._noisy = "clients" in federation.noise
         self.key: list[Entry] = []
         if exchange.cohort and self._most == 1 and not exchange.edges:

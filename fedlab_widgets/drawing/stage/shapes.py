@@ -24,8 +24,10 @@ def path(outline: str, look: str, width: float = 0) -> str:
     return f'<path class="{look}" d="{outline}"{stroke}/>' if outline else ""
 
 
-def text(at: complex, words: str, look: str = "soft") -> str:
-    return f'<text class="{look}" x="{at.real:.0f}" y="{at.imag + 4.5:.1f}">{escape(words)}</text>' if words else ""
+def text(at: complex, words: str, look: str = "soft", **data: float) -> str:
+    more = "".join(f' data-{name}="{value:.0f}"' for name, value in data.items())
+    place = f'x="{at.real:.0f}" y="{at.imag + 4.5:.1f}"'
+    return f'<text class="{look}" {place}{more}>{escape(words)}</text>' if words else ""
 
 
 def placed(at: complex, symbol: str) -> str:

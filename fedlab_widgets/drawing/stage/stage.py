@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import cached_property
 from typing import Any
 
 from ...core.federation import Exchange, Federation
-from ...core.language import translate
+from ...core.language import numerals, translate
 from ..text_width import text_width
 from . import words
 from .layout import SERVER, Layout
@@ -49,8 +50,14 @@ class Stage:
         self._outlines = {i: (triangle if i in federation.malicious else disc)(layout.at[i], layout.radius[i])
                           for i in federation.ids}
 
-    def marks(self, exchange: Exchange | None) -> list[str]:
-        """SVG fragments in painting order. Their number, and what each position draws, are the same in every round."""
+    def marks(self, exchange: Exchange | None, results: Mapping[int, tuple[str, bool]] | None = None) -> list[str]:
+        """SVG fragments in painting order. Their number, and what each position draws, are the same in every round.
+
+        Args:
+            exchange: The round.
+            results: Each client's result as text, and whether it rests on few samples. Without them, the numbers of
+                samples stand in their place, which a page replaces with the results against the run it compares with.
+        """
         f, e = self.federation, exchange or _BEFORE
         active = self._included if e.cohort is None else e.cohort
         links = Links(f, self._layout, e, active)
@@ -61,7 +68,9 @@ class Stage:
             at = self._layout.at[i]
             side = 1 if at.real > self._layout.server.real else -1
             centre += placed(at + side * (self._layout.radius[i] + 3), CONNECTIONS[state])
-        return [*links.fragments, self._layout.backdrop, *clients, centre, placed(1j * (HEIGHT - height), drawn)]
+        captions = self._results(results) if results else self._sizes
+        return [*links.fragments, self._layout.backdrop, captions, *clients, centre,
+                placed(1j * (HEIGHT + 4 - height), drawn)]
 
     def targets(self, exchange: Exchange | None) -> list[list[Any]]:
         """[ID, x, y, radius, role, plain text] of each client, and of the server with ID -1. No round moves them."""
@@ -84,6 +93,16 @@ class Stage:
         if f.form != "peers":
             found.append((-1, layout.server, SERVER, "server", translate("Server")))
         return [[i, round(at.real, 1), round(at.imag, 1), round(radius, 1), *rest] for i, at, radius, *rest in found]
+
+    @cached_property
+    def _sizes(self) -> str:
+        sizes = dict(zip(self.federation.ids, self.federation.sizes, strict=True))
+        return "".join(text(slot.at, numerals(f"{sizes[i]:,}"), f"soft {slot.align}", client=i, room=slot.room)
+                       for i, slot in self._layout.slots.items())
+
+    def _results(self, results: Mapping[int, tuple[str, bool]]) -> str:
+        return "".join(text(slot.at, results[i][0], f"{'soft few' if results[i][1] else 'ink bold'} {slot.align}")
+                       for i, slot in self._layout.slots.items() if i in results)
 
     def _client(self, client: int, active: bool) -> str:
         f, layout = self.federation, self._layout
@@ -117,13 +136,13 @@ class Stage:
         if e.rejected is not None and e.participants and len(f.ids) == f.count:
             kept = e.participants - len(e.rejected)
             note = translate("kept {n:,} of {count:,}", n=kept, count=e.participants)
-            if text_width(note) > 2 * SERVER - 10:
+            if text_width(note) > 2 * SERVER - 7:
                 note = translate("kept {n:,}", n=kept)
         symbols = [symbol for symbol, shown in ((SHIELD, "server" in f.noise), (LOCK, f.masked)) if shown]
-        title = (5j if symbols else 0) - (9j if note else 0)
+        title = (5j if symbols else 0) - (11j if note else 0)
         return placed(self._layout.server, "".join([
             path(disc(0, SERVER), "ink hollow thick"), text(title + 1j, translate("Server"), "ink bold large"),
-            text(title + 18j, note),
+            text(title + 17j, note),
             *(placed(title - 21j + 20 * i - 10 * (len(symbols) - 1), each) for i, each in enumerate(symbols))]))
 
     def _badges(self, e: Exchange, active: frozenset[int]) -> str:

@@ -2,7 +2,7 @@
 
 from ..theme import DARK, LIGHT
 
-WIDTH, HEIGHT, MARGIN = 580, 440, 14
+WIDTH, HEIGHT, MARGIN = 460, 350, 10
 # Name -> (light, dark). Neighbours in a mix alternate between pale and strong, so that they differ in greyscale.
 # The first two labels are blue and orange, as in the decision boundary.
 LABELS = {"l0": ("#27488f", "#4470c8"), "l1": ("#f0b048", "#f7c878"), "l2": ("#1b7548", "#27804f"),
@@ -14,11 +14,13 @@ GROUPS = {"g0": ("#0b7563", "#6fe0c6"), "g1": ("#d5b8e6", "#805c96"), "g2": ("#a
 GREYS = ("l9", "g3")
 COLOURS = {"panel": ("#f5f7fa", "#1b1f26"), "card": ("#ffffff", "#11141a"), "ink": ("#1b2028", "#eef1f5"),
            "soft": ("#535d6c", "#aeb7c4"), "faint": ("#838d9c", "#788393"), "honest": (LIGHT["blue"], DARK["blue"]),
-           "attacker": ("#bd4700", DARK["label"]), **LABELS, **GROUPS}
+           "attacker": ("#bd4700", DARK["label"]), "gained": ("#00704f", DARK["green"]),
+           "lost": ("#a8231b", "#ff9c94"), **LABELS, **GROUPS}
 # A colour's class sets `color`; these classes say how it is applied.
 _RULES = {
     "text": "text-anchor:middle", ".start": "text-anchor:start", ".end": "text-anchor:end", ".bold": "font-weight:700",
-    ".large": "font-size:17px", ".pale": "opacity:.36", ".line": "fill:none;stroke:currentColor",
+    ".few": "font-style:italic;font-weight:400", ".large": "font-size:17px",
+    ".pale": "opacity:.36", ".line": "fill:none;stroke:currentColor",
     ".hollow": "fill:var(--card);stroke:currentColor", ".dotted": "stroke-dasharray:.1 5",
     ".dashed": "stroke-dasharray:3 4", ".thin": "stroke-width:.8", ".thick": "stroke-width:2",
     **{f".{name}": f"color:var(--{name})" for name in COLOURS}}

@@ -28,6 +28,7 @@ from ...readers.unlabelled import is_unlabelled, marker_notes
 from .array_fields import check_test_classes, class_index
 from .arrays import Arrays, earlier_read_as, rows_of, task_of
 from .objective import Options
+from .origin import read_from
 from .supervised import NO_TARGETS
 
 FEWEST = 10          # pictures
@@ -123,8 +124,9 @@ def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, col
              "validation": None if validation == 0.2 else validation, "unlabelled": unlabelled}
     how = "".join(f", {key}={value!r}" for key, value in given.items() if value is not None)
     how += "".join(f", {key}={key}" for key in options)
-    return task.model_copy(update={"made_by": f"fl.from_folder({folder.name!r}{how})",
+    task = task.model_copy(update={"made_by": f"fl.from_folder({folder.name!r}{how})",
                                    "positive": class_index("positive", options.get("positive"), task.labels)})
+    return read_from(task, folder, given_test)
 
 
 def _labelled(found: Pictures, unlabelled: Any) -> Pictures:

@@ -48,6 +48,7 @@ from .array_fields import is_continuous
 from .arrays import Arrays, TableFeatures, earlier_read_as, from_arrays, put_schema, rows_of, schema_of, with_unlabelled
 from .frame_rows import AllRows
 from .objective import Options
+from .origin import read_from
 
 if TYPE_CHECKING:
     import pandas as pd  # slow to import, and whoever has no file of their own does without
@@ -293,7 +294,7 @@ def from_file(path: Any, outcome=None, **choices) -> Arrays:
                       undivided)
     if isinstance(test, (str, os.PathLike)):
         choices["test"] = Path(test).name
-    return made_by(task, f"fl.from_file({given!r}, ", joining | choices | how, name)
+    return read_from(made_by(task, f"fl.from_file({given!r}, ", joining | choices | how, name), path, test)
 
 
 def from_table(load: Callable[[], Table], earlier: Callable[[], Table] | None, choices: dict[str, Any], name: str,

@@ -23,6 +23,7 @@ from ...readers.tables.read_table import load_table
 from ...readers.tables.split_column import split_column
 from ...readers.tables.table import Table
 from .arrays import UNTITLED, Arrays, earlier_read_as, rows_of, task_of
+from .origin import read_from
 from .recommendation import Pairs, Recommendation, held_out_per_user
 
 if TYPE_CHECKING:
@@ -156,6 +157,7 @@ def from_interactions(source: Any, user: Any, item: Any, *, time: Any = None, te
     task = Interactions(**dict(stored) | {
         "kind": "other", "metrics": ("loss",), "width": len(items), "validation": validation, "k": k,
         "primary_metric": primary_metric, "made_by": _call(source, arguments)})
+    read_from(task, source, test)
     if split is not None:
         earlier_read_as(task, lambda: from_interactions(source, user, item, time=time, test=splits.TEST_SHARE,
                                                         name=title, names=names, encoding=encoding, sheet=sheet).sha256)

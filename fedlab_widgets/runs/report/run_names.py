@@ -6,7 +6,7 @@ import json
 import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Sequence
-from itertools import combinations
+from itertools import combinations, count
 from typing import Any
 
 from ...core.language import translate_label
@@ -49,6 +49,17 @@ def with_number(name: str, repeat: int, most: int = WIDTH) -> str:
     """A name with its number from the second run on, within `most` characters."""
     suffix = f" ({repeat})" if repeat > 1 else ""
     return elided(name, most - len(suffix)) + suffix
+
+
+def line_styles(colours: Sequence[int], most: int) -> list[int]:
+    """Distinct line styles below `most`. A run keeps the colour that the lab gave it, unless an earlier run has it.
+
+    >>> line_styles([3, 0, 3, 1], 6)
+    [2, 1, 3, 0]
+    """
+    kept = {i: colour - 1 for i, colour in enumerate(colours) if 0 < colour <= most and colours.index(colour) == i}
+    free = (style for style in count() if style not in kept.values())
+    return [kept[i] if i in kept else next(free) for i in range(len(colours))]
 
 
 def short_names(runs: Sequence[Settings], apart: Collection[str] = (), most: int = WIDTH) -> list[str]:

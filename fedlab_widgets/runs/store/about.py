@@ -18,11 +18,16 @@ LONGEST = 200      # letters of a name
 
 @dataclass(frozen=True)
 class About:
-    """Metadata of a run: its author `by`, a display `title`, and the author's `answers` by question."""
+    """Metadata of a run: its author `by`, a display `title`, and the author's `answers` by question.
+
+    The lab gives each run a `label`, which is its name until it has a title, and a `colour`, counted from 1.
+    """
 
     by: str = ""
     title: str = ""
     answers: Mapping[str, Any] = field(default_factory=dict)
+    label: str = ""
+    colour: int = 0
 
     @classmethod
     def of(cls, by: str | None) -> About:
@@ -35,7 +40,7 @@ class About:
         fields = json.loads(text)
         if not isinstance(fields, dict):
             raise ValueError("it is not a JSON object")
-        return cls().changed(**{name: fields[name] for name in ("by", "title", "answers") if name in fields})
+        return cls().changed(**{name: fields[name] for name in asdict(cls()) if name in fields})
 
     def to_json(self) -> str:
         return json.dumps({name: value for name, value in asdict(self).items() if value}, ensure_ascii=False, indent=2)
@@ -43,7 +48,7 @@ class About:
     def changed(self, **words: Any) -> About:
         """A copy with changed fields; "" clears one. Raises BadInput for a value that is not a string or is too long.
         """
-        for name in ("by", "title"):
+        for name in ("by", "title", "label"):
             if name in words:
                 text = words[name]
                 if not isinstance(text, str) or len(text) > LONGEST:
@@ -53,4 +58,6 @@ class About:
         if not isinstance(words.get("answers", {}), Mapping):
             raise BadInput(f"answers = {words['answers']!r:.60} is not allowed: expected a dict of answers by "
                            f'question, as in {{"Who loses most?": "client 3"}}')
+        if type(words.get("colour", 0)) is not int:
+            raise BadInput(f"colour = {words['colour']!r:.60} is not allowed: expected a whole number")
         return replace(self, **words)

@@ -236,17 +236,19 @@ def _read(path: Path, how: Callable[[bytes], Any]) -> Any:
 
 def titles(runs: Sequence[Listed], apart: Sequence[str] = (), people: Sequence[str] = (),
            labels: bool = True) -> list[str]:
-    """What each run is called, of runs from the newest on: as its person says, or by what it differs in from the
-    others.
+    """What each run is called, of runs from the newest on: as its person says, as the lab called it, or by what it
+    differs in from the others.
 
     apart: settings that stand beside the name. people: whose each run is, where that does. labels: short names
     for people to read; otherwise the keys that programs use.
     """
     by_settings = (short_names if labels else names)([run.settings for run in runs], apart)
-    called = [run.about.title or with_branches(name, run.branch_points)
-              for run, name in zip(runs, by_settings, strict=True)]
+    in_lab = [run.about.label if labels and not people else "" for run in runs]
+    called = [run.about.title or label or with_branches(name, run.branch_points)
+              for run, label, name in zip(runs, in_lab, by_settings, strict=True)]
     beside = [tuple(run.settings.get(path) for path in apart) for run in runs]
     times = numbered([*zip(called, beside, people or called, strict=True)])
+    times = [0 if name == label else n for name, label, n in zip(called, in_lab, times, strict=True)]   # never renamed
     return [with_number(name, n) if labels and name in by_settings else with_number(name, n, sys.maxsize)
             for name, n in zip(called, times, strict=True)]
 

@@ -38,6 +38,8 @@ class Files(NamedTuple):
     sources: Source | Sources
     path: str | list[str]
     undivided: Sources | None = None
+    location: Path | None = None   # of the file or folder, if it was read from the kernel's disk
+    uploads: tuple[tuple[bytes, str], ...] = ()   # the content and name of each file, if it was not
 
     def load(self, names: list[str] | None = None, as_earlier: bool = False) -> Table:
         sources = as_earlier and self.undivided or self.sources
@@ -132,18 +134,19 @@ class FileChooser(w.VBox):
         super().__init__([explained(self.upload, WORDS["your file"], name="your file"),
                           explained(path, WORDS["a path"], name="a path").add_class("fl-field"),
                           self._names, self.status, self.preview], layout=wide)
+        self.add_class("fl-chooser")
 
     def read(self, source: str | Path | bytes, name: str = "") -> None:
         """Read a path or the content of a file and hand it on. Raises BadInput, and then shows what was there."""
         if isinstance(source, bytes):
-            self._load(Files((source, name), name), name)
+            self._load(Files((source, name), name, uploads=((source, name),)), name)
         elif client_tables.is_several(source):
             folder = Path(source).expanduser().resolve().name
             sources, undivided = (client_tables.sources_of(source, as_earlier=then) for then in (False, True))
-            self._load(Files(sources, folder, undivided), name or folder)
+            self._load(Files(sources, folder, undivided, Path(source).expanduser().resolve()), name or folder)
         else:
-            name = name or Path(source).name
-            self._load(Files((Path(source).expanduser().absolute(), name), name), name)
+            name, location = name or Path(source).name, Path(source).expanduser().absolute()
+            self._load(Files((location, name), name, location=location), name)
 
     def show(self, frame: pd.DataFrame, name: str) -> None:
         """Take a table that is in memory already."""
@@ -175,7 +178,8 @@ class FileChooser(w.VBox):
             return self.read(*files[0])
         paths = [Path(name) for _, name in files]
         named = client_tables.by_client(client_tables.client_names(paths), files)
-        chosen = Files(client_tables.of_files(paths, files), [name for _, name in named.values()], Sources(named))
+        chosen = Files(client_tables.of_files(paths, files), [name for _, name in named.values()], Sources(named),
+                       uploads=tuple(files))
         return self._load(chosen, client_tables.title(named))
 
     def _renamed(self, change) -> None:

@@ -19,6 +19,7 @@ from ...parts.task import earlier_tables
 from ...parts.task.arrays import Arrays
 from ...parts.task.frame import from_table, made_by, plan
 from ...parts.task.interactions import from_interactions
+from ...parts.task.origin import read_from
 from ..kit.controls import NOTHING
 from ..kit.explain import explained
 from ..kit.style import Names
@@ -28,9 +29,8 @@ from .data_texts import HERE, WORDS
 from .file_chooser import FileChooser, Status, choice, chosen, offer
 
 OnTask = Callable[[Arrays, Partition | None], None]
-KINDS = [("Classification: predict a class", "classification"), ("Regression: predict a number", "regression"),
-         ("Recommendation: rank items for users", "recommendation")]
-MISSING = [("Impute: separate category or median", "category"), ("Drop the row", "drop")]
+KINDS = [("Classification", "classification"), ("Regression", "regression"), ("Recommendation", "recommendation")]
+MISSING = [("Impute", "category"), ("Drop the row", "drop")]
 
 
 class YourFile(w.VBox):
@@ -51,6 +51,7 @@ class YourFile(w.VBox):
         self.on_task, self.plan, self._quiet, self._mutex = on_task, None, False, threading.RLock()
         wide = w.Layout(width="auto", min_width="0")
         self.wide = wide
+        self.uploads_in_use: list[tuple[bytes, str]] = []
         self.chooser = FileChooser(self._read)
 
         self.outcome, self.favourable = choice("Target", wide), choice("Favourable label", wide)
@@ -77,10 +78,10 @@ class YourFile(w.VBox):
         rows = {name: explained(c, WORDS[name], name=name).add_class("fl-field") for name, c in named.items()}
         self._rows = tuple(rows.values())
         self._ranking_rows = tuple(rows[name] for name in ("target", "kind of task", "client", "keeping a copy"))
-        self.choices = w.VBox(self._rows, layout=wide)
+        self.choices = w.VBox(self._rows, layout=wide).add_class("fl-roles")
         use = explained(self.button, WORDS["using these data"], name="using these data")
-        self.below = w.VBox([self.choices, self.counts, self.status, use],
-                            layout=w.Layout(width="auto", min_width="0", display="none"))
+        self.below = w.VBox([self.choices, use, self.status, self.counts],
+                            layout=w.Layout(width="auto", min_width="0", display="none")).add_class("fl-below")
         super().__init__([w.HTML(f"{LOOK}<p class=fl-here>{HERE}</p>", layout=wide), self.chooser, self.below, Names()],
                          layout=wide)
         self.add_class("fl-form").add_class("fl-your-file")
@@ -114,10 +115,16 @@ class YourFile(w.VBox):
         task = ranked or from_table(lambda: table, earlier, how, name, keep, undivided=undivided)
         if files and ranked is None:
             task = made_by(task, f"fl.from_file({files.path!r}, ", how | names, name)
+        elif files and ranked is not None:
+            task = ranked.model_copy(update={"made_by": ranked.made_by.replace("(frame,", f"({files.path!r},", 1)})
+        if files:
+            read_from(task, files.location)
+        self.uploads_in_use = [*files.uploads] if files else []
         on_task(task, Natural() if how["client"] is not None and task.names_clients else None)
         with self._mutex:   # the user may have gone on editing meanwhile
             self.edited = table is not self.chooser.table or (how, keep) != (self._roles(), self.keep.value)
-        self.status.say(f"In use: {name}. {task.report}")
+        is_shown = html.escape(str(task.report)) in self.counts.value
+        self.status.say(f"In use: {name}." if is_shown else f"In use: {name}. {task.report}")
 
     @property
     def _ranks(self) -> bool:

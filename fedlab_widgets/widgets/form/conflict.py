@@ -121,6 +121,8 @@ def _label(wanted: Experiment, new: Experiment) -> str:
         menus = [key for key in keys if now[key].kind == "menu"]
         if method and value == getattr(method, slot) and slot not in ("name", "task", "attack"):
             continue
+        if method and slot == "local" and type(value) is type(method.local) and not menus:   # with the user's values
+            continue
         if menus and now[menus[0]].value == "":
             removed.append(then[menus[0]].text)
         elif menus or keys and type(value) is type(getattr(wanted, slot)):

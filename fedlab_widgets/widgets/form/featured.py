@@ -1,13 +1,16 @@
-"""Which entries a menu of the first screen opens with, and where the effect of each can be seen."""
+"""Which entries a menu of the first screen opens with, what each does, and where its effect can be seen."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
+from ...core.language import translate, translate_label
 from ...core.spec.part import Part, built_in_name, parts_in
 from ...experiments.experiment import Experiment
+from ...experiments.labels import method_description, part_description, table
 from ...experiments.recipes import BOOK, Recipe
 from ...experiments.scenarios import Entry, scenario_of
+from ..kit.field_texts import NOT_BY_HAND
 from .form_state import USUAL
 from .main_controls import Control, entry_of
 
@@ -28,6 +31,27 @@ def _is_featured(entry: Entry | None) -> bool:
     if isinstance(entry, Recipe):
         return entry.name == USUAL.name
     return vars(entry).get("in_menu") == "first" or not built_in_name(entry)
+
+
+def plain_line(key: str, value: str) -> str:
+    """What an entry does, in one line: the plain one of a featured built-in entry, or else its own description."""
+    entry = entry_of(key, value)
+    if entry is None:
+        return ""
+    if isinstance(entry, Recipe):
+        return translate_label(table("methods")["lines"].get(entry.name) or method_description(entry.name))
+    if (entry.slot, built_in_name(entry)) in NOT_BY_HAND:   # it stands for an object of the user's
+        return ""
+    line = table("parts")["lines"].get(entry.slot, {}).get(built_in_name(entry))
+    return translate_label(line or part_description(entry).replace("`", ""))
+
+
+def why_idle(key: str, value: str, e: Experiment) -> str:
+    """Why an entry cannot help in an experiment, since the problem that it solves is absent; empty if it may."""
+    scenario = scenario_of(entry) if (entry := entry_of(key, value)) else None
+    if scenario and scenario.problem == "attacks" and e.attack is None:
+        return translate("No client attacks here, so there is nothing to defend against.")
+    return ""
 
 
 def subject(shown: dict[str, Control], last: str) -> Entry | None:

@@ -27,6 +27,7 @@ from ..kit.explain import explained
 from ..kit.menu import Mark, Menu
 from .form_state import FormState, value_at
 from .menu_choices import ChoiceCheck, choices, plain, refusals, told
+from .menu_words import in_menu_words
 from .user_code import menu_key
 
 
@@ -88,7 +89,7 @@ class Field(Node):
             self._slide(value)
 
     def mark(self, problems):
-        text = problems.get(self.path, "")
+        text = in_menu_words(problems.get(self.path, ""), self.host.experiment)
         (self.row.add_class if text else self.row.remove_class)("fl-bad")
         held = self.wrong.value if self.wrong else ""
         said = f'<div role="alert">{html.escape(text)}</div>' if text else ""
@@ -208,7 +209,7 @@ class SlotField(Folded):
         """Say what the chosen part does, and the reasons of which are known."""
         self.told = told
         self.control.mark(self.marks)
-        self.says.value = told + refusals(self.path, self.marks or {})
+        self.says.value = told + refusals(self.path, self.marks or {}, self.host.experiment)
 
     def _visited(self, focused: bool) -> None:
         """Mark what cannot be chosen; the reasons come with the focus, or the page would jump as a pointer passes."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from functools import cached_property
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
 import ipywidgets as w
@@ -37,10 +37,13 @@ class Form(w.VBox):
 
     experiment = traitlets.Any()
     problem = traitlets.Unicode("")
+    upload = traitlets.Any()   # the panel for the user's file while it is open, if the form's owner shows it
 
     def __init__(self, experiment: Experiment | None = None, show: tuple[str, ...] = (),
-                 fixed: Mapping[str, Any] | None = None, search: bool = True, **keys):
+                 fixed: Mapping[str, Any] | None = None, search: bool = True, hands_over_upload: bool = False,
+                 **keys):
         self._searches = search and not show   # a lab has its own search box
+        self._on_upload = partial(self.set_trait, "upload") if hands_over_upload else None
         self.host, self.before, self.only = FormState(self._accepted, fixed), {}, show
         super().__init__(**keys)
         self.add_class("fl-form")
@@ -57,7 +60,8 @@ class Form(w.VBox):
 
         makers = {"method": lambda: Method(self.host, self.choose_method), "fairness": lambda: Remedies(self.host),
                   "task": lambda: TaskField(
-            self.host, "task", field_texts.label(Experiment, "task"), field_texts.of_field(Experiment, "task"))}
+            self.host, "task", field_texts.label(Experiment, "task"), field_texts.of_field(Experiment, "task"),
+            self._on_upload)}
         titles = {self._title(path): (path,) for path in self.only} or {
             title: paths or self._rest() for title, paths in SECTIONS.items()}
         made = {title: Section(self.host, title, paths, makers) for title, paths in titles.items()}
@@ -137,6 +141,11 @@ class Form(w.VBox):
             if path.split(".")[0] in [p.split(".")[0] for p in section.paths] and not section.open:
                 section.toggle()
                 return
+
+    def check_shown(self) -> None:
+        """Raise BadInput if `show` has a path that is no setting."""
+        for path in self.only:
+            self._title(path)
 
     def _title(self, path: str) -> str:
         """What the line of a single setting is called. Raises BadInput for a path that an experiment has not."""

@@ -16,6 +16,7 @@ from ..kit import field_texts
 from ..kit.menu import Mark
 from .form_state import FormState
 from .menu_groups import grouped, tag_of, when
+from .menu_words import in_menu_words
 
 
 def choices(base: type[Part], supplied: Mapping[str, Part] | None = None
@@ -87,7 +88,7 @@ class ChoiceCheck:
         return None
 
 
-def refusals(path: str, marks: Mapping[str, Mark]) -> str:
+def refusals(path: str, marks: Mapping[str, Mark], e: Experiment) -> str:
     """Why choices are off or need more, as HTML: folded, one line a reason, for all whom a title does not reach."""
     if not marks:
         return ""
@@ -96,7 +97,8 @@ def refusals(path: str, marks: Mapping[str, Mark]) -> str:
     for name, mark in marks.items():
         part, _, title = name.partition(":")
         label = title or (field_texts.title(shelf[part]) if part in shelf else part.replace("_", " "))
-        lines.setdefault((mark.why.replace(f"{path} = {part}", "this choice"), mark.off), []).append(label)
+        why = in_menu_words(mark.why.replace(f"{path} = {part}", "this choice"), e)
+        lines.setdefault((why, mark.off), []).append(label)
     off, more = sum(mark.off for mark in marks.values()), sum(not mark.off for mark in marks.values())
     said = "; ".join(filter(None, (f"{off} cannot be chosen now" * (off > 0),
                                    f"{more} also {'change' if more > 1 else 'changes'} another setting" * (more > 0))))

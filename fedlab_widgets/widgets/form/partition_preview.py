@@ -1,4 +1,4 @@
-"""Who holds what, before any training: each client's size, label mix and group mix, and one number of heterogeneity."""
+"""Who holds what, before any training: each client's size, label mix and group mix."""
 
 from __future__ import annotations
 
@@ -28,8 +28,7 @@ from ...parts.partition.natural import client_names
 @dataclass(frozen=True)
 class Preview:
     """sizes [N], labels [N, L] and groups [N, G] of each client's rows; `apart` [N] is how far each client's
-    label-and-group mix is from that of all others, `different` how far all are from each other: 0 alike, 1 nothing in
-    common.
+    label-and-group mix is from that of all others: 0 alike, 1 nothing in common.
     """
 
     sizes: Tensor
@@ -38,7 +37,6 @@ class Preview:
     label_names: tuple[str, ...]
     group_names: tuple[str, ...]
     apart: Tensor
-    different: float
     rows: int   # there are in all: fewer than the sum of the sizes, where clients share them
     client_names: tuple[str, ...] = ()   # where the data name the clients
     note: str = ""   # what the partition cannot do with these data
@@ -61,17 +59,14 @@ class Preview:
                                            p.group_names, p.client_names, p.columns), e)
 
     def words(self) -> str:
-        """Who holds what, in two sentences, and what the partition cannot do."""
+        """Who holds what, and what the partition cannot do."""
         N, least, most = len(self.sizes), int(self.sizes.min()), int(self.sizes.max())
         if self.by_columns:
             return f"Each client holds some columns of the same {most:,} samples. Only the server has the labels."
         each = f"{least:,} to {most:,} each" if least < most else f"{most:,} each"
         hold = "hold" if self.rows == int(self.sizes.sum()) else "share"
         holds = f"1 client holds {most:,} samples" if N == 1 else f"{N:,} clients {hold} {self.rows:,} samples, {each}"
-        if not self.comparable:
-            return f"{holds}. {self.note}".strip()
-        return (f"{holds}. Heterogeneity {self.different:.2f} (Jensen-Shannon; 0 is IID, 1 is disjoint)."
-                f"{self.note and ' '}{self.note}")
+        return f"{holds}. {self.note}".strip()
 
 
 @lru_cache(maxsize=8)   # a change of anything else must not deal the rows out again
@@ -91,7 +86,7 @@ def _dealt(task, partition, seed: int, public_rows: int) -> Preview:
         of = torch.arange(clients) % K   # each client's holding
         copies, mix = torch.bincount(of, minlength=K)[:, None], held.flatten(1).double()
         found = Preview(held.sum((1, 2))[of], held.sum(1)[of, :len(labels)], held.sum(2)[of], labels, data.groups,
-                        apart(mix, copies)[of], heterogeneity(mix, copies), int(held.sum()),
+                        apart(mix, copies)[of], int(held.sum()),
                         client_names(partition, data), _idle(partition, rows_of(task)), L * G > 1)
     if not partition.splits_columns:
         return found
@@ -125,16 +120,3 @@ def apart(mix: Tensor, copies: Tensor | int = 1) -> Tensor:
     middle = (mine + others) / 2
     entropy = [torch.special.entr(p).sum(1) for p in (middle, mine, others)]
     return ((entropy[0] - (entropy[1] + entropy[2]) / 2) / math.log(2)).clamp(0, 1)
-
-
-def heterogeneity(mix: Tensor, copies: Tensor | int = 1) -> float:
-    """Jensen-Shannon divergence of the rows of mix [N, K] (counts), weighed by size, over the entropy of the sizes.
-
-    The numerator is the mutual information of client and kind of row, the denominator its largest value, H(client).
-    copies: as in `apart`.
-    """
-    p = mix / (mix * copies).sum()
-    client, kind = p.sum(1, keepdim=True), (p * copies).sum(0, keepdim=True)
-    information = float((copies * torch.xlogy(p, p / (client * kind).clamp(min=1e-300))).sum())
-    entropy = float((copies * torch.special.entr(client)).sum())
-    return max(0.0, information / entropy) if entropy else 0.0

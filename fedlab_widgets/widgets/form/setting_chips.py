@@ -84,7 +84,7 @@ def _reset(e: Experiment, *differences: _Difference) -> Experiment | str:
 
 
 @lru_cache(maxsize=64)
-def _with_method(name: str) -> Experiment:
+def with_method(name: str) -> Experiment:
     """The default experiment after a choice in the Method menu. A recipe that is only a scenario hides nothing."""
     if name == USUAL.name or name not in labels.table("methods")["methods"]:
         return USUAL
@@ -106,7 +106,7 @@ class _Comparison:
         self.menus = {"task", "partition", "aggregate", "privatise", at, *remedies(e)}
         self.numbers = {"name", clients_path(e.partition), parameter_control(e.partition).path, f"{at}.epsilon",
                         f"{at}.noise_multiplier"}
-        default = _with_method(e.name)
+        default = with_method(e.name)
         if not built_in_name(e.local):   # the Method menu shows the user's class instead of the name
             default = USUAL
             self.menus.add("local")

@@ -12,6 +12,7 @@ from ...core.errors import BadInput
 from ...core.language import translate
 from ...core.spec.part import WATCHERS, catalogue
 from ...engine.build_world import rows_of
+from ...experiments.default_optimiser import usual_optimiser
 from ...experiments.experiment import Experiment
 from ...experiments.recipes import BOOK
 from ...experiments.supplied import is_supplied, supplied_in
@@ -39,8 +40,9 @@ OFFER = "Your file…"
 class TaskField(PartField):
     """A dropdown of data sets. Until a file is loaded or a download is complete, the experiment keeps its data."""
 
-    def __init__(self, host, path, name, word):
-        self.panel, self._opened = None, False
+    def __init__(self, host, path, name, word, on_upload=None):
+        """on_upload, if given, is called with the panel for a file while that is open, and else with None."""
+        self.panel, self._opened, self._on_upload = None, False, on_upload
         self.download: DownloadPanel | None = None
         self._pending: Downloadable | None = None   # chosen, but not yet downloaded
         self._shown: Task | None = None
@@ -75,6 +77,11 @@ class TaskField(PartField):
         if self._opened and self.host.experiment.task != self._from_file:
             return FILE
         return self._pending.name if self._pending else ""
+
+    @property
+    def uploads(self) -> list[tuple[bytes, str]]:
+        """The content and name of each file of the experiment's data that came through the browser."""
+        return self.panel.uploads_in_use if self.host.experiment.task == self._from_file else []
 
     def forget(self, task: Task) -> None:
         """Drop what is pending, because the experiment is given this task."""
@@ -151,6 +158,9 @@ class TaskField(PartField):
         if self.download is None and missing is not None:
             self.download = DownloadPanel(missing, self._downloaded)
         panel = self.panel if self._opened else self.download
+        if self._on_upload:
+            self._on_upload(self.panel if self._opened else None)
+            panel = self.download
         self.box.children = (self.row, self.says, *(() if panel is None else (panel,)))
 
     def _use(self, task: Arrays, partition, guessed: bool = False) -> None:
@@ -162,6 +172,8 @@ class TaskField(PartField):
         back = self._before_guess()
         before = self.host.experiment.model_copy(update=back)
         changes = back | {self.path: task, **({"partition": partition} if partition is not None else {})}
+        if "local" in back and self.host.experiment.local == usual_optimiser(self.host.experiment.task):
+            changes["local"] = usual_optimiser(task)   # it had followed the guess, and would not follow again
         new = before.model_copy(update=changes)
         if partition is None:
             changes |= self._fitted(new)
@@ -237,7 +249,7 @@ def _method_for(e: Experiment) -> dict[str, Any]:
 
 
 def renamed(e: Experiment) -> dict:
-    """The name that an experiment gets where it has a quick start's and other data: the recipe it is, or its own.
+    """The name that an experiment gets where it has a quick start's and other data: the recipe it is, or FedAvg.
 
     >>> from fedlab_widgets import Digits
     >>> renamed(Experiment(name="who-is-treated-differently", task=Digits()))
@@ -248,7 +260,7 @@ def renamed(e: Experiment) -> dict:
         return {}
     slots = (*TRAINING, "attack")
     same = (book.name for book in BOOK.values() if all(getattr(book.experiment, s) == getattr(e, s) for s in slots))
-    return {"name": next(same, "my experiment")}
+    return {"name": next(same, USUAL.name)}
 
 
 def _about(task: Arrays) -> str:

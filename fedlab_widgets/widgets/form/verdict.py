@@ -16,12 +16,14 @@ from ...engine.build_world import rows_of
 from ...engine.plan import examined
 from ...experiments.experiment import Experiment
 from ...experiments.no_effect import warnings_of
-from ...experiments.paths import value_at
+from ...experiments.paths import has_path, value_at
 from ...parts.task.benchmarks.downloadable import Downloadable
-from .form_state import FormState
+from .form_state import USUAL, FormState
 from .main_controls import controls
 
 ORDINARY_EPSILON = 0.1, 10.0   # a target in this range can always be met, so its noise need not be calibrated
+BATCH = "local.batch"
+MOST_EXCHANGES = 40   # batches in an epoch of vertical learning, where each is a round trip to the server
 
 
 class Verdict(NamedTuple):
@@ -63,7 +65,7 @@ class Checks:
             self.cause = key
         e = self.host.experiment
         if key == "method":
-            self._followed.clear()
+            self._followed = {path: was for path, was in self._followed.items() if path == BATCH}
         if not lacks_data(e):
             new, verdict, applied = self.adjusted(e)
             self._followed |= {path: (_owner(new, path), value) for path, value in applied.items()}
@@ -83,6 +85,8 @@ class Checks:
         """`_adjusted`, starting again from the default of each setting that has followed and was not edited since."""
         now = self.host.experiment
         self._followed = {path: was for path, was in self._followed.items() if _owner(now, path) is was[0]}
+        if has_path(now, BATCH) and {BATCH: value_at(now, BATCH)} in _larger_batches(now):   # Undo may bring it back
+            self._followed[BATCH] = Experiment, value_at(now, BATCH)
         followed = {path: value for path, (owner, value) in self._followed.items() if _owner(e, path) is owner}
         back = {path: _default_at(e, path) for path, value in followed.items() if value_at(e, path) == value}
         on_screen = [control.path for control in controls(e, None).values() if control.kind != "menu"]
@@ -158,7 +162,9 @@ def _adjusted(e: Experiment, explicit: Collection[str] = ()) -> tuple[Experiment
     applied: dict[str, Any] = {}
     while True:
         verdict = verdict_of(e)
-        proposals = (change for found in verdict.problems or verdict.warnings for change in found.changes)
+        proposals = [change for found in verdict.problems or verdict.warnings for change in found.changes]
+        if not verdict.problems:
+            proposals += _larger_batches(e)
         change = next((change for change in proposals if all(
             path not in applied and _is_free(e, path, explicit) for path in change)), None)
         if not change:
@@ -170,8 +176,18 @@ def _adjusted(e: Experiment, explicit: Collection[str] = ()) -> tuple[Experiment
         applied |= change
 
 
+def _larger_batches(e: Experiment) -> list[dict[str, Any]]:
+    """The change that keeps vertical learning interactive, if it needs one. Its batches cannot run in parallel."""
+    if not e.partition.splits_columns or lacks_data(e):
+        return []
+    batch = 1 << (len(rows_of(e.task).y) // MOST_EXCHANGES).bit_length()
+    return [{BATCH: batch}] if batch > _default_at(e, BATCH) else []
+
+
 def _default_at(e: Experiment, path: str) -> Any:
     """The default of the field at a dotted path."""
+    if path == BATCH:
+        return value_at(USUAL, path)
     owner, _, name = path.rpartition(".")
     return type(value_at(e, owner)).model_fields[name].get_default(call_default_factory=True)
 
@@ -186,7 +202,9 @@ def _is_free(e: Experiment, path: str, explicit: Collection[str]) -> bool:
 
 
 def _owner(e: Experiment, path: str) -> type:
-    """The class of the part that has the field at a path."""
+    """The class of the part that has the field at a path. The batch size belongs to the setting, not to a method."""
+    if path == BATCH and has_path(e, path):
+        return Experiment
     try:
         return type(value_at(e, path.rpartition(".")[0]))
     except (AttributeError, IndexError):

@@ -71,7 +71,8 @@ def files(*names: str) -> str:
     Colab it polls the kernel.
     """
     text = "\n".join((STATIC / name).read_text(encoding="utf-8") for name in names)
-    text = re.sub(r"(?m)^ *//.*\n", "", text)   # comments would be sent with every widget and saved with its state
+    # Comments and indentation would be sent with every widget, and saved with its state.
+    text = re.sub(r"(?m)^ *//.*\n|^ */\* .*\*/\n|^ +", "", text)
     if EXPORT not in text:
         return text
     if "google.colab" in sys.modules:

@@ -68,9 +68,9 @@ GLOSSARY: dict[str, Word] = {
         "At 0.9, nine in ten of the women's samples are at half of the clients.",
         "Try 0.5, then 1, and watch unique disparity turn into redundant disparity."),
     "heterogeneity": Word(
-        "Heterogeneity measures how non-IID the clients are: 0 if all have the same label and group distribution, 1 "
-        "if they have nothing in common.",
-        "About 0.15 with women and men at different clients; 0.00 with an IID partition.",
+        "A client's heterogeneity is the Jensen-Shannon divergence of its mix of labels and groups from that of all "
+        "other clients: 0 if they are alike, 1 if they have nothing in common.",
+        "A client with only women has a high value if the others hold mostly men.",
         "Move the group skew from 0.5 to 1 and see where it grows fastest."),
     "client data": Word(
         "The stage shows what each client holds: the disc's area is its number of samples, the bars its label and "

@@ -7,7 +7,7 @@
 
 Wire: "full" (everything; on a start, a reset, and to a page that asks {"op": "sync"}) and "rows" (what is new), both
 numbered, rows as one float32 buffer of COLUMNS and then one column a client. A page that misses a number asks again.
-Both carry the latest scene of the stage; "scenes" brings the earlier ones when the run rests or is rewound.
+Both carry the latest scene and the clients' results; "scenes" brings the earlier ones when the run rests or is rewound.
 "rounds" follows once the slider or the round picture is used: see `RoundDetails`.
 """
 
@@ -18,6 +18,7 @@ import math
 import struct
 import threading
 import time
+import zlib
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -33,10 +34,12 @@ from ...core.federation import Connection
 from ...core.language import for_the_page, language, speaking, translate
 from ...drawing.stage.stage import STYLE
 from ...drawing.theme import ATOMS, LINES
+from ...runs.report.client_results import ClientResults
 from ...runs.report.primary_metric import PrimaryMetric
 from ..kit import field_texts
 from ..kit.explain import files, page
 from .round_details import CSS, RoundDetails
+from .run_changes import Relation
 from .scenes import Scene, Scenes, difference, within
 
 BITS = (*ATOMS, "global_disparity", "local_disparity")
@@ -49,7 +52,7 @@ JUDGED = dict.fromkeys([name for name in FIELDS if name.startswith(("apart", *BI
 COLUMNS = (*FIELDS, "worst_at")          # the place of the worst client in the list, for runs without client lines
 PER_ROUND = [COLUMNS.index(name) for name in ("bytes_up", "bytes_down", "seconds")]   # the page adds these up
 NAMED = 1000              # clients whose name, size and groups the page is told
-MAX_RUNS = 6              # in the plots, each with a line style of its own; a further one displaces the oldest
+MAX_RUNS = 6              # on the board, each with a line style of its own; a further one displaces the oldest
 OTHER_ROWS = 2000         # of each run but the selected one
 SAVED_ROWS = 200          # of all those together, in a snapshot
 SNAPSHOT = 95_000         # bytes; saved notebooks stay small
@@ -74,7 +77,7 @@ class Advice(NamedTuple):
     changes: dict[str, Any] | None = None
 
 
-@dataclass
+@dataclass(eq=False)
 class _Shown:
     """A run as the board knows it; `rows` by round, each with the keys it was given."""
 
@@ -85,15 +88,12 @@ class _Shown:
     majority: float = math.nan
     groups: list[str] = field(default_factory=list)
     about: str = ""
-    says: str | None = ""
-    baseline: str = ""
     decomposes: bool = True
     made: Any = None
     metric: PrimaryMetric = PrimaryMetric()
     headline: Headline | None = None
     rows: dict[int, dict] = field(default_factory=dict)
     packed: dict[int, np.ndarray] = field(default_factory=dict)
-    cause: str = ""
     events: list[Event] = field(default_factory=list)   # its start, branch points and evaluations
     criterion: str = "parity"
     criteria: list[tuple[str, str, str]] = field(default_factory=list)
@@ -102,14 +102,16 @@ class _Shown:
     marks: dict[int, str] = field(default_factory=dict)   # what changed after a round
     details: RoundDetails = field(default_factory=RoundDetails)
     scenes: Scenes | None = None
+    results: ClientResults | None = None
+    protects: str = ""         # whom its ε protects; empty if it does not cover the model
     path: Path | None = None   # its folder
     place: int = 0             # orders and identifies its chip; unlike `number`, it stays when the run is reopened
-    style: int = 0             # of its line while another run is selected
+    style: int = 0             # its colour, and its dash pattern while another run is selected
     name: str = ""
-    label: str = ""            # what it is called as a baseline
-    hidden: bool = False
-    differs: str | None = ""   # how the selected run differs from it, as in `says`
-    against: int = 0           # the place of the run that `says`, `baseline` and `cause` refer to
+    label: str = ""            # its name until the user gives it a title
+    relation: Relation = Relation()   # how the selected run differs from it
+    baseline: int = 0          # the place of the run that was trained for it to be compared with, or of its parent
+    against: int = 0           # the place of its reference
 
     @property
     def lines(self) -> int:
@@ -130,16 +132,17 @@ class _Shown:
         majority = self.majority if math.isfinite(self.majority) else None
         return {"number": self.number, "title": self.title, "rounds": self.rounds, "majority": majority,
                 "groups": self.groups, "about": self.about, "decomposes": self.decomposes,
-                "name": self.name or self.title, "place": self.place, "style": self.style, "hidden": self.hidden,
-                "against": self.against, "differs": self.differs,
+                "name": self.name or self.title, "place": self.place, "style": self.style,
+                "against": self.against, "relation": self.relation._asdict(), "protects": self.protects,
+                "split": zlib.crc32(repr([(c.get("train"), c.get("labels")) for c in self.clients]).encode()),
                 "predicts": self.lead.predicts, "view": self.lead.view,
                 "criterion": self.criterion, "criteria": self.criteria, "marks": sorted(self.marks.items()),
-                "curves": [{"field": name, "label": translate(each.label), "percent": each.scale == "percent"}
-                           for name, each in self.curves().items()],
+                "curves": [{"field": name, "label": translate(each.label), "percent": each.scale == "percent",
+                            "direction": 1 if each.higher_is_better else -1} for name, each in self.curves().items()],
                 "metric": None if self.metric.is_class_accuracy else {
                     "label": self.metric.title, "percent": self.metric.in_percent, "kind": self.metric.kind,
                     "direction": self.metric.direction},
-                "says": self.says, "baseline": self.baseline, "cause": self.cause, "count": len(self.clients),
+                "count": len(self.clients),
                 "lines": self.lines if lines is None else lines,
                 "ids": [int(c.get("client", i)) for i, c in enumerate(self.clients[:self.lines])],
                 "clients": [_client(c, i) for i, c in enumerate(self.clients[:named])]}
@@ -169,8 +172,8 @@ class Board(anywidget.AnyWidget):
     """The stage and plots of one lab. Any thread may call it; without a page it only keeps the rows."""
 
     _esm = files("language.js", "words.js", "board/uplot/uPlot.iife.min.js", "store.js", "board/canvas.js",
-                 "board/plots.js", "board/rewind.js", "board/card.js", "board/stage.js", "board/controls.js",
-                 "board/board.js")
+                 "board/plots.js", "board/rewind.js", "board/labels.js", "board/card.js", "board/results.js",
+                 "board/stage.js", "board/controls.js", "board/sentence.js", "board/board.js")
     _css = CSS + STYLE + files("board/uplot/uPlot.min.css", "board/board.css", "words.css")
     snapshot = traitlets.Bytes(b"").tag(sync=True)     # what a saved notebook shows without a kernel
     told = traitlets.Dict().tag(sync=True)             # what the title of each plot opens
@@ -181,6 +184,7 @@ class Board(anywidget.AnyWidget):
     preview: traitlets.List = traitlets.List().tag(sync=True)    # the scene of the settings, before any training
     edited = traitlets.Bool(False).tag(sync=True)      # whether the stage shows that scene, and not the run's
     controls: traitlets.Dict = traitlets.Dict().tag(sync=True)   # see `board_controls.offered`
+    all_runs = traitlets.Bool(False).tag(sync=True)    # whether the plots draw every run, and not only the reference
     criterion = traitlets.Unicode("parity")            # the fairness criterion that the user has chosen
 
     def __init__(self, **traits: Any) -> None:
@@ -189,6 +193,7 @@ class Board(anywidget.AnyWidget):
         self._seq = 0
         self._run = _Shown()
         self._others: list[_Shown] = []                # the most recently shown first
+        self.pinned = 0                                # the place of the reference that the user has chosen
         self.connections: tuple[Connection, ...] = ()
         self._scene: Scene = []                        # as of the last flush
         self._fresh: set[int] = set()                  # rounds that changed since the last flush
@@ -212,10 +217,10 @@ class Board(anywidget.AnyWidget):
         return for_the_page()
 
     def begin(self, title: str, clients: list[dict], rounds: int, majority: float, groups: list[str], *,
-              about: str = "", says: str | None = "", baseline: str = "", decomposes: bool = True, made: Any = None,
-              metric: PrimaryMetric = PrimaryMetric(), headline: Headline | None = None, cause: str = "",
-              path: Path | None = None, scenes: Scenes | None = None) -> None:
-        """Start showing a new run. The one shown before, if it had rows, stays in the plots.
+              about: str = "", decomposes: bool = True, made: Any = None, metric: PrimaryMetric = PrimaryMetric(),
+              headline: Headline | None = None, path: Path | None = None, scenes: Scenes | None = None,
+              results: ClientResults | None = None) -> None:
+        """Start showing a new run. Its reference is the last one on the same data, until another is chosen.
 
         Args:
             title: The name of the run.
@@ -224,31 +229,30 @@ class Board(anywidget.AnyWidget):
             majority: The value of `metric` for a constant prediction.
             groups: The names of the groups.
             about: The data, as text. A run on other data is not drawn.
-            says: How the run differs from the previous one; None if too much differs to list.
-            baseline: The previous run's label if it was trained as this run's baseline.
             decomposes: Whether the run evaluates the disparity decomposition.
-            made: The experiment, for `before` and `shown`.
+            made: The experiment, for `shown`.
             metric: The task's primary metric.
             headline: The metric of the convergence plot; by default the primary metric.
-            cause: A sentence on what the difference is due to, where that could be mistaken.
             path: The run's folder. A run that is shown again keeps its chip.
             scenes: What draws its stage.
+            results: What collects its clients' results.
         """
         with self._lock:
             number, known = self._run.number + 1, [run for run in self.runs() if run.rows]
             run = _Shown(number, str(title), [dict(c) for c in clients], int(rounds), _number(majority),
-                         list(map(str, groups)), str(about), says, baseline, decomposes, made, metric, headline,
-                         cause=cause, scenes=scenes, path=path, place=number, against=known[0].place if known else 0)
+                         list(map(str, groups)), str(about), decomposes, made, metric, headline,
+                         scenes=scenes, results=results, path=path, place=number)
             same = next((other for other in known if path and other.path == path), None)
             self._run, self._others = run, [other for other in known if other is not same][:MAX_RUNS - 1]
             run.style = min({*range(MAX_RUNS)} - {other.style for other in self._others})
+            run.against = next((other.place for other in self.comparable()), 0)
             if same:
-                run.place, run.style, run.label = same.place, same.style, same.label
+                run.place, run.style, run.label, run.baseline = same.place, same.style, same.label, same.baseline
             self._fresh.clear()
             self._anew, self.round = True, None
 
     def change(self, run: _Shown, **fields: Any) -> None:
-        """Change the name, label, differences or visibility of one of `runs`."""
+        """Change the name, the reference or another attribute of one of `runs`."""
         with self._lock:
             self._anew |= any(getattr(run, name) != value for name, value in fields.items())
             vars(run).update(fields)
@@ -284,20 +288,6 @@ class Board(anywidget.AnyWidget):
             if headline != self._run.headline:
                 self._run.headline, self._anew = headline, True
 
-    @property
-    def curves(self) -> dict[str, Headline]:
-        """The metrics of the convergence plot, by their key in a row."""
-        return self._run.curves()
-
-    def before(self) -> Any:
-        """The experiment of the run that the next one is compared with; None without one."""
-        return next((run.made for run in self.runs() if run.rows), None)
-
-    @property
-    def groups(self) -> list[str]:
-        """The groups of the run that is shown."""
-        return self._run.groups
-
     def shown(self) -> Any:
         """What the run was made from whose figures are shown; None without figures."""
         with self._lock:
@@ -324,6 +314,8 @@ class Board(anywidget.AnyWidget):
         with self._lock:
             if self._run.scenes:
                 self._run.scenes.hear(event)
+            if self._run.results:
+                self._run.results.hear(event)
             if isinstance(event, RoundEnded):
                 self._run.details.hear(event)
 
@@ -332,10 +324,15 @@ class Board(anywidget.AnyWidget):
         with self._lock:
             return [self._run, *self._others]
 
-    def compared(self) -> list[_Shown]:
-        """The other runs that the plots draw: those on the same data that are not hidden."""
+    def comparable(self) -> list[_Shown]:
+        """The other runs on the same data."""
         with self._lock:
-            return [run for run in self._others if not run.hidden and run.about == self._run.about]
+            return [run for run in self._others if run.about == self._run.about]
+
+    def reference(self) -> _Shown | None:
+        """The run that the selected one is compared with."""
+        with self._lock:
+            return next((run for run in self.comparable() if run.place == self._run.against), None)
 
     def judge_by(self, criterion: str, offered: list[tuple[str, str, str]]) -> None:
         """Show the disparity of all runs under a criterion. offered: each one's key, name and gap's name."""
@@ -472,14 +469,27 @@ class Board(anywidget.AnyWidget):
             message["say"] = self._status
         if before != self._scene:
             message["scene"] = difference(before, self._scene)
+        if results := self._run.results and self._run.results.of_rounds(self._fresh):
+            message["results"] = results
         return message, [rows.tobytes()]
 
-    def _full(self, scene: Scene, named: int = NAMED, most: int = OTHER_ROWS) -> tuple[dict, list[bytes]]:
-        """Everything. The second buffer holds the rows of the other runs in turn, `ghosts` in all."""
+    def _full(self, scene: Scene, named: int = NAMED, most: int = OTHER_ROWS,
+              brief: bool = False) -> tuple[dict, list[bytes]]:
+        """Everything. The second buffer holds the rows of the other runs in turn, `ghosts` in all.
+
+        brief: keep only the clients' last results, and none of more than `named` clients.
+        """
+        def results(run: _Shown) -> dict[str, Any]:
+            wanted = run in (self._run, self.reference()) and not (brief and len(run.clients) > named)
+            found = run.results.of_rounds() if run.results and wanted else []
+            return {"results": found[-1:] if brief else found}
+
         rows = self._run.pack(sorted(self._run.rows), self._run.lines)
         packed = [_thinned(run.pack(sorted(run.rows), 0), most) for run in self._others]
-        others = [run.meta(lines=0, named=0) | {"n": len(own)} for run, own in zip(self._others, packed, strict=True)]
-        message = {"op": "full", "seq": self._seq, "columns": COLUMNS, "run": self._run.meta(named=named),
+        others = [run.meta(lines=0, named=0) | results(run) | {"n": len(own)}
+                  for run, own in zip(self._others, packed, strict=True)]
+        message = {"op": "full", "seq": self._seq, "columns": COLUMNS,
+                   "run": self._run.meta(named=named) | results(self._run),
                    "n": len(rows), "others": others, "ghosts": sum(map(len, packed)), "say": self._status,
                    "scene": scene}
         return message, [rows.tobytes(), b"".join(each.tobytes() for each in packed)]
@@ -487,7 +497,7 @@ class Board(anywidget.AnyWidget):
     def _save(self) -> None:
         """Renew the snapshot: everything, thinned until it fits."""
         message, (own, others) = self._full(within(self._scene, SNAPSHOT * 2 // 5), named=200,
-                                            most=SAVED_ROWS // max(len(self._others), 1))
+                                            most=SAVED_ROWS // max(len(self._others), 1), brief=True)
         rows = np.frombuffer(own, np.float32).reshape(-1, len(COLUMNS) + self._run.lines)
         spare = SNAPSHOT - len(json.dumps(message).encode()) - len(others) - 16
         rows = _thinned(rows, max(spare // (4 * rows.shape[1]), 2))

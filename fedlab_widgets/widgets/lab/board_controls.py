@@ -1,8 +1,9 @@
-"""The controls that the board draws for a lab: the run's buttons, the clients' roles and the run chips."""
+"""The controls that the board draws for a lab: the run's buttons, the clients' roles, the chips and the sentence."""
 
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from ...core.language import speaking
@@ -11,7 +12,7 @@ from ...runs.report.run_names import method_name
 from ...runs.run import Run
 from .board import _Shown
 from .run_bar import ALWAYS
-from .run_chips import name_runs
+from .run_chips import relate_runs
 
 if TYPE_CHECKING:
     from .lab import Lab
@@ -23,7 +24,26 @@ def offered(lab: Lab) -> dict[str, Any]:
     return {"buttons": [[name, button.description, button.tooltip, button.icon] for name in ALWAYS
                         if not (button := bar.buttons[name]).disabled],
             "baselines": [*bar.compare.options[1:]], "baseline": bar.compare.value, "busy": lab.busy,
-            "roles": not lab.lesson, "locked": lab.form.host.locked}
+            "roles": not lab.lesson, "locked": lab.form.host.locked, "pinned": lab.board.pinned,
+            "repeat": lab._repeat_state, **_standard_setting(lab)[0]}
+
+
+def _standard_setting(lab: Lab) -> tuple[dict[str, str], Callable[[], object] | None]:
+    """For the choice that tells the selected run from its reference: the button to its scenario, and its action.
+
+    The page offers it if the choice changed nothing, or if "idle" says why it cannot help.
+    """
+    reference = lab.board.reference()
+    if reference is None or lab.busy or lab.board.edited or not lab.setup.loaded:
+        return {}, None
+    from ..form.featured import SUBJECTS, why_idle
+
+    for key in (key for key in SUBJECTS if key in reference.relation.keys):
+        with speaking(lab.language):
+            if offer := lab.setup.demonstration(key):
+                idle = why_idle(key, lab.setup.state["controls"][key]["value"], lab.experiment)
+                return {"offer": offer[0], "idle": idle}, offer[1]
+    return {}, None
 
 
 def handle(lab: Lab, message: dict[str, Any]) -> None:
@@ -36,10 +56,16 @@ def handle(lab: Lab, message: dict[str, Any]) -> None:
         lab.setup.handle(message)
     elif op == "baseline" and value in dict(bar.compare.options).values():
         bar.compare.value = value
+    elif op == "repeat" and lab._repeat_state[1]:
+        lab.repeats.toggle()
+    elif op == "offer" and (demonstrate := _standard_setting(lab)[1]):
+        with speaking(lab.language):
+            demonstrate()
     elif run is not None:
         with speaking(lab.language):
             _change_run(lab, run, op, value)
-            name_runs(lab.board)
+            relate_runs(lab.board)
+            lab._offer_controls()
             if not lab._feed.behind:   # else that follows once the selected run has been drawn
                 lab._runs_changed()
 
@@ -50,15 +76,14 @@ def _change_run(lab: Lab, run: _Shown, op: Any, value: Any) -> None:
         Run(run.path).tell(title=value)
     elif op == "select" and not lab.busy:
         _select(lab, run)
-    elif op in ("hide", "remove") and not (run is selected and lab.busy):
+    elif op == "pin":
+        lab.board.pinned = run.place if value else 0
+    elif op == "remove" and not (run is selected and lab.busy):
         stored = [other for other in others if other.path and other.path.exists()]
-        if op == "remove":
-            lab.board.remove(run)
-        elif run is not selected or stored:
-            lab.board.change(run, hidden=bool(value))
+        lab.board.remove(run)
         if run is selected and stored:
-            _select(lab, min(stored, key=lambda other: other.hidden))
-        elif run is selected and op == "remove":
+            _select(lab, stored[0])
+        elif run is selected:
             lab._reset()
 
 

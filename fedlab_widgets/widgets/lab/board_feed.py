@@ -10,14 +10,11 @@ from typing import Any
 import numpy as np
 
 from ...core.activity import Loop
-from ...core.errors import BadInput
 from ...core.events import Branched, Evaluated, Event, RoundEnded, Started, Stopped, Warned
-from ...core.language import numerals, translate, translate_label
+from ...core.language import numerals, translate
 from ...experiments.experiment import Experiment
-from ...experiments.labels import method_label
-from ...experiments.paths import differences, shown_at, value_at
-from ...experiments.supplied import hidden_fields, is_supplied
 from ...parts.evaluate.decomposition import Decomposition
+from ...runs.report.client_results import ClientResults
 from ...runs.report.gaps import gap_columns
 from ...runs.report.headline_metric import headline_of
 from ...runs.report.predictions import favourable_of
@@ -26,28 +23,24 @@ from ...runs.report.summaries import Summary
 from ...runs.store.lineage import marker
 from ..kit import field_texts
 from ..runs.runner import AT_WORK, Phase
-from .board import Board
+from .board import Board, _Shown
+from .run_changes import data
 from .scenes import Scenes
 
 RECENT = 10   # rounds whose mean length says how long one takes
-NAMED = 3     # settings that may differ from the run before: with more nobody can say which one made the difference
 CURVE = 30    # points of the privacy curve that one flush computes: an accountant takes milliseconds for each
 
 
-def show(board: Board, event: Event, e: Experiment, baseline: str = "", start: Started | None = None,
-         path: Path | None = None) -> None:
+def show(board: Board, event: Event, e: Experiment, start: Started | None = None, path: Path | None = None) -> None:
     """Put one event on the board; kinds that have no place there are passed over.
 
-    baseline: the label of the run before, if it is this run's baseline. start: the run's first event. path: its folder.
+    start: the run's first event. path: its folder.
     """
     if isinstance(event, Started):
-        metric, says = PrimaryMetric.of([event]), "" if baseline else compared(board.before(), e)
-        if says is not None and not baseline and after_branch(board):
-            says = "; ".join(filter(None, (says, translate("the previous run changed its settings midway"))))
+        metric = PrimaryMetric.of([event])
         board.begin(e.name, event.clients, max(event.rounds, e.rounds),   # the run may have been extended since
-                    metric.baseline, event.groups, about=data(e), says=says,
-                    baseline=baseline, cause=_cause(board.before(), e), made=e, metric=metric,
-                    headline=headline_of(e, [event]), path=path, scenes=Scenes(e),
+                    metric.baseline, event.groups, about=data(e), made=e, metric=metric,
+                    headline=headline_of(e, [event]), path=path, scenes=Scenes(e), results=ClientResults(e, event),
                     decomposes=any(isinstance(part, Decomposition) for part in e.evaluate.readings))
         board.keep(event)
     elif isinstance(event, Branched):
@@ -60,37 +53,27 @@ def show(board: Board, event: Event, e: Experiment, baseline: str = "", start: S
     elif isinstance(event, Evaluated):
         if start is not None and board.metric.name in event.metrics:
             board.lead_with(headline_of(e, [start, event]))
-        row: dict[str, Any] = {**event.metrics, "round": event.round, "client_accuracy": client_values(event),
-                               "accuracy": event.metrics.get(board.metric.name)}
-        if e.partition.splits_columns:
-            del row["client_accuracy"]
-        row |= {name: value for name, curve in board.curves.items()
-                if math.isfinite(value := curve.value(event.metrics))}
-        if event.counts is not None:
-            counts = np.array(event.counts).reshape(event.shape or -1)
-            row |= gap_columns(counts, board.groups, favourable_of(e.task, board.groups))
-        elif board.metric.kind != "classification" and len(groups := group_values([event])) > 1:
-            row["apart"] = (groups[board.groups[1]] - groups[board.groups[0]] if len(board.groups) == 2 else
-                            max(groups.values()) - min(groups.values()))
-        board.add(row)
+        board.add(evaluation_row(board.runs()[0], event))
         board.keep(event)
     elif isinstance(event, Stopped) and event.evaluation:
         board.add({**event.evaluation, "round": event.round, "accuracy": event.evaluation.get(board.metric.name)})
     board.hear(event)
 
 
-def after_branch(board: Board) -> bool:
-    """Whether the run before the next one is a branch, which `board.before()` describes only in part."""
-    return bool(next((run.marks for run in board.runs() if run.rows), None))
-
-
-def _cause(former: Experiment | None, e: Experiment) -> str:
-    """Beside a reconstruction, a loss of accuracy would be taken for the effect of the attack."""
-    if former is None or former.probe == e.probe or not any(probe.curious for probe in e.probe):
-        return ""
-    if former.local == e.local:
-        return translate("The server's attack only observes, and does not change the model.")
-    return translate("The runs differ in local training; the server's attack only observes.")
+def evaluation_row(run: _Shown, event: Evaluated, criterion: str = "parity") -> dict[str, Any]:
+    """What the plots show of an evaluation of a run, or of its repetition with another seed."""
+    e, metric, groups = run.made, run.metric, run.groups
+    row: dict[str, Any] = {**event.metrics, "round": event.round, "accuracy": event.metrics.get(metric.name)}
+    if not e.partition.splits_columns:
+        row["client_accuracy"] = client_values(event)
+    row |= {name: value for name, curve in run.curves().items() if math.isfinite(value := curve.value(event.metrics))}
+    if event.counts is not None:
+        counts = np.array(event.counts).reshape(event.shape or -1)
+        row |= gap_columns(counts, groups, favourable_of(e.task, groups), criterion)
+    elif metric.kind != "classification" and len(values := group_values([event])) > 1:
+        row["apart"] = (values[groups[1]] - values[groups[0]] if len(groups) == 2 else
+                        max(values.values()) - min(values.values()))
+    return row
 
 
 def show_privacy(board: Board, e: Experiment, events: Sequence[Event], rounds: Sequence[int]) -> str:
@@ -114,7 +97,9 @@ def show_privacy(board: Board, e: Experiment, events: Sequence[Event], rounds: S
                      epsilon="∞" if guarantee.epsilon == math.inf else numerals(f"{guarantee.epsilon:.3g}"),
                      delta=numerals(f"{guarantee.delta:.2g}").replace("e-0", "e-"), unit=translate(guarantee.unit))
     if guarantee.slot in ("evaluate", "fairness"):
-        text = translate("{guarantee}; the model is not covered", guarantee=text)
+        return translate("{guarantee}; the model is not covered", guarantee=text) + caveats
+    protects = translate("per {unit}", unit=translate(guarantee.unit))
+    board.change(board.runs()[0], protects=f"{protects} ({caveats[2:]})" if caveats else protects)
     return text + caveats
 
 
@@ -134,74 +119,6 @@ def outdated(made: Experiment | None, e: Experiment) -> str:
     if data(made) != data(e):
         return translate("These results are for {data}: press Start.", data=numerals(field_texts.brief(made.task)))
     return translate("Settings changed: press Start.")
-
-
-def data(e: Experiment) -> str:
-    """Which data an experiment learns from. A withheld column is no other data: what it costs is worth comparing."""
-    return e.task.model_dump_json(exclude={"withhold"})
-
-
-def compared(former: Experiment | None, e: Experiment) -> str | None:
-    """How an experiment differs from the former one, in words: empty on other data, None if the user changed more
-    than `NAMED` settings. What a choice brought with it does not count.
-
-    >>> from fedlab_widgets import Experiment, Median
-    >>> compared(Experiment(), Experiment(aggregate=Median(), rounds=20))
-    'Aggregator: Mean → Median; Rounds: 30 → 20'
-    """
-    if former is None or data(former) != data(e):
-        return ""
-    says = {}
-    for name in type(e).model_fields:
-        for path, _ in differences(getattr(former, name), getattr(e, name), name):
-            holder, field = _holder(e, path)
-            if field in hidden_fields(holder):   # the user's object is compared as a whole
-                path = path.rpartition(".")[0]
-            if path != "name":   # the title says it
-                says[path] = _change(former, e, path)
-    chosen = [path for path in says if not _follows(former, e, path)] or list(says)
-    if len(chosen) > NAMED and former.name != e.name and (brought := _of_method(former, e, chosen)):
-        methods = (translate_label(method_label(each.name)) for each in (former, e))
-        says["name"] = f"{translate('Method')}: {' → '.join(methods)}"
-        chosen = ["name", *(path for path in chosen if path not in brought)]
-    return "; ".join(says[path] for path in chosen) if len(chosen) <= NAMED else None
-
-
-def _change(former: Experiment, e: Experiment, path: str) -> str:
-    before, now = (numerals(field_texts.brief(shown_at(each, path, value_at(each, path)))) for each in (former, e))
-    if is_supplied(value_at(e, path)) and before == now:
-        return translate("{name} was changed", name=now)
-    return f"{field_texts.label(*_holder(e, path))}: {before} → {now}"
-
-
-def _follows(former: Experiment, e: Experiment, path: str) -> bool:
-    """Whether a field of the aggregator changed because another choice, in one of the two runs, requires its value."""
-    if not path.startswith("aggregate."):
-        return False
-    try:
-        e.changed(**{path: value_at(former, path)})
-        former.changed(**{path: value_at(e, path)})
-    except BadInput:
-        return True
-    return False
-
-
-def _of_method(former: Experiment, e: Experiment, paths: Sequence[str]) -> list[str]:
-    """The settings that came with a choice of method. Other clients or rounds stay differences of their own."""
-    from ...experiments.recipes import BOOK  # a lab opens without importing the recipes
-
-    if former.name not in BOOK or e.name not in BOOK:
-        return []
-    slots = {slot for slot in type(e).model_fields if slot not in ("partition", "rounds", "attack", "seed")
-             and all(getattr(each, slot) == getattr(BOOK[each.name].experiment, slot) for each in (former, e))}
-    return [path for path in paths if path.partition(".")[0] in slots]
-
-
-def _holder(e: Experiment, path: str) -> tuple[type, str]:
-    """The class that has the field at a path, and the field's name."""
-    above, _, name = path.rpartition(".")
-    owner = value_at(e, above) if above else e
-    return (type(owner) if name in type(owner).model_fields else owner.keyword_fields), name
 
 
 def warnings(events: Sequence[Event]) -> list[str]:

@@ -47,7 +47,6 @@ INCLUDED = field_texts.Word(
     "its validation samples.",
     "Exclude all clients with mostly women, and the model learns from hardly any women.",
     "Exclude the most heterogeneous client, press Start, and look at its accuracy.")
-APART = " A client's value compares its distribution with that of all others (Jensen-Shannon divergence)."
 LEAVE_ONE_OUT = field_texts.Word(
     "How much worse the final model is when this client does not train. Accuracy is in percentage points.",
     "Two clients with the same data both get about 0, because each can replace the other.",
@@ -59,8 +58,7 @@ SHAPLEY = field_texts.Word(
     "Choose a partition with unequal sizes, and compare the values with the sample counts.")
 HELP = {**WORDS, "leave_one_out": LEAVE_ONE_OUT, "shapley": SHAPLEY,
         "included": INCLUDED, "malicious": field_texts.explain("malicious client"),
-        "heterogeneity": field_texts.explain("heterogeneity")._replace(
-            sentence=field_texts.explain("heterogeneity").sentence + APART)}
+        "heterogeneity": field_texts.explain("heterogeneity")}
 
 
 class _Shown(NamedTuple):

@@ -36,6 +36,7 @@ from ...runs.report.primary_metric import PrimaryMetric
 from ...runs.run import Run
 from ...runs.session import check_executor, stream
 from ..form.form import Form
+from ..form.menu_words import in_menu_words
 from ..form.partition_preview import Preview
 from ..form.quick_starts import QuickStart
 from ..form.search import Search
@@ -56,6 +57,7 @@ from .run_bar import RunBar
 from .run_chips import visible_runs
 from .run_views import RunViews
 from .scenes import Scene, scene_of
+from .seed_repeats import SeedRepeats
 from .setup_panel import SetupPanel
 
 HERTZ = 10             # flushes a second, at most
@@ -89,7 +91,8 @@ class Lab(Panels):
         name: A lab replaces the earlier lab of the same name, and takes over its run in progress. Without a name, it
             replaces only the lab that the same cell created before. Eight labs without a name stay open; a ninth
             closes the oldest, unless that is training.
-        show: For a lesson, the only settings that can be changed, such as `("partition", "aggregate")`.
+        show: For a lesson, the only settings that can be changed, such as `("partition", "aggregate")`. The first
+            screen then has only their controls.
         fixed: Settings that cannot be changed, such as `{"rounds": 20}`.
         question: A line of text above the lab.
         projector: Enlarge everything, and hide the search box, *All settings* and the pages.
@@ -120,17 +123,17 @@ class Lab(Panels):
         self.name, self.out, self.lesson, self.language = name or "lab", out, show is not None, language()
         self._training = old._training if old is not None and old.busy else BaselineFirst(Runner())
         self.runner = self._training.runner
-        self._given = (experiment or Experiment()), fixed or {}
+        self._initial = (experiment or Experiment()).changed(**fixed or {})
         self._still: Any = None   # the display handle of the picture that a saved notebook keeps
         self._example: QuickStart | None = None   # whose description is on the screen
         self._read: Run | None = None   # the last run that has ended
         self._view_closed = self.opened = False
 
         self.form = Form((begin or Experiment()).changed(**fixed) if fixed else begin, tuple(show or ()), fixed,
-                         search=False)
+                         search=False, hands_over_upload=True)
         self.bar, self.board, self.names = RunBar(self._pressed, device), Board(inside=round_picture), Names()
-        self.setup = SetupPanel(self.form, self.bar.devices, self._open_at, editable=not self.lesson,
-                                demonstrate=self._run_example, start=self.start)
+        self.setup = SetupPanel(self.form, self.bar.devices, self._open_at, show, self._initial,
+                                demonstrate=None if self.lesson else self._run_example, start=self.start)
         self.examples = ExamplesMenu(self._run_example)
         self.more = w.Button(description=translate("All settings"), icon="sliders", layout=w.Layout(width="auto"),
                              tooltip=translate("Every setting, in the order of a round")).add_class("fl-opens")
@@ -140,6 +143,7 @@ class Lab(Panels):
         self._tools, self._plain = w.HBox().add_class("fedlab-tools"), self.lesson or projector
         self._views = RunViews(self, self.screen, self._arrange)
         self._branching = Branching(self)
+        self.repeats, self._repeat_state = SeedRepeats(self.board, lambda: self.bar.where), ["", ""]
         self._feed = LiveFeed(self.board, self._training, self._hear, self._flush_panels, self._turned)
         self._arrange()
 
@@ -155,11 +159,13 @@ class Lab(Panels):
         self.form.observe(self._edited, "experiment")
         self.form.observe(lambda _: self._say_forms_problem(), "problem")
         self.setup.observe(lambda _: self._changed(), "loaded")
-        self.setup.observe(lambda _: self._arrange(), "expanded")
+        self.setup.observe(self._toggle_more, "expanded")
+        self.form.observe(lambda _: self._arrange(), "upload")
+        self.board.observe(lambda _: self._runs_changed(), "all_runs")
         self.board.on_msg(lambda _widget, message, _buffers: self._clicked(message))
         self.bar.compare.observe(lambda _: self._offer_controls(), ["value", "options"])
         if show:
-            self.settings(True)
+            self.form.check_shown()
         self._buttons_follow()
         self._edited()
         open_labs.register(self, old, named=name is not None)
@@ -222,6 +228,12 @@ class Lab(Panels):
             self._say_forms_problem()
         self._changed()
 
+    def _toggle_more(self, _: object) -> None:
+        """In a lesson, More opens the remaining fields of its settings, since there is nothing else to show."""
+        if self.lesson:
+            self.settings(self.setup.expanded)
+        self._arrange()
+
     def _open_at(self, path: str) -> None:
         """Open *All settings* at a setting."""
         self.settings(True)
@@ -235,7 +247,10 @@ class Lab(Panels):
             self._open_at(path)
 
     def _arrange(self) -> None:
-        self.screen.children = (*([self.drawer] if self.opened else []), self.board, self._point, *self._views.made())
+        upload = self.form.upload   # it takes the place of the stage, the plots and All settings
+        (self.screen.add_class if upload else self.screen.remove_class)("fl-uploading")
+        first = upload or (self.drawer if self.opened else None)
+        self.screen.children = (*([first] if first else []), self.board, self._point, *self._views.made())
         wanted = (self.setup.expanded or self.opened) and not self._plain
         with speaking(self.language):
             self._tools.children = (self.wish_line, self.more, self.code) if wanted else ()
@@ -243,11 +258,15 @@ class Lab(Panels):
     def retire(self) -> None:
         """Close this view, because a newer view of the same lab has replaced it."""
         self._view_closed = True
+        self.repeats.close()
         self.close()
         self._descendants.close()
 
     def say_problem(self, text: str, details: str = "", user_frames: str = "") -> None:
         """Show an error above the plots, with the frames of user code. `details`, a traceback, is collapsed."""
+        if text and not user_frames:
+            with speaking(self.language):
+                text = in_menu_words(text, self.experiment)
         frames = f'<pre class=fl-code tabindex="0">{escape(user_frames)}</pre>' if user_frames else ""
         more = f"<details><summary>Details</summary><pre>{escape(details)}</pre></details>" if details else ""
         alert = '<div role="alert" style="border-left:4px solid #D55E00;padding:4px 8px">'
@@ -266,7 +285,7 @@ class Lab(Panels):
     def drawer(self) -> w.VBox:
         """The *All settings* panel, with the forecast."""
         if self.lesson:
-            return w.VBox([self.form, self.undo]).add_class("fedlab-drawer")
+            return w.VBox([self.form]).add_class("fedlab-drawer")
         return w.VBox([self.form, self.undo, explained(self._forecast, "forecast"),
                        self.bar.pace]).add_class("fedlab-drawer")
 
@@ -282,9 +301,8 @@ class Lab(Panels):
 
     @said
     def _undo(self) -> None:
-        experiment, fixed = self._given
         self._example, self._point.value, self.form.before = None, "", None
-        self.form.show(experiment.changed(**fixed))
+        self.form.show(self._initial)
 
     @functools.cached_property
     def wish_line(self) -> Search:
@@ -413,6 +431,7 @@ class Lab(Panels):
             self._choose_scene()
             self._show_preview(e, preview, problem)
         self._report_privacy()
+        self._offer_controls()
         if self.opened and not self.lesson:
             self._forecast.follow(preview and self.experiment, settle)
 
@@ -429,7 +448,7 @@ class Lab(Panels):
             self.say_problem(problem)
         self._label_empty_board(e, preview)
         if "table" in vars(self) and preview is None:
-            self.table.refuse(problem)
+            self.table.refuse(in_menu_words(problem, e))
         elif "table" in vars(self):
             values, metric = None, PrimaryMetric.of(self._read.events if self._read else ())
             if self._read is not None and not preview.by_columns and (
@@ -498,6 +517,10 @@ class Lab(Panels):
         self._branching.follow()
         with self.form.host.mutex:
             self._choose_scene()
+        repeat = self.repeats.follow(self.runner.phase is Phase.DONE and not (self.busy or self._feed.behind))
+        if repeat != self._repeat_state:
+            self._repeat_state = repeat
+            self._offer_controls()
 
     def _hear(self, event: Event) -> None:
         if "inside" in vars(self):
@@ -506,8 +529,8 @@ class Lab(Panels):
         if isinstance(event, (Started, Warned)):
             events = self.runner.events
             on_page = standing_notes(events) if self.pages in self.children else []   # a lesson has no Privacy page
-            notes = [translate("Note: {text}.", text=text) for text in board_feed.warnings(events)
-                     if text not in on_page]
+            notes = [translate("Note: {text}.", text=in_menu_words(text, self.experiment))
+                     for text in board_feed.warnings(events) if text not in on_page]
             self._warned.value = "".join(f'<p role="status">{escape(note)}</p>' for note in notes)
 
     def _flush_panels(self, final: bool) -> bool:

@@ -17,7 +17,7 @@ from . import board_feed
 from .board import Board
 from .fairness_feed import FairnessFeed
 from .method_views import MethodViews
-from .run_chips import name_runs
+from .run_chips import introduce, relate_runs
 
 
 class LiveFeed:
@@ -72,6 +72,7 @@ class LiveFeed:
                 self._turned(phase, False)   # first: whoever sees a run in progress may press Pause
             if changed and phase is Phase.FAILED and not events:
                 board_feed.blank(self.board, made)
+                relate_runs(self.board)
                 self.views.clear()
             before, self._criterion = self._criterion, self._fairness.flush(ended=phase not in AT_WORK)
             self._summarise(events[:count], fresh, made, changed or before != self._criterion)
@@ -88,32 +89,37 @@ class LiveFeed:
             self.seen, self._shown = count, (number, phase)   # a failure is reported once, not ten times a second
 
     def _draw(self, fresh: Sequence[Event], made: Experiment) -> None:
-        reference = None
+        runner, baseline = self.training.runner, 0
         for event in fresh:
             if isinstance(event, Started):
                 self._start, self._bytes = event, Counter()
-                is_new = all(run.path != self.training.runner.path for run in self.board.runs())
+                is_new = all(run.path != runner.path for run in self.board.runs())
                 if is_new and (reference := self.training.reference):   # else its chip may have been removed
-                    self._draw_reference(reference)
+                    baseline = self._draw_reference(reference)
             elif isinstance(event, RoundEnded):
                 for direction, kinds in (event.bytes_by_kind or {}).items():
                     self._bytes.update({(direction, kind): size for kind, size in kinds.items()})
-            board_feed.show(self.board, event, made, translate(reference.label) if reference else "", self._start,
-                            self.training.runner.path)
+            board_feed.show(self.board, event, made, self._start, runner.path)
             self.views.hear(event)
             self._hear(event)
+        if baseline:
+            self.board.pinned = 0
+            self.board.change(self.board.runs()[0], baseline=baseline)
         if any(isinstance(event, (Started, Branched)) for event in fresh):
-            name_runs(self.board)
+            label = translate(self.training.label) if self.training.waiting else ""
+            introduce(self.board, label, store=not runner.reopened)
 
-    def _draw_reference(self, reference: Reference) -> None:
-        """Make a run's baseline or parent the run before it. A parent may have ended since it was last drawn."""
-        runs, is_parent = self.board.runs(), bool(self.training.runner.parent)
-        if is_parent or runs[0].path != reference.path:
+    def _draw_reference(self, reference: Reference) -> int:
+        """Put a run's baseline or parent on the board, and return its place. A parent may have ended meanwhile."""
+        runs = self.board.runs()
+        if self.training.runner.parent or runs[0].path != reference.path:
             made = next((run.made for run in runs if run.path == reference.path), reference.experiment)
             for event in reference.events:
                 board_feed.show(self.board, event, made, path=reference.path)
-        if not is_parent:
-            self.board.change(self.board.runs()[0], label=translate(reference.label))
+            introduce(self.board)
+        shown = self.board.runs()[0]
+        board_feed.show_privacy(self.board, shown.made, reference.events, sorted(filter(None, shown.rows)))
+        return shown.place
 
     def _summarise(self, events: Sequence[Event], fresh: Sequence[Event], made: Experiment, changed: bool) -> None:
         if changed or any(isinstance(event, (Started, Evaluated, Stopped)) for event in fresh):

@@ -9,10 +9,11 @@ from typing import TYPE_CHECKING, Any
 
 import ipywidgets as w
 
+from ..form.menu_words import in_menu_words
 from ..kit.explain import explained
 from ..kit.pages import Pages
 from .forecast_line import ForecastLine
-from .run_chips import name_runs, visible_runs
+from .run_chips import relate_runs, shared_runs
 
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
@@ -76,7 +77,7 @@ class Panels(w.VBox):
     def code(self) -> ShowCode:
         from ..runs.take_home import ShowCode
 
-        return ShowCode(self._branching.code)
+        return ShowCode(self._branching.code, lambda: self.form.task_field.uploads if self.form.task_field else [])
 
     @cached_property
     def _forecast(self) -> ForecastLine:
@@ -87,7 +88,7 @@ class Panels(w.VBox):
         """Each client's data, and whether it participates or is malicious."""
         from .client_table import ClientTable
 
-        return ClientTable(self.form.submit)
+        return ClientTable(lambda changes: in_menu_words(self.form.submit(changes), self.experiment))
 
     @cached_property
     def contributions(self) -> ContributionsPanel:
@@ -152,7 +153,7 @@ class Panels(w.VBox):
         from ..runs.runs_table import RunsTable
 
         table = RunsTable(self.out or "runs", self.open_run)
-        table.observe(lambda _: name_runs(self.board), "table")   # a run may have been renamed there
+        table.observe(lambda _: relate_runs(self.board), "table")   # a run may have been renamed there
         return table
 
     @cached_property
@@ -160,7 +161,7 @@ class Panels(w.VBox):
         """The text and the figures of the last run."""
         from ..runs.take_home import Keep
 
-        page = Keep(lambda: visible_runs(self.board))
+        page = Keep(lambda: shared_runs(self.board))
         if self.run is not None and not self.busy:
             page.show(self.run)
         return page

@@ -13,6 +13,7 @@ from ...core.language import translate
 from ...experiments.experiment import Experiment
 from ...runs.privacy.privacy_report import privacy_report
 from ...runs.privacy.standing_notes import standing_notes
+from ..form.menu_words import in_menu_words
 
 
 class PrivacyPage(w.HTML):
@@ -21,9 +22,10 @@ class PrivacyPage(w.HTML):
     def show(self, e: Experiment, events: Sequence[Event] = ()) -> None:
         """Report on the run with these events; without any, on what the experiment would send."""
         about = "What the last run sent." if events else "What a run with the current settings would send."
-        notes = "".join(f"<p>{escape(translate('Note: {text}.', text=text))}</p>" for text in standing_notes(events))
+        notes = "".join(f"<p>{escape(translate('Note: {text}.', text=in_menu_words(text, e)))}</p>"
+                        for text in standing_notes(events))
         try:
             self.value = (f'<p>{about}</p>{notes}<div role="region" aria-label="Privacy report" tabindex="0" '
                           f'style="overflow-x:auto">{privacy_report(e, events)._repr_html_()}</div>')
         except BadInput as error:
-            self.value = f"<p>{escape(str(error))}</p>"
+            self.value = f"<p>{escape(in_menu_words(str(error), e))}</p>"

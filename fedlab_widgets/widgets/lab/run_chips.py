@@ -1,24 +1,106 @@
-"""The names of the runs on a board, and the runs that its exports take."""
+"""The name, colour and reference of each run on a board, and the runs that its exports take."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
+from itertools import count
 from pathlib import Path
+from typing import NamedTuple
 
-from ...core.errors import BadInput
+from ...core.errors import BadInput, DiskProblem
 from ...core.events import Event
 from ...core.language import translate
+from ...core.text import without_folders
+from ...drawing.short_names import elided
 from ...experiments.experiment import Experiment
 from ...runs.report.run_names import run_names, with_number
 from ...runs.run import Run
+from ...runs.store.about import About
 from ...runs.store.lineage import branchings, experiment_in
-from .board import Board
-from .board_feed import compared
+from ..kit import field_texts
+from .board import MAX_RUNS, Board, _Shown
+from .run_changes import changes, nearest, relation
+
+LONGEST = 32   # characters of a name that lists changes
+
+
+class Selection(NamedTuple):
+    """Runs with their names and line styles, the positions of two of them, and whether all are drawn."""
+
+    runs: Sequence[Run]
+    names: Sequence[str]
+    styles: Sequence[int]
+    selected: int = 0
+    reference: int | None = None
+    all_runs: bool = False
+
+
+def introduce(board: Board, label: str = "", store: bool = False) -> None:
+    """Give the selected run the name and colour that it keeps from now on, unless it has them.
+
+    Args:
+        board: The board.
+        label: Its name as a baseline. Otherwise it is named after what differs from its reference.
+        store: Whether to write both into its folder, where Compare and shared pages find them.
+    """
+    run, *others = board.runs()
+    relate_runs(board)
+    if run.label:
+        return
+    about = _about(run.path)
+    if about.colour - 1 in {*range(MAX_RUNS)} - {other.style for other in others}:
+        board.change(run, style=about.colour - 1)
+    names = [about.label or label] if about.label or label else _names(board)
+    taken = {other.name for other in others}
+    numbered = (with_number(names[0], n) for n in count(2))
+    name = next(name for some in (names, numbered) for name in some if name not in taken)
+    board.change(run, label=name, name=about.title or name)
+    if store and run.path:
+        with suppress(BadInput, DiskProblem):   # the run itself reports a folder that cannot be written
+            Run(run.path).tell(label=name, colour=run.style + 1)
+
+
+def _names(board: Board) -> list[str]:
+    """Names for the selected run, the best first: what differs from its reference, and then from the first run."""
+    run, reference = board.runs()[0], board.reference()
+    if run.marks:
+        return [_branch_name(run.made, run.events)]
+    if reference is None:
+        return [*run_names([run.made]), elided(without_folders(field_texts.title(run.made.task)), LONGEST)]
+    names = []
+    for other in (reference, min(board.comparable(), key=lambda other: other.place)):
+        words = [without_folders(change.name) for change in changes(other.made, run.made)]
+        while len(words) > 1 and len(", ".join(words)) > LONGEST:
+            words.pop()
+        if not words and not names:   # a repetition, which is numbered
+            return [other.label] if other.title == run.title else [*run_names([run.made]), other.label]
+        names.append(elided(", ".join(words), LONGEST))
+    return [*filter(None, names)]
+
+
+def relate_runs(board: Board) -> None:
+    """State how the selected run differs from each other one, choose its reference, and follow renamed folders."""
+    runs, others = board.runs(), {other.place: other for other in board.comparable() if other.made}
+    own = runs[0]
+    for run in runs:
+        board.change(run, name=_about(run.path).title or run.label)
+    if own.made is None:
+        return
+    for other in others.values():
+        board.change(other, relation=relation(other.made, own.made, sorted(other.marks), sorted(own.marks)))
+    chosen = next((place for place in (board.pinned, own.baseline) if place in others), None)
+    board.change(own, against=chosen or nearest({i: other.relation for i, other in others.items()}, own.place) or 0)
+
+
+def _about(path: Path | None) -> About:
+    with suppress(BadInput):   # the folder may have been deleted
+        return Run(path).about if path else About()
+    return About()
 
 
 def chip_names(runs: Sequence[tuple[str, Experiment, Sequence[Event]]]) -> list[str]:
-    """A distinct name for each (title, experiment, events): the title, the last change of a branch, or what differs."""
+    """A distinct name for each (title, experiment, events), for runs that were not named one by one in a lab."""
     names = [title or _branch_name(e, events) for title, e, events in runs]
     whole = {i: e for i, (_, e, events) in enumerate(runs) if not branchings(events)}
     among_all = dict(zip(whole, run_names([*whole.values()]), strict=True))
@@ -39,25 +121,26 @@ def _branch_name(e: Experiment, events: Sequence[Event]) -> str:
     return translate("{change} after round {round}", change=change, round=points[-1].round)
 
 
-def name_runs(board: Board) -> None:
-    """Name all runs again, because a name states a difference from the others, and list what names leave out."""
-    runs = sorted((run for run in board.runs() if run.made), key=lambda run: run.place)
-    names = chip_names([(_title(run.path) or run.label, run.made, run.events) for run in runs])
-    selected = board.runs()[0].made
-    for run, name in zip(runs, names, strict=True):
-        board.change(run, name=name, differs=compared(run.made, selected) if selected else "")
-
-
-def _title(path: Path | None) -> str:
-    with suppress(BadInput):   # the folder may have been deleted
-        return Run(path).about.title if path else ""
-    return ""
+def _stored(runs: Sequence[_Shown | None]) -> dict[_Shown, Run]:
+    found = {}
+    for run in runs:
+        with suppress(BadInput):   # the folder may have been deleted
+            found |= {run: Run(run.path)} if run and run.path else {}
+    return found
 
 
 def visible_runs(board: Board) -> list[tuple[str, Run]]:
     """The name and record of the selected run, and then of each other run in the plots whose folder still exists."""
-    found = []
-    for run in (board.runs()[0], *board.compared()):
-        with suppress(BadInput):
-            found += [(run.name, Run(run.path))] if run.path else []
-    return found
+    others = board.comparable() if board.all_runs else [board.reference()]
+    return [(shown.name, run) for shown, run in _stored([board.runs()[0], *others]).items()]
+
+
+def shared_runs(board: Board) -> Selection | None:
+    """The selected run and all that it can be compared with, in the order of their chips; None if it has no folder."""
+    own, reference = board.runs()[0], board.reference()
+    found = _stored(sorted([own, *board.comparable()], key=lambda run: run.place))
+    if own not in found:
+        return None
+    order = [*found]
+    return Selection([*found.values()], [run.name for run in order], [run.style for run in order], order.index(own),
+                     order.index(reference) if reference in found else None, board.all_runs)

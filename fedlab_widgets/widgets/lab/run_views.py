@@ -12,7 +12,7 @@ from ...experiments.experiment import Experiment
 from ...experiments.remedies import remedies
 from ...runs.report.headline import made_by
 from ..runs.runner import Phase
-from .board_feed import data
+from .run_changes import data
 
 NAMES = ("server_view", "made", "border", "remedy_view")   # cached properties of the lab, the most specific first
 REPLAYED = ("server_view", "made")   # they follow the slider by hearing the run again

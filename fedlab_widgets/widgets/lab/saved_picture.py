@@ -9,18 +9,21 @@ from html import escape
 
 from ...core.data.headline import Headline
 from ...core.errors import BadInput
+from ...core.events import Started
 from ...core.language import numerals, translate, translate_label
 from ...core.text import size, without_folders
-from ...drawing.chart import Axis, Band, Line, Mark, last_of, style
+from ...drawing.chart import DASHES, Axis, Band, Line, Mark, last_of, style
 from ...drawing.overview import TOTAL_WIDTH, Panel, overview
 from ...drawing.stage.stage import Stage
 from ...drawing.svg import as_images, img
 from ...drawing.view_html import page
 from ...runs.figures import over_rounds
 from ...runs.privacy.privacy_guarantees import privacy_guarantees
+from ...runs.report.client_results import ClientResults
 from ...runs.report.federation_history import FederationHistory
 from ...runs.report.headline_metric import formatted, headline_of
 from ...runs.report.primary_metric import PrimaryMetric
+from ...runs.report.run_names import line_styles
 from ...runs.report.summaries import convergence_summary, disparity_summary
 from ...runs.run import Run
 from ...runs.store.lineage import marker
@@ -42,13 +45,24 @@ def still(runs: Sequence[tuple[str, Run]]) -> dict[str, str]:
     federation, exchange = history.at(last)
     stage = Stage(federation)
     panels = [panel for panel in (_convergence(runs), _disparity(run), _communication(run)) if panel]
-    image = overview(stage.marks(exchange), Axis.between(run.rows[0]["round"], last, translate("Round"), True), panels)
+    image = overview(stage.marks(exchange, _results(run)),
+                     Axis.between(run.rows[0]["round"], last, translate("Round"), True), panels)
     said = " ".join([stage.summary(exchange), *(f"{p.title}: {p.label} {p.value}." for p in panels if p.value)])
     title = translate("Saved picture of the last run, {name}.", name=name)
     picture = img(image, f'width="{TOTAL_WIDTH}" alt="{escape(said)}"')
     return {"text/plain": f"{title} {said}", "text/html": (
         f'<div class="fedlab-still tex2jax_ignore mathjax_ignore">{STYLE}{picture}<p><b>{escape(title)}</b> '
         f'{"<br>".join(map(escape, _caption(run)))}</p>{as_images(page(run.views))}</div>')}
+
+
+def _results(run: Run) -> dict[int, tuple[str, bool]]:
+    """Each client's last result as text, and whether it rests on few samples."""
+    start = next(event for event in run.events if isinstance(event, Started))
+    results, metric = ClientResults(run.experiment, start), PrimaryMetric.of([start])
+    for event in run.events:
+        results.hear(event)
+    return {each.client: (numerals(f"{each.value:.0%}" if metric.in_percent else f"{each.value:.3g}"), each.few)
+            for _, last in results.of_rounds()[-1:] for each in last}
 
 
 def _line(run: Run, headline: Headline, name: str, until: float = math.inf) -> Line:
@@ -64,9 +78,11 @@ def _line(run: Run, headline: Headline, name: str, until: float = math.inf) -> L
 def _convergence(runs: Sequence[tuple[str, Run]]) -> Panel:
     (name, run), *others = runs
     headline, summary = headline_of(run.experiment, run.events), convergence_summary(run.experiment, run.events)
-    own = replace(_line(run, headline, name), width=3, colour="blue")
-    lines = [replace(_line(other, headline, called, max(own.x, default=0)), width=1.6, **style(1 + i % 7))
-             for i, (called, other) in enumerate(others)] + [own]
+    mine, *styles = line_styles([each.about.colour for _, each in runs], len(DASHES))
+    own = replace(_line(run, headline, name), width=3, colour=style(mine)["colour"])
+    lines = [replace(_line(other, headline, called, max(own.x, default=0)), width=1.6, colour=style(i)["colour"],
+                     dash=DASHES[i] or (5, 4))   # only the selected run is solid
+             for i, (called, other) in zip(styles, others, strict=True)] + [own]
     y = Axis.around([value for line in lines for value in line.y], percent=headline.scale == "percent")
     branches = [Line([point.round] * 2, y.limits, 1, colour="soft") for point in run.branch_points]
     return Panel(translate_label("Convergence"), summary.label, summary.value, summary.note, y, branches + lines)

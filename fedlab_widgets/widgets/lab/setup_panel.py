@@ -1,13 +1,13 @@
 """The settings of the first screen, and a chip for each other one. A view of the form, which holds the truth.
 
-The page sends {"op": "load" | "set" | "role" | "edit" | "reset" | "act" | "visit", "id": ...}. `state` carries
-everything that it draws, and the ID of the last message handled. Each "visit" marks a few more entries of a menu, so
-that no choice has to wait.
+The page sends {"op": "load" | "set" | "role" | "edit" | "reset" | "restore" | "act" | "visit", "id": ...}. `state`
+carries everything that it draws, and the ID of the last message handled. Each "visit" marks a few more entries of a
+menu, so that no choice has to wait.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
@@ -20,8 +20,11 @@ from ...core.language import for_the_page, language, speaking, translate, transl
 from ...core.spec.part import WATCHERS
 from ...core.threads import one_thread
 from ...experiments.experiment import Experiment
+from ...experiments.labels import capitalised
 from ..form.form import Form
-from ..form.main_controls import CONTROLS, Control, about_part, controls, menus
+from ..form.lesson_controls import entries, lesson_controls, value_of
+from ..form.main_controls import CONTROLS, Control, about_part, controls, entry_of, menus
+from ..form.menu_words import in_menu_words
 from ..form.partition_preview import Preview
 from ..form.quick_starts import QuickStart, demonstration
 from ..kit import field_texts
@@ -46,7 +49,8 @@ class SetupPanel(anywidget.AnyWidget):
         form: The form that holds the experiment.
         devices: The lab's device menu.
         reveal: Opens All settings at a path, for a choice that needs more input, such as a file.
-        editable: False to show only the summary of the partition.
+        show: For a lesson, the only settings that have controls. There are no chips then.
+        initial: The settings that Reset restores.
         demonstrate: Trains a scenario beside its baseline.
         start: Starts a new run. It is offered while `cannot_branch` says why the current one cannot continue.
     """
@@ -62,12 +66,15 @@ class SetupPanel(anywidget.AnyWidget):
     help: traitlets.Dict = traitlets.Dict().tag(sync=True)
     sentences: traitlets.Dict = traitlets.Dict().tag(sync=True)
     expanded = traitlets.Bool(False).tag(sync=True)   # whether More is open
+    lines: traitlets.Dict = traitlets.Dict().tag(sync=True)   # key -> featured value -> what that entry does
     loaded = traitlets.Bool(False)
 
-    def __init__(self, form: Form, devices: DevicePicker, reveal: Callable[[str], None], editable: bool = True,
+    def __init__(self, form: Form, devices: DevicePicker, reveal: Callable[[str], None],
+                 show: Sequence[str] | None = None, initial: Experiment | None = None,
                  demonstrate: Callable[[QuickStart], None] | None = None,
                  start: Callable[[], None] = lambda: None) -> None:
         self.form, self.devices, self._reveal, self._language = form, devices, reveal, language()
+        self._show, self._initial = show, initial or form.experiment
         self._preview: Preview | None = None
         self._attack = client_roles.DEFAULT_ATTACK   # the last one in use: a click on a client brings it back
         self._message: tuple[Experiment | None, str, str, list[Action]] = None, "", "", []   # for, kind, text, actions
@@ -76,7 +83,7 @@ class SetupPanel(anywidget.AnyWidget):
         self._answered, self._handling, self._noted = "", False, form.experiment
         self._demonstrate, self._start, self.cannot_branch = demonstrate, start, ""
         words = {key: page({term: field_texts.explain(term)}) for key, (_, term) in CONTROLS.items()}
-        super().__init__(cells=[*ROWS] if editable else [], help=words, sentences=for_the_page())
+        super().__init__(cells=[*ROWS] if show is None else [[]], help=words, sentences=for_the_page())
         self.on_msg(lambda _widget, message, _buffers: self.handle(message))
         devices.observe(lambda _: self.draw(), "value")
         self.draw()
@@ -101,18 +108,23 @@ class SetupPanel(anywidget.AnyWidget):
 
     def refresh(self) -> None:
         """Read the menus again, as when a cell has defined a part."""
-        if self.loaded and self.cells:
-            from ..form.featured import featured
+        if not self.loaded:
+            return
+        from ..form.featured import featured, plain_line
 
-            with speaking(self._language):
-                entries = menus(self.form.host)
-                self.featured = {key: featured(key, (value for value, *_ in menu)) for key, menu in entries.items()}
-                self.menus = entries | {"device": [(value, text, "") for text, value in short_options()]}
+        with speaking(self._language):
+            found, e = menus(self.form.host), self.form.experiment
+            self.featured = {key: featured(key, (value for value, *_ in menu)) for key, menu in found.items()}
+            self.lines = {key: {value: line for value in values if (line := plain_line(key, value))}
+                          for key, values in self.featured.items()}
+            own = lesson_controls(e, self._show or (), controls(e, None))
+            found |= {key: entries(e, key) for key in own if key not in CONTROLS and own[key].kind == "menu"}
+            self.menus = found | {"device": [(value, text, "") for text, value in short_options()]}
 
     def focus(self, path: str) -> bool:
         """Move the focus to the control of a setting. False if it has none here."""
         key = next((key for key, control in self.state["controls"].items() if path in (key, control["path"])), None)
-        if key is None or not self.cells:
+        if not any(key in row for row in self.cells):
             return False
         self.expanded |= key in ROWS[1] or key == "epsilon"
         self.send({"focus": key})
@@ -121,7 +133,7 @@ class SetupPanel(anywidget.AnyWidget):
     @property
     def shows_conflict(self) -> bool:
         """Whether the settings cannot run, which this panel shows with the ways out."""
-        if not (self.loaded and self.cells):
+        if not self.loaded:
             return False
         if self._handling:   # a choice is checked, and reported here, once it is complete
             from ..form.verdict import lacks_data
@@ -142,13 +154,26 @@ class SetupPanel(anywidget.AnyWidget):
             if e is not self._noted:
                 self._noted, self.notes, self.unmarked = e, {}, {}
                 self.refresh()
-            self.state = {"controls": self._controls(e), "notice": self._notice(e), "locked": self.form.host.locked,
-                          "chips": self._chips(e), "summary": _summary(preview) if preview else "",
-                          "loaded": self.loaded, "answered": self._answered}
+            with self.hold_sync():
+                shown = self._controls(e)
+                self.state = {"controls": shown, "notice": self._notice(e), "locked": self.form.host.locked,
+                              "chips": self._chips(e), "summary": _summary(preview) if preview else "",
+                              "about": self._about(e, shown), "lesson": self._show is not None,
+                              "more": self._show is None or len(self._show) > 0,
+                              "edited": e != self._initial or bool(self.form.host.waiting),
+                              "loaded": self.loaded, "answered": self._answered}
+
+    def _about(self, e: Experiment, shown: dict[str, dict[str, Any]]) -> str:
+        """Why the entry that was chosen last cannot matter here, or else what it does."""
+        if not self.loaded or (key := self.choices.last) not in self.featured:
+            return ""
+        from ..form.featured import plain_line, why_idle
+
+        return why_idle(key, shown[key]["value"], e) or plain_line(key, shown[key]["value"])
 
     def _chips(self, e: Experiment) -> list[tuple[str, str, bool]]:
         """The path and text of each value that the first screen has no control for, and whether it can be reset."""
-        if not (self.loaded and self.cells):
+        if not self.loaded or self._show is not None:
             return []
         from ..form.setting_chips import chips
 
@@ -163,8 +188,12 @@ class SetupPanel(anywidget.AnyWidget):
         shown = controls(e, clients or None)
         places = {value: text for text, value in short_options()}
         shown["device"] = Control("menu", device, "device", places.get(device, device))
+        if self._show is not None:
+            own = lesson_controls(e, self._show, shown)
+            self.cells = [[key for key, control in own.items() if control.path and not self._is_fixed(control.path)]]
+            shown |= own
         waiting = {}
-        if self.loaded and self.cells:
+        if self.loaded:
             from ..form.method import about
 
             self.choices.clients, waiting = clients or None, self.choices.waiting()
@@ -194,7 +223,10 @@ class SetupPanel(anywidget.AnyWidget):
             kind, text, self._actions = "note", self.cannot_branch, [(translate("Start a new run"), self._restart)]
         # A method that does not fit these settings can still be seen on its own.
         blocked = kind == "error" or kind == "conflict" and more["key"] != "method"
-        self._offer = None if blocked or self.cannot_branch else self._demonstration(e)
+        self._offer = None if blocked or self.cannot_branch else self.demonstration()
+        if "reason" in more:
+            more["reason"] = capitalised(in_menu_words(more["reason"], e))
+        text = text and capitalised(in_menu_words(text, e))
         return {"kind": kind, "text": text, "actions": [label for label, _ in self._actions], **more,
                 "offer": self._offer[0] if self._offer else ""}
 
@@ -202,17 +234,17 @@ class SetupPanel(anywidget.AnyWidget):
         self._handling = False   # no choice is under way, so Start may check the settings
         self._start()
 
-    def _demonstration(self, e: Experiment) -> Action | None:
-        """The button that shows where the current choice matters: its scenario, or else its recipe."""
-        demonstrate = self._demonstrate
-        if not (self.loaded and self.cells and demonstrate) or self.form.host.locked or self.form.host.fixed:
+    def demonstration(self, key: str = "") -> Action | None:
+        """The button that shows where a menu's entry matters, by default the last choice: its scenario or recipe."""
+        e, demonstrate = self.form.experiment, self._demonstrate
+        if not (self.loaded and demonstrate) or self.form.host.locked or self.form.host.fixed:
             return None
         from ...experiments.scenarios import scenario_of
         from ..form.featured import recipe_for, subject
 
         shown = controls(e, None)
         shown["method"] = shown["method"]._replace(value=self.choices.waiting().get("method", shown["method"].value))
-        entry = subject(shown, self.choices.last)
+        entry = entry_of(key, shown[key].value) if key else subject(shown, self.choices.last)
         if entry and scenario_of(entry):
             with suppress(BadInput):   # a user's scenario may be invalid, which the click reports
                 if demonstration(entry).experiment == e:
@@ -230,9 +262,8 @@ class SetupPanel(anywidget.AnyWidget):
 
     def replaced(self, before: Experiment) -> None:
         """Offer to restore the settings that have just been replaced."""
-        if self.cells:
-            self._tell("note", translate("All settings were replaced."), self._undo(before))
-            self.draw()
+        self._tell("note", translate("All settings were replaced."), self._undo(before))
+        self.draw()
 
     def _undo(self, before: Experiment) -> Action:
         return translate("Undo"), partial(self.choices.take, before)
@@ -260,13 +291,18 @@ class SetupPanel(anywidget.AnyWidget):
             self.loaded = True
             WATCHERS.add(self)
             self.refresh()
-        if self.form.host.locked or not self.cells:
+        if self.form.host.locked:
             return
         if op == "visit" and isinstance(key, str):
             self._mark(key)
-        elif op == "set" and key in CONTROLS and self.state["controls"][key]["path"]:
-            self._set(key, message.get("value"))
-        elif op == "role" and message.get("role") in client_roles.ROLES:
+        elif op == "set" and any(key in row for row in self.cells) and self.state["controls"][key]["path"]:
+            self._set(str(key), message.get("value"))
+        elif op == "restore":
+            before, self.choices.last = self.form.experiment, ""
+            self.form.before = {}
+            self.choices.take(self._initial)
+            self._tell("note", translate("The settings were reset."), self._undo(before))
+        elif op == "role" and message.get("role") in client_roles.ROLES and self._show is None:
             self._set_role(message.get("client"), message["role"])
         elif op == "edit" and isinstance(key, str) and not self.focus(key):
             self._reveal(key)
@@ -307,12 +343,17 @@ class SetupPanel(anywidget.AnyWidget):
             if self.devices.clustered:
                 self._reveal("device")
             return
+        if key not in CONTROLS:   # a further setting of a lesson
+            if problem := self.form.submit({key: value_of(before, key, value)}):
+                raise BadInput(problem)
+            self.choices.follow("")
+            self._report("", before, None)
+            return
         from ..form.verdict import lacks_data
 
         also, e = self.choices.set(key, value), self.form.experiment
-        if key == "task" and e.task == before.task and value != e.task.name and not self.form.problem:
-            self._reveal("task")   # it needs a file or a download
-        elif key in ("task", "method") and lacks_data(e):
+        needs_download = key == "task" and e.task == before.task and value != e.task.name and not self.form.problem
+        if (needs_download or key in ("task", "method") and lacks_data(e)) and self.form.upload is None:
             self._reveal("task")
         conflict = self.choices.conflict()
         if conflict and not conflict.ways_out and not self.choices.conflicting and self.choices.can_cancel:
@@ -367,8 +408,6 @@ def _summary(preview: Preview) -> str:
     least, most = int(preview.sizes.min()), int(preview.sizes.max())
     if preview.by_columns:
         return translate("different columns of the same {n:,} samples · labels at the server", n=most)
-    parts = [translate("{least:,} to {most:,} samples per client", least=least, most=most) if least < most else
-             translate("{n:,} samples per client", n=most)]
-    if preview.comparable and len(preview.sizes) > 1:
-        parts.append(translate("heterogeneity {value:.2f}", value=preview.different))
-    return " · ".join(filter(None, (*parts, preview.note)))
+    sizes = (translate("{least:,} to {most:,} samples per client", least=least, most=most) if least < most else
+             translate("{n:,} samples per client", n=most))
+    return " · ".join(filter(None, (sizes, preview.note)))

@@ -19,6 +19,7 @@ from ...studies.privacy_tradeoff import PrivacyTradeoff
 from ...studies.sweep_grid import Grid
 from ...studies.tradeoff_design import Design
 from ..form.form import Form
+from ..form.menu_words import in_menu_words
 from ..form.search import RUN_IN_PROGRESS
 from ..kit.explain import explained
 from ..kit.field_texts import Word
@@ -55,6 +56,9 @@ class TradeoffPage(Job):
         self.set_trait("children", (*self.children, self.result))
         self.say(translate("See what privacy costs in accuracy and fairness, and which group pays."))
         form.observe(lambda _: None if self.busy else self._note_changes(), "experiment")
+
+    def say(self, text: str, role: str = "status") -> None:
+        super().say(in_menu_words(text, self.form.experiment), role)
 
     def _compute(self, stop: Stop) -> Steps:
         with speaking(self._language):

@@ -90,6 +90,7 @@ class BaselineFirst:
         self.runner = runner
         self._queued: Callable[[], object] | None = None
         self._follows = -1   # the runner's number of the baseline that the queued run waits for
+        self.label = ""   # that baseline's
         self._reference: Reference | None = None
         self._compared = -1   # the runner's number of the run that the reference belongs to
 
@@ -128,6 +129,7 @@ class BaselineFirst:
         if self._reference is not None and self._reference.experiment == baseline:
             compare(self._reference.events, self._reference.path)
         else:
+            self.label = label
             self._follows, self._queued = self.runner.runs + 1, lambda: compare(self.runner.events, self.runner.path)
             try:
                 launch(baseline, False)

@@ -16,6 +16,7 @@ from ...experiments.experiment import Experiment
 from ...experiments.labels import path_label
 from ...runs.report.differences import differing, plain
 from ...runs.report.run_metrics import column_of, curve, guarantee
+from ...runs.report.run_names import line_styles
 from ...runs.run import Run
 from ...runs.store.run_list import Listed, titles
 from ...studies.compare import Comparison
@@ -37,7 +38,7 @@ class Ticked:
             with suppress(BadInput):   # a damaged record: its row in the table of runs says so
                 if (run := Run(listed.path)).rows:
                     readable[name] = run
-        self.results = Comparison(readable)
+        self.results = Comparison(readable, line_styles([self.listed[name].about.colour for name in readable], MOST))
 
     def html(self, metric: str = "", x: str = "rounds") -> str:
         """The plot of a metric, by default the runs' headline, and the table."""

@@ -77,6 +77,7 @@ class Runner:
         self.run: Run | None = None
         self.experiment: Experiment | None = None   # of the run at work, or of the last one
         self.path: Path | None = None   # its folder, once it has one
+        self.reopened = False        # whether it was read from a folder, and not trained here
         self.parent: list[Event] = []   # if that is a branch, the events of its parent
         self.refused: tuple[Experiment, str] | None = None   # settings with which it could not be branched, and why
         self.error: BaseException | None = None
@@ -185,7 +186,7 @@ class Runner:
         with self._lock:
             if not self.may("start"):
                 return False
-            self.refused = None
+            self.refused, self.reopened = None, False
             if before is None:
                 self.events, self.parent = [], []
             self.run, self.error, self.problem, self.details, self.user_frames = before, None, "", "", ""
@@ -230,7 +231,7 @@ class Runner:
                 return False
             experiment, events = experiment or run.experiment, run.events   # first: they may be damaged
             self.user_frames = next((e.traceback or "" for e in reversed(events) if isinstance(e, Failed)), "")
-            self.problem, self.error, self.details = run.reason or "", None, ""
+            self.problem, self.error, self.details, self.reopened = run.reason or "", None, "", True
             self._take(run, experiment, {"finished": Phase.DONE, "failed": Phase.FAILED}.get(run.status, Phase.STOPPED))
             return True
 

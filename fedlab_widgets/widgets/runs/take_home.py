@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import ipywidgets as w
 
 from ...core.errors import BadInput
+from ...core.files import write_whole
 from ...runs.run import Run
 from ..data.file_chooser import Status
 from ..kit.explain import explained
@@ -20,6 +21,7 @@ from .page_export import page_button
 
 if TYPE_CHECKING:
     from ...drawing.figure import Figure
+    from ..lab.run_chips import Selection
 
 FIGURES = ("convergence", "disparity", "communication", "accuracy_per_mb", "epsilon", "partition", "clients", "hull",
            "remedy")
@@ -37,14 +39,21 @@ SAVE = Word("Saves every figure of the run, with its data as CSV, in the run's f
 
 
 class ShowCode(w.VBox):
-    """A button that shows and hides the experiment as Python; `source()` gives the code, `follow()` reads it."""
+    """A button that shows and hides the experiment as Python; `source()` gives the code, `follow()` reads it.
 
-    def __init__(self, source: Callable[[], str]):
-        self.source, self.text, self.shown = source, w.HTML(), False
+    The code reads `uploads()`, which are only in memory. A second button saves them where it will find them.
+    """
+
+    def __init__(self, source: Callable[[], str], uploads: Callable[[], list[tuple[bytes, str]]] = list):
+        self.source, self._uploads, self.text, self.shown = source, uploads, w.HTML(), False
+        self.save = w.Button(description="Save the uploaded data beside this notebook", icon="save",
+                             tooltip="The code reads them from there", layout={"width": "auto", "display": "none"})
+        self.status = Status()
+        self.save.on_click(lambda _: self.status.guarded(self._save_uploads))
         self.button = w.Button(description="Show code", icon="code", tooltip="The same experiment in Python",
                                layout=w.Layout(width="auto"))
         self.button.on_click(self._press)
-        super().__init__([explained(self.button, CODE, name="Show code"), self.text])
+        super().__init__([explained(self.button, CODE, name="Show code"), self.text, self.save, self.status])
         self.add_class("fedlab-code")
 
     def _press(self, _: w.Button) -> None:
@@ -56,6 +65,22 @@ class ShowCode(w.VBox):
         """Show the experiment as it is now, if it is to be shown."""
         code = self.source() if self.shown else ""
         self.text.value = f'<pre class=fl-code tabindex="0">{escape(code)}</pre>{COPY}' if code else ""
+        self.save.layout.display = None if code and self._unsaved() else "none"
+        self.status.say("")
+
+    def _unsaved(self) -> dict[Path, bytes]:
+        """The uploads by their path in the working folder, unless that holds them already."""
+        files = {Path(Path(name).name): content for content, name in self._uploads()}
+        return {path: content for path, content in files.items()
+                if not (path.is_file() and path.stat().st_size == len(content) and path.read_bytes() == content)}
+
+    def _save_uploads(self) -> None:
+        unsaved = self._unsaved()
+        if taken := [path for path in unsaved if path.exists() or path.is_symlink()]:
+            raise BadInput(f"Nothing was saved: {Path.cwd()} has another file named {taken[0]}. Rename that first.")
+        for path, content in unsaved.items():
+            write_whole(path, [content])
+        self.follow()
 
 
 def figures_of(run: Run) -> list[Figure]:
@@ -94,8 +119,8 @@ def paragraphs(text: str) -> str:
 class Keep(w.VBox):
     """The methods text of a run, and buttons that save its figures and its page; `show(run)` follows the lab."""
 
-    def __init__(self, visible: Callable[[], list[tuple[str, Run]]] = list) -> None:
-        self._visible = visible   # the named runs in the lab's plots
+    def __init__(self, shared: Callable[[], Selection | None] = lambda: None) -> None:
+        self._shared = shared   # the runs that the lab can compare
         self.run: Run | None = None
         self._drawing = False
         self.text, self.status = w.HTML("<p>After a run, its methods text for a paper appears here.</p>"), Status()
@@ -128,14 +153,15 @@ class Keep(w.VBox):
         self.status.say(f"Saved in {folder}: {written}, and a CSV file beside each.")
 
     def save_page(self) -> Path:
-        """Write the interactive page with all visible runs into the run's folder."""
-        from ...studies.compare import save_page
+        """Write the interactive page with all comparable runs into the run's folder."""
+        from ..share.page import save_runs, save_selection
 
         if self.run is None:
             raise BadInput("there is no run yet; press Start first")
-        (name, run), *others = self._visible() or [("", self.run)]
-        names, runs = zip(*others[:1], (name, run), *others[1:], strict=True)   # a page opens with its second run
-        return save_page(figures_folder(run.path) / "run.html", runs, names, run.about.title)
+        shared = self._shared()
+        run = shared.runs[shared.selected] if shared else self.run
+        path = figures_folder(run.path) / "run.html"
+        return save_selection(path, shared, run.about.title) if shared else save_runs(path, [run], (), run.about.title)
 
     def _work(self) -> None:
         self._drawing = self.button.disabled = True

@@ -20,6 +20,7 @@ from ...core.files import write_whole
 from ...core.language import language, translate, translate_label
 from ...core.text import without_folders
 from ...experiments.labels import slot_label
+from ...runs.report.run_names import line_styles
 from ...runs.report.summaries import convergence_summary, disparity_summary
 from ...runs.run import Run
 from ...runs.store.run_folder import EVENTS
@@ -28,7 +29,8 @@ from ..kit.explain import files
 from ..lab import board_feed
 from ..lab.board import MAX_RUNS, Board
 from ..lab.fairness_feed import FairnessFeed
-from ..lab.run_chips import chip_names
+from ..lab.run_changes import data, nearest, relation
+from ..lab.run_chips import Selection, chip_names
 from ..runs.runner import Phase, once
 from .menus import Menu, setting_menus, stated
 
@@ -47,9 +49,9 @@ def save_runs(path: str | Path, runs: Sequence[Run], titles: Sequence[str] = (),
     """Save runs and their replicates. `titles` are the user's names for them, and `title` is the page's heading.
 
     A few runs are chips, as in the lab, and more are chosen in menus. The page opens with the second run,
-    compared with the first.
+    compared with the first, and draws all chips.
     """
-    seeds = [(seed, name or run.about.title) for run, name in zip_longest(runs, titles)
+    seeds = [(seed, name or run.about.title or run.about.label) for run, name in zip_longest(runs, titles)
              for seed in (run, *run.replicates)]
     each = [seed for seed, _ in seeds]
     path = _checked(path, each)
@@ -57,7 +59,13 @@ def save_runs(path: str | Path, runs: Sequence[Run], titles: Sequence[str] = (),
         return _save(path, each, setting_menus(each, [name for _, name in seeds]), title)
     names = chip_names([(name, run.experiment, run.events) for run, name in seeds])
     names = [name if given else without_folders(name) for name, (_, given) in zip(names, seeds, strict=True)]
-    return _save(path, each, [], title, names=names, selected=each.index(runs[:2][-1]))
+    styles = line_styles([run.about.colour for run in each], MAX_RUNS)
+    return _save(path, each, [], title, chips=Selection(each, names, styles, each.index(runs[:2][-1]), 0, True))
+
+
+def save_selection(path: Path, chips: Selection, title: str = "") -> Path:
+    """Save runs as a lab shows them."""
+    return _save(_checked(path, chips.runs), chips.runs, [], title, chips=chips)
 
 
 def save_sweep(path: str | Path, sweep: Sweep, title: str = "") -> Path:
@@ -84,20 +92,20 @@ def _checked(path: str | Path, runs: Sequence[Run]) -> Path:
 
 
 def _save(path: Path, runs: Sequence[Run], menus: Sequence[Menu], title: str = "", notes: Sequence[str] = (),
-          names: Sequence[str] = (), selected: int = 0) -> Path:
-    """Write the page, with menus or else a chip for each of `names`, and `notes` beneath the board."""
-    board = _Unconnected()
+          chips: Selection | None = None) -> Path:
+    """Write the page, with menus or else chips, and `notes` beneath the board."""
+    chips = chips or Selection([], [], [])
+    board = _Unconnected(all_runs=chips.all_runs)
     pool: dict[str, int] = {}
     traits = {name: getattr(board, name) for name in Board.class_own_traits(sync=True)
               if name != "snapshot" and not name.startswith("_")}
-    tasks = [board_feed.data(run.experiment) for run in runs]
+    tasks = [data(run.experiment) for run in runs]
     content = {"traits": traits, "notes": [without_folders(note) for note in notes],
                "menus": [menu._asdict() for menu in menus if len(menu.options) > 1],
                "runs": [{"data": tasks.index(task), "settings": stated(run.experiment), "rounds": len(run.rows),
                          "status": run.status, "criteria": _recordings(board, run, pool),
-                         "differs": [_difference(other, run) for other in runs] if names else []}
-                        for run, task in zip(runs, tasks, strict=True)],
-               "messages": list(pool), "names": names, "selected": selected}
+                         **_relations(chips, i)} for i, (run, task) in enumerate(zip(runs, tasks, strict=True))],
+               "messages": list(pool), "names": chips.names, "styles": chips.styles, "selected": chips.selected}
     html = _html(str(title or translate("Federated learning results")), content)
     try:
         write_whole(path, [html.encode(errors="replace")])
@@ -107,9 +115,18 @@ def _save(path: Path, runs: Sequence[Run], menus: Sequence[Menu], title: str = "
     return path
 
 
-def _difference(other: Run, run: Run) -> str | None:
-    text = board_feed.compared(other.experiment, run.experiment)
-    return text and without_folders(text)
+def _relations(chips: Selection, own: int) -> dict[str, Any]:
+    """How one of the chips differs from each other one, and its reference."""
+    if not chips.runs:
+        return {}
+    run = chips.runs[own]
+    found = {i: relation(other.experiment, run.experiment, *([at.round for at in each.branch_points]
+                                                             for each in (other, run)))
+             for i, other in enumerate(chips.runs)
+             if i != own and other.rows and data(other.experiment) == data(run.experiment)}
+    against = chips.reference if own == chips.selected and chips.reference in found else nearest(found, own)
+    return {"against": against,
+            "relations": {i: each._replace(text=without_folders(each.text))._asdict() for i, each in found.items()}}
 
 
 def _recordings(board: Board, run: Run, pool: dict[str, int]) -> dict[str, list[int]]:

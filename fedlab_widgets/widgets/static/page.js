@@ -18,7 +18,7 @@ function standInModel(traits, answer) {
   };
 }
 
-function showSavedPage(main, { traits, menus, runs, messages, notes, names, selected }) {
+function showSavedPage(main, { traits, menus, runs, messages, notes, names, styles, selected }) {
   sentences = traits.sentences;
   traits.inside = location.hash === "#updates";
   const everyRun = runs.map((_, i) => i), option = (menu, run) => menu.options[menu.chosen[run]];
@@ -30,7 +30,6 @@ function showSavedPage(main, { traits, menus, runs, messages, notes, names, sele
     .map((menu) => (menu.key === "run" ? option(menu, run) : `${menu.label}: ${option(menu, run)}`)).join(", ");
   const compares = menus.length > 0 && menus[0].key !== "seed";   // else the page opens with one run
   let shown = compares ? nearest(0, menus[0], 1) : selected, criterion = "parity";
-  const hidden = new Set();
 
   // With menus, the second run follows the other menus, or is one fixed run.
   const rivals = [], against = tag("select", { id: "against" }, new Option(translate("Nothing"), ""));
@@ -68,9 +67,10 @@ function showSavedPage(main, { traits, menus, runs, messages, notes, names, sele
   // Puts other runs' rows, without their columns of single clients, into a "full" message.
   function addOthers([full, buffers], others) {
     const varying = names.length || !others.length ? menus : differing(others[0], shown), width = 4 * full.columns.length;
-    const chip = (run) => ({ name: names[run] ?? (nameOf(run, varying) || full.run.name), place: run, style: names.length ? run : 0,
-      hidden: hidden.has(run), about: runs[run].data, against: null, differs: runs[shown].differs[run] });
-    const rows = [];
+    const chip = (run) => ({ name: names[run] ?? (nameOf(run, varying) || full.run.name), place: run,
+      style: styles[run] ?? +(run !== shown), about: runs[run].data, relation: runs[shown].relations?.[run] ?? {},
+      against: others.includes(pinned()) ? pinned() : runs[shown].against });
+    const rows = [], pinned = () => traits.controls.pinned;
     full.others = others.map((run) => {
       const [[other, [bytes]]] = recording(run, 1), step = width + 4 * other.run.lines, n = other.run.criterion === full.run.criterion ? other.n : 0;
       for (let i = 0; i < n; i++) rows.push(bytes.subarray(i * step, i * step + width));
@@ -96,10 +96,8 @@ function showSavedPage(main, { traits, menus, runs, messages, notes, names, sele
   }
   const model = standInModel(traits, ({ op, run, value }) => {
     if (op === "criterion") criterion = value;
-    if (op === "select") hidden.delete(shown = run);
-    if (op === "hide") hidden[value ? "add" : "delete"](run);
-    if (hidden.has(shown)) shown = rivals[against.value]?.() ?? everyRun.find((other) => !hidden.has(other)) ?? shown;
-    hidden.delete(shown);
+    if (op === "select") shown = run;
+    if (op === "pin") model.set("controls", { pinned: value ? run : null });
     replay();
   });
 

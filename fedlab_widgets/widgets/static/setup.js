@@ -4,6 +4,7 @@
 const set = (node, name, value) => { if (node[name] !== value) node[name] = value; };
 
 const MORE = " more";   // no entry's value begins with a space
+const STYLED = CSS.supports("appearance", "base-select");   // then the style sheet draws an entry's line
 
 // The menu opens with its featured entries. Choosing "More…" reveals the rest until the menu loses the focus.
 function makeMenu(key, id, model, send) {
@@ -27,7 +28,8 @@ function makeMenu(key, id, model, send) {
   select.addEventListener("pointerenter", visit);
   function draw(now, settled) {
     control = now;
-    const listed = model.get("menus")[key] || [], notes = model.get("notes")[key] || {};
+    const listed = model.get("menus")[key] || [], notes = model.get("notes")[key] || {}, lines = model.get("lines")?.[key];
+    select.toggleAttribute("data-lines", Boolean(lines));
     const entries = listed.some(([value]) => value === control.value) ? listed : [[control.value, control.text, ""], ...listed];
     if (shape !== JSON.stringify(entries)) {   // rebuilding would close an open list
       shape = JSON.stringify(entries);
@@ -42,7 +44,10 @@ function makeMenu(key, id, model, send) {
     if (settled) set(select, "value", control.value);
     entries.forEach(([value, text], i) => {
       const name = value === control.value && !control.waits ? control.text : text;
-      set(select.options[i], "textContent", notes[value] && value !== select.value ? `${name} (${notes[value]})` : name);
+      const option = select.options[i], line = lines?.[value], isOther = value !== select.value;
+      const noted = notes[value] && isOther ? `${name} (${notes[value]})` : name;
+      set(option, "textContent", line && isOther && !STYLED ? `${noted} – ${line}` : noted);
+      if (line && option.dataset.line !== line) option.dataset.line = option.ariaDescription = line;
     });
     const featured = model.get("featured")[key];
     entries.forEach(([value], i) => {
@@ -50,7 +55,7 @@ function makeMenu(key, id, model, send) {
     });
     for (const group of select.querySelectorAll("optgroup")) set(group, "hidden", !group.querySelector(":not([hidden])"));
     set(select.lastChild, "hidden", entries.every((_, i) => !select.options[i].hidden));
-    select.title = select.selectedOptions[0]?.textContent || "";
+    select.title = [select.selectedOptions[0]?.textContent, lines?.[select.value]].filter(Boolean).join("\n");
   }
   return { nodes: [select], inputs: [select], draw, visit };
 }
@@ -126,12 +131,21 @@ function render({ model, el }) {
     }
     model.send(message);
   };
-  const fields = {}, rows = model.get("cells").map((keys) => tag("div", { class: "fls-fields" }, ...keys.map((key) => {
-    fields[key] = makeField(key, model.get("state").controls[key].kind, model, send);
-    return fields[key].node;
-  })));
+  const fields = {}, rows = model.get("cells").map(() => tag("div", { class: "fls-fields" }));
   const more = action(translate("More"), () => { model.set("expanded", !model.get("expanded")); model.save_changes(); }, { class: "fls-more" });
   rows[0]?.append(more);
+  // A lesson's controls follow its choices. Those that stay are not moved, so they keep the focus.
+  function arrange({ controls }) {
+    const cells = model.get("cells").map((keys) => keys.filter((key) => controls[key]));
+    for (const key of Object.keys(fields).filter((each) => !cells.flat().includes(each))) {
+      fields[key].node.remove();
+      delete fields[key];
+    }
+    cells.forEach((keys, r) => keys.forEach((key, i) => {
+      fields[key] ??= makeField(key, controls[key].kind, model, send);
+      if (rows[r].children[i] !== fields[key].node) rows[r].insertBefore(fields[key].node, rows[r].children[i] ?? null);
+    }));
+  }
   const chips = tag("div", { class: "fls-chips", role: "group", "aria-label": translate("Other settings") });
   const drawChips = redrawn(chips, ([all, locked]) => all.map(([key, name, removable]) => {
     const button = (op, content, title) => action(content, () => send({ op, key }),
@@ -143,7 +157,9 @@ function render({ model, el }) {
   const status = tag("span", { role: "status" }), summary = tag("span"), actions = tag("span");
   const offer = tag("button", { type: "button", class: "fls-action fls-offer" });
   offer.addEventListener("click", () => send({ op: "act", label: offer.textContent }));
-  line.append(chips, tag("p", {}, status, actions, summary), offer);
+  const restore = action(translate("Reset"), () => { send({ op: "restore" }); more.focus(); },
+    { class: "fls-action", title: translate("Restore the initial settings; saved runs are kept") });
+  line.append(chips, tag("p", {}, status, actions, summary), offer, restore);
   const root = tag("section", { class: "fls", "aria-label": translate("Main settings") }, ...rows, line, alert);
   el.append(root);
 
@@ -154,9 +170,9 @@ function render({ model, el }) {
       return button;
     });
   }
-  function drawNotice({ notice, summary: partition }) {
+  function drawNotice({ notice, summary: partition, about }) {
     const conflict = notice.kind === "conflict";
-    put(summary, notice.text ? "" : partition);
+    put(summary, notice.text ? "" : about || partition);
     put(offer, notice.offer || "");
     offer.hidden = !notice.offer;
     root.dataset.notice = notice.kind;
@@ -175,6 +191,10 @@ function render({ model, el }) {
     const toAnotherPage = state.answered !== heard && !state.answered.startsWith(page);
     if (state.answered === awaited || toAnotherPage) awaited = "";
     heard = state.answered;
+    arrange(state);
+    restore.hidden = !state.edited || state.locked;
+    more.hidden = state.more === false;
+    root.dataset.lesson = Boolean(state.lesson);
     for (const [key, field] of Object.entries(fields)) field.draw(state.controls[key], !awaited, state.locked);
     drawChips([state.chips, state.locked]);
     root.dataset.more = more.ariaExpanded = String(model.get("expanded"));
@@ -183,7 +203,7 @@ function render({ model, el }) {
   }
   const focus = (message) => requestAnimationFrame(() => fields[message.focus]?.focus());   // More may have to open
   const visit = () => Object.values(fields).forEach((field) => field.visit?.());
-  const news = ["change:state", "change:menus", "change:featured", "change:notes", "change:expanded"];
+  const news = ["change:state", "change:cells", "change:lines", "change:menus", "change:featured", "change:notes", "change:expanded"];
   model.on("change:unmarked", visit);
   news.forEach((name) => model.on(name, draw));
   model.on("msg:custom", focus);

@@ -99,7 +99,7 @@ function watchTheme(change) {
 
 // ---- store -------------------------------------------------------------------------------------------------------
 
-const EMPTY = { number: 0, title: "", rounds: 0, majority: null, groups: [], about: "", says: "", baseline: "", count: 0,
+const EMPTY = { number: 0, title: "", rounds: 0, majority: null, groups: [], about: "", count: 0, style: 0, results: [],
   lines: 0, clients: [], curves: [{ field: "accuracy", label: "", percent: true }], predicts: true };
 const bytesOf = (b) => (b instanceof DataView ? new Uint8Array(b.buffer, b.byteOffset, b.byteLength)
   : b instanceof ArrayBuffer ? new Uint8Array(b) : new Uint8Array(b.buffer, b.byteOffset, b.byteLength));
@@ -130,7 +130,7 @@ function makeStore() {
     st.columns = m.columns;
     st.at = Object.fromEntries(m.columns.map((name, i) => [name, i]));
     // Snapshots of earlier versions have no scene, no chips and at most one other run.
-    const withChip = (run) => ({ name: run.title, place: run.number, style: 0, ...run });
+    const withChip = (run) => ({ name: run.title, place: run.number, style: 0, relation: {}, results: [], ...run });
     const others = m.others ?? (m.ghost ? [{ ...m.ghost, n: m.ghosts }] : []), rows = split(floats(buffers[1]), m.ghosts, 0);
     Object.assign(st, { run: withChip(m.run), seq: m.seq, say: m.say, scene: m.scene ?? [] });
     st.rows = split(floats(buffers[0]), m.n, m.run.lines);
@@ -145,6 +145,7 @@ function makeStore() {
     st.seq = m.seq;
     if (m.say) st.say = m.say;
     if (m.scene) st.scene = completed(m.scene, st.scene);
+    if (m.results) st.run.results = [...st.run.results.filter(([round]) => round < m.results[0][0]), ...m.results];
     if (m.n) keep(split(floats(buffers[0]), m.n, st.run.lines));
     st.version++;
     return true;
@@ -170,6 +171,7 @@ function makeStore() {
   // run.metric is null for classification accuracy.
   st.inPercent = () => st.run.metric?.percent ?? true;
   st.hasClasses = () => (st.run.metric?.kind ?? "classification") === "classification";
+  st.direction = () => (st.run.metric?.direction === "lower is better" ? -1 : 1);
   st.score = (v) => (st.inPercent() || !known(v) ? percent(v) : significant(v));
   st.metricName = () => st.run.metric?.label ?? translate("Accuracy");
   // The headline curve, or the one beside it, that another run recorded too.
@@ -201,12 +203,13 @@ function columnsOf(st, rows, axis) {
 }
 
 // What is drawn this frame, in one place, so that plots, cards and words cannot disagree.
-function viewOf(st, axis) {
-  const now = columnsOf(st, st.rows, axis);
-  const others = st.others.filter((run) => !run.hidden && run.about === st.run.about)
+function viewOf(st, axis, everyRun) {
+  const now = columnsOf(st, st.rows, axis), comparable = st.others.filter((run) => run.about === st.run.about);
+  const reference = comparable.find((run) => run.place === st.run.against) ?? comparable[0];
+  const others = comparable.filter((run) => everyRun || run === reference)
     .map((run) => (run.views[axis] ??= { run, ...columnsOf(st, run.rows, axis) }));
   now.clients = Array.from({ length: st.run.lines }, (_, i) => st.rows.map((r) => gap(r[st.columns.length + i])));
-  return { now, others, axis, rival: others.find(({ run }) => run.place === st.run.against) ?? others[0] };
+  return { now, others, axis, rival: others.find(({ run }) => run === reference) };
 }
 
 function lastKnown(values, from = values.length - 1) {

@@ -17,7 +17,7 @@ from fedlab_widgets.experiments.wishes.language_model import _prompt
 from fedlab_widgets.runs import trackers
 from fedlab_widgets.runs.report.differences import differing, settings
 from fedlab_widgets.runs.report.run_names import run_names
-from fedlab_widgets.widgets.lab.board_feed import compared
+from fedlab_widgets.widgets.lab.run_changes import changes
 from fedlab_widgets.widgets.share.menus import stated
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -51,7 +51,7 @@ def closure():
 def texts_of(e, base):
     """What is said of an experiment before it runs."""
     parts = [part.phrase() for part in (e.net, e.local, e.aggregate)]
-    return [stated(e), run_names([base, e], 400), settings(json.loads(e.to_json())), compared(base, e), *parts,
+    return [stated(e), run_names([base, e], 400), settings(json.loads(e.to_json())), changes(base, e), *parts,
             trackers._settings(SimpleNamespace(experiment=e)), _prompt("faster", (), e)]
 
 

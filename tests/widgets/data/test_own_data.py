@@ -275,7 +275,7 @@ def test_a_partition_that_fits_stays_with_another_data_set(form):
 
 def test_a_quick_start_does_not_give_its_name_to_other_data(form):
     quick = {q.experiment.name: q.experiment for q in STARTS}
-    for name, then in (("who-is-treated-differently", "fedavg"), ("a-liar-among-us", "my experiment")):
+    for name, then in (("who-is-treated-differently", "fedavg"), ("a-liar-among-us", "fedavg")):
         form.show(quick[name])
         choose(form, "Your file…")
         sent(form.field("task").panel, "people.csv", CSV)

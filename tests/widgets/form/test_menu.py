@@ -117,7 +117,7 @@ def test_what_cannot_be_chosen_is_off_with_the_reason():
     off = {name for name, mark in marks.items() if mark["off"]}
     assert {*marks} - off == WITH_MODELS | {"sum_by_item"} and len(marks) == len(choices(fl.Aggregate)[0]) - 1
     assert f"<summary>{len(off)} cannot be chosen now; 5 also change another setting: why?" in says
-    assert "Bucketing" in says and says.count("privatise = gaussian cannot calibrate") == 2   # off, by button
+    assert "Bucketing" in says and says.count("Central DP cannot calibrate") == 2   # off, by button
     form.show(fl.Experiment())
     assert set(marks_of(form, "aggregate")) == WITH_MODELS
 
@@ -195,7 +195,7 @@ def test_whatever_is_off_is_one_choice_elsewhere_away(name):
 def test_reasons_are_safe_html_and_say_both_kinds():
     said = refusals("aggregate", {"krum": Mark("not now", True, "aggregate = krum <b> fails"),
                                   "bulyan": Mark("not now", True, "aggregate = bulyan <b> fails"),
-                                  "mean": Mark("also changes privacy", False, "needs more")})
+                                  "mean": Mark("also changes privacy", False, "needs more")}, fl.Experiment())
     assert "2 cannot be chosen now; 1 also changes another setting: why?" in said
     assert "<b>Krum and Bulyan</b>: this choice &lt;b&gt; fails</li>" in said
-    assert "It can be chosen" in said and refusals("aggregate", {}) == ""
+    assert "It can be chosen" in said and refusals("aggregate", {}, fl.Experiment()) == ""

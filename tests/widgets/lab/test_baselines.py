@@ -45,7 +45,7 @@ def test_examples_are_compared_with_their_own_baseline_not_with_each_other(tmp_p
         assert run.experiment == STARTS[index].experiment.changed(rounds=2) == lab.experiment
         name = f"{run.experiment.name}-baseline"
         assert lab.board.runs()[1].made == run.experiment.changed(**{slot: None}, name=name)
-        assert lab.board._run.baseline == label and len(lab.board.runs()[1].rows) == 2 and lab._point.value
+        assert lab.board.reference().name == label and len(lab.board.runs()[1].rows) == 2 and lab._point.value
     lab.form.choose_method("fedavg")
     assert not lab._point.value
     lab.retire()
@@ -60,7 +60,7 @@ def test_a_baseline_is_trained_once_and_leaves_the_menu_with_its_setting(lab):
     trained(lab, ATTACKED.changed(**{"attack.scale": 2}))
     assert lab.runner.runs == 3 and [row["accuracy"] for row in lab.board.runs()[1].rows.values()] == baseline
     trained(lab, ATTACKED.changed(attack=None))
-    assert lab.bar.compare.value == "" == lab.board._run.baseline and lab.board.runs()[1].made.attack.scale == 2
+    assert not (lab.bar.compare.value or lab.board._run.baseline) and lab.board.runs()[1].made.attack.scale == 2
 
 
 @pytest.mark.long
@@ -94,7 +94,7 @@ def test_stopping_a_baseline_starts_nothing_else(lab):
     ("fedavg", "accuracy", "accuracy")])
 def test_the_plot_and_its_headline_show_the_recipes_metric(lab, name, field, column):
     run = trained(lab, fl.recipe(name).changed(task=fl.Digits(), partition=fl.IID(clients=5), rounds=2))
-    assert next(iter(lab.board.curves)) == field
+    assert next(iter(lab.board.runs()[0].curves())) == field
     assert [row[field] for row in lab.board.table()] == [row[column] for row in run.rows]
     assert lab.board._status["headlines"][0][1] == f"{100 * run.rows[-1][column]:.1f}%"
     assert sum(size for *_, size in lab.board._status["kinds"]) == run.history[["bytes_up", "bytes_down"]].sum().sum()

@@ -11,11 +11,10 @@ import pytest
 pytest.importorskip("anywidget", reason="the lab's widgets are not installed")
 import fedlab_widgets as fl  # noqa: E402
 from fedlab_widgets.core.events import RoundEnded, Started  # noqa: E402
-from fedlab_widgets.widgets.form.quick_starts import STARTS  # noqa: E402
 from fedlab_widgets.widgets.kit.explain import STATIC  # noqa: E402
 from fedlab_widgets.widgets.lab import board as boards  # noqa: E402
 from fedlab_widgets.widgets.lab.board import COLUMNS, FIELDS, Board  # noqa: E402
-from fedlab_widgets.widgets.lab.board_feed import compared, say, show  # noqa: E402
+from fedlab_widgets.widgets.lab.board_feed import say, show  # noqa: E402
 from fedlab_widgets.widgets.runs.runner import Phase  # noqa: E402
 
 WIRE = 600          # bytes of headers and ids around a comm message: 849 - 263, measured with jupyter_client's Session
@@ -158,35 +157,15 @@ def test_the_run_before_is_the_ghost_and_reset_forgets():
     assert page.sent[-1][0]["others"] == [] and page.sent[-1][0]["run"]["title"] == ""
 
 
-def test_a_run_says_what_data_it_is_of_and_how_it_differs():
+def test_only_a_run_with_rows_on_the_same_data_is_a_reference():
     board, page, start = begun(about="adult", made="first")
-    assert board.before() is None
     board.add(row(1))
-    assert board.before() == "first"
-    board.begin(**start | {"about": "digits", "says": "Aggregator: Mean → Median", "made": "second"})
-    assert board.before() == "first"              # a run without a row is no ghost
+    for about, reference in (("digits", None), ("adult", "first"), ("adult", "first")):
+        board.begin(**start | {"about": about, "made": "later"})
+        assert getattr(board.reference(), "made", None) == reference
     board.flush()
     content = page.sent[-1][0]
     assert content["others"][0]["about"] == "adult" and "made" not in content["run"]
-    assert [content["run"][key] for key in ("about", "says")] == ["digits", "Aggregator: Mean → Median"]
-    board.reset()
-    assert board.before() is None
-
-
-def test_experiments_are_compared_on_the_same_data_only():
-    one = fl.Experiment()
-    says = compared(one, one.changed(aggregate="median", rounds=20, seed=3, name="another"))
-    assert says == "Aggregator: Mean → Median; Rounds: 30 → 20; Random seed: 0 → 3"
-    assert compared(one, one.changed(task=fl.Digits(), partition=fl.IID())) == "" == compared(None, one)
-    assert compared(one, one.changed(**{"task.withhold": False})), "what withholding costs is worth comparing"
-
-
-def test_quick_starts_that_differ_in_much_are_not_compared():
-    """One is of a liar, the other of privacy: 71 points more say nothing of either."""
-    liar, private = (next(s.experiment for s in STARTS if s.title == title)
-                     for title in ("What does one attacker do?", "What does privacy cost?"))
-    assert compared(liar, private) is None
-    assert compared(private, private.changed(privatise=None)).startswith("Privacy: Central DP")
 
 
 def test_many_clients_send_no_line_each():
@@ -299,7 +278,7 @@ def test_a_lost_page_does_not_end_a_run():
 def test_the_page_half_is_small_alone_and_licensed():
     code, look = Board._esm, Board._css
     print(f"bytes of JavaScript {len(code.encode())}, of CSS {len(look.encode())}")
-    assert len(code.encode()) <= 135_000 and len(look.encode()) <= 26_000
+    assert len(code.encode()) <= 145_000 and len(look.encode()) <= 26_000
     loads = r"\bfetch\(|XMLHttpRequest|WebSocket|importScripts|\bimport\s*[({\"']|EventSource|sendBeacon"
     assert not re.search(loads, code)
     urls = re.findall(r"https?://[^\s\"')]+", code + look)

@@ -79,7 +79,8 @@ def test_the_form_follows_the_slider_until_it_is_edited(shown):
     rewind(lab, 2)
     assert [(point.round, [*point.changes]) for point in press(lab, "branch").branch_points] == [(2, ["local.lr"])]
     press(lab, "start")
-    assert lab.board.runs()[0].says and not lab.board.runs()[0].marks, "the grey line is not of the same settings"
+    assert not lab.board.runs()[0].marks
+    assert lab.board.runs()[1].relation.distance == 1, "the branch has these settings, but not from the start"
 
 
 @pytest.mark.long

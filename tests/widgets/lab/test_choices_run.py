@@ -128,7 +128,7 @@ def test_secure_aggregation_makes_room_for_attackers(screen):
 def test_data_that_need_a_path_ask_for_it_and_are_no_conflict(screen):
     s = screen(DIGITS)
     assert s.set(task="text_files").task.name == "text_files" and s.notice["kind"] != "conflict"
-    assert s.lab.opened and "task.path" in s.lab._problem.value
+    assert s.lab.opened and "file or folder is empty" in s.lab._problem.value
 
 
 def test_epochs_and_compression(screen):

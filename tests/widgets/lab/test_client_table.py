@@ -11,7 +11,7 @@ from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import liars, prepare
 from fedlab_widgets.parts.schedule.base import Schedule
 from fedlab_widgets.widgets.form.form import Form
-from fedlab_widgets.widgets.form.partition_preview import Preview, apart, heterogeneity
+from fedlab_widgets.widgets.form.partition_preview import Preview, apart
 from fedlab_widgets.widgets.lab.client_roles import MAX_IDS as NAMED
 from fedlab_widgets.widgets.lab.client_table import MOST, ClientTable
 
@@ -86,13 +86,6 @@ def test_how_far_a_client_is_from_the_others_by_hand():
     empty = apart(torch.tensor([[0.0, 0], [1, 2], [2, 1]]).double()).tolist()
     assert math.isnan(empty[0]) and empty[1] > 0
     assert math.isnan(float(apart(torch.tensor([[1.0, 2]]).double())))
-
-
-def test_how_different_all_are_by_hand():
-    # Shares 3/4 and 1/4, kinds 3/4 and 1/4, joint (2/4, 1/4; 1/4, 0): the information is 1/2 log2(8/9) + 1/4 log2(4/3)
-    # + 1/4 log2(4/3) = 0.122556, the entropy of the shares 0.811278; the quotient is 0.151065.
-    assert heterogeneity(torch.tensor([[2.0, 1], [1, 0]]).double()) == pytest.approx(0.151065, abs=1e-6)
-    assert heterogeneity(torch.tensor([[1.0, 2]]).double()) == 0
 
 
 def test_who_takes_part():
@@ -275,12 +268,11 @@ def test_clients_that_share_rows_are_shown_with_the_rows_they_share():
     preview = Preview.of(fl.Experiment(partition=fl.Reuse(clients=20, of=fl.IID(clients=4))))
     assert preview.sizes.tolist() == [8141, 8140, 8140, 8140] * 5
     assert torch.equal(preview.labels[:4], preview.labels[16:]) and preview.apart.shape == (20,)
-    assert preview.words().startswith("20 clients share 32,561 samples, 8,140 to 8,141 each. Heterogeneity 0.00")
+    assert preview.words().startswith("20 clients share 32,561 samples, 8,140 to 8,141 each.")
     # As many clients with a row as there are copies of it: the figures of the 20 rows, one by one.
     joint = torch.randint(0, 50, (4, 6), generator=torch.Generator().manual_seed(0)).double()
     copies, rows = torch.full((4, 1), 5), joint.repeat(5, 1)
     assert torch.allclose(apart(joint, copies).repeat(5), apart(rows), atol=1e-12)
-    assert heterogeneity(joint, copies) == pytest.approx(heterogeneity(rows), abs=1e-12)
 
 
 def test_what_cannot_be_dealt_out_is_said_in_place_of_the_picture():

@@ -8,7 +8,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec import part
-from fedlab_widgets.widgets.lab import board_feed
+from fedlab_widgets.widgets.lab import run_changes
 
 from ...grids import slow_except
 
@@ -88,7 +88,7 @@ def test_start_runs_the_current_definition(cell, lab, edit):
     second = started(lab)
     assert second.rows[0]["update_norm"] == pytest.approx(2 * first.rows[0]["update_norm"])
     assert [label for label, _ in menu.options].count("mine") == 1 and menu.label == "mine"
-    assert board_feed.compared(first.experiment, second.experiment) == "mine was changed"
+    assert run_changes.relation(first.experiment, second.experiment).text == "mine was changed"
 
 
 def test_a_stopped_run_resumes_only_with_its_own_code(cell, lab, tmp_path):

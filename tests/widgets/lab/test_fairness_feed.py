@@ -9,7 +9,6 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.lab.board import COLUMNS
-from fedlab_widgets.widgets.lab.board_feed import compared
 from fedlab_widgets.widgets.lab.fairness_feed import advice
 
 RNG = np.random.default_rng(0)
@@ -118,7 +117,8 @@ def test_there_is_no_button_where_thresholds_do_not_apply(tmp_path):
     for e in (E.changed(fairness=fl.FairThresholds()), E.changed(privatise=fl.LocalNoise(epsilon=3.0)),
               E.changed(**{"evaluate.readings": [fl.Decomposition(epsilon=1.0)]})):
         assert advice(found, e).text and advice(found, e).changes is None
-    for private in ({"local": fl.PrivateSGD()}, CENTRAL, {"encode": fl.SecureSum()}):
+    central = {"privatise": fl.Gaussian(epsilon=3.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
+    for private in ({"local": fl.PrivateSGD()}, central, {"encode": fl.SecureSum()}):
         assert advice(found, E.changed(**private)).changes == {"fairness": (fl.FairThresholds(),)}
 
 
@@ -149,15 +149,3 @@ def test_the_advice_helps(tmp_path, case, criterion, scope, seed):
     print(f"\n{case} {seed}: {was:.4f} → {now:.4f} bits, accuracy {before.reading.accuracy:.3f} → "
           f"{after.reading.accuracy:.3f}")
     assert now < was / 3
-
-
-CENTRAL = {"privatise": fl.Gaussian(epsilon=3.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
-
-
-@pytest.mark.parametrize(("changes", "named"), [
-    (CENTRAL, 1), (CENTRAL | {"partition.clients": 20}, 2), (CENTRAL | {"partition.clients": 20, "rounds": 5}, 3),
-    (CENTRAL | {"partition.clients": 20, "rounds": 5, "seed": 1}, None), ({"aggregate.weights": "uniform"}, 1)])
-def test_only_the_users_choices_count_against_a_comparison(changes, named):
-    pair = fl.Experiment(), fl.Experiment().changed(**changes)
-    for says in (compared(*pair), compared(*pair[::-1])):
-        assert (says and says.count("→")) == named

@@ -10,6 +10,7 @@ import ipywidgets
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.widgets.form.menu_words import in_menu_words
 from fedlab_widgets.widgets.form.quick_starts import STARTS
 from fedlab_widgets.widgets.lab.lab import Lab
 
@@ -70,7 +71,7 @@ def test_what_goes_wrong_is_said_and_raised_by_wait(lab):
     lab.bar.buttons["start"].click()
     with pytest.raises(RuntimeError, match="local.lr"):
         asyncio.run(lab.wait(60))
-    until(lambda: "local.lr" in lab._problem.value)
+    until(lambda: "Learning rate" in lab._problem.value)
     assert "Traceback" not in lab._problem.value
 
 
@@ -95,7 +96,7 @@ def test_nothing_starts_while_a_field_shows_something_else(lab):
     lab.form.field("rounds").control.value = 0
     for name in ("start", "step"):
         lab.bar.buttons[name].click()
-        assert lab.run is None and "Nothing was started. rounds = 0 is not allowed" in lab._problem.value
+        assert lab.run is None and "Nothing was started. Rounds = 0 is not allowed" in lab._problem.value
     lab.form.field("rounds").control.value = 2
     assert lab._problem.value == ""
     lab.bar.buttons["start"].click()
@@ -124,7 +125,7 @@ def test_a_run_that_never_began_clears_the_board(lab):
         asyncio.run(lab.wait(60))
     until(lambda: lab.board._status["state"] == "failed")
     assert lab.board.table() == [] and lab.board._run.title == "in vain"
-    assert lab.board.before().name == "quick"   # still the grey line of the next run
+    assert lab.board.runs()[1].title == "quick"   # still there for the next run to be compared with
 
 
 @pytest.mark.long
@@ -141,7 +142,7 @@ def test_a_run_between_two_looks_is_shown(lab, monkeypatch):
     gate.set()
     until(lambda: not lab._feed.behind)
     assert lab.board._status["state"] == "done"
-    assert lab.board._run.title == "again" and lab.board.before().name == "again" and len(lab.board.table()) == 3
+    assert lab.board._run.title == "again" == lab.board._run.name and len(lab.board.table()) == 3
 
 
 @pytest.mark.long
@@ -177,7 +178,8 @@ def test_a_recorded_run_is_opened_with_its_settings(lab):
 
 def test_a_lesson_shows_what_it_needs(tmp_path):
     lesson = Lab(QUICK, name=str(tmp_path), show=("partition",), fixed={"rounds": 2}, question="Who <loses>?")
-    assert lesson.opened and lesson.experiment.rounds == 2 and list(lesson.form.sections) == ["Partition"]
+    assert lesson.setup.cells == [["partition", "clients", "parameter"]] and not lesson.opened
+    assert lesson.experiment.rounds == 2 and list(lesson.form.sections) == ["Partition"]
     assert "Who &lt;loses&gt;?" in lesson.children[0].value and lesson.pages not in lesson.children
     assert Lab(name=str(tmp_path), projector=True)._dom_classes[-1] == "fedlab-projector"
 
@@ -241,11 +243,11 @@ def test_what_a_run_warns_of_is_said_once(lab):
                                                     "privatise.noise_multiplier": 1.0}))
     lab.start()
     run = asyncio.run(lab.wait(60))
-    assert "delta" in lab._warned.value
+    assert "δ = 0.5" in lab._warned.value
     texts = {e.text for e in run.events if type(e).__name__ == "Warned"}
     lab.pages.chosen = "Privacy"
     shown = lab._warned.value + lab.pages.made["Privacy"].value
-    assert texts and all(shown.count(html.escape(text)) == 1 for text in texts)
+    assert texts and all(shown.count(html.escape(in_menu_words(text, run.experiment))) == 1 for text in texts)
     until(lambda: not lab.bar.buttons["reset"].disabled)
     lab.bar.buttons["reset"].click()
     assert not lab._warned.value and lab.board.table() == [] and lab.run is None

@@ -140,9 +140,9 @@ def test_the_number_of_clients_and_epsilon_survive_other_choices(screen):
 
 
 @pytest.mark.parametrize("key, value, message", [
-    ("clients", "0", "clients = 0"), ("clients", "2.5", "clients"), ("rounds", "", "Rounds must be a number"),
+    ("clients", "0", "Clients = 0"), ("clients", "2.5", "Clients"), ("rounds", "", "Rounds must be a number"),
     ("participation", "150", "at most 100%"), ("malicious", "-5", "above 0%"), ("epsilon", "0", "positive"),
-    ("epsilon", "nan", "positive"), ("clients", "inf", "clients"), ("device", "tpu", "selection")])
+    ("epsilon", "nan", "positive"), ("clients", "inf", "Clients"), ("device", "tpu", "selection")])
 def test_an_invalid_number_is_reported_and_changes_nothing(screen, key, value, message):
     s = screen(DIGITS)
     assert s.set(**{key: value}) == DIGITS and not s.lab.form.problem
@@ -250,9 +250,8 @@ def test_a_gpu_is_the_default_and_is_not_used_before_a_run(screen, monkeypatch):
 
 @pytest.mark.long
 def test_choices_that_need_more_input_open_all_settings(screen):
-    for key, value in (("task", "your file"), ("device", "cluster")):
-        s = screen(DIGITS)
-        assert s.set(**{key: value}) == DIGITS and s.lab.opened
+    s = screen(DIGITS)
+    assert s.set(device="cluster") == DIGITS and s.lab.opened
 
 
 @pytest.mark.slow

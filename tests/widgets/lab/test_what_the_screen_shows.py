@@ -74,21 +74,19 @@ def three(screen):
 
 
 def test_a_chip_shows_its_run_with_its_settings_and_keeps_its_place(three):
-    assert chips(three) == ["Mean", "Median", "Krum"]
-    run = ask(three, "select", "Mean")
-    assert three.experiment == run.experiment == ATTACKED and chips(three) == ["Mean", "Median", "Krum"]
+    assert chips(three) == ["FedAvg", "Median", "Krum"]
+    run = ask(three, "select", "FedAvg")
+    assert three.experiment == run.experiment == ATTACKED and chips(three) == ["FedAvg", "Median", "Krum"]
     assert [row["loss"] for row in three.board.table()] == run.history.loss.tolist()
     assert len({each.style for each in three.board.runs()}) == 3
 
 
-def test_the_page_holds_the_visible_runs_under_their_names(three):
-    assert (page_of(three)["names"], page_of(three)["selected"]) == (["Median", "Krum", "Mean"], 1)
-    ask(three, "hide", "Median", True)
-    ask(three, "rename", "Mean", "<b>mine</b>")
-    assert page_of(three)["names"] == ["<b>mine</b>", "Krum"]
+def test_the_page_holds_the_runs_with_their_names_and_reference(three):
+    ask(three, "pin", "FedAvg", True)
+    ask(three, "rename", "FedAvg", "<b>mine</b>")
+    page = page_of(three)
+    assert (page["names"], page["selected"], page["runs"][2]["against"]) == (["<b>mine</b>", "Median", "Krum"], 2, 0)
     assert fl.open_run(three.board.runs()[2].path).about.title == "<b>mine</b>"
-    ask(three, "hide", "Krum", True)
-    assert page_of(three)["names"] == ["<b>mine</b>"] and three.experiment == ATTACKED
 
 
 def test_what_a_name_leaves_out_is_stated_for_every_other_run(screen):
@@ -98,8 +96,8 @@ def test_what_a_name_leaves_out_is_stated_for_every_other_run(screen):
         s.lab.form.submit(changes)
         s.start()
     others = s.lab.board.recording()[0][0]["others"]
-    assert {run["name"]: "0.37" in run["differs"] for run in others} == {"Median": False, "Mean": True}
-    assert ["0.37" in text for text in page_of(s.lab)["runs"][1]["differs"]] == [False, False, True]
+    assert {run["place"]: "0.37" in run["relation"]["text"] for run in others} == {2: False, 1: True}
+    assert ["0.37" in each["text"] for each in page_of(s.lab)["runs"][2]["relations"].values()] == [True, False]
 
 
 def test_removed_runs_keep_their_folders(three, tmp_path):
@@ -112,14 +110,14 @@ def test_removed_runs_keep_their_folders(three, tmp_path):
 def test_a_run_whose_folder_is_gone_is_reported_and_left_out_of_the_page(three):
     shutil.rmtree(three.board.runs()[1].path)
     assert ask(three, "select", "Median").experiment.aggregate.name == "krum" and three._problem.value
-    assert page_of(three)["names"] == ["Mean", "Krum"]
+    assert page_of(three)["names"] == ["FedAvg", "Krum"]
 
 
 def test_edits_can_be_restored_after_a_chip_has_replaced_them(screen):
     s = screen(DIGITS)
     s.start(), s.set(aggregate="median"), s.start()
     edited = s.set(clients=9)
-    ask(s.lab, "select", "Mean")
+    ask(s.lab, "select", "FedAvg")
     assert s.lab.experiment == DIGITS and s.press("Undo") == edited
 
 
@@ -127,7 +125,7 @@ def test_a_chip_restores_the_users_own_model(screen):
     s = screen(DIGITS.changed(net=torch.nn.Sequential(torch.nn.Flatten(), torch.nn.Linear(64, 10))))
     first = s.start()
     s.set(aggregate="median"), s.start()
-    ask(s.lab, "select", "Mean")
+    ask(s.lab, "select", "FedAvg")
     assert s.start().history.loss.tolist() == first.history.loss.tolist()
 
 
@@ -149,7 +147,7 @@ def test_the_oldest_run_gives_way_and_other_data_are_not_drawn(screen):
         s.start()
     assert [run.made.seed for run in s.lab.board.runs()] == [*range(MAX_RUNS, 0, -1)]
     s.set(task="points"), s.start()
-    assert len(set(chips(s.lab))) == MAX_RUNS and s.lab.board.compared() == [] and len(page_of(s.lab)["runs"]) == 1
+    assert len(set(chips(s.lab))) == MAX_RUNS and s.lab.board.comparable() == [] and len(page_of(s.lab)["runs"]) == 1
 
 
 def test_the_code_follows_branches(screen, monkeypatch, tmp_path):

@@ -1,4 +1,4 @@
-// The board: the stage, the run chips, three plots and the round slider. uPlot (MIT, see uplot/LICENSE), store.js and
+// The board: the stage, the run chips, the sentence, three plots and the round slider. uPlot (MIT, see uplot/LICENSE), store.js and
 // the other scripts of this folder precede this file in one module.
 
 const WIDE = 736, ROW = 560;   // the pixels needed for anything beside the stage, and for three plots in a row
@@ -53,30 +53,6 @@ function cards(st, env, model, criterion) {
       headline: traffic, rewound: (i) => [translate("Total"), amount(env.view.now.total[i]),
         known(at(env.view.now.epsilon, i)) ? translate("ε = {epsilon} so far. At the end: {guarantee}",
           { epsilon: significant(at(env.view.now.epsilon, i)), guarantee: st.say.privacy }) : st.say.privacy] }];
-}
-
-// The change against the baseline or previous run, in the last round up to the slider in which both were evaluated.
-function comparison(st, { now, rival: other }, cut) {
-  const curve = other && st.sharedCurve(other.run);
-  if (!curve) return "";
-  const rows = new Map(other.round.map((round, k) => [round, k])), was = (field, row) => other[field][rows.get(now.round[row])];
-  const both = (field, row) => known(now[field][row]) && known(was(field, row));
-  const i = now.round.findLastIndex((_, row) => row <= (cut ?? Infinity) && both(curve.field, row));
-  if (i < 0) return "";
-  const change = (field) => (both(field, i) ? now[field][i] - was(field, i) : null), by = change(curve.field);
-  const changes = [`${curve.label} ${curve.percent ? points(by) : (by > 0 ? "+" : "") + significant(by)}`];
-  if (curve.percent && change("worst_client") > Math.max(by, 0) + 0.05) {   // what client fairness is after
-    changes.push(`${translate("worst client")} ${points(change("worst_client"))}`);
-  }
-  if (both("apart", i)) {   // a negative gap that grows would read as an improvement, so both values are given
-    const negative = st.hasClasses() && Math.min(was("apart", i), now.apart[i]) < 0;
-    changes.push(translate("gap between groups {change}",
-      { change: negative ? `${signed(100 * was("apart", i), 1)} → ${points(now.apart[i])}` : gapText(st, change("apart")) }));
-  }
-  const said = translate("{changes} against “{name}” in round {round}.", { changes: changes.join(", "), name: other.run.name, round: now.round[i] });
-  const { says, cause } = other.run.place === st.run.against ? st.run : { says: other.run.differs };
-  const differs = says === null ? translate("More than three settings differ.") : says && `${says}.`;
-  return [said, differs, cause].filter(Boolean).join(" ");
 }
 
 // The switch between fairness criteria, and the sentence on what the decomposition means with its button.
@@ -151,7 +127,7 @@ function render({ model, el }) {
   const foot = makeFoot(model, env), fairness = makeFairness(model), stage = makeStage(model, st, env), chips = makeChips(model, st, env);
   const kinds = cards(st, env, model, fairness.criterion), all = kinds.map((card) => makeCard(card, st, env));
   const [beside, route, ...plots] = all.map((card) => card.node);
-  const lost = tag("p", { class: "flb-lost", role: "alert", hidden: "" }), against = tag("p", { class: "flb-against" });
+  const lost = tag("p", { class: "flb-lost", role: "alert", hidden: "" }), sentence = makeSentence(model, st, env);
   let frame = 0, draws = 0, pointing = 0, width = Infinity, labWidth = Infinity;
 
   env.pointed = (i) => {
@@ -166,7 +142,7 @@ function render({ model, el }) {
   }
   function arrange() {
     const side = env.covered() || kinds[0].plots().length > 0;
-    env.narrow = width <= WIDE * zoom;
+    Object.assign(env, { width, narrow: width <= WIDE * zoom });
     env.layout = side || env.narrow ? "row" : "columns";
     if (labWidth <= (side ? WIDE : ROW * zoom)) env.layout = "stack";
     if (env.expanded) env.layout = "large";
@@ -174,7 +150,7 @@ function render({ model, el }) {
   }
   function draw() {
     frame = 0;
-    env.view = viewOf(st, env.axis);
+    env.view = viewOf(st, env.axis, model.get("all_runs"));
     const cut = env.round === null ? -1 : env.view.now.round.findLastIndex((round) => round <= env.round);
     Object.assign(env, { cut: cut < 0 || cut === env.view.now.n - 1 ? null : cut, inside: Boolean(model.get("inside")) });
     arrange();
@@ -184,7 +160,7 @@ function render({ model, el }) {
     root.classList.toggle("flb-old", Boolean(st.say.old));
     fairness.draw(st, env.cut !== null);
     all.forEach((card) => card.draw());
-    put(against, comparison(st, env.view, env.cut));
+    sentence.draw();
     tellOthers(root, env);
     Object.assign(root.dataset, { state: st.say.state, gaps: st.gaps, seq: st.seq ?? -1, run: st.run.number,
       n: env.view.now.n, others: env.view.others.map(({ n }) => n), draws: ++draws, round: env.round ?? "" });
@@ -198,7 +174,7 @@ function render({ model, el }) {
   }
 
   root.append(tag("div", { class: "flb-grid" }, stage.node, tag("div", { class: "flb-side" }, beside, route), chips.node,
-    tag("div", { class: "flb-plots" }, ...plots)), foot.node, lost, against, fairness.node);
+    sentence.node, tag("div", { class: "flb-plots" }, ...plots)), foot.node, lost, fairness.node);
   el.append(root);
   try { st.snapshot(model.get("snapshot")); } catch { /* an old or cut snapshot: wait for the kernel */ }
   recolour();
@@ -210,7 +186,7 @@ function render({ model, el }) {
   const found = ({ op, card }) => {   // by the search
     if (op === "focus") root.querySelector(`[data-card="${card}"] :is(.flb-canvas, .flb-own):not([hidden])`)?.focus();
   };
-  const traits = ["change:views", "change:inside", "change:preview", "change:edited", "change:controls"];
+  const traits = ["change:views", "change:inside", "change:preview", "change:edited", "change:controls", "change:all_runs"];
   traits.forEach((name) => model.on(name, schedule));
   model.on("msg:custom", found);
   // JupyterLab renders the output of an off-screen cell outside the page, where the style sheet gives no colours.

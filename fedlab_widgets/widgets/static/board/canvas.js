@@ -1,11 +1,10 @@
-// Drawing on the canvas of a plot, and the swatches of its legend.
+// Drawing on the canvas of a plot, and the swatches of its labels.
 
 function palette(root) {
   const css = getComputedStyle(root), of = (name) => css.getPropertyValue(`--flb-${name}`).trim();
-  const names = ["fg", "soft", "card", "ghost", "grid", "blue", "sky", "orange", "green", "vermillion", "purple"];
+  const names = ["fg", "soft", "card", "grid", "blue", "sky", "orange", "green", "vermillion", "purple"];
   const p = Object.fromEntries(names.map((name) => [name, of(name)]));
-  p.hatch = { redundant: hatch(p.orange, "rise"), unique: hatch(p.blue, "full"), masked: hatch(p.purple, "dots"),
-    upload: hatch(p.blue, "full"), download: hatch(p.sky, "pale") };
+  p.hatch = { redundant: hatch(p.orange, "rise"), unique: hatch(p.blue, "full"), masked: hatch(p.purple, "dots") };
   return p;
 }
 
@@ -87,22 +86,36 @@ function area(u, g, xs, low, high, colour, alpha = 0.22) {
   g.globalAlpha = 1;
 }
 
+// The upper edge of a band, but not where the band is too thin to see: there it would cover the edge beneath.
+function edge(u, g, xs, low, high, colour) {
+  const thick = (i) => Math.abs(u.valToPos(high[i], "y") - u.valToPos(low[i], "y")) >= 0.75;
+  const stretches = [[]];
+  xs.forEach((_, i) => {
+    if (!known(low[i]) || !known(high[i])) return;
+    if (thick(i)) stretches.at(-1).push(i);
+    else if (stretches.at(-1).length) stretches.push([]);
+  });
+  const drawn = stretches.filter((at) => at.length > 1 || at.length && high.filter(known).length === 1);
+  for (const at of drawn) line(u, g, at.map((i) => xs[i]), at.map((i) => high[i]), colour, 1.3, []);
+  return drawn.length > 0;
+}
+
 const level = (u, g, y, colour) => line(u, g, [u.scales.x.min, u.scales.x.max], [y, y], colour, 1, [7, 4]);
 const fontOf = (r) => `500 ${11 * zoom * r}px system-ui, sans-serif`;
 
-// The selected run is solid, and every other has a dash pattern as well as a colour of its own.
-const LEAD = { colour: "blue", width: 2.5 };
-const RUN_LINES = [["ghost", 4, 3], ["green", 9, 3], ["orange", 1.5, 2.5], ["purple", 8, 2, 2, 2], ["fg", 3, 6], ["sky", 2, 2, 2, 6]];
+// A run keeps its colour, in the order of drawing/chart.py. The selected one is solid, and every other has a dash pattern.
+const RUN_LINES = [["blue", 5, 4], ["vermillion", 7, 3], ["green", 2, 3], ["purple", 9, 3, 2, 3], ["orange", 4, 2], ["sky", 1, 3]];
+const leadOf = ({ style }) => ({ colour: RUN_LINES[style][0], width: 2.5 });
 const lineOf = ({ style }) => ({ colour: RUN_LINES[style][0], width: 1.8, dash: RUN_LINES[style].slice(1) });
 
 function swatch({ colour, width, dash = [], pattern = "" }) {
   const paint = `var(--flb-${colour})`;
   const mark = pattern
-    ? `<rect x="1" y="1" width="18" height="9" fill="${paint}" fill-opacity="${{ full: 0.6, faded: 0.12 }[pattern] ?? 0.3}"
+    ? `<rect x="1" y="1" width="14" height="9" fill="${paint}" fill-opacity="${{ full: 0.6, faded: 0.12 }[pattern] ?? 0.3}"
         stroke="${pattern === "faded" ? "none" : paint}" ${pattern === "dots" ? 'stroke-dasharray="2 2"' : ""}/>`
-      + (pattern === "rise" ? `<path d="M1 10l8-9M7 10l8-9" stroke="${paint}"/>` : "")
-    : `<path d="M0 5.5H20" stroke="${paint}" stroke-width="${width}" stroke-dasharray="${dash}"/>`;
+      + (pattern === "rise" ? `<path d="M1 10l8-9M6 10l8-9" stroke="${paint}"/>` : "")
+    : `<path d="M0 5.5H16" stroke="${paint}" stroke-width="${width}" stroke-dasharray="${dash}"/>`;
   const box = document.createElement("span");
-  box.innerHTML = `<svg width="20" height="11" aria-hidden="true">${mark}</svg>`;   // constants only, no user text
+  box.innerHTML = `<svg width="16" height="11" aria-hidden="true">${mark}</svg>`;   // constants only, no user text
   return box.firstChild;
 }

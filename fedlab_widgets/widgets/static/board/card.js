@@ -1,4 +1,4 @@
-// One card of the board: a title, a headline, and one of its plots with a legend and, when expanded, a table.
+// One card of the board: a title, a headline, and one of its plots with its labels and, when expanded, a table.
 //   card.control, if any, is offered when it is expanded; card.hint() is a sentence that is always shown
 //   card.key, card.title, card.headline() -> [label, value, note, text], card.plots() -> those offered, the default first
 // A plot with `html` needs no canvas; one with `about` is a method's own view, and replaces the headline.
@@ -16,7 +16,7 @@ function makeCard(card, st, env) {
   const summary = tag("div", { class: "flb-summary" }, hint, note, text, read);
   const box = tag("div", { class: "flb-canvas", tabindex: "0", role: "group", "aria-roledescription": translate("plot"),
     "aria-describedby": `${id}-r` });
-  const own = tag("div", { class: "flb-own", tabindex: "0", role: "group" }), legend = tag("ul", { class: "flb-legend" });
+  const own = tag("div", { class: "flb-own", tabindex: "0", role: "group" }), labels = makeLabels(), legend = labels.node;
   const rows = tag("div", { class: "flb-rows", id: `${id}-t`, tabindex: "0", role: "region" });
   const node = tag("section", { class: "flb-plot", "data-card": card.key },
     tag("header", {}, title, pick, card.control ?? "", headline, expand), summary, box, own, legend, rows);
@@ -60,6 +60,9 @@ function makeCard(card, st, env) {
     put(hint, card.hint?.() ?? "");
     headline.title = summary.title = said.slice(2).filter(Boolean).join("\n");
     node.classList.toggle("flb-inside", Boolean(plot.inside));
+    // Notes stand beside the title while two lines hold them. Once beneath it, they stay there for this run.
+    if (changed("notes", [st.run.number, plot.key, env.layout, env.width].join())) node.dataset.notes = "beside";
+    if (env.layout === "columns" && node.dataset.notes === "beside" && summary.offsetHeight > 28 * zoom) node.dataset.notes = "beneath";
   }
 
   const size = () => ({ width: Math.max(box.clientWidth, NARROWEST), height: Math.max(box.clientHeight, 60) });
@@ -67,16 +70,16 @@ function makeCard(card, st, env) {
     const axis = { stroke: () => env.colours.soft, grid: { stroke: () => env.colours.grid, width: 1 }, gap: 2,
       ticks: { show: false }, font: `${11 * zoom}px system-ui, sans-serif` };
     return {
-      ...size(), legend: { show: false }, padding: [7 * zoom, (expanded() && plot.gutter || 10) * zoom, 0, 0],
+      ...size(), legend: { show: false }, padding: [7 * zoom, (expanded() && plot.gutter || 8) * zoom, 0, 0],
       cursor: { drag: { x: false, y: false }, sync: { key: env.group }, points: { size: 6 } },
       scales: { x: { time: false, range: () => axisRange(st, env.view) }, y: { range: () => steady(plot.range(others().map(({ ys }) => ys))) } },
       axes: [{ ...axis, size: (withTicks() ? 17 : 6) * zoom, space: 36 * zoom, gap: 4,
         values: (_, ticks) => ticks.map((t) => (!withTicks() || env.axis === "rounds" && (t % 1 || t < 2) ? "" : axisMb(t))) },
-      { ...axis, size: 44 * zoom, gap: 4, space: 24 * zoom, values: (_, ticks) => ticks.map(plot.ticks ?? compact) }],
+      { ...axis, size: 40 * zoom, gap: 4, space: 24 * zoom, values: (_, ticks) => ticks.map(plot.ticks ?? compact) }],
       series: [{}, ...plot.series().map((s) => ({ spanGaps: true, points: { show: (at, i) => s.width > 0 && alone(at.data[i]) },
         ...s, width: zoom * s.width }))],
       bands: plot.bands?.(),
-      hooks: { drawAxes: [units, (at) => plot.under?.(at)], draw: [(at) => plot.over?.(at), drawOthers, (at) => overTime(at, st, env, expanded() || card.key === "convergence"), unit],
+      hooks: { drawAxes: [units, (at) => plot.under?.(at)], draw: [(at) => plot.over?.(at), drawOthers, (at) => overTime(at, st, env, expanded() || card.key === "convergence"), unit, labels.place],
         setCursor: [(at) => {
           const who = plot.pointed?.(at) ?? env.who;
           if (who !== env.who) { env.who = who; at.redraw(false, false); }
@@ -89,20 +92,20 @@ function makeCard(card, st, env) {
   const others = () => env.view.others.map((of) => ({ of, ys: plot.other(of) ?? [], name: plot.otherName?.(of.run) ?? of.run.name,
     ...lineOf(of.run) })).filter(({ ys }) => recorded(ys));
   const drawOthers = (at) => inside(at, (g) => others().forEach(({ of, ys, colour, width, dash }) => {
-    if (plot.bands) line(at, g, of.x, ys, env.colours.card, width + 1, dash);   // keeps it clear of the areas
+    if (plot.bands) line(at, g, of.x, ys, env.colours.card, width + 2, []);   // keeps it clear of the areas
     line(at, g, of.x, ys, env.colours[colour], width, dash);
   }));
-  // Each entry has its value in the round that is shown. Another run's value from another round names that round.
-  function drawLegend(round) {
-    const { now } = env.view, entries = plot.legend(env.view).filter(Boolean);
-    const items = [...entries, ...others()].map(({ of = now, ys = [], format = plot.format, name, ...look }) => {
-      const i = lastKnown(ys, of.round.findLastIndex((each) => each <= round));
+  // Each label has its value in the round that is read, and stays where its line ends or meets the slider.
+  // Another run's value from another round names that round.
+  function drawLabels(round) {
+    const { now } = env.view, end = env.cut === null ? Infinity : env.round, entries = plot.legend(env.view).filter(Boolean);
+    labels.fill([...entries, ...others()].map(({ of = now, ys = [], middle = ys, format = plot.format, name, about, title, minor, ...look }) => {
+      const upTo = (values, last) => lastKnown(values, of.round.findLastIndex((each) => each <= last));
+      const i = upTo(ys, of !== now && env.at === null && atEnds(st, env) ? Infinity : round);
       const when = i >= 0 && of !== now && of.round[i] !== round ? `(${translate("round")} ${of.round[i]}) ` : "";
-      return [look, i < 0 ? "" : format(ys[i]), name, when, of !== now];
-    });
-    if (!changed("legend", JSON.stringify(items))) return;
-    legend.replaceChildren(...items.map(([look, figure, name, when, other]) => tag("li",
-      { title: name, "data-run": other || null, "data-minor": look.minor ?? null }, swatch(look), tag("b", {}, figure), when, tag("span", {}, name))));
+      return { look, figure: i < 0 ? "" : format(ys[i]), when, name, about, title, minor, other: of !== now, at: middle[upTo(middle, end)] };
+    }));
+    if (u) queueMicrotask(() => labels.place(u));   // by then the plot has its scale
   }
   // A line needs two values; a single one is drawn as a point.
   const alone = (ys) => ys.filter(known).length === 1;   // one value makes no line
@@ -135,7 +138,7 @@ function makeCard(card, st, env) {
     const i = pointing ? env.at : lastKnown(plot.data(v).at(-1), env.cut ?? undefined);
     put(read, i < 0 ? "" : `${translate("Round {round}", { round: v.now.round[i] })}: ${plot.read(v, i)}`);
     summary.classList.toggle("flb-reading", pointing);
-    drawLegend(v.now.round[i] ?? 0);
+    drawLabels(v.now.round[i] ?? 0);
     if (plot.gutter && expanded() && u) u.redraw(false, false);
   }
   function readOut(text) {
@@ -151,6 +154,13 @@ function makeCard(card, st, env) {
     const heads = [translate("round"), ...plot.head()].map((name) => tag("th", { scope: "col" }, name));
     const caption = from ? [tag("caption", {}, translate("The last {some} of {all} rounds", { some: TABLE_ROWS, all: v.now.n }))] : [];
     rows.replaceChildren(tag("table", {}, ...caption, tag("thead", {}, tag("tr", {}, ...heads)), body));
+  }
+
+  // A chart shrinks to fit the card, but its text must not.
+  function keepLegible() {
+    for (const chart of own.querySelectorAll("svg[font-size]")) {
+      chart.style.fontSize = `${Math.ceil(110 / Math.min(Math.max(chart.getScreenCTM()?.a ?? 1, 0.6), 1)) / 10}px`;
+    }
   }
 
   function draw() {
@@ -169,6 +179,7 @@ function makeCard(card, st, env) {
       own.title = plot.about || "";
       if (changed("html", plot.html)) own.innerHTML = plot.html;   // escaped by whoever made it
       plot.drawn?.(own);
+      keepLegible();
       if (!own.querySelector(".flb-pointed")) readOut("");
       return;
     }
@@ -187,7 +198,10 @@ function makeCard(card, st, env) {
     point(Math.min(Math.max((env.at === null ? n - 1 : env.at) + by, 0), n - 1));
   });
   box.addEventListener("blur", () => u?.setCursor({ left: -10, top: -10 }));
-  const sized = new ResizeObserver(() => { if (u && box.clientWidth) u.setSize(size()); });
-  sized.observe(box);
+  const sized = new ResizeObserver(() => {
+    if (u && box.clientWidth) u.setSize(size());
+    keepLegible();
+  });
+  [box, own].forEach((part) => sized.observe(part));
   return { node, draw, say, recolour: () => u?.redraw(false, true), destroy: () => { sized.disconnect(); u?.destroy(); } };
 }

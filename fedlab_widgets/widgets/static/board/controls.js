@@ -1,8 +1,7 @@
 // The run chips above the plots and the buttons beneath the stage. lab/board_controls.py carries out what they send.
 
 const ICONS = { play: "M4 2l10 6-10 6z", pause: "M4 3h2v10H4zM10 3h2v10h-2z", stop: "M4 4h8v8H4z", "step-forward": "M3 3l7 5-7 5zM13 3v10",
-  "code-fork": "M2 12h12M5 12l5-8M10 4h4", shown: "M1 8q7-9 14 0q-7 9-14 0M6.5 8a1.5 1.5 0 103 0a1.5 1.5 0 10-3 0",
-  hidden: "M1 8q7-9 14 0q-7 9-14 0M3 14L13 2" };
+  "code-fork": "M2 12h12M5 12l5-8M10 4h4" };
 
 function icon(name) {
   const box = tag("span");
@@ -45,21 +44,28 @@ function makeChips(model, st, env) {
     input.focus();
     button.hidden = true;
   }
-  function chip(run, { busy, inLab, runs }) {
-    const { name, place, selected, hidden, otherData } = run, send = (op, value) => model.send({ op, run: place, value });
-    const small = (op, content, label, value) => action(content, () => send(op, value),
-      { class: "flb-small-button", title: label, "aria-label": label, "data-key": `${op} ${place}` });
-    const title = [name, otherData && translate("Not drawn, because it used other data."),
+  function chip(run, { busy, inLab, pinned }) {
+    const { name, place, selected, isReference, otherData } = run, send = (op, value) => model.send({ op, run: place, value });
+    const small = (op, content, label, value, more) => action(content, () => send(op, value),
+      { class: `flb-${op}`, title: label, "aria-label": label, "data-key": `${op} ${place}`, ...more });
+    const title = [otherData && translate("Not drawn, because it used other data."),
       selected ? inLab && translate("Click to rename.") : !busy && translate("Click to show this run.")];
     const button = action(name, () => (selected ? inLab && rename(button, run) : send("select")),
       { class: "flb-name", title: title.filter(Boolean).join("\n"), "aria-current": String(selected), "data-key": `name ${place}` });
-    button.addEventListener("keydown", ({ key }) => key === "F2" && inLab && rename(button, run));
-    const parts = [swatch(selected ? LEAD : lineOf(run)), button];
-    if (selected ? !busy && runs.some((other) => !other.selected && !other.hidden) : !otherData) {
-      parts.push(small("hide", icon(hidden ? "hidden" : "shown"), hidden ? translate("Show {name}", run) : translate("Hide {name}", run), !hidden));
-    }
-    if (inLab && !(selected && busy)) parts.push(small("remove", "×", translate("Remove {name}", run)));
-    return tag("span", { class: "flb-chip", "data-drawn": String(!hidden && !otherData) }, ...parts);
+    button.addEventListener("keydown", ({ key }) => {
+      if (inLab && key === "F2") rename(button, run);
+      if (inLab && key === "Delete") send("remove");
+    });
+    const parts = [swatch(selected ? leadOf(run) : lineOf(run)), button];
+    if (!selected && !otherData) {
+      const label = place === pinned ? translate("Unpin {name}", run) : translate("Compare with {name}", run);
+      parts.push(small("pin", place === pinned ? translate("pinned") : translate("vs"), label, place !== pinned, { "aria-pressed": String(isReference) }));
+    } else if (inLab && !(selected && busy)) parts.push(small("remove", "×", translate("Remove {name}", run)));
+    return tag("span", { class: "flb-chip", "data-other-data": String(otherData) }, ...parts);
+  }
+  function allButton({ everyRun }) {
+    const toggle = () => { model.set("all_runs", !everyRun); model.save_changes(); };
+    return action(translate("Show all"), toggle, { class: "flb-all", "aria-pressed": String(everyRun), "data-key": "all" });
   }
   function baselineMenu({ baselines, baseline, busy }) {
     const menu = tag("select", { "aria-label": translate("Baseline"), "data-key": "baseline", title: translate("Start trains this baseline first.") },
@@ -68,12 +74,14 @@ function makeChips(model, st, env) {
     menu.addEventListener("change", () => model.send({ op: "baseline", value: menu.value }));
     return Object.assign(menu, { value: baseline, disabled: busy });
   }
-  const fill = redrawn(node, (state) => [...state.runs.map((run) => chip(run, state)), ...(state.baselines.length ? [baselineMenu(state)] : [])]);
+  const fill = redrawn(node, (state) => [...state.runs.map((run) => chip(run, state)),
+    ...(state.runs.filter((run) => !run.otherData).length > 2 ? [allButton(state)] : []), ...(state.baselines.length ? [baselineMenu(state)] : [])]);
   function draw() {
-    const { baselines = [], baseline, busy, buttons } = env.controls();
+    const { baselines = [], baseline, busy, buttons, pinned } = env.controls(), everyRun = Boolean(model.get("all_runs"));
     const runs = [st.run, ...st.others].filter((run) => run.title).sort((a, b) => a.place - b.place).map((run) => (
-      { name: run.name, place: run.place, style: run.style, hidden: run.hidden, selected: run === st.run, otherData: run.about !== st.run.about }));
-    if (!node.querySelector("input:focus")) fill({ runs, baselines, baseline, busy, inLab: Boolean(buttons) });
+      { name: run.name, place: run.place, style: run.style, selected: run === st.run, isReference: run === env.view.rival?.run,
+        otherData: run.about !== st.run.about }));
+    if (!node.querySelector("input:focus")) fill({ runs, baselines, baseline, busy, pinned, everyRun, inLab: Boolean(buttons) });
   }
   return { node, draw };
 }

@@ -1,10 +1,11 @@
-// The plots of the board. Each says what it draws, its legend, its reading of one round, and its table.
+// The plots of the board. Each says what it draws, its labels, its reading of one round, and its table.
 //   key, name     its identifier, and its entry in the card's menu
 //   offered()     whether the run has anything for it
 //   series(), data(view), range(the other runs' lines), ticks(value), bands(), under(u), over(u)     what uPlot draws
 //   legend(), read(view, i), head(), cells(view, i)                            the same in words
-//   other(view of a run), format(value)     the line of each other run; the values in the legend, whose entries have `ys`
-// Where the plots stand in a row, a legend's `minor` entries are left out, and so is the headline's note unless needsNote().
+//   other(view of a run), format(value)     the line of each other run; the values in the labels, whose entries have `ys`
+// A label stands at its `ys`, or at `middle` for a band. `minor` ones give way first. A small plot shows the headline's
+// note only if needsNote().
 
 const underWay = (st) => LIVE.includes(st.say.state) || st.say.state === "paused";
 const recorded = (values) => lastKnown(values) >= 0;
@@ -13,6 +14,8 @@ const percentTick = (v) => translate("{value}%", { value: minus(String(+(100 * v
 const between = (low, high) => translate("{low} to {high}", { low: signed(100 * low, 1), high: signed(100 * high, 1) });
 const groupName = (name) => (/^\d+$/.test(name) ? translate("group “{name}”", { name }) : translate(name));
 const valueOf = (curve, v) => (curve.percent || !known(v) ? percent(v) : significant(v));
+const ownLine = (st, env, width = 2.5) => ({ stroke: () => env.colours[leadOf(st.run).colour], width });
+const halfway = (low, high) => high.map((v, i) => (known(v) && known(low[i]) ? (v + low[i]) / 2 : null));
 const notEvaluated = () => translate("not evaluated.");
 
 function axisRange(st, v) {
@@ -48,16 +51,12 @@ function convergence(st, env) {
   const p = () => env.colours, curves = () => st.run.curves, lead = () => curves()[0];
   const onPrimary = () => ["accuracy", "mean_client"].includes(lead().field);
   const constant = () => (lead().field === "accuracy" ? st.run.majority : null);
-  // Without groups, the middle card already shows the clients. In a small plot, other runs take precedence.
-  const withWorst = () => onPrimary() && st.run.groups.length > 1 && (env.expanded || !env.view.others.length)
-    && (!evaluated(env) || recorded(env.view.now.worst_client));
+  // Without groups, the middle card already shows the clients.
+  const withWorst = () => onPrimary() && st.run.groups.length > 1 && (!evaluated(env) || recorded(env.view.now.worst_client));
   const marked = () => env.view.now.clients[(st.run.ids || []).indexOf(env.marked)];
   const data = (v) => [withWorst() ? v.now.worst_client : null, curves()[1] && v.now[curves()[1].field], v.now[lead().field]]
     .map((ys) => ys || v.now.x.map(() => null));
-  function leadName(others) {
-    if (others.length && !curves()[1]) return st.run.name;
-    return lead().field === "accuracy" && !curves()[1] ? translate("test set") : lead().label;
-  }
+  const leadName = () => (curves()[1] ? lead().label : st.run.name || translate("test set"));
   function constantName() {
     if (!st.run.metric) return translate("majority class");
     return st.run.metric.kind === "language" ? translate("before training") : translate("constant prediction");
@@ -65,21 +64,20 @@ function convergence(st, env) {
   return {
     key: "convergence", name: translate("Metric"), offered: () => true, data,
     needsNote: () => Boolean(st.run.metric) || !known(constant()),   // else the legend has its reference value
-    series: () => [{ stroke: () => p().vermillion, width: 1.3 }, { stroke: () => p().green, width: 1.8, dash: [6, 3] },
-      { stroke: () => p().blue, width: 2.5 }],
+    series: () => [ownLine(st, env, 1), { stroke: () => p().fg, width: 1.3, dash: [6, 3] }, ownLine(st, env)],
     other: (c) => c[st.sharedCurve(c.run)?.field], format: (v) => valueOf(lead(), v),
     range: (others) => padded([...data(env.view), ...others, [constant()], onPrimary() && marked() || []], lead().percent),
     ticks: (v) => (lead().percent ? percentTick(v) : compact(v)),
     under: (u) => inside(u, (g) => {
       if (known(constant())) level(u, g, constant(), p().soft);
-      if (onPrimary() && marked()) line(u, g, env.view.now.x, marked(), p().purple, 3, []);
+      if (onPrimary() && marked()) line(u, g, env.view.now.x, marked(), p().fg, 2, []);
     }),
-    legend: ({ now, others }) => [{ name: leadName(others), ...LEAD, ys: now[lead().field] },
-      curves()[1] && { name: curves()[1].label, colour: "green", width: 2, dash: [6, 3], ys: now[curves()[1].field],
+    legend: ({ now }) => [{ name: leadName(), ...leadOf(st.run), ys: now[lead().field] },
+      curves()[1] && { name: curves()[1].label, colour: "fg", width: 1.3, dash: [6, 3], ys: now[curves()[1].field],
         format: (v) => valueOf(curves()[1], v) },
-      withWorst() && { name: translate("worst client"), colour: "vermillion", width: 1.5, ys: now.worst_client },
-      onPrimary() && marked() && { name: st.clientName(st.run.ids.indexOf(env.marked)), colour: "purple", width: 3, ys: marked() },
-      known(constant()) && { name: constantName(), colour: "soft", width: 1, dash: [7, 4], ys: now.x.map(constant) }],
+      withWorst() && { name: translate("worst client"), ...leadOf(st.run), width: 1, ys: now.worst_client },
+      onPrimary() && marked() && { name: st.clientName(st.run.ids.indexOf(env.marked)), colour: "fg", width: 2, ys: marked() },
+      known(constant()) && { name: constantName(), colour: "soft", width: 1, dash: [7, 4], ys: now.x.map(constant), minor: true }],
     read: (v, i) => (!known(v.now[lead().field][i]) ? notEvaluated()
       : [...curves().map((c) => `${c.label} ${valueOf(c, v.now[c.field][i])}`),
         ...(withWorst() ? [`${translate("worst client")} ${st.score(v.now.worst_client[i])}`] : [])].join("; ") + "."),
@@ -95,10 +93,10 @@ function loss(st, env) {
   return {
     key: "loss", name: translate("Loss"), data, head, ticks: compact,
     offered: () => st.run.predicts && (!evaluated(env) || data(env.view).some(recorded)),
-    series: () => [{ stroke: () => p().green, width: 1.8, dash: [6, 3] }, { stroke: () => p().blue, width: 2.5 }],
+    series: () => [{ stroke: () => p().fg, width: 1.3, dash: [6, 3] }, ownLine(st, env)],
     other: (c) => c.loss, format: shown, range: (others) => padded([...data(env.view), ...others], false),
-    legend: ({ now }) => [{ name: head()[1], ...LEAD, ys: now.loss },
-      { name: head()[0], colour: "green", width: 2, dash: [6, 3], ys: now.train_loss }],
+    legend: ({ now }) => [{ name: head()[1], ...leadOf(st.run), ys: now.loss },
+      { name: head()[0], colour: "fg", width: 1.3, dash: [6, 3], ys: now.train_loss }],
     read: (v, i) => `${data(v).map((ys, k) => `${head()[k]} ${shown(ys[i])}`).join("; ")}.`,
     cells: (v, i) => data(v).map((ys) => shown(ys[i])),
   };
@@ -107,6 +105,11 @@ function loss(st, env) {
 function decomposition(st, env) {
   const p = () => env.colours, TINT = { redundant: "orange", unique: "blue", masked: "purple" };
   const floors = (v) => ({ redundant: v.now.low.map(() => 0), unique: v.now.low, masked: v.now.mid });
+  const topsOf = (v) => ({ redundant: v.now.low, unique: v.now.mid, masked: v.now.top });
+  const meanings = () => ({
+    masked: translated("in clients only", "The groups are treated differently within clients, but that does not show overall."),
+    unique: translated("in clients + overall", "The groups are treated differently both within clients and overall."),
+    redundant: translated("overall only", "The overall difference that goes with the groups being at different clients.") });
 
   // Whether a part could be chance in each round. Null ranges exist for some rounds only; the next one applies.
   function byChance(v, a) {
@@ -119,7 +122,8 @@ function decomposition(st, env) {
   }
   const faded = (v) => ATOMS.filter((a) => byChance(v, a).some((within, i) => within && v.now[a][i] > 0));
   function over(u) {
-    const v = env.view, r = dpr(), g = u.ctx, tops = { redundant: v.now.low, unique: v.now.mid, masked: v.now.top };
+    const v = env.view, r = dpr(), g = u.ctx, tops = topsOf(v);
+    u.root.dataset.edges = ATOMS.filter((a) => edge(u, g, v.now.x, floors(v)[a], tops[a], p()[TINT[a]])).join(" ");
     const at = v.now.x.map((_, i) => i).filter((i) => known(v.now.top[i]));
     const midway = (k, other) => u.valToPos((v.now.x[at[k]] + v.now.x[at[other] ?? at[k]]) / 2, "x", true);
     for (const a of faded(v)) {
@@ -171,15 +175,17 @@ function decomposition(st, env) {
     offered: () => st.run.predicts && st.hasClasses() && (st.run.groups.length > 1 || !st.run.title && !st.run.groups.length)
       && (!evaluated(env) || recorded(env.view.now.top) || underWay(st) && st.run.decomposes),
     data: (v) => [v.now.top, v.now.mid, v.now.low],   // top first: bands fill down to the series below
-    series: () => [...ATOMS].reverse().map((a, i) => ({ stroke: () => p()[TINT[a]], width: 1.3,
+    series: () => ATOMS.map((_, i) => ({ stroke: "transparent", width: 1,   // see `edge`
       fill: i === 2 ? () => p().hatch.redundant : undefined })),
     bands: () => [{ series: [1, 2], fill: () => p().hatch.masked }, { series: [2, 3], fill: () => p().hatch.unique }],
     other: (c) => (env.expanded || c === env.view.rival ? c.top : []),   // several lines would hide the parts
+    otherName: (run) => translate("{name}, total", run),
     format: (v) => plain(v, 3), range: (others) => fromZero([env.view.now.top, ...others], 0.04),
     ticks: compact, unit: translate("bits"),
     legend: (v) => [...[["masked", "dots"], ["unique", "full"], ["redundant", "rise"]].map(([a, pattern]) => (
-      { name: translate(a), colour: TINT[a], pattern, ys: v.now[a] })),
-    faded(v).length && { name: translate("faded: could be chance"), colour: "soft", pattern: "faded" }],
+      { name: translate(a), colour: TINT[a], pattern, ys: v.now[a], middle: halfway(floors(v)[a], topsOf(v)[a]),
+        about: meanings()[a][env.expanded ? 1 : 0], title: meanings()[a][1] })),
+    faded(v).length && { name: translate("could be chance"), colour: "soft", pattern: "faded" }],
     read: (v, i) => (!known(v.now.top[i]) ? notEvaluated()
       : `${ATOMS.map((a) => `${translate(a)} ${withInterval(v, a, i)}`).join(", ")} ${translate("bits")}.${withinChance(v, i)}`),
     head: () => translated(...ATOMS, "global", "local", "null range"),
@@ -200,8 +206,8 @@ function groupGap(st, env) {
   return {
     key: "gap", name: translate("Gap"), title: translate("Gap between groups"),
     offered: () => st.run.predicts && st.run.groups.length > 1 && (!evaluated(env) || recorded(env.view.now.apart)),
-    series: () => [{ stroke: () => p().blue, width: 2.5 }, { width: 0 }, { width: 0 }],
-    bands: () => [{ series: [2, 3], fill: () => `${p().sky}55` }],
+    series: () => [ownLine(st, env), { width: 0 }, { width: 0 }],
+    bands: () => [{ series: [2, 3], fill: () => `${p()[leadOf(st.run).colour]}33` }],
     data: (v) => [v.now.apart, v.now.apart_hi, v.now.apart_lo],
     other: (c) => c.apart, format: (v) => (inPoints() ? signed(100 * v, 1) : significant(v)),
     range: (others) => {
@@ -211,7 +217,8 @@ function groupGap(st, env) {
     },
     under: (u) => inside(u, (g) => level(u, g, 0, p().soft)),
     ticks: (v) => (inPoints() ? signed(100 * v, 0) : compact(v)),
-    legend: ({ now }) => [{ name: name(), ...LEAD, ys: now.apart }, ...interval({ name: translate("95% CI"), colour: "sky", width: 8 })],
+    legend: ({ now }) => [{ name: name(), ...leadOf(st.run), ys: now.apart },
+      ...interval({ name: translate("95% CI"), ...leadOf(st.run), pattern: "faded", middle: now.apart_lo })],
     read: (v, i) => (!known(v.now.apart[i]) ? notEvaluated() : `${name()}: ${gapText(st, v.now.apart[i])}`
       + (known(v.now.apart_lo[i]) ? ` (${between(v.now.apart_lo[i], v.now.apart_hi[i])}).` : ".")),
     head: () => [name(), ...interval(translate("95% CI"))],
@@ -222,23 +229,22 @@ function groupGap(st, env) {
 
 // A band from each round's worst client to its best and, unless there are many, one line per client.
 function clientSpread(st, env) {
-  const p = () => env.colours;
+  const p = () => env.colours, own = () => p()[leadOf(st.run).colour];
   const whose = () => (env.who >= 0 ? env.who : (st.run.ids || []).indexOf(env.marked));
   const summary = (v) => [v.now.worst_client, v.now.mean_client, v.now.best_client];
   return {
     key: "clients", name: translate("Clients"), title: translate("Spread across clients"),
     offered: () => st.run.predicts && (!evaluated(env) || recorded(env.view.now.mean_client)),
-    series: () => [...Array.from({ length: st.run.lines }, () => ({ stroke: () => p().sky, width: 1, alpha: 0.7 })),
-      { stroke: () => p().blue, width: 2.5 }],
+    series: () => [...Array.from({ length: st.run.lines }, () => ({ ...ownLine(st, env, 0.8), alpha: 0.3 })), ownLine(st, env, 1.3)],
     data: (v) => [...v.now.clients, v.now.mean_client],
     other: (c) => c.worst_client, otherName: (run) => translate("worst: {name}", run), format: st.score,
     range: (others) => padded([...summary(env.view), ...others], st.inPercent()),
     ticks: (v) => (st.inPercent() ? percentTick(v) : compact(v)),
-    under: (u) => inside(u, (g) => area(u, g, env.view.now.x, env.view.now.worst_client, env.view.now.best_client, p().sky)),
+    under: (u) => inside(u, (g) => area(u, g, env.view.now.x, env.view.now.worst_client, env.view.now.best_client, own(), 0.1)),
     over: (u) => inside(u, (g) => {
       const { now } = env.view;
-      line(u, g, now.x, now.worst_client, p().vermillion, 1.5, []);
-      if (now.clients[whose()]) line(u, g, now.x, now.clients[whose()], p().purple, 3.5, []);
+      line(u, g, now.x, now.worst_client, own(), 2.5, []);
+      if (now.clients[whose()]) line(u, g, now.x, now.clients[whose()], p().fg, 2, []);
     }),
     // The client whose line is nearest to the pointer, within a few pixels.
     pointed: (u) => {
@@ -248,10 +254,10 @@ function clientSpread(st, env) {
       const nearest = Math.min(...far, Infinity);
       return nearest < 8 ? far.indexOf(nearest) : -1;
     },
-    legend: ({ now }) => [{ name: translate("best client"), colour: "sky", width: 1, ys: now.best_client, minor: true },
-      { name: translate("mean"), ...LEAD, ys: now.mean_client },
-      { name: translate("worst client"), colour: "vermillion", width: 1.5, ys: now.worst_client },
-      now.clients[whose()] && { name: st.clientName(whose()), colour: "purple", width: 3.5, ys: now.clients[whose()] }],
+    legend: ({ now }) => [{ name: translate("best client"), ...leadOf(st.run), pattern: "faded", ys: now.best_client, minor: true },
+      { name: translate("mean"), ...leadOf(st.run), width: 1.3, ys: now.mean_client },
+      { name: translate("worst client"), ...leadOf(st.run), ys: now.worst_client },
+      now.clients[whose()] && { name: st.clientName(whose()), colour: "fg", width: 2, ys: now.clients[whose()] }],
     read: (v, i) => (!known(v.now.mean_client[i]) ? notEvaluated() : [
       `${translate("mean")} ${st.score(v.now.mean_client[i])}`,
       `${translate("worst client")} ${st.score(v.now.worst_client[i])}${known(v.now.worst_at[i]) ? ` (${st.clientWords(v.now.worst_at[i])})` : ""}`,
@@ -263,19 +269,18 @@ function clientSpread(st, env) {
 
 // Upload is stacked on download: equal amounts stay apart, and the upper edge is the total.
 function communication(st, env) {
-  const p = () => env.colours, range = () => fromZero([env.view.now.total, ...env.view.others.map((c) => c.total)], 1);
+  const own = () => env.colours[leadOf(st.run).colour], range = () => fromZero([env.view.now.total, ...env.view.others.map((c) => c.total)], 1);
   const unit = () => (range()[1] < 1 ? ["kB", 1e3] : range()[1] < 2000 ? ["MB", 1] : ["GB", 1e-3]);
   return {
     key: "communication", name: translate("Bytes"), offered: () => true, range,
-    series: () => [{ stroke: () => p().blue, width: 1.5 },
-      { stroke: () => p().sky, width: 1, fill: () => p().hatch.download }],
-    bands: () => [{ series: [1, 2], fill: () => p().hatch.upload }],
+    series: () => [ownLine(st, env, 1.5), { stroke: "transparent", width: 1, fill: () => `${own()}40` }],
+    bands: () => [{ series: [1, 2], fill: () => `${own()}99` }],
     data: (v) => [v.now.total, v.now.down],
     other: (c) => c.total, format: amount,
     ticks: (v) => axisMb(v * unit()[1]),
     get unit() { return unit()[0]; },
-    legend: ({ now }) => [{ name: translate("upload"), colour: "blue", pattern: "full", ys: now.up },
-      { name: translate("download"), colour: "sky", pattern: "pale", ys: now.down }],
+    legend: ({ now }) => [{ name: translate("upload"), ...leadOf(st.run), pattern: "full", ys: now.up, middle: halfway(now.down, now.total) },
+      { name: translate("download"), ...leadOf(st.run), pattern: "pale", ys: now.down, middle: now.down.map((v) => v / 2) }],
     read: (v, i) => translate("{up} uploaded and {down} downloaded, {sum} in {seconds} s.",
       { ...sent(v.now.up[i], v.now.down[i]), seconds: plain(v.now.seconds[i], 1) }),
     head: () => translated("upload", "download", "seconds"),
@@ -303,9 +308,9 @@ function privacyBudget(st, env) {
   return {
     key: "epsilon", name: "ε", title: translate("Privacy budget"), head, ticks: compact, unit: "ε",
     offered: () => recorded(env.view.now.epsilon),
-    series: () => [{ stroke: () => env.colours.purple, width: 2.5 }], data: (v) => [v.now.epsilon],
+    series: () => [ownLine(st, env)], data: (v) => [v.now.epsilon],
     other: (c) => c.epsilon, format: shown, range: (others) => fromZero([env.view.now.epsilon, ...others], 1),
-    legend: ({ now }) => [{ name: head()[0], colour: "purple", width: 2.5, ys: now.epsilon }],
+    legend: ({ now }) => [{ name: head()[0], ...leadOf(st.run), ys: now.epsilon }],
     read: (v, i) => `ε = ${shown(v.now.epsilon[i])}.`, cells: (v, i) => [shown(v.now.epsilon[i])],
   };
 }

@@ -1,17 +1,17 @@
 // The stage: shows the scenes that Python draws (lab/scenes.py), and lets the user select a client and set its role.
 
-const STAGE = { width: 580, height: 440 }, SERVER = -1, REACH = 16;   // REACH: how far beside a client a click counts
+const STAGE = { width: 460, height: 350 }, SERVER = -1, REACH = 16;   // REACH: how far beside a client a click counts
 const svgTag = (name) => document.createElementNS("http://www.w3.org/2000/svg", name);
 
 function makeStage(model, st, env) {
   const ROLES = [["included", translate("Participates"), "p"], ["excluded", translate("Excluded"), "x"],
     ["malicious", translate("Malicious"), "m"]];
-  const svg = svgTag("svg"), layers = svgTag("g"), ring = svgTag("circle");
+  const svg = svgTag("svg"), layers = svgTag("g"), ring = svgTag("circle"), results = makeResults(st, env);
   svg.setAttribute("viewBox", `0 0 ${STAGE.width} ${STAGE.height}`);
   svg.setAttribute("role", "img");
   svg.classList.add("fl-federation");
   ring.classList.add("flb-ring");
-  svg.append(layers, ring);
+  svg.append(results.under, layers, results.over, ring);
   const view = tag("div", { class: "flb-scene", tabindex: "0", role: "group",
     "aria-label": translate("Federation. The arrow keys select a client.") }, svg);
   const facts = tag("p", { role: "status" }), note = tag("p", { class: "flb-scene-note" });
@@ -20,7 +20,7 @@ function makeStage(model, st, env) {
   const roles = tag("div", { role: "group", "aria-label": translate("Role") }, ...buttons);
   const hint = tag("p", { class: "flb-hint" }, translate("Pause or rewind to change its role."));
   const inspector = tag("div", { class: "flb-inspector", hidden: "" }, facts, roles, hint);
-  const node = tag("div", { class: "flb-stage" }, view, note, inspector);
+  const node = tag("div", { class: "flb-stage" }, view, results.node, note, inspector);
   let scene = [], targets = [], open = false;
 
   const drawFacts = redrawn(facts, (text) => text.replace(": ", "\n").split("\n").map((line, i) => tag(i ? "span" : "strong", {}, line)));
@@ -40,12 +40,10 @@ function makeStage(model, st, env) {
     return targets.filter((target) => distance(target) < REACH).sort((a, b) => distance(a) - distance(b))[0];
   }
   function describe({ id, text }) {
-    const [round, , , states] = scene, now = env.view.now;
+    const [round, , , states] = scene;
     if (id === SERVER || !+round) return text;
     const [state] = Object.entries(JSON.parse(states)).find(([, ids]) => ids.includes(id)) ?? [];
-    const scores = now.clients[st.run.ids.indexOf(id)] ?? [], score = scores[lastKnown(scores, env.cut ?? undefined)];
-    return [text, state && `${translate("Round {round}", { round })}: ${state}`,
-      known(score) && `${st.metricName()} ${st.score(score)}`].filter(Boolean).join("\n");
+    return [text, state && `${translate("Round {round}", { round })}: ${state}`, ...results.describe(id)].filter(Boolean).join("\n");
   }
 
   function wanted() {
@@ -83,6 +81,7 @@ function makeStage(model, st, env) {
   function draw() {
     drawScene(wanted());
     const round = +node.dataset.round;   // a long run keeps some rounds only, and a saved notebook the last
+    results.draw([...layers.querySelectorAll("[data-client]")], round ? clients() : []);
     put(note, round && env.cut !== null && round !== env.round ? translate("Round {round}", { round }) : "");
     drawSelection();
   }
@@ -100,7 +99,7 @@ function makeStage(model, st, env) {
   inspector.addEventListener("mousedown", (event) => event.preventDefault());   // Safari does not focus a clicked button
   node.addEventListener("focusout", ({ relatedTarget }) => { if (!node.contains(relatedTarget)) { open = false; env.redraw(); } });
   node.addEventListener("keydown", (event) => {
-    if (event.ctrlKey || event.metaKey || event.altKey) return;
+    if (event.ctrlKey || event.metaKey || event.altKey || results.node.contains(event.target)) return;
     const all = clients(), at = all.indexOf(selected()), back = Math.max(at, 0) - 1, tenth = Math.ceil(all.length / 10);
     const to = { ArrowRight: at + 1, ArrowDown: at + 1, ArrowLeft: back, ArrowUp: back, PageDown: at + tenth, PageUp: at - tenth,
       Home: 0, End: -1 }[event.key];

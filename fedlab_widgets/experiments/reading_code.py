@@ -1,0 +1,70 @@
+"""The call that reads a task's files again, for exported code."""
+
+from __future__ import annotations
+
+import ast
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from ..parts.task.arrays import Arrays
+from ..parts.task.origin import origin_of
+
+READERS = ("fl.from_file", "fl.from_folder", "fl.from_interactions")
+
+
+class Reading(NamedTuple):
+    """A reader and its arguments.
+
+    Attributes:
+        reader: The function's name.
+        source: Its first argument: a path, or a list or dictionary of paths.
+        keywords: Its other arguments.
+        absent: The paths that do not exist, as after an upload in the browser.
+        is_whole: Whether the call gives exactly the task, which is unknown if another process read it.
+    """
+
+    reader: str
+    source: Any
+    keywords: dict[str, Any]
+    absent: list[str]
+    is_whole: bool
+
+
+def reading_of(task: Arrays) -> Reading | None:
+    """How a task was read from files; None if that needs the user's objects, such as a data frame.
+
+    The spec may come from anyone, so only a known reader with literal arguments is accepted.
+    """
+    try:
+        call: Any = ast.parse(task.made_by, mode="eval").body
+        reader, (source,) = ast.unparse(call.func), map(ast.literal_eval, call.args)
+        keywords = {keyword.arg: ast.literal_eval(keyword.value) for keyword in call.keywords}
+    except (SyntaxError, ValueError, TypeError, AttributeError, RecursionError):
+        return None
+    if reader not in READERS or None in keywords:
+        return None
+    origin, absent = origin_of(task), []
+
+    def located(name: Any) -> Any:
+        if isinstance(name, list):
+            return [*map(located, name)]
+        if isinstance(name, dict):
+            return {client: located(each) for client, each in name.items()}
+        path = origin.paths.get(name) if origin else None
+        if path is not None:
+            name = (path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path).as_posix()
+        if not _exists(name):
+            absent.append(str(name))
+        return name
+
+    source = located(source)
+    if origin and isinstance(keywords.get("test"), str) and keywords["test"] in origin.paths:
+        keywords["test"] = located(keywords["test"])
+    return Reading(reader, source, keywords, absent, origin is not None and origin.fields == dict(task))
+
+
+def _exists(name: Any) -> bool:
+    try:
+        return Path(name).exists()
+    except (OSError, TypeError):
+        return False

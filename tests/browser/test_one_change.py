@@ -1,0 +1,175 @@
+"""At 1366 x 768 with the file browser open, the lab says what each change did, and all of its text can be read."""
+
+import json
+import re
+from pathlib import Path
+
+import nbformat
+import pytest
+
+from fedlab_widgets.course import folder
+from fedlab_widgets.drawing.chart import COLOURS
+from fedlab_widgets.drawing.theme import LIGHT
+
+from ..regenerate.labs import LABS, statements_of
+from ..widgets.data.test_code_for_files import CSV
+from .page import OUT_OF_SIGHT, UNREADABLE
+from .test_axe import serious
+
+expect = pytest.importorskip("playwright.sync_api").expect
+expect.set_options(timeout=120_000)
+pytestmark = [pytest.mark.browser, pytest.mark.long]
+# The choices before each run, its name, and its reference.
+SIX = [({}, "FedAvg", None), ({"Partition": "Dirichlet"}, "Dirichlet", "FedAvg"),
+       ({"Fairness": "Reweighing"}, "Reweighing", "Dirichlet"),
+       ({"Fairness": "None", "Privacy": "DP-SGD"}, "DP-SGD", "Dirichlet"),
+       ({"Privacy": "None", "Attack": "Sign flipping"}, "Sign flipping", "Dirichlet"),
+       ({"Aggregator": "Median"}, "Median", "Sign flipping")]
+STROKE = "all => all.map(path => getComputedStyle(path).stroke)"
+
+
+@pytest.fixture
+def lab(cell):
+    def open_(code):
+        page = cell(code, 1366, 768)
+        page.command("filebrowser:activate")
+        page.page.locator(".fls[aria-busy=false]").wait_for()
+        page.wait_for("b.dataset.seq >= 0")
+        page.takes(0)
+        return page
+    return open_
+
+
+def train(page):
+    number = int(page.data()["run"]) + 1
+    page.button("Start").click()
+    page.wait_for(f"b.dataset.run == {number} && b.dataset.state === 'done'", 300)
+    page.kernel("await lab.wait(300)")
+
+
+def check_screen(page):
+    """Everything is in sight and readable."""
+    whole = page.page.locator(".fedlab-lab")
+    whole.evaluate("lab => lab.scrollIntoView()")
+    page.settle()
+    assert page.page.locator(".jp-FileBrowser").bounding_box()["width"] > 200
+    assert whole.evaluate(UNREADABLE) == {} and not page.broken
+    assert page.page.evaluate(OUT_OF_SIGHT) | {"settings": "fewer in a lesson"} == {"settings": "fewer in a lesson"}
+
+
+def on_stage(page):
+    """Each client's accuracy in percent, and the sign of its gain."""
+    texts = page.page.locator("[data-result]").all_text_contents()
+    return [(int(re.match(r"\d+", text)[0]), bool({*text} & {*"▲△"}) - bool({*text} & {*"▼▽"})) for text in texts]
+
+
+def recorded(page, round):
+    """The accuracy of each client in the selected run, and in its reference."""
+    return json.loads(page.kernel(f"print([run.rows[{round}]['client_accuracy'].tolist() "
+                                  "for run in (lab.board.runs()[0], lab.board.reference())])"))
+
+
+def check_stage(page, round):
+    for (shown, sign), now, before in zip(on_stage(page), *recorded(page, round), strict=True):
+        assert abs(shown - 100 * now) <= 0.51
+        assert abs(now - before) < 0.0051 if sign == 0 else sign * (now - before) > 0.0049
+
+
+def test_six_runs_in_a_row(lab):
+    page = lab("import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(), out='runs-six')\nlab")
+    find = page.page.locator
+    for number, (choices, name, reference) in enumerate(SIX, 1):
+        for menu, entry in choices.items():
+            page.set(menu, entry)
+        if find(".fls-more").get_attribute("aria-expanded") == "true":
+            find(".fls-more").click()
+        train(page)
+        check_screen(page)
+        expect(find(".flb-name")).to_have_text([name for _, name, _ in SIX[:number]])
+        if reference is None:
+            continue
+        expect(find("[data-card=convergence] [data-run]")).to_have_text([re.compile(f"{reference}$")])
+        expect(find(".flb-against")).to_contain_text(re.compile(f"^{[*choices][-1]}: .* → {name}.*“{reference}”"))
+        if name == "Reweighing":
+            expect(find(".flb-results select")).to_have_value("gap")
+            expect(find(".flb-against [data-good=true]")).to_contain_text("gap")
+            continue
+        check_stage(page, 30)
+        if name == "Dirichlet":
+            now, before = map(min, recorded(page, 30))
+            expect(find(".flb-against [data-good=false]")).to_contain_text(f"{before:.1%} to {now:.1%}")
+            few = json.loads(page.kernel("print([c['held_out'] for c in lab.board.runs()[0].clients])"))
+            assert "±" in find("[data-result]").all_text_contents()[few.index(min(few))]
+    assert find(".flb-chip > svg path").evaluate_all(STROKE) == [
+        "rgb({}, {}, {})".format(*bytes.fromhex(LIGHT[colour][1:])) for colour in COLOURS[:6]]
+    assert min(box.bounding_box()["width"] for box in find(".flb-plots .u-over").all()) > 330
+
+    find(".flb-slider").fill("3")
+    expect(find(".flb-against")).to_contain_text("round 3:")
+    check_stage(page, 3)
+    page.page.get_by_role("button", name="Compare with FedAvg").press("Enter")
+    expect(find(".flb-against")).to_contain_text("“FedAvg”")
+    check_stage(page, 3)
+    find(".flb-slider").fill("30")
+    page.button("Show all").press("Space")
+    expect(page.board()).to_have_attribute("data-others", "30,30,30,30,30")
+    check_screen(page)
+    page.command("apputils:change-theme", theme="JupyterLab Dark")
+    expect(page.board()).to_have_attribute("data-theme", "dark")
+    page.settle()
+    assert serious(page, ".fedlab-lab") == []
+    page.command("apputils:change-theme", theme="JupyterLab Light")
+
+
+@pytest.mark.slow
+def test_a_choice_without_effect_is_repeated_and_leads_to_its_standard_setting(lab):
+    page = lab("import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=5), out='runs-idle')\nlab")
+    train(page)
+    page.set("Aggregator", "Median")
+    train(page)
+    page.button("more seeds").press("Enter")
+    expect(page.page.locator(".flb-follow")).to_contain_text("Over 5 seeds")
+    check_screen(page)
+    page.page.locator(".flb-offer").press("Enter")
+    page.wait_for("b.dataset.run == 4 && b.dataset.state === 'done'", 300)
+    expect(page.page.locator(".flb-against [data-good=true]").first).to_be_visible()
+
+
+@pytest.mark.parametrize(("lesson", "control", "value"), [
+    ("01", "Partition", "IID"), ("08", "ε", 1), ("11", "Fairness", "Reweighing")])
+def test_lessons_have_the_same_lab(lab, lesson, control, value):
+    path, index = next(each for each in LABS if each[0].name.startswith(lesson) and each[0].parent.name == "notebooks")
+    page = lab("\n".join(statements_of(nbformat.read(path, 4).cells[:index + 1])))
+    train(page)
+    check_screen(page)
+    page.set(control, value)
+    train(page)
+    check_screen(page)
+    assert not page.page.locator(".fedlab-drawer").count() and "→" in page.page.locator(".flb-against").inner_text()
+
+
+def test_an_uploaded_table_is_set_up_within_one_screen(lab):
+    page = lab("import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=2), out='runs-upload')\nlab")
+    page.set("Dataset", "Your file…")
+    with page.page.expect_file_chooser() as chooser:
+        page.page.locator(".fl-upload").click()
+    chooser.value.set_files({"name": "visits.csv", "mimeType": "text/csv", "buffer": CSV.encode()})
+    panel = page.page.locator(".fl-your-file")
+    expect(panel).to_contain_text("In use")
+    page.page.locator(".fedlab-lab").evaluate("lab => lab.scrollIntoView()")
+    page.settle()
+    expect(panel).to_be_in_viewport(ratio=0.99)
+    assert panel.evaluate(UNREADABLE) == {}
+    page.button("Use these data").click()
+    expect(panel).to_have_count(0)
+    train(page)
+    check_screen(page)
+
+
+@pytest.mark.slow
+def test_the_manual_opens_rendered(other_server):
+    open_ = other_server(environment={"JUPYTER_CONFIG_PATH": str(Path(folder.__file__).with_name("jupyter"))})
+    (other_server.home / "root" / "page.md").write_text("# A heading")
+    page = open_("empty", [""], run=False)
+    page.page.locator(".jp-DirListing-item", has_text="page.md").dblclick()
+    expect(page.page.locator(".jp-MarkdownViewer h1")).to_contain_text("A heading")

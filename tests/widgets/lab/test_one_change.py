@@ -1,0 +1,179 @@
+"""What changed between two runs, which run is the reference, who gained, and whether the difference holds."""
+
+import asyncio
+import json
+import time
+
+import numpy as np
+import pytest
+from scipy import stats
+
+import fedlab_widgets as fl
+from fedlab_widgets.core.events import Evaluated, Started
+from fedlab_widgets.drawing.chart import COLOURS
+from fedlab_widgets.runs.report.client_results import MOST, ClientResults
+from fedlab_widgets.runs.store.run_list import find
+from fedlab_widgets.widgets.form.main_controls import CONTROLS
+from fedlab_widgets.widgets.lab.run_changes import Relation, changes, nearest, relation
+from fedlab_widgets.widgets.lab.seed_repeats import FURTHER, verdict
+from fedlab_widgets.widgets.runs.comparison import Ticked
+
+from .test_what_the_screen_shows import ask, branch, chips, page_of
+
+DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=6), rounds=3)
+USUAL = fl.Experiment()
+CENTRAL = {"privatise": fl.Gaussian(epsilon=3.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
+
+
+@pytest.mark.parametrize(("before", "after", "names"), [
+    ({}, CENTRAL, ["Central DP"]), (CENTRAL, {}, ["No privacy"]), ({"local": fl.PrivateSGD()}, {}, ["No privacy"]),
+    ({"local": fl.PrivateSGD()}, CENTRAL, ["Central DP"]),
+    ({}, {"local": fl.PrivateSGD(lr=0.5)}, ["DP-SGD", "Learning rate 0.5"]),
+    (CENTRAL, CENTRAL | {"privatise.epsilon": 8}, ["ε 8"]),
+    ({}, CENTRAL | {"partition.clients": 20, "rounds": 5}, ["20 clients", "Central DP", "5 rounds"]),
+    ({}, {"partition": fl.Dirichlet(clients=20)}, ["Dirichlet", "20 clients"]),
+    ({}, {"aggregate.weights": "uniform"}, ["Weights: uniform"]), ({}, {"name": "another"}, []),
+    ({"fairness": fl.ParityPenalty()}, {"fairness": fl.ParityPenalty(weight=3)}, ["Penalty weight 3"]),
+    ({"aggregate": "median"}, {"method": fl.FedProx(), "aggregate": "mean"}, ["FedProx", "Mean"])])
+def test_only_the_users_choices_count(before, after, names):
+    assert sorted(change.name for change in changes(USUAL.changed(**before), USUAL.changed(**after))) == sorted(names)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("key", ["partition", "method", "aggregate", "fairness", "privatise", "attack", "encode"])
+def test_a_featured_choice_is_one_change_in_its_menus_words(screen, key):
+    s = screen()
+    labels = {value: label for value, label, _ in s.lab.setup.menus[key]}
+    for value in s.lab.setup.featured[key]:
+        s.lab.setup.choices.take(USUAL)
+        e = s.set(**{key: value})
+        if e != USUAL and s.notice["kind"] != "conflict":
+            first, *more = changes(USUAL, e)
+            assert (first.key, first.name) == (key, labels[value]) and first.text.startswith(CONTROLS[key][0])
+            assert [change.key for change in more] == ["local.batch"] * e.partition.splits_columns, value
+            assert relation(e, USUAL).distance == 1 + len(more)
+
+
+def test_the_reference_is_the_earlier_run_that_differs_least():
+    distances = {1: 1, 2: 1, 3: 2, 5: 0}
+    others = {place: Relation(distance=distance) for place, distance in distances.items()}
+    assert [nearest(others, own) for own in (0, 4, 6)] == [5, 2, 5] and nearest({}, 1) is None
+
+
+def test_a_long_list_of_changes_is_counted_in_full():
+    found = relation(USUAL, USUAL.changed(aggregate="median", rounds=5, seed=1, **{"local.lr": 0.3, "local.batch": 8}))
+    assert found.distance == 5 and found.text.count("→") == 2 and "3" in found.text.rpartition(";")[2]
+
+
+@pytest.mark.long
+def test_a_run_keeps_its_name_and_colour_everywhere(screen, tmp_path):
+    s, seen = screen(DIGITS), {}
+    for choices in ({}, {"partition": "dirichlet"}, {"aggregate": "median"}, {"partition": "iid"}, {}):
+        s.set(**choices), s.start()
+        for run in s.lab.board.runs():
+            assert seen.setdefault(run.path, (run.name, run.style)) == (run.name, run.style)
+    assert chips(s.lab) == ["FedAvg", "Dirichlet", "Median", "IID", "IID (2)"]
+    ask(s.lab, "remove", "FedAvg"), ask(s.lab, "select", "Median")
+    page = page_of(s.lab)
+    assert [*zip(page["names"], page["styles"], strict=True)] == [*seen.values()][1:]
+    listed = [run for run in find(tmp_path) if seen[run.path.resolve()][0] in ("Dirichlet", "IID")]
+    lines = {mark.name: mark.colour for mark in Ticked(listed).results.overlay("accuracy")[0].marks}
+    assert lines == {"Dirichlet": COLOURS[1], "IID": COLOURS[3]}
+    assert sorted(row["name"] for row in s.lab.recorded.table["rows"]) == sorted(name for name, _ in seen.values())
+    other = screen(DIGITS).lab
+    other.open_run(fl.open_run(listed[0].path))
+    asyncio.run(other.wait(60))
+    assert (other.board.runs()[0].name, other.board.runs()[0].style) == seen[listed[0].path.resolve()]
+
+
+@pytest.mark.long
+def test_a_pin_outlasts_runs_and_opening_a_run_writes_nothing(screen, tmp_path):
+    s = screen(DIGITS)
+    s.start(), s.set(aggregate="median"), s.start(), s.set(partition="dirichlet"), s.start()
+    board = s.lab.board
+    assert board.reference().name == "Median"
+    ask(s.lab, "pin", "FedAvg", True)
+    s.set(rounds=2), s.start()
+    assert board.reference().name == "FedAvg" and board.reference().relation.distance == 3
+    ask(s.lab, "pin", "FedAvg", False)
+    assert board.reference().name == "Dirichlet"
+    stored = fl.run(DIGITS.changed(seed=4), tmp_path / "stored", progress=False)
+    before = {path: path.read_bytes() for path in stored.path.iterdir()}
+    s.lab.open_run(stored)
+    asyncio.run(s.lab.wait(60))
+    assert board.runs()[0].name == "Random seed 4"
+    assert {path: path.read_bytes() for path in stored.path.iterdir()} == before
+
+
+def test_a_clients_result_and_its_margin():
+    counts = np.zeros((3, 2, 2, 2), int)   # [client, group, label, prediction]
+    counts[0] = [[[700, 50], [50, 200]], [[400, 100], [100, 400]]]
+    counts[1, 0] = [[7, 1], [0, 0]]
+    start = Started(0, 1, 0.5, 1, 1, ["no", "yes"], ["a", "b"], [{"client": i} for i in (4, 7, 9)])
+    results = ClientResults(USUAL, start)
+    results.hear(Evaluated(1, {}, None, counts.ravel().tolist(), [*counts.shape]))
+    (_, (large, small)), = results.of_rounds()
+    assert (large.client, large.samples, large.value, large.gap, large.few) == (4, 2000, 0.85, 0.25, False)
+    assert (small.client, small.value, small.gap, small.few) == (7, 0.875, None, True)
+    for result in (large, small):
+        low, _ = stats.binomtest(round(result.value * result.samples), result.samples).proportion_ci(method="wilson")
+        assert result.margin == pytest.approx(result.value - low, abs=1e-3)
+
+
+def test_a_long_run_keeps_few_results_and_always_the_latest():
+    start = Started(0, 1001, 0.5, 1, 1, [], ["all"], [{"client": i, "held_out": 60} for i in range(100)],
+                    kind="regression", metric="rmse")
+    results = ClientResults(USUAL, start)
+    for round in range(1, 1002):
+        results.hear(Evaluated(round, {}, by_client=[0.5] * 100))
+    kept = results.of_rounds()
+    assert len(kept) * 100 <= MOST and kept[-1][0] == 1001 and kept[0][1][0].margin is None
+    json.dumps(kept, allow_nan=False)
+
+
+@pytest.mark.parametrize("values", [[-0.2, -0.3, -0.25, -0.1, -0.2], [0.05, -0.04, 0.01, 0.06, 0.0], [0.0] * 5])
+def test_a_change_holds_if_its_interval_leaves_out_zero(values):
+    holds = any(values) and stats.ttest_1samp(values, 0).pvalue < 0.05
+    assert ("holds" in verdict([("Accuracy", values, True)])) == holds
+
+
+def repeated(lab):
+    def until(condition):
+        end = time.monotonic() + 300
+        while not condition(*lab.board.controls["repeat"]):
+            assert time.monotonic() < end, lab.board.controls
+            time.sleep(0.02)
+
+    until(lambda _, label: label)
+    ask(lab, "repeat")
+    until(lambda _, label: not label)
+    return lab.board.controls["repeat"][0]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("round", [0, 2], ids=["new run", "branch"])
+def test_both_runs_are_repeated_with_further_seeds(screen, tmp_path, round):
+    s = screen(DIGITS.changed(seed=5))
+    s.start()
+    attack = s.lab.experiment.changed(attack="sign_flip").attack
+    branch(s, round, attack="sign_flip") if round else (s.set(attack="sign_flip"), s.start())
+    said, gains = repeated(s.lab), []
+    assert len(fl.list_runs(tmp_path)) == 2, "repetitions leave no folders"
+    for seed in range(5, 6 + FURTHER):
+        plain = fl.run(DIGITS.changed(seed=seed), tmp_path / f"a{seed}", progress=False)
+        attacked = (plain.branch(round, out=tmp_path / f"b{seed}", attack=attack, progress=False) if round else
+                    fl.run(plain.experiment.changed(attack=attack), tmp_path / f"b{seed}", progress=False))
+        gains.append(100 * (attacked.history.accuracy.iloc[-1] - plain.history.accuracy.iloc[-1]))
+    half = stats.t.ppf(0.975, FURTHER) * stats.sem(gains)
+    assert f"Accuracy {np.mean(gains):+.1f} ± {half:.1f}".replace("-", "−") in said
+
+
+@pytest.mark.long
+def test_a_defence_without_an_attacker_leads_to_its_standard_setting(screen):
+    s = screen(DIGITS)
+    s.start(), s.set(aggregate="median"), s.start()
+    assert s.lab.board.controls["idle"] == s.lab.setup.state["about"] != ""
+    launched = []
+    s.lab._training.start = lambda e, *_: launched.append(e)
+    ask(s.lab, "offer")
+    assert launched[0].aggregate == fl.Median() and launched[0].attack is not None
