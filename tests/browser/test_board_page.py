@@ -187,7 +187,7 @@ def test_only_runs_on_the_same_data_are_compared(page):
     ({}, {"accuracy": 0.801, "worst_client": 0.61}, []),
     ({}, {"accuracy": 0.81, "worst_client": 0.4}, [("40.0%", False), ("81.0%", True)]),
     ({"apart": -0.02}, {"apart": -0.15, "bytes_up": 900}, [("−15.0", False), ("0.900 kB", True)]),
-    ({"apart": 0.2}, {"apart": -0.1, "bytes_up": 2000}, [("2.00 kB", False), ("−10.0", True)]),
+    ({"apart": 0.2}, {"apart": -0.1, "bytes_up": 2000}, [("−10.0", True), ("2.00 kB", False)]),
     ({}, {"epsilon": 3, "protects": "per sample"}, [("3 per sample", True)]),
     ({"epsilon": 3, "protects": "per client"}, {"epsilon": 8, "protects": "per client"}, [("8 per client", False)]),
     ({"epsilon": 3, "protects": "per client"}, {"epsilon": 1, "protects": "per sample"}, [("1 per sample", None)]),

@@ -24,9 +24,12 @@ def test_more_marks_a_way_out_and_a_scenario(lab):
     partitions = menu(lab, "Partition")
     few = partitions.evaluate(SHOWN)
     assert len(few) <= 10 and few[-1] == "More…"
-    partitions.focus()
-    partitions.select_option(label="More…")
+    partitions.click()
+    line = "option => getComputedStyle(option, '::after').content"
+    assert "random sample" in partitions.locator("[value=iid]").evaluate(line)
+    partitions.get_by_role("option", name="More…").click()
     partitions.locator("option", has_text="Domains (conflicts with Adult)").wait_for(state="attached", timeout=60_000)
+    partitions.get_by_role("option", name="Domains").wait_for()   # the list has opened again
     assert len(partitions.evaluate(SHOWN)) > len(few) and partitions.input_value() == "by_group"
     lab.page.keyboard.press("Escape")
 

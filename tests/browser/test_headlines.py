@@ -15,8 +15,8 @@ CASES = {
                   "Accuracy by client #% to #%", "clients"),
     "personalised": ("fl.recipe('ditto').changed(rounds=2)", "Personalised accuracy #%", "Accuracy by client #% to #%",
                      "clients"),
-    "backdoor": ("fl.recipe('backdoor').changed(rounds=2)", "Attack success rate #%", "Parity gap +# points",
-                 "disparity"),
+    "backdoor": ("fl.recipe('backdoor').changed(rounds=2)", "Attack success rate #%", "Accuracy by client #% to #%",
+                 "clients"),
     "own view": ("fl.recipe('private-bandits').changed(rounds=4)", "Regret #", "view:")}
 
 

@@ -78,12 +78,12 @@ def test_the_run_before_stays_in_the_plots_and_the_difference_is_said(cell):
     page.wait_for("b.dataset.state === 'done' && b.dataset.run === '2' && b.dataset.n === '6'", 120)
     assert page.data()["others"] == "6" and not page.page.locator(".flb-old").count()
     second = float(page.kernel("print(lab.run.history.accuracy.iloc[-1])"))
-    sign, points = "+−"[second < first], f"{abs(100 * (second - first)):.1f}"
-    assert points != "0.0"
+    assert second < first - 0.01
     said = page.page.locator(".flb-against").inner_text()
     print(f"accuracy {first:.4f}, then {second:.4f}; the lab says: {said!r}")
     name = page.page.locator(".flb-name").first.inner_text()
-    assert said == f"Accuracy {sign}{points} points against “{name}” in round 6. Learning rate: 0.1 → 0.0005."
+    assert said.startswith(f"Learning rate: 0.1 → 0.0005. Against “{name}” in round 6: ")
+    assert f"accuracy fell from {first:.1%} to {second:.1%}" in said
     assert name in page.page.locator("[data-card=convergence] .flb-legend").inner_text()
 
 
@@ -92,7 +92,7 @@ def test_a_run_that_fails_says_why_in_words(cell):
     page = opened(cell, experiment=SMALL.replace("rounds=6", "rounds=6, local=fl.SGD(lr=1, "
                                                               "weight_decay=10, steps=200)"))
     page.button("Start").click()
-    alert = page.page.locator(".jp-OutputArea-output [role=alert]", has_text="local.lr")
+    alert = page.page.locator(".jp-OutputArea-output [role=alert]", has_text="Learning rate")
     alert.wait_for(timeout=60_000)
     page.wait_for("b.dataset.state === 'failed'", 30)
     assert re.search("no longer finite|diverged", alert.inner_text()) and "Traceback" not in alert.inner_text()
@@ -146,6 +146,6 @@ lab = fl.Lab(name="{big}", show=("partition",), question="Which split is hardest
 lab"""], width=1366, height=768)
         page.button("Start").wait_for(timeout=60_000)
         pieces = {name: page.page.locator(f".fedlab-lab {name}").first for name in (
-            ".fedlab-question", ".flb-buttons button", ".fl-section", ".fl-form select", ".flb-plots h4")}
+            ".fedlab-question", ".flb-buttons button", ".fls-field select", ".flb-plots h4")}
         heights[big] = {name: piece.bounding_box()["height"] for name, piece in pieces.items()}
     assert all(heights[True][name] >= 1.15 * height for name, height in heights[False].items()), heights

@@ -84,11 +84,11 @@ def test_the_menus_show_each_run_and_the_grey_line_follows(opened, results, file
         saved.choose("Random seed", str(seed))
         own, other = (accuracy(results, rule, attack, seed) for rule in ("Median", "Mean"))
         assert saved.value() == f"{own:.1f}%"
-        expect(saved.page.locator(".flb-against")).to_contain_text(f"{abs(own - other):.1f} points")
+        expect(saved.page.locator(".flb-against")).to_contain_text(f"{other:.1f}% to {own:.1f}%")
         expect(saved.board).to_have_attribute("data-others", "6")
     saved.choose("Compare with", "Aggregator: Mean, Attack: None, Random seed: 0")
-    change = accuracy(results, "Median", "Flip", 1) - accuracy(results, "Mean", "None")
-    expect(saved.page.locator(".flb-against")).to_contain_text(f"{abs(change):.1f} points")
+    own, other = accuracy(results, "Median", "Flip", 1), accuracy(results, "Mean", "None")
+    expect(saved.page.locator(".flb-against")).to_contain_text(f"{other:.1f}% to {own:.1f}%")
     saved.choose("Compare with", "Nothing")
     expect(saved.board).to_have_attribute("data-others", "")
     assert saved.page.locator(".flb-advice button:visible").count() == 0

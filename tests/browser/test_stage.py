@@ -279,12 +279,12 @@ def test_a_reload_restores_the_stage_the_chips_and_the_slider(page):
     find(".flb-slider").fill("3")
     expect(find(".flb-stage")).to_have_attribute("data-round", "3")
     page.until_in_kernel("lab.board.round == 3")
-    chips, scene = find(".fls-chip, .flb-chip"), find(".flb-scene > svg")
-    texts, drawn = chips.all_text_contents(), scene.inner_html()
+    chips, scene = find(".fls-chip, .flb-chip"), find(".flb-scene > svg > g")
+    texts, drawn = chips.all_text_contents(), [layer.inner_html() for layer in scene.all()]
     page.save()
     page.ready()
     page.wait_for("b.dataset.seq >= 0 && b.dataset.others === '6'")
     expect(find(".flb-slider")).to_have_value("3")
     expect(find(".flb-stage")).to_have_attribute("data-round", "3")
     expect(chips).to_have_text(texts)
-    assert scene.inner_html() == drawn
+    assert [layer.inner_html() for layer in scene.all()] == drawn

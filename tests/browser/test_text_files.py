@@ -14,7 +14,7 @@ def test_from_the_menu_to_a_perplexity(notebook, tmp_path):
     model = tiny_model(tmp_path / "model", layers=1, positions=256)
     page = notebook("text", ["import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=2))\nlab"], height=1700)
     page.set("Dataset", "Your text files")
-    page.page.get_by_text("task.path is empty").first.wait_for()
+    page.page.get_by_text("file or folder is empty").first.wait_for()
     for label, value in (("file or folder", tmp_path / "texts"), ("tokenizer (model name)", model)):
         field = page.page.get_by_label(label).and_(page.page.locator("input")).first
         field.fill(str(value))

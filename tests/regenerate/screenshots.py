@@ -1,4 +1,4 @@
-"""Take the manual's screenshots of the lab, and record the README's animation."""
+"""Take the manual's screenshots of the lab, and record the animations."""
 
 from argparse import Namespace
 from collections.abc import Callable
@@ -6,10 +6,39 @@ from collections.abc import Callable
 from PIL import Image, ImageOps
 
 from ..browser.page import Page
+from ..browser.test_one_change import SIX
 from ..stored_png import decoded, small_png
 from .environment import COURSE, in_jupyterlab
 
 ASSETS = COURSE / "docs" / "assets"
+
+
+class Film:
+    """The frames of an animation of one part of a page."""
+
+    def __init__(self, page: Page, clip: dict[str, float]):
+        self.page, self.clip, self.frames, self.times = page.page, clip, [], []
+
+    def add(self, milliseconds, control=None):
+        """Add what is on the screen, with a ring around the control that is used next."""
+        self.page.mouse.move(0, 0)
+        if control:
+            control.evaluate("node => { node.style.boxShadow = '0 0 0 4px #e69f00'; }")
+        self.frames.append(decoded(self.page.screenshot(clip=self.clip)))
+        self.times.append(milliseconds)
+        if control:
+            control.evaluate("node => { node.style.boxShadow = ''; }")
+
+    def save(self, name):
+        sampled = self.frames[::-max(len(self.frames) // 8, 1)]
+        sample = Image.new("RGB", (sampled[0].width, len(sampled) * sampled[0].height))
+        for i, some in enumerate(sampled):
+            sample.paste(some, (0, i * some.height))
+        palette = sample.quantize(128, Image.Quantize.FASTOCTREE)
+        first, *rest = (each.quantize(palette=palette, dither=Image.Dither.NONE) for each in self.frames)
+        file = ASSETS / f"{name}.gif"
+        first.save(file, save_all=True, append_images=rest, duration=[*self.times[:-1], 4000], loop=0)
+        assert file.stat().st_size < 1_500_000
 
 
 def opened(notebook: Callable[..., Page], name: str, arguments: str) -> tuple[Page, dict[str, float]]:
@@ -91,7 +120,7 @@ def steps_of_the_guide(notebook: Callable[..., Page]) -> None:
     page.set("Dataset", "Adult")
     page.set("Fairness", "Reweighing")
     train("Show me where this matters", runs=2)
-    save_for_guide(page, "plots", ".flb-runs", "[data-card=communication]")
+    save_for_guide(page, "plots", ".flb-grid")
     assert not page.broken
 
 
@@ -99,17 +128,8 @@ def animation_of_a_branch(notebook: Callable[..., Page]) -> None:
     """Client 3 turns malicious after round 10, and Krum takes over after round 15."""
     page, clip = opened(notebook, "branch", "fl.Experiment(partition=fl.Dirichlet(clients=8, alpha=100.0), rounds=24), "
                                             "out='runs'")
-    frames, times = [], []
-
-    def frame(milliseconds, control=None):
-        """Add what is on the screen, with a ring around the control that is used next."""
-        page.page.mouse.move(0, 0)
-        if control:
-            control.evaluate("node => { node.style.boxShadow = '0 0 0 4px #e69f00'; }")
-        frames.append(decoded(page.page.screenshot(clip=clip)))
-        times.append(milliseconds)
-        if control:
-            control.evaluate("node => { node.style.boxShadow = ''; }")
+    film = Film(page, clip)
+    frame = film.add
 
     def train(button, first):
         frame(900, button)
@@ -145,18 +165,39 @@ def animation_of_a_branch(notebook: Callable[..., Page]) -> None:
     page.set("Aggregator", "Krum")
     frame(1000, page.page.locator(".fls").get_by_role("combobox", name="Aggregator"))
     train(page.button("Branch from round 15"), 15)
-    times[-1] = 3000
-    sample = Image.new("RGB", (frames[0].width, 3 * frames[0].height))
-    for i, some in enumerate((frames[0], frames[len(frames) // 2], frames[-1])):
-        sample.paste(some, (0, i * some.height))
-    palette = sample.quantize(96, Image.Quantize.FASTOCTREE)
-    first, *rest = (each.quantize(palette=palette, dither=Image.Dither.NONE) for each in frames)
-    file = ASSETS / "branch.gif"
-    first.save(file, save_all=True, append_images=rest, duration=times, loop=0)
-    assert file.stat().st_size < 1_500_000
+    film.save("branch")
 
 
-NAMES = {"lab": default_run, "guide": steps_of_the_guide, "branch": animation_of_a_branch}
+def animation_of_six_runs(notebook: Callable[..., Page]) -> None:
+    """The runs of the browser test, each with one change."""
+    page, clip = opened(notebook, "six", "out='runs'")
+    film = Film(page, clip)
+    page.takes(8)
+    for number, (choices, *_) in enumerate(SIX, 1):
+        for menu, entry in choices.items():
+            if menu == "Attack":   # its menu is under More
+                page.client(3)
+                film.add(1000, page.button("Malicious"))
+                page.button("Malicious").click()
+                page.page.keyboard.press("Escape")
+                continue
+            page.set(menu, entry)
+            page.settle()
+            if entry != "None":
+                film.add(1300, page.page.locator(".fls").get_by_role("combobox", name=menu))
+        page.button("Start").click()
+        for round in (4, 12, 20):
+            page.wait_for(f"b.dataset.run == {number} && b.dataset.n >= {round}", 180)
+            film.add(250)
+        page.wait_for("b.dataset.state === 'done'", 180)
+        page.kernel("await lab.wait()")
+        page.page.wait_for_timeout(1000)
+        film.add(4000 if choices else 2000)
+    film.save("one_change")
+
+
+NAMES = {"lab": default_run, "guide": steps_of_the_guide, "branch": animation_of_a_branch,
+         "one_change": animation_of_six_runs}
 
 
 def write(names: list[str], options: Namespace) -> None:

@@ -14,7 +14,8 @@ from ..kit import field_texts
 from ..kit.controls import members
 from ..kit.explain import page
 from .fields import begun
-from .main_controls import Control, Entry, privacy_part
+from .form_state import USUAL
+from .main_controls import CONTROLS, Control, Entry, privacy_part
 from .user_code import menu_key
 
 NUMBERS = 2   # of a part; its other fields are under More
@@ -68,7 +69,7 @@ def _numbers(e: Experiment, path: str, taken: set[str]) -> Iterator[str]:
     places = {"fairness": [*remedies(e)], "privatise": [privacy_part(e)[0]], "partition": []}.get(path, [path])
     for place in places:
         part = value_at(e, place) if has_path(e, place) else None
-        if not isinstance(part, Part):
+        if not isinstance(part, Part) or path in CONTROLS and part == getattr(USUAL, path, None):   # a neutral entry
             continue
         rivals = {name for names in part.alternatives for name in names
                   if any(f"{place}.{other}" in taken for other in names)}

@@ -369,7 +369,8 @@ def _sampler(e: Experiment, share: float, clients: int | None) -> Any:
 def _also_changed(key: str, before: Experiment, chosen: Experiment, after: Experiment) -> str:
     """The settings that a choice changed besides its own, and those that followed; for a method, only the main ones."""
     own = {"clients": ("partition", "schedule"), "parameter": ("partition",), "participation": ("schedule",),
-           "epsilon": ("privatise",), "malicious": ("attack",), "epochs": ("local",)}.get(key, (key,))
+           "epsilon": ("privatise",), "malicious": ("attack",), "epochs": ("local",),
+           "privatise": (key, privacy_part(before)[0], privacy_part(after)[0])}.get(key, (key,))
     slots = ("task", "partition", *CAN_CONFLICT, "rounds") if key == "method" else Experiment.model_fields
     changed = [slot for slot in slots if slot != "name" and getattr(before, slot) != getattr(after, slot)
                and (slot not in own or getattr(chosen, slot) != getattr(after, slot))]

@@ -264,7 +264,7 @@ GLOSSARY: dict[str, Word] = {
         "Row 12 is the evaluation after round 12.",
         "Enlarge a plot to see its table, for lines that are too close to tell apart or to copy a number."),
     "comparison run": Word(
-        "Baselines and earlier runs are dashed lines. Each has a chip above the plots that hides or removes it.",
+        "The reference is the dashed line: the earlier run that differs least, or the one that you pin.",
         "Where the accuracy lies above another run's line, this run is ahead.",
         "Repeat a run with another seed to see how large a difference chance produces."),
     "start": Word(

@@ -118,7 +118,8 @@ def _change(former: Experiment, e: Experiment, path: str) -> Change:
     menus = controls(former, None), controls(e, None)
     for key in ("fairness", "privatise"):   # their entries may stand in other slots, as DP-SGD does
         then, now = (each[key] for each in menus)
-        if then.value != now.value and key in _menus_at(former, e, path):
+        is_entry = isinstance(value, (Part, tuple)) or path == key   # and not one of its fields
+        if is_entry and then.value != now.value and key in _menus_at(former, e, path):
             return Change(key, f"{translate(CONTROLS[key][0])}: {then.text} → {now.text}",
                           now.text if now.value else setting_text(key, "", Experiment.model_fields[key].default))
     before, after = _briefs(*(shown_at(each, path, value_at(each, path)) for each in (former, e)))

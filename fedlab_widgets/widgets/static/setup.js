@@ -14,22 +14,26 @@ function makeMenu(key, id, model, send) {
   const visit = () => {
     const left = model.get("unmarked")[key], featured = model.get("featured")[key] || [];
     const wanted = !left || left.some((value) => whole || featured.includes(value));
-    if (wanted && !select.disabled && select.matches(":focus, :hover")) send({ op: "visit", key });
+    if (wanted && !select.disabled && select.matches(":focus-within, :hover")) send({ op: "visit", key });
   };
   select.addEventListener("change", () => {
     if (select.value !== MORE) return send({ op: "set", key, value: select.value });
-    whole = true;
-    draw(control, true);
-    visit();
-    try { select.showPicker(); } catch { /* the list opens with the next click */ }
+    select.value = control.value;
+    setTimeout(() => {   // a styled list closes, and returns the focus, only after this event
+      whole = true;
+      draw(control, true);
+      visit();
+      try { select.showPicker(); } catch { /* the list opens with the next click */ }
+    });
   });
-  select.addEventListener("blur", () => { if (whole) { whole = false; draw(control, false); } });
+  select.addEventListener("focusout", ({ relatedTarget }) => {   // a styled menu gives the focus to its entries
+    if (whole && !select.contains(relatedTarget)) { whole = false; draw(control, false); }
+  });
   select.addEventListener("focus", visit);
   select.addEventListener("pointerenter", visit);
   function draw(now, settled) {
     control = now;
     const listed = model.get("menus")[key] || [], notes = model.get("notes")[key] || {}, lines = model.get("lines")?.[key];
-    select.toggleAttribute("data-lines", Boolean(lines));
     const entries = listed.some(([value]) => value === control.value) ? listed : [[control.value, control.text, ""], ...listed];
     if (shape !== JSON.stringify(entries)) {   // rebuilding would close an open list
       shape = JSON.stringify(entries);
@@ -173,6 +177,7 @@ function render({ model, el }) {
   function drawNotice({ notice, summary: partition, about }) {
     const conflict = notice.kind === "conflict";
     put(summary, notice.text ? "" : about || partition);
+    summary.parentElement.dataset.brief = !about;
     put(offer, notice.offer || "");
     offer.hidden = !notice.offer;
     root.dataset.notice = notice.kind;

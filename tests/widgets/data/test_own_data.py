@@ -74,7 +74,7 @@ def test_use_gives_a_task_and_natural_clients(panel, used):
     assert (task.title, task.labels, task.favourable, task.groups) == ("people.csv", ("no", "yes"), 0, ("f", "m"))
     assert partition == fl.Natural() and task.shape == (60, 1) and task.keep_rows is False
     assert rows_of(task)["client"].tolist() == [0] * 30 + [1] * 20 + [2] * 10
-    assert "In use: people.csv. 60 rows were read" in text(panel.status)
+    assert "In use: people.csv." in text(panel.status) and "60 rows were read" in text(panel.counts)
     panel.client.value, panel.keep.value = NOTHING, True
     panel.use()
     task, partition = used[1]

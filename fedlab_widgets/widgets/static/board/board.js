@@ -29,7 +29,7 @@ function cards(st, env, model, criterion) {
   }
   function hint() {
     if (st.run.groups.length !== 1 || !st.run.predicts || env.controls().roles === false) return "";   // a lesson's data are given
-    if (env.layout === "row") return translate("Choose Adult for the disparity decomposition.");
+    if (env.layout === "row") return "";   // there is no room
     return st.hasClasses() ? translate("For the disparity decomposition, choose data with a sensitive attribute, such as Adult.")
       : translate("The disparity decomposition needs classes and a sensitive attribute, as in Adult.");
   }

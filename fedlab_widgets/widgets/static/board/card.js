@@ -56,7 +56,7 @@ function makeCard(card, st, env) {
   function drawSummary() {
     const said = summaryNow();
     [label, value, note, text].forEach((part, i) => put(part, said[i] || ""));
-    note.toggleAttribute("data-minor", !plot.needsNote?.());
+    note.toggleAttribute("data-minor", !plot.needsNote?.() && !note.textContent.includes("; "));   // else it says more
     put(hint, card.hint?.() ?? "");
     headline.title = summary.title = said.slice(2).filter(Boolean).join("\n");
     node.classList.toggle("flb-inside", Boolean(plot.inside));

@@ -65,8 +65,9 @@ function makeSentence(model, st, env) {
     if (!rows) return [[], true];
     const { text: change, cause } = rival.run.relation, all = effects(st, env, curve, rows);
     const notable = all.filter(({ size }) => size >= 1).sort((a, b) => b.size - a.size), [main] = all;
-    const values = { name: rival.run.name, round: now.round[rows[1]] };
-    const against = atEnds(st, env) ? translate("Against “{name}” at the end:", values) : translate("Against “{name}” in round {round}:", values);
+    const values = { name: rival.run.name, round: now.round[rows[1]], theirs: rival.round[rows[0]] };
+    const against = values.round !== values.theirs ? translate("In round {round}, against “{name}” in round {theirs}:", values)
+      : translate("Against “{name}” in round {round}:", values);
     const rest = notable.length ? translate("{what} hardly changed ({before} to {after})", main)
       : translate("nothing changed much; {what} went from {before} to {after}", main);
     const clauses = [...notable.map(({ text, good }) => ({ text, good })), ...(main.size < 1 ? [rest] : [])];
