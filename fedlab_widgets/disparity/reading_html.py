@@ -30,14 +30,14 @@ sans-serif);padding:8px clamp(0px,2%,10px);box-sizing:border-box}
 .fl-fair *{box-sizing:border-box}.fl-fair p{margin:0 0 8px}.fl-fair .lead{font-size:1.15em;font-weight:600}
 .fl-fair .big{font-weight:600;line-height:1.1;font-size:clamp(1.1em,12cqi,2em)}
 .fl-fair :is(p,ul,h4,.wide){max-width:46rem}.fl-fair h4{font-size:1em;font-weight:600;margin:8px 0 4px}
-.fl-fair .pair{display:flex;flex-wrap:wrap;gap:8px 32px;align-items:flex-start}.fl-fair .pair>*{flex:1 1 22rem;
+.fl-fair .pair{display:flex;flex-wrap:wrap;gap:8px 32px;align-items:flex-start}.fl-fair .pair>*{flex:1 1 30rem;
 min-width:0;max-width:46rem}.fl-fair .figures{display:flex;flex-wrap:wrap;gap:4px 24px}
 .fl-fair .wide{overflow-x:auto;margin-bottom:14px}.fl-fair table{border-collapse:collapse;table-layout:auto;
 width:100%;font-size:.93em;font-variant-numeric:tabular-nums;color:inherit}
 .fl-fair caption{text-align:left;font-weight:600;padding:4px 0;
 color:inherit;font-size:1.07em}.fl-fair th,.fl-fair td{padding:3px 5px;text-align:right;border:0;border-bottom:1px solid
 var(--line);background:none;color:inherit;vertical-align:middle;white-space:nowrap}.fl-fair th{font-weight:600}
-.fl-fair th:first-child{text-align:left}.fl-fair small{display:block;font-size:.87em;font-weight:400}
+.fl-fair th:first-child{text-align:left}.fl-fair small{display:block;font-size:max(.87em,11px);font-weight:400}
 .fl-fair svg{display:block}.fl-fair .atoms{width:100%;min-width:380px;max-width:560px;height:auto;margin:2px 0 10px}
 .fl-fair svg text{fill:var(--ink);font-size:12px;font-family:inherit}.fl-fair ul{margin:0;padding-left:18px}
 .fl-fair li{margin-bottom:4px}.fl-fair .wide:focus-visible{outline:2px solid var(--jp-brand-color1,#1976d2)}

@@ -148,6 +148,14 @@ def test_lessons_have_the_same_lab(lab, lesson, control, value):
     assert not page.page.locator(".fedlab-drawer").count() and "→" in page.page.locator(".flb-against").inner_text()
 
 
+def test_the_what_if_panel_of_lesson_11_is_readable(cell):
+    page = cell("import fedlab_widgets as fl\nfl.WhatIf.of(fl.run(fl.Experiment(rounds=2), progress=False))", 1366, 768)
+    page.command("filebrowser:activate")
+    page.page.locator(".fl-what-if .atoms").first.wait_for()
+    page.settle()
+    assert page.page.locator(".fl-what-if").first.evaluate(UNREADABLE) == {}
+
+
 def test_an_uploaded_table_is_set_up_within_one_screen(lab):
     page = lab("import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=2), out='runs-upload')\nlab")
     page.set("Dataset", "Your file…")

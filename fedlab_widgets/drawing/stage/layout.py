@@ -97,7 +97,7 @@ class Layout:
         largest = min(step / 3 if f.form == "peers" else step / 2 - 1, 18 if roomy else 13)   # peers' links need room
         beside = 1.3 * largest + 3   # clear of a triangle
         reach = WIDTH / 2 - 6 - beside - (BLOCK if roomy else ROW_BLOCK)
-        names = fitted(f.names, BLOCK if roomy else ROW_BLOCK - SHORT_RESULT - 4)
+        names = fitted(f.names, BLOCK + 4 if roomy else ROW_BLOCK - SHORT_RESULT - 4)
         for i in range(len(f.ids)):
             side = 1 if i < rows else -1
             y = side * (i % rows - (rows - 1) / 2) * step

@@ -164,8 +164,8 @@ def _follows(former: Experiment, e: Experiment, path: str) -> bool:
     if not path.startswith("aggregate.") and path != "encode":
         return False
     try:
-        e.changed(**{path: value_at(former, path)})
-        former.changed(**{path: value_at(e, path)})
+        for one, other in ((e, former), (former, e)):   # `changed` might take a recipe back to its former setting
+            one._changed({path: value_at(other, path)}, Experiment)
     except BadInput:
         return True
     return False
@@ -197,7 +197,7 @@ def _holder(e: Experiment, path: str) -> tuple[Any, str]:
     above, _, name = path.rpartition(".")
     if name.isdigit():
         return _holder(e, above)
-    owner = value_at(e, above) if above else e
+    owner: Any = value_at(e, above) if above else e
     return (type(owner) if name in type(owner).model_fields else owner.keyword_fields), name
 
 

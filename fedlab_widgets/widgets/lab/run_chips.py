@@ -68,7 +68,7 @@ def _names(board: Board) -> list[str]:
         return [_branch_name(run.made, run.events)]
     if reference is None:
         return [*run_names([run.made]), elided(without_folders(field_texts.title(run.made.task)), LONGEST)]
-    names = []
+    names: list[str] = []
     for other in (reference, min(board.comparable(), key=lambda other: other.place)):
         words = [without_folders(change.name) for change in changes(other.made, run.made)]
         while len(words) > 1 and len(", ".join(words)) > LONGEST:
@@ -122,7 +122,7 @@ def _branch_name(e: Experiment, events: Sequence[Event]) -> str:
 
 
 def _stored(runs: Sequence[_Shown | None]) -> dict[_Shown, Run]:
-    found = {}
+    found: dict[_Shown, Run] = {}
     for run in runs:
         with suppress(BadInput):   # the folder may have been deleted
             found |= {run: Run(run.path)} if run and run.path else {}
@@ -138,7 +138,8 @@ def visible_runs(board: Board) -> list[tuple[str, Run]]:
 def shared_runs(board: Board) -> Selection | None:
     """The selected run and all that it can be compared with, in the order of their chips; None if it has no folder."""
     own, reference = board.runs()[0], board.reference()
-    found = _stored(sorted([own, *board.comparable()], key=lambda run: run.place))
+    runs = sorted([own, *board.comparable()], key=lambda run: run.place)
+    found = _stored(runs)
     if own not in found:
         return None
     order = [*found]

@@ -135,7 +135,7 @@ function makeCard(card, st, env) {
     if (!plot || plot.html !== undefined) return;
     // A round ends before its evaluation does, which takes a while for a large model.
     const v = env.view, pointing = env.at !== null && env.at < v.now.n;
-    const i = pointing ? env.at : lastKnown(plot.data(v).at(-1), env.cut ?? undefined);
+    const i = pointing ? env.at : lastKnown(plot.data(v).findLast(recorded) ?? [], env.cut ?? undefined);
     put(read, i < 0 ? "" : `${translate("Round {round}", { round: v.now.round[i] })}: ${plot.read(v, i)}`);
     summary.classList.toggle("flb-reading", pointing);
     drawLabels(v.now.round[i] ?? 0);
