@@ -47,9 +47,12 @@ function tag(name, attributes = {}, ...children) {
   return node;
 }
 
-// Rewriting equal text would make screen readers and selections jump.
+// Rewriting equal text would make screen readers and selections jump. The text node is kept if there is one, because
+// every new node makes the browser match the notebook's :has() rules again.
 function put(node, text) {
-  if (node.textContent !== text) node.textContent = text;
+  if (node.textContent === text) return;
+  if (text && node.childNodes.length === 1 && node.firstChild instanceof Text) node.firstChild.data = text;
+  else node.textContent = text;
 }
 
 function action(content, click, attributes = {}) {

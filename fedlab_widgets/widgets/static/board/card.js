@@ -62,7 +62,8 @@ function makeCard(card, st, env) {
     node.classList.toggle("flb-inside", Boolean(plot.inside));
     // Notes stand beside the title while two lines hold them. Once beneath it, they stay there for this run.
     if (changed("notes", [st.run.number, plot.key, env.layout, env.width].join())) node.dataset.notes = "beside";
-    if (env.layout === "columns" && node.dataset.notes === "beside" && summary.offsetHeight > 28 * zoom) node.dataset.notes = "beneath";
+    const isOpen = env.layout === "columns" && node.dataset.notes === "beside";
+    if (isOpen && changed("lengths", last.notes + said.map((part) => part?.length)) && summary.offsetHeight > 28 * zoom) node.dataset.notes = "beneath";
   }
 
   const size = () => ({ width: Math.max(box.clientWidth, NARROWEST), height: Math.max(box.clientHeight, 60) });
@@ -79,7 +80,7 @@ function makeCard(card, st, env) {
       series: [{}, ...plot.series().map((s) => ({ spanGaps: true, points: { show: (at, i) => s.width > 0 && alone(at.data[i]) },
         ...s, width: zoom * s.width }))],
       bands: plot.bands?.(),
-      hooks: { drawAxes: [units, (at) => plot.under?.(at)], draw: [(at) => plot.over?.(at), drawOthers, (at) => overTime(at, st, env, expanded() || card.key === "convergence"), unit, labels.place],
+      hooks: { drawAxes: [units, (at) => plot.under?.(at)], draw: [(at) => plot.over?.(at), drawOthers, (at) => overTime(at, st, env, expanded() || card.key === "convergence"), unit, placeLabels],
         setCursor: [(at) => {
           const who = plot.pointed?.(at) ?? env.who;
           if (who !== env.who) { env.who = who; at.redraw(false, false); }
@@ -105,8 +106,10 @@ function makeCard(card, st, env) {
       const when = i >= 0 && of !== now && of.round[i] !== round ? `(${translate("round")} ${of.round[i]}) ` : "";
       return { look, figure: i < 0 ? "" : format(ys[i]), when, name, about, title, minor, other: of !== now, at: middle[upTo(middle, end)] };
     }));
-    if (u) queueMicrotask(() => labels.place(u));   // by then the plot has its scale
+    placeLabels();
   }
+  // After all plots have been drawn: by then this one has its scale, and the next need not wait for a restyled page.
+  const placeLabels = () => queueMicrotask(() => queueMicrotask(() => u && labels.place(u)));
   // A line needs two values; a single one is drawn as a point.
   const alone = (ys) => ys.filter(known).length === 1;   // one value makes no line
   // Units stand in the corners, where they take no height.
@@ -158,9 +161,8 @@ function makeCard(card, st, env) {
 
   // A chart shrinks to fit the card, but its text must not.
   function keepLegible() {
-    for (const chart of own.querySelectorAll("svg[font-size]")) {
-      chart.style.fontSize = `${Math.ceil(110 / Math.min(Math.max(chart.getScreenCTM()?.a ?? 1, 0.6), 1)) / 10}px`;
-    }
+    const scales = [...own.querySelectorAll("svg[font-size]")].map((chart) => chart.getScreenCTM()?.a ?? 1);
+    own.style.setProperty("--flb-chart-text", `${Math.ceil(110 / Math.max(Math.min(1, ...scales), 0.6)) / 10}px`);
   }
 
   function draw() {
@@ -179,7 +181,7 @@ function makeCard(card, st, env) {
       own.title = plot.about || "";
       if (changed("html", plot.html)) own.innerHTML = plot.html;   // escaped by whoever made it
       plot.drawn?.(own);
-      keepLegible();
+      if (changed("charts", [...own.querySelectorAll("svg[font-size]")].map((chart) => chart.getAttribute("viewBox")).join())) keepLegible();
       if (!own.querySelector(".flb-pointed")) readOut("");
       return;
     }

@@ -22,19 +22,22 @@ function spread(wishes, heights, room) {
 
 function makeLabels() {
   const node = tag("ul", { class: "flb-legend" });
-  let shown = "", measured = "", anchors = [], heights = [];
+  let shown = "", lengths = "", measured = "", anchors = [], heights = [];
   // items: { look, figure, when, name, about, title, other, minor, at }, with `at` on the plot's scale or null.
   function fill(items) {
     anchors = items.map(({ at }) => at);
-    if (shown === (shown = JSON.stringify(items.map(({ at, ...rest }) => rest)))) return;
-    node.replaceChildren(...items.map(({ look, figure, when, name, about, title, other, minor }) => tag("li",
-      { title: title ?? null, "data-name": name, "data-run": other || null, "data-minor": minor || null },
-      swatch(look), tag("b", {}, figure), " ", when, tag("span", {}, name), about ? tag("small", {}, about) : "")));
+    lengths = items.map(({ figure }) => figure.length).join();
+    if (shown !== (shown = JSON.stringify(items.map(({ at, figure, ...rest }) => rest)))) {
+      node.replaceChildren(...items.map(({ look, when, name, about, title, other, minor }) => tag("li",
+        { title: title ?? null, "data-name": name, "data-run": other || null, "data-minor": minor || null },
+        swatch(look), tag("b"), " ", when, tag("span", {}, name), about ? tag("small", {}, about) : "")));
+    }
+    node.querySelectorAll("b").forEach((holder, i) => put(holder, items[i].figure));
   }
+  // Measuring makes the browser lay out the whole notebook, so other digits alone are no reason for it.
   function place(u) {
-    const items = [...node.children], room = node.clientHeight;
-    if (!room) return;
-    if (measured !== (measured = `${room}/${node.clientWidth}/${shown}`)) {
+    const items = [...node.children], room = u.height;
+    if (measured !== (measured = `${room}/${u.width}/${lengths}/${shown}`)) {
       for (let fit = 0; fit < FITS; fit++) {
         node.dataset.fit = fit;
         heights = items.map((item) => item.offsetHeight);

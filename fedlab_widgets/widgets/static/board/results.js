@@ -6,6 +6,11 @@ function makeResults(st, env) {
   const menu = tag("select", { "aria-label": translate("Result of each client") });
   const node = tag("p", { class: "flb-results" }, menu, words);
   let picked = "", found = new Map(), drawn = "", isGap = false;
+  const fillKey = redrawn(words, (entries) => entries.map((entry) => tag("span", {}, entry)));
+  let listed = "";
+  function fillMenu(options) {
+    if (listed !== (listed = options.join())) menu.replaceChildren(...options.map((option) => new Option(...option)));
+  }
   menu.addEventListener("change", () => { picked = menu.value; env.redraw(); });
 
   const inPoints = () => isGap || st.inPercent();
@@ -71,12 +76,12 @@ function makeResults(st, env) {
   function drawKey(hasGap, shades) {
     const all = [...found.values()], other = env.view.rival?.run, changed = all.filter(({ gain }) => gain);
     const few = all.filter((each) => each.few).length;
-    menu.replaceChildren(new Option(st.metricName(), "metric"), ...(hasGap ? [new Option(translate("Parity gap"), "gap")] : []));
+    fillMenu([[st.metricName(), "metric"], ...(hasGap ? [[translate("Parity gap"), "gap"]] : [])]);
     Object.assign(menu, { value: isGap ? "gap" : "metric", disabled: !hasGap });
-    words.replaceChildren(...[shades, changed.some(({ clear }) => clear || !shades) && translate("▲ gained ▼ lost"),
+    fillKey([shades, changed.some(({ clear }) => clear || !shades) && translate("▲ gained ▼ lost"),
       !shades && changed.some(({ clear }) => !clear) && translate("△▽ could be chance"),
       changed.length && other.split !== st.run.split && translate("on other data than before"),
-      few && (shades ? translate("{n} with few samples", { n: few }) : translate("italic: few samples"))].filter(Boolean).map((entry) => tag("span", {}, entry)));
+      few && (shades ? translate("{n} with few samples", { n: few }) : translate("italic: few samples"))].filter(Boolean));
   }
 
   // slots: the texts whose place a result takes. Without targets, the stage shows no run.
