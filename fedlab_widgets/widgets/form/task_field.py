@@ -79,6 +79,11 @@ class TaskField(PartField):
         return self._pending.name if self._pending else ""
 
     @property
+    def hides_plots(self) -> bool:
+        """Whether the panel for a file stands in their place, until its data are used."""
+        return self._opened and self._on_upload is not None
+
+    @property
     def uploads(self) -> list[tuple[bytes, str]]:
         """The content and name of each file of the experiment's data that came through the browser."""
         return self.panel.uploads_in_use if self.host.experiment.task == self._from_file else []
@@ -100,7 +105,7 @@ class TaskField(PartField):
                 raise BadInput(self.host.waiting[self.path][1])
         elif self._opened or self._from_file and self.panel.edited:
             self.panel.require_file()
-            if self.panel.edited or self.waiting:
+            if self.panel.edited or self.waiting or self.hides_plots:
                 self.panel.use()
 
     def lock(self, locked):

@@ -62,7 +62,7 @@ def test_an_upload_takes_the_boards_place_and_is_saved_only_on_request(tmp_path)
     assert panel is lab.form.task_field.panel and not lab.opened
     panel.chooser.read(CSV.encode(), "sent.csv")
     guessed = lab.experiment
-    panel.use()
+    lab.form.current()   # as Start does
     assert panel not in lab.screen.children and lab.experiment == guessed
     lab.code.button.click()
     assert not Path("sent.csv").exists() and lab.code.save.layout.display is None
