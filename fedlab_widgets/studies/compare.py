@@ -27,6 +27,7 @@ from ..runs.report.run_metrics import (
     in_order,
     reported_value,
 )
+from ..runs.report.selection import Selection
 from ..runs.run import Run
 from ..runs.store.lineage import with_branches
 from ..runs.store.run_folder import SPEC
@@ -74,11 +75,12 @@ def compare(runs: Mapping[str, Run] | Iterable[Run], metric: str | None = None, 
                             [*comparison.runs] if isinstance(runs, Mapping) else [])
 
 
-def save_page(path: str | Path, runs: Sequence[Run], titles: Sequence[str] = (), title: str = "") -> Path:
+def save_page(path: str | Path, runs: Sequence[Run], titles: Sequence[str] = (), title: str = "",
+              chips: Selection | None = None) -> Path:
     """Save runs as an interactive page; see `ComparisonFigure.save_page`."""
     from ..widgets.share.page import save_runs
 
-    return save_runs(path, runs, titles, title)
+    return save_runs(path, runs, titles, title, chips)
 
 
 class Comparison:

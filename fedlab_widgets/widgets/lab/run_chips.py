@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
-from typing import NamedTuple
 
 from ...core.errors import BadInput, DiskProblem
 from ...core.events import Event
@@ -15,6 +14,7 @@ from ...core.text import without_folders
 from ...drawing.short_names import elided
 from ...experiments.experiment import Experiment
 from ...runs.report.run_names import run_names, with_number
+from ...runs.report.selection import Selection
 from ...runs.run import Run
 from ...runs.store.about import About
 from ...runs.store.lineage import branchings, experiment_in
@@ -23,17 +23,6 @@ from .board import MAX_RUNS, Board, _Shown
 from .run_changes import changes, nearest, relation
 
 LONGEST = 32   # characters of a name that lists changes
-
-
-class Selection(NamedTuple):
-    """Runs with their names and line styles, the positions of two of them, and whether all are drawn."""
-
-    runs: Sequence[Run]
-    names: Sequence[str]
-    styles: Sequence[int]
-    selected: int = 0
-    reference: int | None = None
-    all_runs: bool = False
 
 
 def introduce(board: Board, label: str = "", store: bool = False) -> None:

@@ -21,7 +21,7 @@ from .page_export import page_button
 
 if TYPE_CHECKING:
     from ...drawing.figure import Figure
-    from ..lab.run_chips import Selection
+    from ...runs.report.selection import Selection
 
 FIGURES = ("convergence", "disparity", "communication", "accuracy_per_mb", "epsilon", "partition", "clients", "hull",
            "remedy")
@@ -154,14 +154,14 @@ class Keep(w.VBox):
 
     def save_page(self) -> Path:
         """Write the interactive page with all comparable runs into the run's folder."""
-        from ..share.page import save_runs, save_selection
+        from ...studies.compare import save_page
 
         if self.run is None:
             raise BadInput("there is no run yet; press Start first")
         shared = self._shared()
         run = shared.runs[shared.selected] if shared else self.run
-        path = figures_folder(run.path) / "run.html"
-        return save_selection(path, shared, run.about.title) if shared else save_runs(path, [run], (), run.about.title)
+        runs = shared.runs if shared else [run]
+        return save_page(figures_folder(run.path) / "run.html", runs, (), run.about.title, shared)
 
     def _work(self) -> None:
         self._drawing = self.button.disabled = True

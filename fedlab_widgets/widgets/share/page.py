@@ -21,6 +21,7 @@ from ...core.language import language, translate, translate_label
 from ...core.text import without_folders
 from ...experiments.labels import slot_label
 from ...runs.report.run_names import line_styles
+from ...runs.report.selection import Selection
 from ...runs.report.summaries import convergence_summary, disparity_summary
 from ...runs.run import Run
 from ...runs.store.run_folder import EVENTS
@@ -30,7 +31,7 @@ from ..lab import board_feed
 from ..lab.board import MAX_RUNS, Board
 from ..lab.fairness_feed import FairnessFeed
 from ..lab.run_changes import data, nearest, relation
-from ..lab.run_chips import Selection, chip_names
+from ..lab.run_chips import chip_names
 from ..runs.runner import Phase, once
 from .menus import Menu, setting_menus, stated
 
@@ -45,12 +46,15 @@ class _Unconnected(Board):
         """Tell no notebook about it."""
 
 
-def save_runs(path: str | Path, runs: Sequence[Run], titles: Sequence[str] = (), title: str = "") -> Path:
+def save_runs(path: str | Path, runs: Sequence[Run], titles: Sequence[str] = (), title: str = "",
+              chips: Selection | None = None) -> Path:
     """Save runs and their replicates. `titles` are the user's names for them, and `title` is the page's heading.
 
     A few runs are chips, as in the lab, and more are chosen in menus. The page opens with the second run,
-    compared with the first, and draws all chips.
+    compared with the first, and draws all chips. `chips` says instead how a lab shows the runs.
     """
+    if chips:
+        return _save(_checked(path, runs), runs, [], title, chips=chips)
     seeds = [(seed, name or run.about.title or run.about.label) for run, name in zip_longest(runs, titles)
              for seed in (run, *run.replicates)]
     each = [seed for seed, _ in seeds]
@@ -61,11 +65,6 @@ def save_runs(path: str | Path, runs: Sequence[Run], titles: Sequence[str] = (),
     names = [name if given else without_folders(name) for name, (_, given) in zip(names, seeds, strict=True)]
     styles = line_styles([run.about.colour for run in each], MAX_RUNS)
     return _save(path, each, [], title, chips=Selection(each, names, styles, each.index(runs[:2][-1]), 0, True))
-
-
-def save_selection(path: Path, chips: Selection, title: str = "") -> Path:
-    """Save runs as a lab shows them."""
-    return _save(_checked(path, chips.runs), chips.runs, [], title, chips=chips)
 
 
 def save_sweep(path: str | Path, sweep: Sweep, title: str = "") -> Path:

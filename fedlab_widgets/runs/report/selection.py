@@ -1,0 +1,20 @@
+"""Runs as a lab shows them, for a page that is to look the same."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, NamedTuple
+
+if TYPE_CHECKING:
+    from ..run import Run
+
+
+class Selection(NamedTuple):
+    """Runs with their names and line styles, the positions of two of them, and whether all are drawn."""
+
+    runs: Sequence[Run]
+    names: Sequence[str]
+    styles: Sequence[int]
+    selected: int = 0
+    reference: int | None = None
+    all_runs: bool = False
