@@ -35,6 +35,7 @@ class Activity:
 
     def __init__(self, cancelled: Stop = never):
         self.cancelled = cancelled
+        self.awaited: dict[str, str] = {}   # the real sites that the run waits for, each with the cause
         self._loops: dict[object, Loop] = {}
 
     @property
@@ -75,6 +76,12 @@ def track(items: Iterable[T], work: Work, total: int | None = None) -> Iterable[
     if (activity := _CURRENT.get()) is None:
         return items
     return activity._track(items, work, total or (len(items) if isinstance(items, Sized) else 0))
+
+
+def awaiting(sites: dict[str, str]) -> None:
+    """Say which real sites the run waits for from now on, and why."""
+    if (activity := _CURRENT.get()) is not None:
+        activity.awaited = sites
 
 
 @contextmanager

@@ -19,6 +19,8 @@ PLACEHOLDERS = {"na", "n/a", "#n/a", "nan", "null", "none", "-", "."}   # writte
 NUMBER = re.compile(r"[-+]?(?:\d+[.,]?\d*|\.\d+)(?:e[-+]?\d{1,4})?", re.I | re.A)
 INTEGER = re.compile(r"0|-?[1-9]\d{0,17}", re.A)
 WHOLE = re.compile(r"(0|-?[1-9]\d*)(?:[.,]0{1,2})?", re.A)
+BETWEEN_WORDS = re.compile(r"(?<=[^\W\d_])[ _-](?=[^\W\d_])")   # beside a digit, a hyphen may be a sign or a range
+ANSWERS = {"y": "yes", "true": "yes", "n": "no", "false": "no"}
 JOINERS = "\u200c\u200d"   # they change how Persian, Indic scripts and emoji look, and nothing beside ASCII
 IDLE_JOINERS = re.compile(f"(?<![^\0-\x7f])[{JOINERS}]+|[{JOINERS}]+(?![^\0-\x7f])")
 LOOKALIKES = str.maketrans("АВЕКМНОРСТХаеорсухіΑΒΕΖΗΙΚΜΝΟΡΤΥΧο‐‑–’", "ABEKMHOPCTXaeopcyxiABEZHIKMNOPTYXo---'")
@@ -43,10 +45,13 @@ def spell(value: Any) -> str:
     return clean(str(value))
 
 
-def matcher(names: Iterable[str]) -> Callable[[Any], str | None]:
-    """A function that finds the name which a value stands for, or None; see `match`."""
+def matcher(names: Iterable[str], loosely: bool = False) -> Callable[[Any], str | None]:
+    """A function that finds the name which a value stands for, or None; see `match`.
+
+    `loosely` also ignores case and the separators between words, and reads Y and true as yes, unless several names fit.
+    """
     exact = dict.fromkeys(names)
-    indexes = [(key, _unique(exact, key)) for key in (clean, _meaning)]
+    indexes = [(key, _unique(exact, key)) for key in (clean, _meaning, *([_folded] if loosely else []))]
     by_number = _unique(exact, _number)
 
     def find(value: Any) -> str | None:
@@ -138,6 +143,11 @@ def _meaning(text: str) -> str | None:
     """The whole number or truth value that programs write in several ways."""
     whole = WHOLE.fullmatch(text)
     return whole[1] if whole else text.lower() if text.lower() in ("true", "false") else None
+
+
+def _folded(text: str) -> str:
+    folded = BETWEEN_WORDS.sub("", unicodedata.normalize("NFKC", clean(text)).casefold())
+    return ANSWERS.get(folded, folded)
 
 
 def _number(text: str) -> Decimal | None:

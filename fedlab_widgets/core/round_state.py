@@ -21,6 +21,7 @@ from .user_code.user_errors import located
 from .user_code.user_objects import is_custom_class
 
 if TYPE_CHECKING:
+    from ..engine.executors import Remote
     from ..engine.plan import Plan
     from .world import World
 
@@ -54,6 +55,7 @@ class Round:
     start: Tensor | None = None                               # on clients: the weights before training
     trained: Trained | None = None                            # and its result
     stop: Stop = never
+    remote: Remote | None = None                              # real sites, which run no `Work` or `Question`
     writes: list[Write] = field(default_factory=list)
     sent: dict[str, list[Tensor]] = field(default_factory=dict)   # side messages of clients, by kind and chunk
     outputs: list[Any] = field(default_factory=list)              # `Trained.outputs` of all clients
@@ -257,6 +259,12 @@ class RoundContext:
         """The round's transfer log, for messages that `send` and `query` do not record."""
         self._require(not self._stage.point.on_client, "transfers", "on the server; clients use ctx.send")
         return self._round.transfers
+
+    def ask_sites(self, part: Any, ids: Tensor) -> Tensor:
+        """On real sites, which run no question that they are sent: their answers [C, A] to a built-in fairness part."""
+        self._require(self._round.remote is not None, "ask_sites", "in a run on real sites")
+        assert self._round.remote is not None
+        return self._round.remote.answers(self._round, part, ids)
 
     def blocks(self, updates: Tensor) -> dict[str, Tensor]:
         """Views of the named blocks of updates [..., D], beginning with "update"."""

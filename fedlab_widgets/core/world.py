@@ -134,9 +134,16 @@ class World:
         """Inputs and targets of `size` samples of the largest client, repeated if it has fewer."""
         client = int(self.shards.train.argmax())
         indices = self.shards.offsets[client] + torch.arange(size or self.trial_size) % max(self.shards.largest, 1)
-        if self.task.at_sites:   # a trial needs only their form
-            return torch.ones(len(indices), *self.shards.x.shape[1:], dtype=self.dtype), torch.zeros_like(indices)
-        return self.shards.batch(indices.to(self.device))
+        return self.for_trial().shards.batch(indices.to(self.device))
+
+    def for_trial(self) -> World:
+        """This world, or on real sites one with constant samples, since a trial needs only their form."""
+        if not self.task.at_sites:
+            return self
+        shards, count = self.shards, int(self.shards.rows.sum())
+        x = torch.ones(1, *shards.x.shape[1:], dtype=self.dtype).expand(count, -1)
+        y, group = (values.new_zeros(1).expand(count) for values in (shards.y, shards.group))
+        return replace(self, shards=replace(shards, x=x, y=y, group=group))
 
     @property
     def trial_size(self) -> int:

@@ -229,7 +229,7 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
     if task.at_sites:
         sites: Any = task
         simulated = world_of(e.model_copy(update={"task": sites.stand_in()}), torch.device("cpu"), revision)
-        return sites.placed(replace(simulated, releases=(), privacy_unit=""))   # sites do not noise statistics
+        return sites.placed(simulated)
     make = _world.__wrapped__ if runs_user_code(e.net) else _world
     code = (_source(e.task), *class_fingerprints(e.task, e.partition).values(),
             *file_fingerprints(e.task, e.net).values())

@@ -78,7 +78,7 @@ def measure(plan: Plan, state: State, map_blocks: MapBlocks | None = None, test_
             found |= {"shared": _correct(shared[0].counts),
                       "shared_test": int(_correct(shared[1].counts)) / max(len(data.test_y), 1)}
     if not counts_suffice:
-        found |= _scores(world, own, test, shared, _validates(world, panel[included]))
+        found |= score_fields(world, own, test, shared, _validates(world, panel[included]))
     return Tables(panel, **found, groups=data.groups, favourable=data.favourable, seed=world.seed, round=state.round,
                   reading=reading_of(state.round, e.evaluate.every),
                   own=plan.figures(state) | unseen)
@@ -145,7 +145,7 @@ def _count(world: World, models: Tensor, samples: Samples, _metrics: object, add
     return Scored(*_table(world, models, *samples, added, samples.owners if apart else 1), {}, {})
 
 
-def _scores(world: World, own: Scored, test: Scored, shared: list[Scored], validates: bool) -> dict:
+def score_fields(world: World, own: Scored, test: Scored, shared: list[Scored], validates: bool) -> dict:
     """The fields of `Tables` with the task's metrics. `shared` is `own` and `test` for the global model, or empty."""
     metrics = recorded_metrics(world)
     name, higher = metrics[0].name, metrics[0].higher_is_better

@@ -52,8 +52,11 @@ class Absent(Exception):
 class Remote(Protocol):
     """Clients that hold their own samples and state. Each method raises PlaceLost if too few of them reply."""
 
-    def answers(self, round: Round) -> Tensor:
-        """The cohort's answers [C, A] to the fairness parts. Raises Absent."""
+    def answers(self, round: Round, part: Any, ids: Tensor) -> Tensor:
+        """These clients' answers [C, A] to a fairness part; under DP-SGD, the sums of its statistic with their noise.
+
+        Within a round it raises Absent. Before the first and after the last, an absent client's answers are zeros.
+        """
 
     def updates(self, round: Round) -> Iterator[ClientResults]:
         """The cohort's updates. Raises Absent. A second call returns the same."""

@@ -3,22 +3,18 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 import torch
 from torch import Tensor
 
 from ..core.accounting.budget import Timing
 from ..core.events import Warned
-from ..core.round_state import Round
-from ..core.types import Memory, Reply, payload_bytes
+from ..core.round_state import Question, Round
+from ..core.types import Cohort, Memory, Reply, payload_bytes
 from ..core.world import World
 from ..parts.fairness.base import PARTIAL, Fairness, message_kinds
 from ..parts.fairness.releases import Release, release_for
 from ..parts.private_release import all_clients, released, reply_to_total
-
-if TYPE_CHECKING:
-    from .executors import Remote
 
 STORED = "server statistic"   # the state that holds the answers of a statistic which is released once
 
@@ -35,7 +31,7 @@ def initial_state(world: World) -> Memory:
     return memory
 
 
-def query_fairness(round: Round, remote: Remote | None = None) -> None:
+def query_fairness(round: Round) -> None:
     """Clients answer all fairness parts; the replies tell each client something and change its weight.
 
     Each part finds its `Reply` and the answers in its scratch space. Attackers do not alter these messages.
@@ -44,7 +40,7 @@ def query_fairness(round: Round, remote: Remote | None = None) -> None:
     asking = {str(i): f for i, f in enumerate(plan.experiment.fairness) if f.asks(world)}
     if not asking or round.on_clients is None:
         return
-    exact = _exact_answers(round, {i: f for i, f in asking.items() if not release_for(f, world)}, remote)
+    exact = _exact_answers(round, {i: f for i, f in asking.items() if not release_for(f, world)})
     told, factor = [], torch.ones_like(cohort.weights)
     for i, part in asking.items():
         release = release_for(part, world)
@@ -52,7 +48,7 @@ def query_fairness(round: Round, remote: Remote | None = None) -> None:
         if answers is None:
             continue
         reply = _reply(round, i, part, answers)
-        if reply.warning:
+        if reply.warning and not (round.remote and part.stays):   # such a part gets only zeros from a real site
             round.warnings.append(Warned(cohort.round, reply.warning, mark=PARTIAL))
         told.append(reply.told.expand(len(cohort), -1).to(world.device, world.dtype))
         factor = factor * reply.factor
@@ -64,11 +60,14 @@ def query_fairness(round: Round, remote: Remote | None = None) -> None:
         round.cohort = replace(cohort, weights=cohort.weights * factor, told=torch.cat(told, dim=1))
 
 
-def _exact_answers(round: Round, parts: dict[str, Fairness], remote: Remote | None) -> dict[str, Tensor]:
+def _exact_answers(round: Round, parts: dict[str, Fairness]) -> dict[str, Tensor]:
     world, cohort = round.plan.world, round.cohort
     if not parts or not len(cohort):
         return {}
-    joined = remote.answers(round) if remote else round.ask(_answer_exactly)
+    if round.remote:
+        joined = torch.cat([round.remote.answers(round, part, cohort.ids) for part in parts.values()], dim=1)
+    else:
+        joined = round.ask(_answer_exactly)
     for part in parts.values():
         if not part.stays:
             round.transfers.record(message_kinds(part)[0], payload_bytes(part.asks(world), world.dtype), cohort.ids)
@@ -85,16 +84,25 @@ def _released_answers(round: Round, i: str, release: Release) -> Tensor | None:
     plan, cohort, name = round.plan, round.cohort, f"{i}.{STORED}"
     if release.demand.timing is Timing.FIRST and cohort.round == 1:
         everyone = all_clients(plan, round.state)
-        answers = released(release, plan, everyone, replace(round, cohort=everyone).ask, round.transfers)
+        answers = _released(round, release, everyone)
         round.update("fairness", Memory(shared={name: answers.cpu()}))
     if not len(cohort) and release.unit != "client":
         return None
     if release.demand.timing is Timing.EACH:
-        return released(release, plan, cohort, round.ask, round.transfers)
+        return _released(round, release, cohort)
     stored = round.state.memory["fairness"].shared[name].cpu()
     if release.per_client:
         stored = stored[torch.searchsorted(torch.tensor(plan.world.eligible), cohort.ids)]
     return stored.to(plan.world.device, copy=True)
+
+
+def _released(round: Round, release: Release, cohort: Cohort) -> Tensor:
+    def ask(question: Question) -> Tensor:
+        if round.remote:
+            return round.remote.answers(round, release.part, cohort.ids)
+        return replace(round, cohort=cohort).ask(question)
+
+    return released(release, round.plan, cohort, ask, round.transfers)
 
 
 def _reply(round: Round, i: str, part: Fairness, answers: Tensor) -> Reply:

@@ -120,7 +120,7 @@ def forecast(e: Experiment, device: str | None = None) -> Forecast:
         reports = plan.participants
         try:
             if e.task.at_sites:
-                seconds = SITE_TRIP * (1 + e.rounds * (1 + any(f.asks(world) for f in e.fairness)))
+                seconds = SITE_TRIP * (2 + e.rounds * (1 + any(f.asks(world) for f in e.fairness)))
             else:
                 training = sum(_training(one, its, executor, one.participants) for one, its in plan.each(state))
                 seconds = e.rounds * training + _reading(plan, state)

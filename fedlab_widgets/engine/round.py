@@ -124,7 +124,7 @@ def select_clients(plan: Plan, state: State, executor: Executor, stop: Stop, mos
         return executor.map(partial(work, executor.path(plan), state, stop), some)
 
     while True:
-        round = Round(plan, state, cohort, on_clients, executor.chunk or 1, stop=stop)
+        round = Round(plan, state, cohort, on_clients, executor.chunk or 1, stop=stop, remote=executor.remote)
         round.set_memory("schedule", state.memory["schedule"] | clock)
         try:
             with executor.shrinking(len(cohort)):
@@ -132,7 +132,7 @@ def select_clients(plan: Plan, state: State, executor: Executor, stop: Stop, mos
                 if plan.experiment.fairness:
                     from .fairness_exchange import query_fairness  # imports parts that other runs do not need
 
-                    query_fairness(round, executor.remote)
+                    query_fairness(round)
             if executor.remote:
                 executor.remote.updates(round)
             return round

@@ -222,7 +222,7 @@ def baseline(world: World) -> float | None:
         return None
     if data.kind == "classification":
         constant = torch.nn.functional.one_hot(y.long().bincount().argmax(), max(len(data.labels), 2)).float()
-    elif data.kind == "regression" and y.is_floating_point():
+    elif data.kind == "regression" and y.is_floating_point() and not world.task.at_sites:
         constant = data.y.cpu().mean(0)
     else:
         return None

@@ -52,8 +52,6 @@ def _unreleased(e: Experiment, part: Fairness) -> tuple[str, str]:
                 "choose another mitigation; a class of your own must define `declare_statistic`")
     if len(private) > 1:
         return "its statistics can be noised for one mechanism only", "keep only one of the two mechanisms"
-    if e.task.at_sites:
-        return "real sites do not add noise to its statistics", "remove one of them"
     if e.per_architecture:
         return "its statistics are accounted for one architecture only", "give all clients the same model"
     if not all(map(accounts_for_statistics, private.values())):

@@ -13,7 +13,7 @@ from torch import Tensor
 from ..core.accounting.budget import Timing
 from ..core.errors import BadInput
 from ..core.messages import TransferLog
-from ..core.random import seeds
+from ..core.random import secret, seeds
 from ..core.round_state import Question
 from ..core.types import Cohort, Memory, Reply, State, payload_bytes
 from ..core.world import World
@@ -57,6 +57,12 @@ def released(release: Release, plan: Plan, cohort: Cohort, ask: Callable[[Questi
     return statistic.answers(world, sums)
 
 
+def secret_sums(release: Release, plan: Plan, start: Tensor, ids: Tensor) -> Tensor:
+    """At a real site: the statistic's sums [1, A] under the weights `start`, with noise that no seed reproduces."""
+    exact = sample_sums(release.statistic, plan.world, start, ids)
+    return exact + deviation(release, plan) * secret.normals(ids, exact.shape[1], exact)
+
+
 def upload_bytes(release: Release, world: World, values: int) -> int:
     """The size of one client's message."""
     return payload_bytes(values, torch.int64 if release.masked else world.dtype)
@@ -79,7 +85,9 @@ def expected_weight(release: Release, plan: Plan) -> float:
 def _for_samples(release: Release, plan: Plan, cohort: Cohort, values: Tensor) -> Sums:
     """Every client adds all the noise that its samples need, so no server is trusted."""
     noise, sizes = deviation(release, plan), cohort.sizes.double()
-    noisy = values + noise * seeds.normals(_keys(release, plan, cohort, cohort.ids), values.shape[1], torch.float64)
+    noisy = values
+    if not plan.world.task.at_sites:   # real sites answer with `secret_sums`
+        noisy = values + noise * seeds.normals(_keys(release, plan, cohort, cohort.ids), values.shape[1], torch.float64)
     if release.per_client:
         return Sums(noisy, noise, sizes)
     return Sums(_total(release, plan, cohort, noisy), noise * math.sqrt(len(cohort)), sizes.sum()[None])

@@ -55,7 +55,7 @@ def bar(experiment: Experiment, done: int, wanted: bool | None) -> Iterator[Call
     # The bar takes what the figures leave, so that none of them is cut off in a terminal of 80 columns.
     columns = (text("{task.description}"), rich.BarColumn(bar_width=None), rich.MofNCompleteColumn(),
                text("rounds, ETA"), rich.TimeRemainingColumn(), Note(Column(no_wrap=True)))
-    with rich.Progress(*columns, console=bar_console(), expand=True) as progress, watching(activity):
+    with _progress(activity, *columns, console=bar_console()) as progress:
         task = progress.add_task(experiment.name, total=experiment.rounds, completed=done, note="")
         metric, by_client = PrimaryMetric(), False
 
@@ -75,6 +75,21 @@ def bar(experiment: Experiment, done: int, wanted: bool | None) -> Iterator[Call
 
         yield draw
         progress.refresh()   # a notebook is not shown the end by itself
+
+
+@contextmanager
+def _progress(activity: Activity, *columns: Any, **options: Any) -> Iterator[Any]:
+    """A bar that follows this thread's activity, with a line for each real site that the run waits for."""
+    from rich.progress import Progress
+    from rich.text import Text
+
+    class WithSites(Progress):
+        def get_renderables(self) -> Iterator[Any]:
+            yield from super().get_renderables()
+            yield from (Text(f"Waiting: {site} {cause}") for site, cause in activity.awaited.items())
+
+    with WithSites(*columns, expand=True, **options) as progress, watching(activity):
+        yield progress
 
 
 def _is_shown(wanted: bool | None) -> bool:
@@ -113,7 +128,7 @@ def runs_bar(name: str, runs: int, left: TimeLeft, wanted: bool | None) -> Itera
     columns = (text("{task.description}", markup=False), rich.BarColumn(bar_width=None), rich.MofNCompleteColumn(),
                text("runs{task.fields[note]}", markup=False))
     # In a notebook the result takes the place of the bar.
-    with rich.Progress(*columns, console=console, expand=True, transient=console.is_jupyter) as progress:
+    with _progress(Activity(), *columns, console=console, transient=console.is_jupyter) as progress:
         task = progress.add_task(name, total=runs, completed=runs - len(left.rounds), note="")
 
         def draw(note: str) -> None:

@@ -11,25 +11,30 @@ from torch import Tensor
 
 from ..core.client_table import Table
 from ..core.types import Memory, State, never
-from ..engine.build_world import cpu_world
+from ..engine.build_world import world_of
 from ..engine.client_side import train_chunk
-from ..engine.evaluation import measure
 from ..engine.plan import SITE_UPDATES, begin, prepare
 from ..experiments.experiment import Experiment
-from ..parts.task.site_tables import SiteTables
+from ..parts.fairness.base import Fairness
+from ..parts.fairness.releases import release_for
+from ..parts.fairness.sample_sums import width
+from ..parts.fairness.statistic import Sums
+from ..parts.private_release import deviation, secret_sums
 from ..readers.tables.declared_schema import SiteTable
-from .ledger import Spending
-from .messages import Refusal, Tensors, downloads, prefixed, under
+from .messages import Refusal, Step, Tensors, downloads, prefixed, task_of, thresholds, under
+from .questions import asked
 
 
 class SiteClient:
-    """Computes what `evaluate`, `answer` and `train` return, which is all that leaves a site during a run."""
+    """With the `totals` of an evaluation, the replies of `answer` and `train` are all that leaves in a run."""
 
-    def __init__(self, e: Experiment, name: str, table: SiteTable) -> None:
-        task, plan = cast(SiteTables, e.task), prepare(e, cpu_world(e))
+    def __init__(self, e: Experiment, name: str, table: SiteTable, revision: int) -> None:
+        task, plan = task_of(e), prepare(e, world_of(e, torch.device("cpu"), revision))
         self.ids, world, shards = torch.tensor([task.clients.index(name)]), plan.world, plan.world.shards
         columns: dict[str, Any] = {"x": torch.from_numpy(table.features(task.scales)).to(world.dtype),
                                    "y": torch.from_numpy(table.y), "group": torch.from_numpy(table.group)}
+        if not task.labels:   # rounded as in the simulation
+            columns["y"] = task.stand_in().scaled(columns["y"]).float().to(world.dtype)
         first = int(shards.offsets[self.ids])
         order = cast(Tensor, shards.source)[first:first + table.size] - first   # as in the simulation
         own = {name: values[order] for name, values in columns.items()}
@@ -37,48 +42,40 @@ class SiteClient:
         shards = replace(shards, **own, offsets=torch.zeros_like(shards.offsets), source=None)
         self.plan = replace(plan, panel=self.ids, world=replace(world, data=data, shards=shards))
 
-    @property
-    def spending(self) -> Spending:
-        """The privacy cost of one round."""
-        local, world = cast(Any, self.plan.experiment.local), self.plan.world
-        if not local.protected_unit:
-            return Spending(1.0, 0.0, 1)
-        size = world.shards.train[self.ids]
-        return Spending(min(1.0, local.batch / int(size)),
-                        local.calibrated(world.shards.train, world.rounds).noise_multiplier,
-                        int(local.steps_of(size, world.shards.largest)))
-
     def state(self, round: int, received: Tensors, own: Tensors) -> State:
         """The run's state as the site sees it: what the server sent, and its `own` from `train`."""
         state = begin(self.plan)
-        for name, like in downloads(state).items():
+        expected = downloads(state) | (thresholds(state, 0) if under("fairness", received) else {})
+        for name, like in expected.items():
             if name not in received or (received[name].shape, received[name].dtype) != (like.shape, like.dtype):
                 raise Refusal("unsupported", f"the tensor {name} is missing, or has another shape or type")
         for name, rows in own.items():
             _tables(state)[name].scatter(self.ids, rows)
-        sent = {name: received[name] for name in downloads(state)}
+        sent = {name: received[name] for name in expected}
         memory = {place: each | Memory(shared=under(place, sent)) for place, each in state.memory.items()}
         return replace(state, model=sent["model"], memory=memory, round=round)
 
-    def evaluate(self, state: State) -> Tensors:
-        tables = measure(self.plan, state)
-        found = {"counts": tables.counts[0], "loss": tables.losses[0], "test_counts": tables.test_counts,
-                 "test_loss": torch.tensor(tables.test_loss, dtype=torch.float64)}
-        if tables.shared is not None:
-            correct = round(tables.shared_test * int(tables.test_counts.sum()))
-            found |= {"shared": tables.shared[0], "shared_test": torch.tensor(correct)}
-        return found
+    def answer(self, step: Step, state: State) -> tuple[Tensors, Tensors]:
+        """The reply to the fairness parts of a step, and the noisy statistics that stay at the site."""
+        plan, each, kept = self.plan, [], Tensors()
+        if not (parts := asked(plan, step)):
+            raise Refusal("unsupported", f"the experiment has no step {step}")
+        start = (plan.models if step == "final" else plan.start_models)(state, self.ids)
+        for part, release in parts:
+            with plan.seeded("answer", state.round + 1, int(self.ids), part):
+                if release:
+                    values = secret_sums(release, plan, start, self.ids)
+                else:
+                    values = part.answer(plan.world, start, self.ids)
+            if release and part.stays:
+                kept[part.name] = values
+            each.append(torch.zeros_like(values) if part.stays else values)
+        return {"answers": torch.cat(each, dim=1)}, kept
 
-    def answer(self, state: State) -> Tensors:
-        world, start = self.plan.world, self.plan.start_models(state, self.ids)
-        each = [start.new_zeros(1, f.asks(world)) if f.stays else f.answer(world, start, self.ids)
-                for f in world.fairness if f.asks(world)]
-        return {"answers": torch.cat(each, dim=1)}
-
-    def train(self, state: State, received: Tensors) -> tuple[Tensors, Tensors]:
-        """The reply, and the client state after it."""
+    def train(self, state: State, received: Tensors, kept: Tensors) -> tuple[Tensors, Tensors]:
+        """The reply, and the client state after it. `kept` is from `answer`."""
         cohort = replace(self.plan.cohort_of(state, self.ids), round=state.round + 1,
-                         versions=torch.tensor([state.round]), told=self._told(state, received))
+                         versions=torch.tensor([state.round]), told=self._told(state, received, kept))
         done = train_chunk(self.plan, state, never, cohort)
         tables = _tables(state)
         tables["/".join(SITE_UPDATES)].scatter(self.ids, self.ids[:, None])   # marks the site as trained
@@ -89,16 +86,28 @@ class SiteClient:
         loss = torch.full_like(done.loss, math.nan) if self.plan.experiment.is_private else done.loss
         reply = {"bytes": done.payload.bytes, "loss": loss, **prefixed("payload", done.payload.tensors),
                  **prefixed("sent", {kind: values for kind, (values,) in done.sent.items()})}
+        if done.buffers is not None:   # without those of local layers
+            whole = self.plan.world.layout.buffer_columns(("*",)).put(done.buffers)
+            reply["buffers"] = self.plan.shared_buffers.take(whole)
         return reply, {name: table.gather(self.ids) for name, table in tables.items() if len(table.ids)}
 
-    def _told(self, state: State, received: Tensors) -> Tensor | None:
+    def _told(self, state: State, received: Tensors, kept: Tensors) -> Tensor | None:
         """The fairness parts' replies. Those whose statistics stay at the site reply here."""
-        world, start = self.plan.world, self.plan.start_models(state, self.ids)
+        world = self.plan.world
         if not (asking := [f for f in world.fairness if f.asks(world)]):
             return None
         given = received["told"].split([f.tells(world) for f in asking], dim=1)
-        return torch.cat([f.reply(world, f.answer(world, start, self.ids), torch.ones(1), Memory()).told
+        return torch.cat([f.reply(world, self._local_answer(f, state, kept), torch.ones(1), Memory()).told
                           if f.stays else told for f, told in zip(asking, given, strict=True)], dim=1)
+
+    def _local_answer(self, part: Fairness, state: State, kept: Tensors) -> Tensor:
+        plan, world = self.plan, self.plan.world
+        if (release := release_for(part, world)) is None:
+            return part.answer(world, plan.start_models(state, self.ids), self.ids)
+        # A site that missed the start of the run has measured nothing.
+        values = kept.get(part.name, torch.zeros(1, width(release.statistic, world), dtype=torch.float64))
+        sums = Sums(values, deviation(release, plan), world.shards.train[self.ids].double())
+        return release.statistic.answers(world, sums)
 
     def weights(self, state: State) -> Tensors:
         """The `state_dict` of the model that this site predicts with."""

@@ -19,14 +19,16 @@ from ..core.round_state import Round, Write
 from ..core.spec.part import Spec
 from ..core.types import Cohort, Payload, State, Stop, Tables
 from ..core.world import World
-from ..disparity.private_tables import reading_of
 from ..engine import wire
 from ..engine.client_side import ClientResults
 from ..engine.executors import Absent, Executor, PlaceLost
 from ..engine.plan import SITE_UPDATES, Plan
-from ..parts.task.site_tables import SiteTables
-from .messages import MAX_BYTES, Request, Step, Tensors, downloads, pack, under
-from .roster import Question, Roster, Transport
+from ..parts.task.site_tables import AtSites
+from . import pooled
+from .messages import MAX_BYTES, Request, Step, Tensors, downloads, experiment_id, pack, thresholds, under
+from .questions import STEPS, asked, widths
+from .roster import Cause, Question, Roster, Transport
+from .totals import reply_shapes
 
 
 class Patience(Spec):
@@ -42,22 +44,22 @@ class OnSites(Executor):
 
     chunk = 1
 
-    def __init__(self, transport: Transport, study: str, patience: Patience) -> None:
-        self.remote, self._study, self._patience, self._roster = self, study, patience, Roster(transport)
-        self._latest, self._waited = self, 0.0
+    def __init__(self, transport: Transport, study: str, patience: Patience, cause: Cause | None = None) -> None:
+        self.remote, self._study, self._patience, self._roster = self, study, patience, Roster(transport, cause)
+        self._latest, self._waited, self._accepted = self, 0.0, False
         self._replies: dict[tuple[int, Step], tuple[int, Tensors]] = {}   # each site's latest, with its key
         self._epsilons: dict[int, float] = {}
         self._notes: dict[str, None] = {}
 
     def settled(self, world: World) -> OnSites:
-        if not world.task.at_sites or cast(SiteTables, world.task).sha256 != self._study:
+        if not world.task.at_sites or cast(AtSites, world.task).of.sha256 != self._study:
             raise BadInput(f"task = {world.task.name} is not that of this study's sites; use task=study.task, or omit "
                            "the executor for a simulation")
         if (self._patience.minimum or 0) > world.clients:
             raise BadInput(f"minimum = {self._patience.minimum} exceeds the {world.clients} sites; lower it")
         if 4 * world.layout.total * world.dtype.itemsize > MAX_BYTES:
             raise BadInput(f"net has {world.layout.total:,} parameters; on sites, use a model of at most 64 MB")
-        self._latest = OnSites(self._roster.transport, self._study, self._patience)
+        self._latest = OnSites(self._roster.transport, self._study, self._patience, self._roster.cause)
         return self._latest
 
     def path(self, plan: Plan) -> Plan:
@@ -72,13 +74,24 @@ class OnSites(Executor):
     def connections(self, names: Sequence[str]) -> tuple[Connection, ...]:
         return tuple(map(self._latest._roster.connection, names))
 
-    def answers(self, round: Round) -> Tensor:
-        return torch.cat([reply["answers"] for _, reply in self._of_cohort(round, "answer")])
+    def answers(self, round: Round, part: Any, ids: Tensor) -> Tensor:
+        plan = round.plan
+        step, place = next((step, i) for step in STEPS.values() for i, (each, _) in enumerate(asked(plan, step))
+                           if each == part)
+        sizes = widths(plan, step)
+        if step == "answer":
+            rows = [reply["answers"] for _, reply in self._of_cohort(round, step)]
+        else:
+            replied = self._ask(plan, round.state, dict.fromkeys(ids.tolist(), (step,)), {}, round.stop)
+            rows = [self._replies[i, step][1]["answers"] if i in replied else torch.zeros(1, sum(sizes))
+                    for i in ids.tolist()]
+        return torch.cat(rows).split(sizes, dim=1)[place]
 
     def updates(self, round: Round) -> Iterator[ClientResults]:
         # The key is committed with the round, so a site's state advances exactly if its update was used.
         return iter([ClientResults(_payload(reply), [Write(*SITE_UPDATES, i[None], torch.tensor([[key]]))], None,
-                                   reply["loss"], sent={kind: [t] for kind, t in under("sent", reply).items()})
+                                   reply["loss"], buffers=_buffers(round.plan, reply),
+                                   sent={kind: [t] for kind, t in under("sent", reply).items()})
                      for i, (key, reply) in zip(round.cohort.ids, self._of_cohort(round, "train"), strict=True)])
 
     def reported(self, events: list[Event]) -> list[Event]:
@@ -92,23 +105,17 @@ class OnSites(Executor):
         return events
 
     def measure(self, plan: Plan, state: State, stop: Stop) -> Tables:
-        e, world, data = plan.experiment, plan.world, plan.world.data
+        e, world = plan.experiment, plan.world
         steps: dict[int, tuple[Step, ...]] = dict.fromkeys(range(world.clients), ("evaluate",))
         # The same trip begins the next round, unless early stopping could waste the privacy that it costs.
         if state.round < e.rounds and not (e.is_private and e.evaluate.monitored):
-            first: Step = "answer" if any(f.asks(world) for f in e.fairness) else "train"
-            steps |= dict.fromkeys(e.schedule.next(world, state)[0].ids.tolist(), ("evaluate", first))
-        replies = {i: self._replies[i, "evaluate"][1] for i in self._ask(plan, state, steps, {}, stop)}
-        total = {name: torch.stack([replies.get(i, {}).get(name, torch.zeros_like(like)) for i in steps])
-                 for name, like in next(iter(replies.values())).items()}
-        tested = int(total["test_counts"].sum())
-        own = plan.figures(state) | {"sites_evaluated": len(replies), "samples_tested": tested}
-        if e.is_private:
-            own["site_epsilon"] = max(self._epsilons.values())
-        shared_test = int(total["shared_test"].sum()) / tested if tested and "shared_test" in total else math.nan
-        return Tables(plan.panel, total["counts"], total["loss"], total["test_counts"].sum(0),
-                      float(total["test_loss"].sum()), data.groups, data.favourable, world.seed, state.round,
-                      reading_of(state.round, e.evaluate.every), total.get("shared"), shared_test, own)
+            first: Step = "answer" if asked(plan, "answer") else "train"
+            if first == "answer" or not asked(plan, "initial"):   # training needs the reply to any statistic
+                steps |= dict.fromkeys(e.schedule.next(world, state)[0].ids.tolist(), ("evaluate", first))
+        extras = {i: thresholds(state, i) for i in steps} if state.round == e.rounds else {}
+        replies = {i: self._replies[i, "evaluate"][1] for i in self._ask(plan, state, steps, extras, stop)}
+        figures = {"site_epsilon": max(self._epsilons.values())} if e.is_private else {}
+        return pooled.tables(plan, state, replies, figures)
 
     def _of_cohort(self, round: Round, step: Step) -> list[tuple[int, Tensors]]:
         ids, told = round.cohort.ids.tolist(), round.cohort.told
@@ -120,6 +127,14 @@ class OnSites(Executor):
 
     def _ask(self, plan: Plan, state: State, steps: Mapping[int, tuple[Step, ...]], extras: Mapping[int, Tensors],
              stop: Stop) -> list[int]:
+        if not self._accepted:   # a run that cannot start must cost no site anything
+            self._roster.experiment = experiment_id(plan.experiment)
+            self._trip(plan, state, dict.fromkeys(range(plan.world.clients), ("consent",)), {}, stop)
+            self._accepted, self._waited, self._notes = True, 0.0, {}
+        return self._trip(plan, state, steps, extras, stop)
+
+    def _trip(self, plan: Plan, state: State, steps: Mapping[int, tuple[Step, ...]], extras: Mapping[int, Tensors],
+              stop: Stop) -> list[int]:
         names, began = plan.world.data.client_names, time.perf_counter()
         questions = {names[i]: self._question(plan, state, i, steps[i], extras.get(i, {})) for i in steps}
         resting = set(names) - questions.keys() - self._roster.skipped   # not sampled, and not known to be absent
@@ -127,6 +142,8 @@ class OnSites(Executor):
         try:
             replied = self._roster.ask(questions, needed, self._patience.deadline, self._patience.approval, stop)
         except PlaceLost as lost:
+            if not (self._accepted or state.round):
+                raise PlaceLost(f"{lost}. No site was asked to train, so this attempt cost no privacy") from None
             raise PlaceLost(f"{lost}. Finished rounds are kept; continue with "
                             "run.resume(executor=study.executor()), if need be with a lower minimum") from None
         self._waited += time.perf_counter() - began
@@ -136,8 +153,9 @@ class OnSites(Executor):
 
     def _question(self, plan: Plan, state: State, site: int, steps: tuple[Step, ...], extras: Tensors) -> Question:
         parent = int(state.memory[SITE_UPDATES[0]].own[SITE_UPDATES[1]].gather(torch.tensor([site])))
-        request = Request(steps=steps, experiment=plan.experiment.to_json(), round=state.round, parent=parent)
-        tensors = downloads(state) | extras
+        request = Request(steps=steps, experiment=plan.experiment.to_json(), round=state.round, parent=parent,
+                          revision=plan.world.revision)
+        tensors = {} if "consent" in steps else downloads(state) | extras
         keys = {step: request.key(step, tensors) for step in steps}
 
         def receive(header: dict[str, Any], reply: Tensors) -> None:
@@ -153,15 +171,24 @@ def _payload(reply: Tensors) -> Payload:
     return Payload(under("payload", reply), reply["bytes"])
 
 
+def _buffers(plan: Plan, reply: Tensors) -> Tensor | None:
+    """All running statistics [1, Q], with zeros for those that stay at the site."""
+    layout = plan.world.layout
+    return layout.buffer_columns(("*",)).take(plan.shared_buffers.put(reply["buffers"])) if layout.buffers else None
+
+
 def _checked(plan: Plan, state: State, step: Step, reply: Tensors) -> Tensors:
     """Raises if a reply has the wrong form, so that one faulty site does not end the run."""
     e, world, found = plan.experiment, plan.world, dict(reply)
-    table = len(world.data.groups), len(world.data.labels), len(world.data.labels)
-    shapes: dict[str, tuple[int, ...]] = {"counts": table, "test_counts": table, "loss": (), "test_loss": ()}
-    if step == "answer":
-        shapes = {"answers": (1, sum(f.asks(world) for f in e.fairness))}
+    shapes: dict[str, tuple[int, ...]] = {}
+    if step == "evaluate":
+        shapes = reply_shapes(plan)
+    elif step in STEPS.values():
+        shapes = {"answers": (1, sum(widths(plan, step)))}
     elif step == "train":
         shapes = {"bytes": (1,), "loss": (1,), "update": (1, plan.space.width)}
+        if world.layout.buffers:
+            shapes["buffers"] = (1, plan.shared_buffers.width)
         found["update"] = wire.decoded(e.encode, under("payload", reply), plan.space, world.dtype,
                                        e.local.travels(world, state))
     if any(found[name].shape != shape for name, shape in shapes.items()):

@@ -6,9 +6,10 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
 from pathlib import Path
+from typing import cast
 
 from cryptography import x509
-from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives import serialization as forms
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -40,6 +41,20 @@ def node_keys() -> tuple[str, str]:
     key = ec.generate_private_key(ec.SECP384R1())
     return (key.private_bytes(forms.Encoding.PEM, forms.PrivateFormat.OpenSSH, forms.NoEncryption()).decode(),
             key.public_key().public_bytes(forms.Encoding.OpenSSH, forms.PublicFormat.OpenSSH).decode())
+
+
+def signature(message: bytes, private: bytes) -> str:
+    key = cast(ec.EllipticCurvePrivateKey, forms.load_ssh_private_key(private, None))
+    return key.sign(message, ec.ECDSA(hashes.SHA384())).hex()
+
+
+def is_signed(message: bytes, signature: str, public: bytes) -> bool:
+    try:
+        key = cast(ec.EllipticCurvePublicKey, forms.load_ssh_public_key(public))
+        key.verify(bytes.fromhex(signature), message, ec.ECDSA(hashes.SHA384()))
+    except (InvalidSignature, ValueError):
+        return False
+    return True
 
 
 def public_key(given: str | Path) -> bytes:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from typing import Any, Literal
+from typing import Any, Literal, cast
 
 import torch
 from pydantic import BaseModel, Field
@@ -14,19 +14,27 @@ from torch import Tensor
 
 from ..core.types import State
 from ..core.version import __version__
+from ..core.world import REVISION
+from ..experiments.experiment import Experiment
+from ..parts.fairness.post_processing import OFFSETS
+from ..parts.task.site_tables import SiteTables
 
 MAX_BYTES = 2**28
+FIRST_REVISION = 6   # of training, when real sites were released
 Tensors = dict[str, Tensor]
-Step = Literal["describe", "evaluate", "answer", "train"]
+# "initial", "answer" and "final" are for fairness parts: before the first round, in each, and after the last.
+Step = Literal["describe", "consent", "initial", "answer", "train", "final", "evaluate"]
 # A site reports only the key, because the text of an error could contain its data.
 REFUSALS = {
     "pending": "awaits its operator's approval",
     "declined": "declined this experiment",
     "release": "runs another version of FedLab Widgets",
-    "unsupported": "does not accept this request",
+    "unsupported": "does not accept this request, and may need the coordinator's release of FedLab Widgets",
+    "model": "has not installed this model's file (fedlab site join --model)",
     "data": "has other data than this task describes (open the study again, and start a new run on study.task)",
     "state": "no longer has its state or its data of this run",
-    "budget": "allows only DP-SGD within its privacy budget",
+    "budget": "allows only DP-SGD within its privacy budget (use local=fl.PrivateSGD() with a smaller epsilon)",
+    "exact": "reports only noisy counts (keep task.noisy_counts)",
     "error": "failed; its operator has the details"}
 
 
@@ -35,17 +43,29 @@ class Refusal(Exception):
 
 
 class Request(BaseModel, frozen=True, extra="forbid"):
-    """The header of a request. Its tensors are the `downloads`, and for training the reply of the fairness parts."""
+    """The header of a request. Its tensors are the `downloads`, and any reply of the fairness parts."""
 
     steps: tuple[Step, ...] = Field(max_length=2)
     release: str = __version__
     experiment: str = Field("", max_length=2**20)
     round: int = Field(0, ge=0)    # completed so far
     parent: int = Field(0, ge=0)   # the key of the site's last update that the server used
+    revision: int = Field(REVISION, ge=FIRST_REVISION, le=REVISION)   # that the run began with
 
     def key(self, step: Step, tensors: Tensors) -> int:
         """Names one step's reply, and the client state after it. Equal requests get the stored reply."""
-        return int.from_bytes(hashlib.sha256(pack(self.model_dump() | {"steps": step}, tensors)).digest()[:8]) >> 1
+        header = self.model_dump(exclude={"revision"}) | {"steps": step}   # earlier requests had no revision
+        return int.from_bytes(hashlib.sha256(pack(header, tensors)).digest()[:8]) >> 1
+
+
+def task_of(e: Experiment) -> SiteTables:
+    return cast(SiteTables, e.task)
+
+
+def experiment_id(e: Experiment) -> str:
+    """What the coordinator and every site call an experiment, short enough to compare by phone."""
+    whole = digest(__version__, e.to_json())
+    return "-".join(whole[at:at + 4] for at in range(0, 16, 4))
 
 
 def digest(*values: Any) -> str:
@@ -79,3 +99,9 @@ def downloads(state: State) -> Tensors:
     """The part of the server's state that a client gets."""
     return {"model": state.model, **prefixed("local", state.memory["local"].sent),
             **prefixed("encode", state.memory["encode"].sent)}
+
+
+def thresholds(state: State, site: int) -> Tensors:
+    """What a site also gets for an evaluation: its own decision thresholds, if a fairness part sets any."""
+    shared = state.memory["fairness"].shared
+    return prefixed("fairness", {name: rows[site:site + 1] for name, rows in shared.items() if name.endswith(OFFSETS)})

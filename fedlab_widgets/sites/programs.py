@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import secrets
 import shutil
 import socket
@@ -18,23 +19,57 @@ from multiprocessing.connection import Connection, answer_challenge, deliver_cha
 from pathlib import Path
 
 import psutil
+from platformdirs import user_data_path
 
 from ..core.errors import BadInput
 from .keys import LOOPBACK
 
 STARTUP = 180.0   # seconds
+FLOWER_VERSION = "1.42"
+# Where `fedlab site setup` installs it, for a site and for a coordinator.
+SHARED_FLOWER, OWN_FLOWER = Path("/opt/fedlab-flower"), user_data_path("fedlab-widgets") / "flower"
+INSTALL = ("run fedlab site setup (on the coordinator's machine with --coordinator), or name a virtual environment "
+           f"with flwr=={FLOWER_VERSION}.* in FEDLAB_FLOWER")
+# When a SuperNode gives up, a thread keeps its process alive, so that nobody would start another.
+TO_THE_END = """import os, runpy, sys, traceback
+del sys.argv[0]
+try:
+    runpy.run_path(sys.argv[0], run_name="__main__")
+except Exception:
+    traceback.print_exc()
+finally:
+    os._exit(1)
+"""
 
 
 def flower(program: str) -> Path:
-    """One of Flower's programs: in the environment that FEDLAB_FLOWER names, else in this one, else on PATH."""
+    """One of Flower's programs: where FEDLAB_FLOWER says, else from the setup, this environment or PATH."""
     if os.name != "posix":
         raise BadInput("real sites need Linux or macOS; on Windows, use WSL")
-    named = os.environ.get("FEDLAB_FLOWER")
-    folders = [Path(named, "bin").expanduser()] if named else [Path(sys.executable).parent, *os.get_exec_path()]
-    if not (found := shutil.which(program, path=os.pathsep.join(map(str, folders)))):
-        raise BadInput(f"real sites need Flower, and {program} is not in {folders[0]}; run pip install 'flwr==1.42.*', "
-                       "here or in a virtual environment whose folder FEDLAB_FLOWER names")
-    return Path(found).absolute()
+    folders = [SHARED_FLOWER / "bin", OWN_FLOWER / "bin", Path(sys.executable).parent, *os.get_exec_path()]
+    if named := os.environ.get("FEDLAB_FLOWER"):
+        folders = [Path(named, "bin").expanduser()]
+    found = shutil.which("flwr", path=os.pathsep.join(map(str, folders)))
+    if not found:
+        where = f"in {folders[0]}" if named else "installed"
+        raise BadInput(f"real sites need Flower, which is not {where}; {INSTALL}")
+    file = Path(found).resolve().with_name(program)
+    return Path(sys.executable) if program == "python3" and not file.exists() else file   # as in /usr/local/bin
+
+
+def flower_command(program: str) -> list[object]:
+    """The command for one of Flower's programs, whose process ends when the program does."""
+    return [flower("python3"), "-I", "-c", TO_THE_END, flower(program)]
+
+
+def require_flower(user: str | None = None) -> None:
+    """Raise BadInput unless Flower has the supported version. Its code runs only under its own account."""
+    code = "from importlib.metadata import version; print(version('flwr'))"
+    found = subprocess.run([*as_user(user), flower("python3"), "-I", "-c", code], capture_output=True, text=True,
+                           cwd="/", timeout=STARTUP).stdout.strip()
+    if not found.startswith(f"{FLOWER_VERSION}."):
+        raise BadInput(f"Flower in {flower('flwr').parents[1]} has version {found or 'unknown'!r:.40}, and only "
+                       f"{FLOWER_VERSION} is supported; {INSTALL}")
 
 
 def flower_environment() -> dict[str, str]:
@@ -66,6 +101,7 @@ class Program:
         self.log, guard = log, Path(__file__).with_name("guard.py").read_text("utf-8")
         self._children: list[psutil.Process] = []
         with log.open("ab") as out:
+            self._begin = out.tell()
             self.process = subprocess.Popen([*as_user(user), python, "-I", "-c", guard], stdin=subprocess.PIPE,
                                             stdout=out, stderr=out, cwd="/", start_new_session=True, text=True)
         print(json.dumps({"command": [*map(str, command)], "environment": dict(environment), "files": files or {}}),
@@ -75,12 +111,17 @@ class Program:
     def running(self) -> bool:
         return self.process.poll() is None
 
+    def output(self) -> str:
+        """What it has written so far, without colours."""
+        with self.log.open("rb") as log:
+            log.seek(self._begin)
+            return re.sub(r"\x1b\[[0-9;]*m", "", log.read().decode("utf-8", "replace"))
+
     def wait_until(self, ready: Callable[[], bool]) -> None:
         end = time.monotonic() + STARTUP
         while not ready():
             if not self.running or time.monotonic() > end:
-                raise RuntimeError(f"{self.log.stem} did not start; its log ends with:\n"
-                                   f"{self.log.read_text('utf-8', 'replace')[-1000:]}")
+                raise RuntimeError(f"{self.log.stem} did not start; its log ends with:\n{self.output()[-1000:]}")
             time.sleep(0.1)
 
     def close(self, wait: bool = True) -> None:

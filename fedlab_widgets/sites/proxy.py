@@ -6,13 +6,14 @@ from pathlib import Path
 from typing import Any
 
 from .keys import LOOPBACK
+from .status import MAX_REPORT, ROUTE
 
 FLEET = """activate-node deactivate-node send-node-heartbeat pull-messages push-messages get-run get-fab push-object
     pull-object confirm-message-received""".split()
 
 
-def caddy_configuration(listen: str, superlink: int, certificate: Path, key: Path) -> dict[str, Any]:
-    """Caddy's JSON: TLS at `listen`, and 403 for all but the routes that a registered SuperNode uses."""
+def caddy_configuration(listen: str, superlink: int, status: int, certificate: Path, key: Path) -> dict[str, Any]:
+    """Caddy's JSON: TLS at `listen`, and 403 for all but a site's status and the routes of its SuperNode."""
     route = {"name": "fleet", "pattern": f"^/v1/fleet/({'|'.join(FLEET)})$"}
     forward = {
         "match": [{"method": ["POST"], "path_regexp": route}],
@@ -23,9 +24,14 @@ def caddy_configuration(listen: str, superlink: int, certificate: Path, key: Pat
             {"handler": "reverse_proxy", "upstreams": [{"dial": f"{LOOPBACK}:{superlink}"}],
              "transport": {"protocol": "http", "tls": {"root_ca_pem_files": [str(certificate)]},
                            "keep_alive": {"idle_timeout": "4s"}}}]}   # the SuperLink closes after 5 s
+    reports = {
+        "match": [{"method": ["POST"], "path": [ROUTE]}],
+        "handle": [{"handler": "request_body", "max_size": MAX_REPORT},
+                   {"handler": "reverse_proxy", "upstreams": [{"dial": f"{LOOPBACK}:{status}"}],
+                    "transport": {"protocol": "http", "max_conns_per_host": 16}}]}   # each is a thread of the notebook
     server = {"listen": [listen], "protocols": ["h1"], "automatic_https": {"disable": True},
               "tls_connection_policies": [{"certificate_selection": {"any_tag": ["study"]}}],
-              "routes": [forward, {"handle": [{"handler": "static_response", "status_code": 403}]}]}
+              "routes": [forward, reports, {"handle": [{"handler": "static_response", "status_code": 403}]}]}
     files = [{"certificate": str(certificate), "key": str(key), "tags": ["study"]}]
     return {"admin": {"disabled": True, "config": {"persist": False}},
             "apps": {"tls": {"certificates": {"load_files": files}},

@@ -7,12 +7,15 @@ from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import Future
 from typing import Any, NamedTuple, Protocol
 
+from ..core.activity import awaiting
 from ..core.federation import Connection
 from ..core.types import Interrupted, Stop
 from ..engine.executors import PlaceLost
 from .messages import REFUSALS, Tensors, unpack
 
 POLL, RETRY = 0.02, 2.0   # seconds
+ASLEEP = 10.0   # seconds between two polls that show that this machine has slept
+Cause = Callable[[str], str]   # why a site is not connected, or "" if it is
 TROUBLES = REFUSALS | {"silent": "did not reply in time", "malformed": "sent a malformed reply"}
 
 
@@ -33,49 +36,77 @@ class Question(NamedTuple):
 class Roster:
     """Keeps one request per site in flight, as a SuperNode handles one at a time."""
 
-    def __init__(self, transport: Transport) -> None:
-        self.transport = transport
+    def __init__(self, transport: Transport, cause: Cause | None = None) -> None:
+        self.transport, self.cause, self.experiment = transport, cause, ""   # the ID that operators are shown
         self.trouble: dict[str, str] = {}   # by site, a key of TROUBLES
         self.skipped: set[str] = set()     # they are still asked, but awaited only once they have replied again
         self._flying: dict[str, tuple[Future[bytes], Question]] = {}
 
     def connection(self, site: str) -> Connection:
-        if site not in self.transport.online:
+        if self._offline(site):
             return "offline"
         return "unapproved" if self.trouble.get(site) in ("pending", "declined") else "connected"
 
     def ask(self, questions: Mapping[str, Question], needed: int, deadline: float, approval: float,
             stop: Stop) -> list[str]:
         """The sites that answered. Raises PlaceLost if they are fewer than `needed`."""
-        began = time.monotonic()
-        end, due, refused = began + deadline, dict.fromkeys(questions, began), set()
+        try:
+            missing, refused = self._wait(questions, needed, deadline, approval, stop)
+        finally:
+            awaiting({})
+        if len(questions) - len(refused) < needed:   # the others were not waited for
+            raise PlaceLost(f"too few sites accepted: {'; '.join(map(self.excuse, sorted(refused)))}")
+        self.trouble |= dict.fromkeys(missing - self.trouble.keys(), "silent")
+        self.skipped |= missing
+        if len(questions) - len(missing) < needed:
+            raise PlaceLost(f"too few sites replied: {'; '.join(map(self.excuse, sorted(missing)))}")
+        return [site for site in questions if site not in missing]
+
+    def _wait(self, questions: Mapping[str, Question], needed: int, deadline: float, approval: float,
+              stop: Stop) -> tuple[set[str], set[str]]:
+        """The sites that have not answered in the end, and those of them that refused."""
+        now = began = time.monotonic()
+        end, due, refused = began + deadline, dict.fromkeys(questions, began), set[str]()
         while True:
-            now = time.monotonic()
+            before, now = now, time.monotonic()
+            if now - before > ASLEEP:   # or `stop` has blocked, because the lab was paused
+                began, end = began + now - before, now + deadline
             for site, question in questions.items():
                 if site in self._flying and self._flying[site][0].done() and self._land(site) is question:
                     due[site] = now + RETRY
                     if self.trouble.get(site) == "pending" and now < began + approval:
                         end = now + RETRY + deadline
-                    elif self.trouble.get(site) != "silent":
+                    elif self.trouble.get(site, "silent") != "silent":
                         refused.add(site)
                 if not (question.answered() or site in self._flying or site in refused or now < due[site]):
                     self._flying[site] = self.transport.submit(site, question.message, deadline), question
             missing = {site for site, question in questions.items() if not question.answered()}
-            enough = len(questions) - len(missing) >= needed
-            if now > end or missing <= refused or enough and missing <= refused | self.skipped:
-                break
+            awaited = missing - refused
+            if len(questions) - len(missing) >= needed:
+                awaited -= self.skipped
+            if now > end or not awaited or len(questions) - len(refused) < needed:
+                return missing, refused
+            awaiting({site: self._state(site, "is working") for site in sorted(awaited)})
             if stop():
                 raise Interrupted
-            end += time.monotonic() - now   # `stop` blocks while the lab is paused
+            end += time.monotonic() - now   # shorter pauses do not count either
             time.sleep(POLL)
-        self.trouble |= dict.fromkeys(missing - self.trouble.keys(), "silent")
-        self.skipped |= missing
-        if not enough:
-            raise PlaceLost(f"too few sites replied: {'; '.join(map(self.excuse, sorted(missing)))}")
-        return [site for site in questions if site not in missing]
 
     def excuse(self, site: str) -> str:
-        return f"{site} {TROUBLES[self.trouble.get(site, 'silent')]}"
+        return f"{site} {self._state(site, TROUBLES['silent'])}"
+
+    def _state(self, site: str, silent: str) -> str:
+        trouble = self.trouble.get(site, "silent")
+        if trouble in ("silent", "pending") and (cause := self._offline(site)):
+            return cause
+        if trouble == "pending":
+            return f"{TROUBLES[trouble]} of experiment {self.experiment}"
+        return silent if trouble == "silent" else TROUBLES[trouble]
+
+    def _offline(self, site: str) -> str:
+        if self.cause:
+            return self.cause(site)
+        return "" if site in self.transport.online else "is not connected"
 
     def _land(self, site: str) -> Question:
         future, question = self._flying.pop(site)

@@ -4,23 +4,29 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Callable
-from itertools import product
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
+import torch
+from filelock import FileLock, Timeout
 from pydantic import Field, ValidationError
 
+from ..core.accounting.budget import single_release
 from ..core.errors import BadInput
 from ..core.files import write_whole
 from ..core.spec.part import Spec
+from ..parts.net.model_file import read_source
 from ..parts.task.site_tables import SITE_NAME
 from ..readers.tables.declared_schema import Schema, SiteTable
+from .count_noise import nearest_counts, noised
 from .keys import node_keys
-from .ledger import SiteLedger
+from .ledger import SiteLedger, Spending
 from .messages import digest
 
 REPEATS = 3   # of each round under one approval, since a fault can change the model that a round starts from
+COUNTS_SHARE = 0.02   # of a budget's 1 / variance, for noisy sample counts; about 99% of its epsilon remains
 ADDRESS = r"^([A-Za-z0-9][A-Za-z0-9.-]*):([0-9]{1,5})$"
 S = TypeVar("S", bound=Spec)
 
@@ -34,7 +40,7 @@ class Study(Spec):
 
     @property
     def sha256(self) -> str:
-        return digest(self.certificate, self.table.model_dump())
+        return digest(self.certificate, self.table.agreed.model_dump())
 
 
 class Invitation(Study):
@@ -46,6 +52,22 @@ class Membership(Invitation):
     data_sha256: str
     epsilon: float | None = Field(None, gt=0)
     delta: float = Field(1e-5, gt=0, lt=1)
+    far: tuple[str, ...] = ()   # the columns far from their declared scale that the operator agreed to name
+    noisy_counts: dict[str, list[int]] | None = None   # the sample counts, if the site reports no exact counts
+
+    @property
+    def samples(self) -> tuple[str, Schema]:
+        """What decides the site's samples and their split."""
+        return self.data_sha256, self.table.agreed
+
+    def summary(self, table: SiteTable) -> dict[str, Any]:
+        """All that the site reports before training."""
+        return table.summary() | (self.noisy_counts or {}) | {"far": [*self.far], "noisy": bool(self.noisy_counts)}
+
+
+def summary_digest(summary: Mapping[str, Any]) -> str:
+    """By which a site recognises its data in a task."""
+    return digest({name: summary[name] for name in ("counts", "test_counts", "moments")})
 
 
 def read(kind: type[S], file: Path, fix: str) -> S:
@@ -67,6 +89,17 @@ def printable(text: str) -> str:
     return "".join(c if c.isprintable() or c == "\n" else ascii(c)[1:-1] for c in text)
 
 
+@contextmanager
+def not_served(folder: Path) -> Iterator[None]:
+    """Hold a site's folder, which only one process may serve or change."""
+    with ExitStack() as stack:
+        try:
+            stack.enter_context(FileLock(folder / "lock", timeout=5))
+        except Timeout:
+            raise BadInput(f"{folder} is already being served; stop that fedlab site serve first") from None
+        yield
+
+
 class Site:
     """The folder that `join` created."""
 
@@ -78,42 +111,65 @@ class Site:
 
     @classmethod
     def join(cls, invitation: Path, data: Path, folder: Path, confirm: Callable[[str], object],
-             epsilon: float | None = None, delta: float | None = None) -> Site:
-        """Check the data and create the folder, unless `confirm` raises. Joining again keeps key, ledger and budget."""
+             epsilon: float | None = None, delta: float | None = None, noisy_counts: bool = False,
+             models: Sequence[str | Path] = ()) -> Site:
+        """Check the data and create the folder, unless `confirm` raises.
+
+        Joining again keeps the key, the ledger, the budget, the noise on counts and the installed models.
+        """
         invited = read(Invitation, invitation, "ask the coordinator for the file from study.invite")
-        table, budget = SiteTable(data, invited.table), {}
-        if again := (folder / "site.json").exists():
-            budget = cls(folder).member.model_dump(include={"epsilon", "delta"})
-        elif folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
+        before = cls(folder) if (folder / "site.json").exists() else None
+        if not before and folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
             raise BadInput(f"--folder {folder} holds other files; choose a new folder")
-        if again and (name := cls(folder).member.name) != invited.name:
-            raise BadInput(f"--folder {folder} belongs to the site {name}; choose a new folder")
-        budget |= {field: value for field, value in (("epsilon", epsilon), ("delta", delta)) if value is not None}
-        member = Membership(**dict(invited), data=str(data.expanduser().resolve()), data_sha256=table.sha256, **budget)
+        if before and before.member.name != invited.name:
+            raise BadInput(f"--folder {folder} belongs to the site {before.member.name}; choose a new folder")
+        table, sources = SiteTable(data, invited.table), {Path(file): read_source(file) for file in models}
+        kept = before.member.model_dump(include={"epsilon", "delta", "noisy_counts"}) if before else {}
+        kept |= {field: value for field, value in (("epsilon", epsilon), ("delta", delta)) if value is not None}
+        member = Membership(**dict(invited), data=str(data.expanduser().resolve()), data_sha256=table.sha256, **kept,
+                            far=() if kept.get("epsilon") else (*table.far,))   # a budget would not cover them
         if member.epsilon and invited.table.unscaled:
             raise BadInput(f"--epsilon {member.epsilon:g} would not cover the exact mean and variance of column "
                            f"{invited.table.unscaled[0]!r}; ask the coordinator to declare its scale in the schema")
-        text = _on_joining(member, table)
-        if again and 0 < cls(folder).ledger.epsilon() < math.inf:
-            text += ("\nWARNING: if the table or the schema has changed, samples that DP-SGD trained on may now be "
-                     "validation or test samples, which epsilon does not cover.")
-        confirm(printable(text))
-        if not again:
-            folder.mkdir(parents=True, exist_ok=True)
-            folder.chmod(0o700)
-            (folder / "approvals").mkdir()
-            (folder / "models").mkdir()
-            for file, text in zip(("key", f"{member.name}.pub", "ledger.json"), (*node_keys(), "[]"), strict=True):
-                write_whole(folder / file, [text.encode()])
-        write(member, folder / "site.json")
-        return cls(folder)
+        changed = before is not None and before.member.samples != member.samples
+        ledger, cost = SiteLedger(folder / "ledger.json", member.delta), list[Spending]()
+        if (noisy_counts and not member.noisy_counts) or (member.noisy_counts and changed):
+            member, cost = _with_noisy_counts(member, table)
+        entries = [*(ledger.entries(split_anew=changed) if before else ()), *cost]
+        if cost and (total := ledger.alone(*entries)) > (member.epsilon or 0):
+            raise BadInput(f"--epsilon {member.epsilon:g} is too small: new noisy counts would raise the site's total "
+                           f"to {total:.3g}; raise it")
+        lines = [*_on_joining(member, table, ledger.alone(*cost)),
+                 *(f"{file} (SHA-256 {sha256}) will run with access to your data; read it first."
+                   for file, (_, sha256) in sources.items())]
+        if changed and not member.noisy_counts and 0 < ledger.epsilon() < math.inf:
+            lines.append("WARNING: the table or the schema has changed, so samples that DP-SGD trained on may now be "
+                         "validation or test samples, whose exact counts epsilon does not cover.")
+        confirm(printable("\n".join(lines)))
+        if not before:
+            _create(folder, member.name)
+        if not before or member != before.member:
+            with not_served(folder):   # a running worker would keep the former terms, and write the ledger too
+                ledger.write([*ledger.entries(split_anew=changed), *cost])
+                write(member, folder / "site.json")
+        site = cls(folder)
+        for source, sha256 in sources.values():
+            site.model_file(sha256).parent.mkdir(exist_ok=True)
+            write_whole(site.model_file(sha256), [source.encode()])
+        return site
 
     def table(self) -> SiteTable:
-        table = SiteTable(self.member.data, self.member.table)
-        if table.sha256 != self.member.data_sha256:
-            raise BadInput(f"{self.member.data} has changed since this site joined; restore it to continue a run, or "
-                           "run fedlab site join again")
-        return table
+        for as_earlier in (False, True):
+            with suppress(BadInput) if as_earlier else nullcontext():
+                table = SiteTable(self.member.data, self.member.table, as_earlier)
+                if table.sha256 == self.member.data_sha256:
+                    return table
+        raise BadInput(f"{self.member.data} has changed since this site joined; restore it to continue a run, or run "
+                       "fedlab site join again")
+
+    def model_file(self, sha256: str) -> Path:
+        """Where the copy of a model's file is, if the operator has installed it."""
+        return self.folder / "code" / f"{sha256}.py"
 
     def approval(self, experiment: str, verdict: str) -> Path:
         """The file that exists while an experiment is "pending", "approved" or "declined"."""
@@ -138,18 +194,53 @@ class Site:
         return True
 
 
-def _on_joining(member: Membership, table: SiteTable) -> str:
-    schema, summary = member.table, table.summary()
-    cells = zip(product(schema.groups, schema.labels), summary["counts"], summary["test_counts"], strict=True)
-    return "\n".join([
-        f"Join the study at {member.address} as {member.name}.",
-        f"Its fingerprint is {member.sha256}; confirm it with the coordinator.",
-        f"Outcome: {schema.outcome!r}. Sensitive column: {schema.sensitive!r}.",
-        f"Features: {[*dict(schema.numbers), *dict(schema.categories)]}.",
-        f"Missing values in {len(table.y)} rows: {dict(+table.missing) or 'none'}.",
-        "These exact values will leave, and the coordinator may pass them on to the other sites:",
-        *(f"  group {group!r}, label {label!r}: {own} training and validation samples, {test} test samples"
-          for (group, label), own, test in cells),
-        *(f"  column {name!r}: {count} values, mean {mean:.6g}, variance {variance:.6g}"
-          for name, (count, mean, variance) in table.moments.items()),
-        "Small counts can identify people. Nothing else leaves until you approve an experiment."])
+def _create(folder: Path, name: str) -> None:
+    folder.mkdir(parents=True, exist_ok=True)
+    folder.chmod(0o700)
+    (folder / "approvals").mkdir()
+    (folder / "models").mkdir()
+    for file, text in zip(("key", f"{name}.pub", "ledger.json"), (*node_keys(), "[]"), strict=True):
+        write_whole(folder / file, [text.encode()])
+
+
+def _with_noisy_counts(member: Membership, table: SiteTable) -> tuple[Membership, list[Spending]]:
+    """The sample counts are drawn once, since several draws could be averaged. Their totals stay exact."""
+    if not member.epsilon:
+        raise BadInput("--noisy-counts needs a budget; add one, such as --epsilon 8")
+    if not member.table.labels:
+        raise BadInput("--noisy-counts does not cover the summed errors of a regression; leave it out")
+    deviation, exact = single_release(member.epsilon, member.delta) / math.sqrt(COUNTS_SHARE), table.summary()
+    counts = {name: nearest_counts(noised(torch.tensor(exact[name]), deviation), sum(exact[name])).tolist()
+              for name in ("counts", "test_counts")}
+    return member.model_copy(update={"noisy_counts": counts}), [Spending(1.0, deviation, 1, "all")]
+
+
+def _on_joining(member: Membership, table: SiteTable, epsilon: float) -> Iterator[str]:
+    schema, summary = member.table, member.summary(table)
+    yield f"Join the study at {member.address} as {member.name}."
+    yield f"Its fingerprint is {member.sha256}; confirm it with the coordinator."
+    yield f"Outcome: {schema.outcome!r}. Sensitive column: {schema.sensitive!r}."
+    yield f"\nCheck how your {len(table.y):,} rows were read. This stays here:"
+    yield from _ranges(table)
+    kind = f"noisy counts, which cost epsilon {epsilon:.2g}," if member.noisy_counts else "exact values"
+    yield f"\nThese {kind} will leave, and the coordinator may pass them on to the other sites:"
+    cells = [f"group {group!r}" for group in schema.groups]
+    if schema.labels:
+        cells = [f"{cell}, label {label!r}" for cell in cells for label in schema.labels]
+    for cell, own, test in zip(cells, summary["counts"], summary["test_counts"], strict=True):
+        yield f"  {cell}: {own} training and validation samples, {test} test samples"
+    for name, (count, mean, variance) in table.moments.items():
+        yield f"  column {name!r}: {count} values, mean {mean:.6g}, variance {variance:.6g}"
+    yield from (f"  that column {name!r} is far from its declared scale" for name in member.far)
+    yield "Only their totals are exact." if member.noisy_counts else "Small counts can identify people."
+    yield "Apart from the state of the connection, nothing else leaves until you approve an experiment."
+    yield from (f"WARNING: {sentence}." for sentence in table.far.values())
+
+
+def _ranges(table: SiteTable) -> Iterator[str]:
+    found = {name: f"{values.min():g} to {values.max():g}, mean {values.mean():g}" if len(values) else "no values"
+             for name, values in table.numbers.items()}
+    found |= {name: f"{values!r:.100}" for name, values in table.categories.items()}
+    for name, text in found.items():
+        missing = f"; {table.missing[name]:,} missing" if table.missing[name] else ""
+        yield f"  {name!r}: {text}{missing}"

@@ -10,7 +10,7 @@ import shutil
 import socket
 import sys
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, closing
 from functools import cached_property, partial
 from pathlib import Path
@@ -26,9 +26,10 @@ from . import keys, tasks
 from .executor import OnSites, Patience
 from .keys import LOOPBACK
 from .link import CERTIFICATE, KEY, Link
-from .programs import Program, flower, free_port, listens
+from .programs import Program, flower, free_port, listens, require_flower
 from .proxy import caddy_configuration
 from .site import ADDRESS, Invitation, Site, Study, read, write
+from .status import StatusServer
 
 Files = Mapping[str, str | Path]
 _OPEN: dict[object, Sites] = {}   # so that running a cell again replaces its study
@@ -59,11 +60,15 @@ class Sites:
         except OSError as error:
             raise BadInput(f"the study cannot listen at {listen}:{port} ({error.strerror}); close it wherever else it "
                            "is open, or choose another port") from None
+        require_flower()
         with ExitStack() as stack:
             inner = free_port() if proxy else port
             self._link = Link(folder, inner, stack)
+            self._reports = StatusServer(folder, self._study.sha256, lambda: self._link.online)
+            stack.callback(self._reports.close)
             if proxy:
-                settings = caddy_configuration(f"{listen}:{port}", inner, folder / CERTIFICATE, folder / KEY)
+                settings = caddy_configuration(f"{listen}:{port}", inner, self._reports.port, folder / CERTIFICATE,
+                                               folder / KEY)
                 write_whole(folder / "caddy.json", [json.dumps(settings, indent=2).encode()])
                 program = Program([caddy, "run", "--config", folder / "caddy.json"], {}, folder / "caddy.log")
                 stack.enter_context(closing(program)).wait_until(partial(listens, listen, port))
@@ -72,7 +77,8 @@ class Sites:
         atexit.register(self.close)
 
     @classmethod
-    def create(cls, folder: str | Path, address: str, schema: Schema, *, listen: str | None = None) -> Self:
+    def create(cls, folder: str | Path, address: str, schema: Schema, *, listen: str | None = None,
+               invite: Sequence[str] = ()) -> Self:
         """Start a study that sites on other machines can join. Repeating the call opens it again.
 
         Args:
@@ -81,18 +87,25 @@ class Sites:
             schema: The columns of their tables.
             listen: The IPv4 address of the interface to listen on. By default all, unless the host is this machine's
                 loopback address.
+            invite: The names of sites. Each gets the file `<name>.invitation.json` in the folder, as from `invite`.
 
         Returns:
             The running study.
         """
+        _require_schema(schema)
+        names = [*map(_checked, [invite] if isinstance(invite, str) else invite)]
         folder = _released(folder)
         if not (folder / "study.json").exists():
             _write_study(folder, address, schema)
         study = read(Study, folder / "study.json", "choose a new folder")
-        if (study.address, study.table) != (address, schema):
+        if (study.address, study.table.agreed) != (address, schema.agreed):
             raise BadInput(f"folder = {str(folder)!r} holds a study with another address or schema; open it with "
                            "fl.Sites.open, or choose a new folder")
-        return cls(folder, listen)
+        write(study.model_copy(update={"table": schema}), folder / "study.json")   # its metrics may have changed
+        opened = cls(folder, listen)
+        for name in names:
+            opened.invite(name)
+        return opened
 
     @classmethod
     def open(cls, folder: str | Path, *, listen: str | None = None) -> Self:
@@ -107,7 +120,8 @@ class Sites:
         return cls(_released(folder), listen)
 
     @classmethod
-    def local(cls, files: Files, schema: Schema, folder: str | Path | None = None) -> Self:
+    def local(cls, files: Files, schema: Schema, folder: str | Path | None = None, *,
+              model: str | Path | None = None) -> Self:
         """Rehearse a study on this machine, with a worker and a SuperNode for each site, over TLS on loopback.
 
         The sites approve every experiment, and Flower can read their files. The proxy is used if Caddy is installed.
@@ -117,12 +131,13 @@ class Sites:
             schema: The columns of the tables.
             folder: Keeps the sites' state, so that runs can resume after the same call in a restarted notebook. By
                 default it is temporary, and the rehearsal replaces the previous temporary one.
+            model: The file of an `fl.ModelFile`, which every site installs.
 
         Returns:
             The running study, once all sites are connected.
         """
         _tables(files, schema)
-        environment = os.environ | {"FEDLAB_FLOWER": str(flower("flwr").parents[1])}
+        environment = os.environ | {"FEDLAB_FLOWER": str(flower("flwr").parents[1]), "no_proxy": LOOPBACK}
         with ExitStack() as stack:
             if temporary := folder is None:
                 folder = Path(stack.enter_context(tempfile.TemporaryDirectory()), "rehearsal")
@@ -136,10 +151,12 @@ class Sites:
                 key.unlink()
             for name, file in files.items():
                 invitation = write(Invitation(**dict(facts), name=name), home / f"{name}.invitation.json")
-                shutil.copy(Site.join(invitation, Path(file), home / "sites" / name, lambda _: None).public_key, home)
+                site = Site.join(invitation, Path(file), home / "sites" / name, str, models=[model] if model else [])
+                shutil.copy(site.public_key, home)
             study = cls(home, LOOPBACK, proxy=bool(shutil.which("caddy")))
             stack.push(study._stack)
-            serve = [sys.executable, "-m", "fedlab_widgets", "site", "serve", "--approve-all", "--folder"]
+            serve = [sys.executable, "-m", "fedlab_widgets", "site", "serve", "--approve-all", "--flower-user=",
+                     "--folder"]
             sites = {name: stack.enter_context(closing(Program([*serve, home / "sites" / name], environment,
                                                                home / f"site {name}.log"))) for name in files}
             for name, program in sites.items():
@@ -207,31 +224,44 @@ class Sites:
 
     @property
     def connected(self) -> dict[str, bool]:
-        """Whether each admitted site is connected. Flower notices a lost machine within a minute."""
+        """Whether each admitted site is connected. A lost machine is noticed within half a minute."""
         return {name: self._is_connected(name) for name in sorted(key.stem for key in self.folder.glob("*.pub"))}
 
+    @property
+    def status(self) -> dict[str, str]:
+        """The state of each admitted site in words, with the cause if it is not connected. `print(study)` shows it."""
+        return {name: self._cause(name) or "is connected" for name in self.connected}
+
     def _is_connected(self, name: str) -> bool:
-        return name in self._link.online
+        return not self._cause(name)
+
+    def _cause(self, name: str) -> str:
+        return f"cannot connect, as {self._link.trouble}" if self._link.trouble else self._reports.cause(name)
 
     @cached_property
     def task(self) -> Task:
-        """The task for an `Experiment`. On first use, it waits up to two minutes for each admitted site's counts."""
+        """The task for an `Experiment`. On first use, it waits up to two minutes for each admitted site's counts.
+
+        It warns of a column that is far from its declared scale, or from that of the other sites.
+        """
         if not self.connected:
             raise BadInput("the study has no sites; call study.invite and study.admit first")
-        return tasks.described(self._link, [*self.connected], self._study, self.folder.name)
+        return tasks.described(self._link, [*self.connected], self._study, self.folder.name, self._cause)
 
-    def executor(self, deadline: float = 120, minimum: int | None = None, approval: float = 600) -> Executor:
+    def executor(self, deadline: float = 600, minimum: int | None = None, approval: float = 600) -> Executor:
         """Make the `executor` for `fl.run`, `Run.resume` and `fl.Lab`.
 
         Args:
             deadline: The seconds to wait for a site. One that misses it is left out until it replies again.
-            minimum: How many sites must be available; by default all. Otherwise the run fails, and can resume.
+            minimum: How many sites must accept a run before any trains, and then stay available; by default all.
+                Otherwise the run fails, and can resume.
             approval: The seconds to wait for the sites' operators to approve an experiment.
 
         Returns:
             An executor for experiments on `task`.
         """
-        return OnSites(self._link, self._study.sha256, Patience(deadline=deadline, minimum=minimum, approval=approval))
+        patience = Patience(deadline=deadline, minimum=minimum, approval=approval)
+        return OnSites(self._link, self._study.sha256, patience, self._cause)
 
     def close(self) -> None:
         """Stop every process that the study started."""
@@ -244,8 +274,9 @@ class Sites:
         self.close()
 
     def __repr__(self) -> str:
+        states = "".join(f"\n  {name} {state}" for name, state in self.status.items())
         return (f"<Sites at {self._study.address}, fingerprint {self._study.sha256}, "
-                f"{sum(self.connected.values())} of {len(self.connected)} connected>")
+                f"{sum(self.connected.values())} of {len(self.connected)} connected>{states}")
 
 
 def _released(folder: str | Path) -> Path:

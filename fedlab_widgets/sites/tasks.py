@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -13,47 +14,66 @@ from ..core.types import never
 from ..parts.task import arrays
 from ..parts.task.site_tables import SiteTables
 from ..readers.tables.declared_schema import Schema, SiteTable
-from .messages import Request, digest, pack
-from .roster import Question, Roster, Transport
-from .site import Study
+from ..readers.tables.scale_check import FIX, Moments, mismatch
+from .messages import Request, pack
+from .roster import Cause, Question, Roster, Transport
+from .site import Study, summary_digest
 
 
 class Summary(Spec):
-    """The form of `SiteTable.summary`."""
+    """The form of `Membership.summary`."""
 
     counts: tuple[NonNegativeInt, ...]
     test_counts: tuple[NonNegativeInt, ...]
     moments: dict[str, tuple[PositiveInt, float, NonNegativeFloat]]
+    far: tuple[str, ...] = ()
+    noisy: bool = False
 
 
-def described(transport: Transport, names: Sequence[str], study: Study, title: str) -> SiteTables:
+def described(transport: Transport, names: Sequence[str], study: Study, title: str,
+              cause: Cause | None = None) -> SiteTables:
     schema, found = study.table, dict[str, Summary]()
 
     def question(name: str) -> Question:
         def receive(header: dict[str, Any], _: object) -> None:
             summary = Summary(**header)
-            if not len(summary.counts) == len(summary.test_counts) == len(schema.groups) * len(schema.labels):
+            if not len(summary.counts) == len(summary.test_counts) == len(schema.groups) * schema.outputs:
                 raise ValueError(name)
             found[name] = summary
 
         return Question(pack(Request(steps=("describe",)).model_dump()), receive, lambda: name in found)
 
-    replied = Roster(transport).ask({name: question(name) for name in names}, len(names), 120, 0, never)
+    replied = Roster(transport, cause).ask({name: question(name) for name in names}, len(names), 120, 0, never)
     each = [found[name] for name in replied]
+    _warn_of_scales(schema, {name: found[name].moments for name in names},
+                    [f"site {name}: column {column!r:.80} is far from its declared scale; {FIX}"
+                     for name in names for column in found[name].far])
+    noisy = tuple(name for name in names if found[name].noisy)
     return SiteTables(title=title, sha256=study.sha256, table=schema, clients=tuple(names),
                       counts=tuple(one.counts for one in each), test_counts=tuple(one.test_counts for one in each),
-                      summaries=tuple(digest(one.model_dump()) for one in each),
-                      scales=schema.pooled_scales([one.moments for one in each]))
+                      summaries=tuple(summary_digest(one.model_dump()) for one in each),
+                      scales=schema.pooled_scales([one.moments for one in each]), noisy_counts=bool(noisy),
+                      noisy_sites=noisy)
 
 
 def simulated(tables: Mapping[str, SiteTable], schema: Schema) -> arrays.Arrays:
+    _warn_of_scales(schema, {name: table.moments for name, table in tables.items()},
+                    [f"site {name}: {sentence}" for name, table in tables.items() for sentence in table.far.values()])
     scales = schema.pooled_scales([table.moments for table in tables.values()])
-    each = [{"x": table.features(scales), "y": table.y, "group": table.group, "client": np.full_like(table.y, i),
+    each = [{"x": table.features(scales), "y": table.y, "group": table.group, "client": np.full_like(table.group, i),
              "test": np.arange(len(table.y)) >= table.size} for i, table in enumerate(tables.values())]
     rows = {name: np.concatenate([site[name] for site in each]) for name in each[0]}
     rows["times"] = np.arange(len(rows["y"]), dtype=np.int64)   # so each site's last samples validate, with any seed
     task = arrays.task_of(rows, {"y": schema.labels, "group": schema.groups, "client": (*tables,)}, "simulated sites",
-                          True, schema.favourable_index, schema.groups, validation=schema.validation,
+                          True, groups=schema.groups, **schema.task_fields(),
                           made_by="fl.Sites.simulated with the same files and schema")
     arrays.put_schema(task, schema.stored(scales))
     return task
+
+
+def _warn_of_scales(schema: Schema, sites: Mapping[str, Mapping[str, Moments]], far: Sequence[str]) -> None:
+    """It is no refusal, because sites may truly differ that much, as a children's hospital does in age."""
+    between = (mismatch(column, {name: moments[column] for name, moments in sites.items() if column in moments})
+               for column in schema.unscaled)
+    for sentence in (*far, *filter(None, between)):
+        warnings.warn(sentence, stacklevel=4)

@@ -7,21 +7,44 @@ import traceback
 from collections.abc import Callable
 from datetime import datetime
 from pathlib import Path
-from typing import Any, cast
+from typing import Any
 
 from safetensors.torch import save
 
 from ..core.files import write_whole
+from ..core.spec.part import parts_in
+from ..core.spec.problem import refuse
 from ..core.threads import one_thread
+from ..core.types import State
+from ..core.user_code.user_objects import UserObject
 from ..core.version import __version__
 from ..engine.build_world import trains_privately
+from ..engine.plan import Plan
 from ..experiments.experiment import Experiment
+from ..parts.net.model_file import ModelFile
 from ..parts.task.site_parts import ALLOWED
-from ..parts.task.site_tables import SiteTables
-from ..runs.privacy.privacy_report import site_disclosures
 from .client import SiteClient
-from .messages import Refusal, Request, Step, Tensors, digest, pack, prefixed, under, unpack
-from .site import REPEATS, Site, printable
+from .costs import Costs, Reply
+from .count_noise import noisy_evaluation
+from .export import export
+from .messages import (
+    FIRST_REVISION,
+    Refusal,
+    Request,
+    Step,
+    Tensors,
+    digest,
+    experiment_id,
+    pack,
+    prefixed,
+    task_of,
+    under,
+    unpack,
+)
+from .proposal import proposal
+from .replies import Replies
+from .site import Site, printable, summary_digest
+from .totals import evaluation
 
 
 def parsed(text: str) -> Experiment:
@@ -37,6 +60,7 @@ def parsed(text: str) -> Experiment:
     e = Experiment.from_json(text)   # the task checks each part in its slot
     if e.to_json() != text:
         raise ValueError("the experiment is not written out in full")
+    refuse(task_of(e).noise_problems(e))
     return e
 
 
@@ -46,6 +70,8 @@ class Worker:
     def __init__(self, site: Site, say: Callable[[str], object], approve_all: bool = False) -> None:
         self.site, self.table, self._say = site, site.table(), say
         self._client: SiteClient | None = None
+        self._costs: Costs | None = None
+        self._unexported: tuple[Plan, State] | None = None
         self._approve_all, self._last = approve_all, ""
 
     def __call__(self, message: bytes) -> bytes:
@@ -57,10 +83,26 @@ class Worker:
             except Exception:
                 reason, details = "error", traceback.format_exc()
             if details != self._last:
-                self._log(details)
+                self.log(details)
             return pack({"refused": reason})
 
-    def _log(self, text: str) -> None:
+    def export(self) -> None:
+        """Export the model of the latest evaluation, if that is still to do. A failure does not end the run."""
+        if self._unexported is None:
+            return
+        (plan, state), self._unexported = self._unexported, None
+        folder = self.site.folder / "exports" / experiment_id(plan.experiment)
+        try:
+            with one_thread():
+                export(plan, state, self.table, folder)
+        except Exception as error:
+            self.log(f"the model was not exported, and only its weights are in {self.site.folder / 'models'}: {error}")
+        else:
+            if state.round == plan.experiment.rounds:
+                self.log(f"the run has finished; predict with: python {folder / 'new_rows.py'} new.csv")
+
+    def log(self, text: str) -> None:
+        """Tell the operator, on the screen and in `site.log`."""
         self._last, line = text, printable(f"{datetime.now():%Y-%m-%d %H:%M:%S} {text}")
         self._say(line)
         with (self.site.folder / "site.log").open("a", encoding="utf-8") as log:
@@ -76,82 +118,97 @@ class Worker:
         except (ValueError, LookupError, TypeError, RecursionError) as error:
             raise Refusal("unsupported", f"{error!r:.300}") from None
         if e is None:
-            self._log(f"sent the values that were approved on joining: {self.table.summary()}")
-            return pack(self.table.summary())
-        self._require_approval(e)
-        if self._client is None or self._client.plan.experiment != e:
-            self._client = SiteClient(e, self.site.member.name, self.table)
+            summary = self.site.member.summary(self.table)
+            self.log(f"sent the values that were approved on joining: {summary}")
+            return pack(summary)
+        costs = self._accepted(e, request)
+        if self._client is None:
+            for file in self._model_files(e):   # only now is the operator's file run
+                ModelFile.of(file)
+            self._client = SiteClient(e, self.site.member.name, self.table, request.revision)
         reply: Tensors = {}
-        for step in request.steps:
-            reply |= prefixed(step, self._step(self._client, step, request, received))
+        for step in (step for step in request.steps if step != "consent"):
+            reply |= prefixed(step, self._step(self._client, costs, step, request, received))
         return pack({"epsilon": self.site.ledger.epsilon(delta=dict(e.local)["delta"])} if e.is_private else {}, reply)
 
-    def _id(self, e: Experiment) -> str:
-        return digest(__version__, self.table.sha256, e.to_json())
+    def _approval(self, costs: Costs) -> str:
+        """The name of an approval. It holds for this site's data only, and for the cost that the operator saw."""
+        e = costs.experiment
+        noise = [costs.revision] if e.is_private and costs.revision > FIRST_REVISION else []
+        return digest(__version__, self.table.sha256, e.to_json(), *noise)
 
-    def _require_approval(self, e: Experiment) -> None:
-        site, member, task, name = self.site, self.site.member, cast(SiteTables, e.task), self._id(e)
-        own = dict(zip(task.clients, task.counts, strict=True)).get(member.name, ())
-        summary = self.table.summary()
-        if ((task.sha256, task.table, [*own]) != (member.sha256, member.table, summary["counts"])
-                or digest(summary) not in task.summaries):
-            raise Refusal("data", "the experiment describes another study, schema or file")
-        if member.epsilon and not trains_privately(e):
+    def _accepted(self, e: Experiment, request: Request) -> Costs:
+        """The costs of an approved experiment. The operator is asked only about one that the site could finish."""
+        self._require_own_data(e)
+        if self._costs is None or (self._costs.experiment, self._costs.revision) != (e, request.revision):
+            self._costs, self._client = Costs(e, self.site.member.name, request.revision), None
+        site, costs, name = self.site, self._costs, self._approval(self._costs)
+        if site.member.epsilon and not trains_privately(e):
             raise Refusal("budget", "the experiment does not use DP-SGD")
+        if missing := [file.stem for file in self._model_files(e) if not file.exists()]:
+            raise Refusal("model", f"no file with the SHA-256 {missing[0]} is installed (fedlab site join --model)")
         if site.approval(name, "declined").exists():
-            raise Refusal("declined", f"experiment {name}")
-        if not (self._approve_all or site.approval(name, "approved").exists()):
-            write_whole(site.approval(name, "pending"), [printable(self._proposal(e)).encode()])
-            raise Refusal("pending", f"experiment {name} awaits approval (fedlab site approve)")
+            raise Refusal("declined", f"experiment {experiment_id(e)}")
+        approved = self._approve_all or site.approval(name, "approved").exists()
+        if approved and "consent" not in request.steps:
+            return costs
+        replies = Replies(site.folder, self.table.sha256, e)
+        replies.state_after(request.parent)   # refuses if that is lost
+        paid, reached = replies.so_far()
+        self._require_budget(costs, [each for each in costs.replies if each[1] > request.round and each not in paid])
+        if not approved:
+            text = proposal(site, self.table, costs, done=min(request.round, reached))
+            write_whole(site.approval(name, "pending"), [printable(text).encode()])
+            raise Refusal("pending", f"experiment {experiment_id(e)} awaits approval (fedlab site approve)")
+        return costs
 
-    def _proposal(self, e: Experiment) -> str:
-        member, settings = self.site.member, e.model_dump(mode="json", exclude={"task"})
-        return "\n".join([
-            f"Experiment {self._id(e)}, on FedLab Widgets {__version__}, with {e.task.phrase()}:",
-            *(f"  {field}: {json.dumps(value)}" for field, value in settings.items() if value not in (None, [])),
-            f"This will leave in each of at most {e.rounds} rounds, each with up to {REPEATS} attempts:",
-            *(f"  {item.kind}: {item.content}. Covered by epsilon: {item.covered}." for item in site_disclosures(e)),
-            f"Epsilon so far: {self.site.ledger.epsilon():.3g} at delta {member.delta:g}. Budget: {member.epsilon}.",
-            "What epsilon does not cover can reveal individuals, above all to a server that crafts its models."])
+    def _require_own_data(self, e: Experiment) -> None:
+        member, task, summary = self.site.member, task_of(e), self.site.member.summary(self.table)
+        own = dict(zip(task.clients, task.counts, strict=True)).get(member.name, ())
+        if (task.table is None or (task.sha256, task.table.agreed) != (member.sha256, member.table.agreed)
+                or [*own] != summary["counts"] or summary_digest(summary) not in task.summaries):
+            raise Refusal("data", "the experiment describes another study, schema or file")
+        if member.noisy_counts and not task.noisy_counts:
+            raise Refusal("exact", "the experiment asks for exact counts")
 
-    def _step(self, client: SiteClient, step: Step, request: Request, received: Tensors) -> Tensors:
+    def _model_files(self, e: Experiment) -> list[Path]:
+        return [self.site.model_file(part.sha256) for part in parts_in(e) if isinstance(part, UserObject)]
+
+    def _require_budget(self, costs: Costs, replies: list[Reply]) -> None:
+        budget, planned = self.site.member.epsilon, costs.of(*replies)
+        if budget and planned and not (total := self.site.ledger.epsilon(*planned)) <= budget:
+            raise Refusal("budget", f"this run would raise epsilon to {total:.4g}, above the budget of {budget:g}")
+
+    def _step(self, client: SiteClient, costs: Costs, step: Step, request: Request, received: Tensors) -> Tensors:
         """One step's reply. It is stored with the client state after it, so that a fault can lose neither."""
-        e, number = client.plan.experiment, request.round + (step != "evaluate")
-        if step == "describe" or not 1 <= number <= e.rounds or (
-                step == "evaluate" and not client.plan.read_after(number)):
+        e, number = client.plan.experiment, request.round + (step not in ("evaluate", "final"))
+        if (step, number) not in costs.replies:
             raise Refusal("unsupported", f"{step} in round {number} was not approved")
-        # State carries over when a run is extended, and never to other settings or data.
-        folder = self.site.folder / "replies" / digest(self.table.sha256, e.model_dump_json(exclude={"rounds"}))
-        file = _file(folder, step, request.key(step, received))
-        if not file.exists():
-            state = client.state(request.round, received, _own_state(folder, request.parent))
-            if not (self._approve_all or self.site.use(self._id(e), f"{step} {number}")):
-                self._require_approval(e)
-            folder.mkdir(parents=True, exist_ok=True)
+        replies = Replies(self.site.folder, self.table.sha256, e)
+        file = replies.file(step, request.key(step, received))
+        state = client.state(request.round, received, replies.state_after(request.parent))
+        if is_new := not file.exists():
+            if not (self._approve_all or self.site.use(self._approval(costs), f"{step} {number}")):
+                self._accepted(e, request)
+            if cost := costs.of((step, number)):   # paid in advance, and only if the rest of the run is affordable
+                self._require_budget(costs, costs.replies[costs.replies.index((step, number)):])
+                self.site.ledger.charge(*cost)
             if step == "evaluate":
-                reply, own = client.evaluate(state), Tensors()
-                write_whole(self.site.folder / "models" / f"{self._id(e)}.safetensors", [save(client.weights(state))])
+                reply, own = evaluation(client.plan, state), Tensors()
+                if task_of(e).noisy_counts:
+                    reply = noisy_evaluation(reply, costs.count_noise(number))
+            elif step == "train":
+                reply, own = client.train(state, received, replies.local_statistics())
             else:
-                self._charge(client, e.rounds - request.round)
-                reply, own = client.train(state, received) if step == "train" else (client.answer(state), {})
-            write_whole(file, [pack({"round": number}, prefixed("reply", reply) | prefixed("state", own))])
-        self._log(f"experiment {self._id(e)[:8]}, round {number}: sent {file.relative_to(self.site.folder)}")
+                reply, own = client.answer(step, state)
+            replies.store(file, number, reply, own)
+        self.log(f"experiment {experiment_id(e)}, round {number}: sent {file.relative_to(self.site.folder)}")
+        if step == "evaluate" and (is_new or number == e.rounds):
+            self._keep_model(client, costs, state)
         return under("reply", unpack(file.read_bytes())[1])
 
-    def _charge(self, client: SiteClient, rounds: int) -> None:
-        """Pay for a round in advance. A run whose remaining `rounds` would exceed the budget gets none of them."""
-        ledger, budget, cost = self.site.ledger, self.site.member.epsilon, client.spending
-        if budget and not (total := ledger.epsilon(cost._replace(steps=cost.steps * rounds))) <= budget:
-            raise Refusal("budget", f"this run would raise epsilon to {total:.4g}, above the budget of {budget:g}")
-        ledger.charge(cost)
-
-
-def _file(folder: Path, step: Step, key: int) -> Path:
-    return folder / f"{step}-{key:016x}.safetensors"
-
-
-def _own_state(folder: Path, parent: int) -> Tensors:
-    try:
-        return under("state", unpack(_file(folder, "train", parent).read_bytes())[1]) if parent else {}
-    except FileNotFoundError as error:
-        raise Refusal("state", f"{error.filename} is missing") from None
+    def _keep_model(self, client: SiteClient, costs: Costs, state: State) -> None:
+        e, self._unexported = costs.experiment, (client.plan, state)
+        write_whole(self.site.folder / "models" / f"{self._approval(costs)}.safetensors", [save(client.weights(state))])
+        if state.round == e.rounds or e.evaluate.monitored:   # otherwise it can wait until the reply has left
+            self.export()

@@ -1,15 +1,18 @@
 """The heart-disease hospitals' separate files, and their real workers behind a transport without Flower."""
 
+import tarfile
 from concurrent.futures import Future
 from pathlib import Path
 
+import numpy as np
 import pandas as pd
 import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.sites import tasks
+from fedlab_widgets.sites import roster, tasks
 from fedlab_widgets.sites.executor import OnSites, Patience
+from fedlab_widgets.sites.keys import node_keys
 from fedlab_widgets.sites.messages import unpack
 from fedlab_widgets.sites.site import Invitation, Site, Study, write
 from fedlab_widgets.sites.worker import Worker
@@ -22,6 +25,12 @@ def schema():
     return fl.Schema(outcome="disease", labels=["no", "yes"], favourable="no", sensitive="sex", groups=[0, 1],
                      numbers={"age": (55, 10), "chol": None, "thalach": None, "oldpeak": None},
                      categories={"cp": [1, 2, 3, 4], "exang": [0, 1]})
+
+
+@pytest.fixture(scope="session")
+def declared(schema):
+    scales = {"age": (55, 10), "chol": (240, 70), "thalach": (140, 25), "oldpeak": (1, 1)}
+    return fl.Schema(**dict(schema) | {"numbers": scales})
 
 
 @pytest.fixture(scope="session")
@@ -57,6 +66,20 @@ class Direct:
         (future := Future()).set_result(reply if instead is None else instead)
         return future
 
+    def approve(self, declining=()):
+        """From now on, the operators decide at once. `screens` keeps what each saw last."""
+        def operate(name, _):
+            for request in self.sites[name].requests():
+                self.screens[name] = request.read_text("utf-8")
+                self.sites[name].decide(request, name not in declining)
+
+        self.fault, self.screens = operate, {}
+        return self
+
+    def run(self, **settings):
+        e = fl.Experiment(task=self.task).changed(**{"rounds": 2} | settings)
+        return fl.run(e, executor=self.executor(approval=600), progress=False)
+
     def executor(self, deadline=60, minimum=None, approval=0):
         return OnSites(self, self.study.sha256, Patience(deadline=deadline, minimum=minimum, approval=approval))
 
@@ -64,27 +87,39 @@ class Direct:
 @pytest.fixture
 def direct(tmp_path, files, schema, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(roster, "RETRY", 0.05)
     return lambda files=files, schema=schema, **options: Direct(tmp_path, files, schema, **options)
 
 
 @pytest.fixture(scope="session")
-def equals_simulation(files, schema, tmp_path_factory):
-    task = fl.Sites.simulated(files, schema)
-
-    def check(real, since=1, **changes):
+def equals_simulation(files, tmp_path_factory):
+    def check(real, since=1, atol=1e-9, **changes):
         assert real.status == "finished", real.reason
-        e = real.experiment.changed(task=task, **changes)
+        e = real.experiment.changed(task=fl.Sites.simulated(files, real.experiment.task.table), **changes)
         simulated = fl.run(e, tmp_path_factory.mktemp("simulated") / "run", fl.Stacked(chunk=1), progress=False)
         assert torch.equal(real.tensor("model"), simulated.tensor("model"))
-        assert (real.counts() == simulated.counts()).all()
+        assert np.array_equal(real.counts(), simulated.counts())
         evaluated = (real.history.sites_evaluated == len(files)) & (real.history["round"] >= since)
         assert evaluated.iloc[-1]
         columns = real.history.columns.drop(["seconds", "sites_evaluated", "samples_tested"])
         if e.own_models:   # each is tested at its own site only
-            columns = columns.drop([c for c in columns if c in ("accuracy", "loss") or "test" in c])
+            columns = columns.drop([c for c in columns if c in ("accuracy", "loss", *e.task.metrics) or "test" in c])
         pd.testing.assert_frame_equal(real.history[evaluated][columns], simulated.history[evaluated][columns],
-                                      rtol=1e-6, atol=1e-9)
+                                      rtol=1e-6, atol=atol)
         assert real.history[["bytes_up", "bytes_down"]].equals(simulated.history[["bytes_up", "bytes_down"]])
         assert real.views == {name: simulated.views[name] for name in real.views}
         return simulated
     return check
+
+
+@pytest.fixture
+def stored_pilot(tmp_path, monkeypatch):
+    """The folders of commit 517e38d0 in the working directory, with new keys for the sites."""
+    monkeypatch.chdir(tmp_path)
+    with tarfile.open(Path(__file__).with_name("written_by_0_7") / "pilot.tar.gz") as archive:
+        archive.extractall(filter="data")
+    for name in ("cleveland", "hungarian", "va"):
+        private, public = node_keys()
+        for file, text in ((f"{name}/key", private), (f"{name}/{name}.pub", public), (f"study/{name}.pub", public)):
+            Path(file).write_text(text)
+        Path(name).chmod(0o700)

@@ -20,7 +20,8 @@ PROTOCOLS = [{"method": fl.Scaffold(), "encode": fl.TopK(fraction=0.2)},
              {"method": "scaffold", "schedule.sampler": fl.Poisson(q=0.4)},
              {"method": "ditto", "schedule.dropout": 0.5}, {"method": "fedper", "schedule.clients": (0, 2)},
              {"fairness": (fl.Reweigh(scope="global"), "qffl")}, {"evaluate.every": 2, "local.batch": None},
-             {"method": fl.FedLC(), "encode": "low_rank"}, {"method": "fedproto"}]
+             {"method": fl.FedLC(), "encode": "low_rank"}, {"method": "fedproto"},
+             {"method": "fedper", "fairness": fl.FairThresholds(scope="both")}]
 OTHERS = [*({"method": getattr(fl, name)()} for name in METHODS),
           *({path: name} for path, names in PLAIN.items() for name in names),
           *({"aggregate": {"part": name, "f": f}} for name, f in TOLERATED.items()),
@@ -47,7 +48,8 @@ def test_a_run_equals_the_simulation(changes, direct, equals_simulation):
 def test_the_cases_cover_the_list(direct):
     e = fl.Experiment(task=direct().task)
     used = {(part.slot, part.name) for changes in PROTOCOLS + OTHERS for part in parts_in(e.changed(**changes))}
-    assert {(slot, name) for slot, names in ALLOWED.items() for name in names} - used == {("local", "private_sgd")}
+    elsewhere = {("local", "private_sgd"), ("net", "model_file")}
+    assert {(slot, name) for slot, names in ALLOWED.items() for name in names} - used == elsewhere
 
 
 @pytest.mark.long
@@ -56,4 +58,4 @@ def test_a_round_is_one_trip_and_a_fairness_query_another(method, trips, direct)
     sites = direct()
     sites.sent.clear()
     fl.run(fl.Experiment(task=sites.task, method=method, rounds=2), executor=sites.executor(), progress=False)
-    assert len(sites.sent) == 3 * trips
+    assert len(sites.sent) == 3 * (1 + trips)   # the first asks for consent

@@ -7,9 +7,11 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.activity import Activity, awaiting, watching
 from fedlab_widgets.core.events import RoundEnded
+from fedlab_widgets.runs.progress import bar
 from fedlab_widgets.sites import roster
-from fedlab_widgets.sites.messages import pack
+from fedlab_widgets.sites.messages import experiment_id, pack
 
 from ..grids import each_value, slow_except
 
@@ -171,3 +173,29 @@ def test_a_sweep_marks_the_row_that_a_site_missed(direct):
     sweep = fl.sweep(fl.Experiment(task=sites.task, rounds=2), {"method": ["fedavg", "fedprox"]}, seeds=1,
                      executor=sites.executor(3, 2), progress=False)
     assert [*sweep.marks] == ["FedProx"]
+
+
+def test_the_time_that_the_coordinator_slept_does_not_count(direct, clock):
+    sites, tick = direct(), clock.sleep
+
+    def sleep(seconds):
+        tick(seconds)
+        clock.now += 1000 * (clock.now == 1)
+        if clock.now > 1020:
+            sites.online = [*sites.sites]
+
+    sites.online, clock.sleep = [], sleep
+    assert sites.run(rounds=1).status == "finished"
+
+
+def test_the_progress_bar_names_the_sites_that_it_waits_for(direct, capsys):
+    sites, activity, seen = direct(approve_all=False), Activity(), []
+    sites.online.remove("va")
+    with watching(activity):
+        fl.run(e := stateful(sites), executor=sites.executor(3, approval=3), progress=False,
+               stop=lambda: seen.append(activity.awaited))
+    shown = next(each for each in seen if experiment_id(e) in each.get("cleveland", ""))
+    assert [*shown] == [*sites.sites] and shown["va"] != shown["cleveland"] and not activity.awaited
+    with bar(e, 0, True):
+        awaiting({"va": shown["va"]})
+    assert f"va {shown['va']}" in capsys.readouterr().err

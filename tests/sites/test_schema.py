@@ -71,6 +71,9 @@ def test_removing_a_row_keeps_the_split_and_equal_rows_are_spread(files, schema,
     ({"labels": ["a"]}, "labels"), ({"labels": [1, 1.0]}, "labels"), ({"numbers": []}, "numbers"),
     ({"numbers": ["y"]}, "'y'"), ({"numbers": {"x": (0, 0)}}, "column 'x'"), ({"categories": ["c"]}, "column 'c'"),
     ({"categories": {"c": []}}, "column 'c'"), ({"sensitive": "y", "groups": ["a", "b"]}, "sensitive"),
-    ({"sensitive": "s"}, "groups"), ({"favourable": "c"}, "favourable"), ({"test": 1}, "test")], ids=str)
+    ({"sensitive": "s"}, "groups"), ({"favourable": "c"}, "favourable"), ({"test": 1}, "test"),
+    ({"labels": []}, "outcome_scale"), ({"outcome_scale": (0, 1)}, "labels"), ({"metrics": ["rmse"]}, "rmse"),
+    ({"metrics": "recal"}, "recall"), ({"labels": [1, 2, 3], "metrics": "f1"}, "positive"),
+    ({"positive": "c"}, "positive")], ids=str)
 def test_a_bad_schema(change, word, refused):
     refused(lambda: fl.Schema(**{"outcome": "y", "labels": ["a", "b"], "numbers": ["x"]} | change), word)

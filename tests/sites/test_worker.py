@@ -38,11 +38,6 @@ def update(reply):
     return values[0]
 
 
-@pytest.fixture
-def declared(schema):
-    return schema.model_copy(update={"numbers": tuple((name, (100.0, 50.0)) for name, _ in schema.numbers)})
-
-
 def test_only_listed_parts_in_json_and_safetensors_are_accepted(direct):
     sites = direct()
     e, unsupported = small(sites), ({"refused": "unsupported"}, {})
@@ -83,10 +78,9 @@ def test_nothing_leaves_without_approval_and_an_approval_runs_out(direct, monkey
 @pytest.mark.long
 @pytest.mark.parametrize("method", ["fedavg", "fedproto", "fairfed", "qfedavg", "fedfb", "ifca", "ditto", "heterofl"])
 def test_the_operator_saw_every_message_of_a_run(method, direct):
-    sites = direct()
-    e = fl.Experiment(task=sites.task, method={n.lower(): getattr(fl, n) for n in fl._METHODS}[method](), rounds=1)
-    report = fl.run(e, executor=sites.executor(), progress=False).privacy_report()
-    assert all(item.content in sites.workers["va"]._proposal(e) for item in report.disclosures if item.bytes)
+    sites = direct(approve_all=False).approve()
+    report = sites.run(method={n.lower(): getattr(fl, n) for n in fl._METHODS}[method](), rounds=1).privacy_report()
+    assert all(item.content in sites.screens["va"] for item in report.disclosures if item.bytes)
     assert {"evaluation", "training loss", "sample counts", "feature statistics"} < {d.kind for d in report.disclosures}
 
 
@@ -148,11 +142,14 @@ def test_the_ledger_adds_up_runs_and_enforces_the_budget(direct, declared, refus
     assert 2.5 < total < 3
     assert run(local=fl.PrivateSGD(epsilon=2), seed=2).status == "failed"
     assert torch.equal(run(local=fl.PrivateSGD(epsilon=2)).tensor("model"), first.tensor("model"))   # stored replies
-    assert sites.sites["va"].ledger.epsilon() == total
+    assert max(site.ledger.epsilon() for site in sites.sites.values()) == total
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("epsilon", [0.5, 3, 8])
 def test_a_run_may_use_the_whole_budget(epsilon, direct, declared):
     sites = direct(schema=declared, epsilon=epsilon)
-    assert "refused" not in ask(sites, small(sites, rounds=30, local=fl.PrivateSGD(epsilon=epsilon)))[0]
+    e = small(sites, rounds=30, local=fl.PrivateSGD(epsilon=epsilon))
+    for changes in ({}, {"fairness": "parity_penalty", "task.noisy_counts": True}):
+        assert "refused" not in ask(sites, e.changed(**changes), steps=("consent",))[0]
+    assert "refused" not in ask(sites, e)[0]

@@ -20,6 +20,11 @@ def bits(keys: Tensor, n: int) -> Tensor:
     return _words(*keys.shape, n) & (2**32 - 1)
 
 
+def seed() -> int:
+    """A seed for what a model draws itself. If dropout masks were known, one sample would shift those of the others."""
+    return int(bits(torch.zeros(()), 1))
+
+
 def normals(keys: Tensor, n: int, like: Tensor) -> Tensor:
     """Standard normal numbers [..., n].
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -34,14 +35,14 @@ def final_stages(part: Any) -> Iterator[Stage]:
             return
         release, (up, down) = release_for(part, world), message_kinds(part)
         if release is None:
-            answers = _ask(ctx, ids, part.answer)
+            answers = _ask(ctx, part, ids, part.answer)
             if not part.stays:
                 ctx.transfers.record(up, payload_bytes(answers[0].numel(), world.dtype), ids)
         else:
             cohort = ctx.plan.cohort_of(ctx.run_state, ids)
             if release.from_all_clients:
                 cohort = all_clients(ctx.plan, ctx.run_state)
-            answers = released(release, ctx.plan, cohort, partial(_ask, ctx, cohort.ids), ctx.transfers)
+            answers = released(release, ctx.plan, cohort, partial(_ask, ctx, part, cohort.ids), ctx.transfers)
         if release and not release.per_client:
             reply = reply_to_total(release, world, answers, {})
         else:
@@ -61,8 +62,10 @@ def final_stages(part: Any) -> Iterator[Stage]:
     yield Stage(Point.PREDICT, predict)
 
 
-def _ask(ctx: RoundContext, ids: Tensor, question: Question) -> Tensor:
+def _ask(ctx: RoundContext, part: Any, ids: Tensor, question: Question) -> Tensor:
     """The answers of these clients about the models that they predict with."""
+    if ctx.world.task.at_sites:
+        return ctx.ask_sites(part, ids)
     each = []
     for chunk in (ids[some] for some in ctx.plan.chunks(len(ids))):
         models = ctx.plan.models(ctx.run_state, chunk).expand(len(chunk), -1)
@@ -76,8 +79,8 @@ def final_messages(part: Any) -> Iterator[Message]:
         return len(run.plan.panel) * payload_bytes(width, run.plan.world.dtype) / run.plan.experiment.rounds
 
     def answers(run: RunInfo) -> float:
-        ids = run.plan.panel[:1]
-        return per_round(run, part.answer(run.plan.world, run.plan.models(run.state, ids), ids).shape[1])
+        ids, plan = run.plan.panel[:1], replace(run.plan, world=run.plan.world.for_trial())
+        return per_round(run, part.answer(plan.world, plan.models(run.state, ids), ids).shape[1])
 
     if not part.stays:
         up, down = message_kinds(part)

@@ -61,7 +61,7 @@ def accounts_for_statistics(mechanism: Any) -> bool:
 def privacy_unit(e: Experiment) -> str:
     """The unit for which statistics are noised, or "" if no single mechanism can account for them."""
     found = [*mechanisms(e).values()]
-    if len(found) != 1 or not accounts_for_statistics(found[0]) or e.task.at_sites or e.per_architecture:
+    if len(found) != 1 or not accounts_for_statistics(found[0]) or e.per_architecture:
         return ""
     return found[0].protected_unit
 

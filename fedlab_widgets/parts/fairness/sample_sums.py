@@ -40,7 +40,7 @@ def width(statistic: Statistic, world: World) -> int:
     """A, the number of values in a term."""
     model = world.layout.flatten(world.net, world.dtype, world.device)[None]
     with world.seeded("trial", 0, 0):
-        _, samples = next(_pieces(statistic, world, model, world.shards.train.argmax()[None], most=1))
+        _, samples = next(_pieces(statistic, world.for_trial(), model, world.shards.train.argmax()[None], most=1))
     return torch.vmap(partial(statistic.term, world))(samples)[0].numel()
 
 

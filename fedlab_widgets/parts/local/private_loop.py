@@ -14,7 +14,7 @@ from ...core.activity import track
 from ...core.data.device_copies import upload
 from ...core.data.model_io import Inputs
 from ...core.fast.stacked_module import StackedModule
-from ...core.random import secret, seeds
+from ...core.random import rng, secret, seeds
 from ...core.random.noise import normals
 from ...core.types import Beside, Interrupted, Trained
 from .base import POLL
@@ -107,7 +107,8 @@ class PrivateRound(FlatRound):
         told = self.told[:len(w), None].expand(*indices.shape, -1)
         if stack is None or world.task.at_sites or world.revision < FAST_DP_SGD:
             labelled = Inputs((y, indices, told))
-            return sample_by_sample(self._fair_gradient, TOGETHER, w, x, labelled, there, clip, weights)
+            with rng.seeded(secret.seed(), shared=world.shared_random) if world.task.at_sites else nullcontext():
+                return sample_by_sample(self._fair_gradient, TOGETHER, w, x, labelled, there, clip, weights)
         share = self._shares(upload(there, w.device), indices, told[:, 0])
 
         def penalty(outputs: Tensor) -> Tensor:   # every sample as a batch of its own

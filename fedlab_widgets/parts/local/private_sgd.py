@@ -115,13 +115,12 @@ class PrivateSGD(Optimiser):
 
     def account_in(self, world: World) -> SampleAccount:
         """Return the account that a run trains with."""
-        return self.account(world.shards.train, world.rounds, demands_of(world.releases),
-                            _per_client(world.task, world.revision))
+        return self.account(world.shards.train, world.rounds, demands_of(world.releases), world.revision >= PER_CLIENT)
 
     def account_of(self, record: Any, sizes: Iterable[int]) -> SampleAccount:
         """Return the same from a `PrivacyRecord` and the sizes of all clients."""
         e = record.experiment
-        return self.account(torch.tensor([*sizes]), e.rounds, record.demands, _per_client(e.task, record.revision))
+        return self.account(torch.tensor([*sizes]), e.rounds, record.demands, record.revision >= PER_CLIENT)
 
     def calibrated(self, sizes: Tensor, rounds: int) -> Self:
         """Return a copy with one noise multiplier that meets the target for all clients of these sizes [N]."""
@@ -306,8 +305,3 @@ class PrivateSGD(Optimiser):
         ) + (f"a noise multiplier of {self.noise_multiplier:g}" if self.epsilon is None else
              f"noise calibrated to an epsilon of at most {self.epsilon:g} for every client{span}") + "".join(
             f", with {correct.phrase()}" for correct in self.corrections)
-
-
-def _per_client(task: Any, revision: int) -> bool:
-    """Real sites are not told a run's revision, so they keep one multiplier for all."""
-    return revision >= PER_CLIENT and not task.at_sites

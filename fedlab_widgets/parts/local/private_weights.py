@@ -20,6 +20,8 @@ def weight_table(world: World, told: Tensor) -> Tensor | None:
     labels = len(world.data.labels)
     cells = torch.arange(len(world.data.groups) * labels, device=told.device).expand(len(told), -1)
     table = world.weights_for(told.new_ones(cells.shape), cells % labels, cells // labels, told)
+    if world.task.at_sites:   # a server could send weights so small that the noise underflows
+        table = table.masked_fill(table < 1e-6, 0)
     return table.nan_to_num(1.0).clamp(0, MAX_WEIGHT)
 
 

@@ -39,6 +39,7 @@ from ...readers.tables.frame_columns import (
     values_of,
 )
 from ...readers.tables.read_table import load_table
+from ...readers.tables.scale_check import mismatches_by_source
 from ...readers.tables.split_column import split_column
 from ...readers.tables.table import Table
 from ...readers.tables.table_limits import require_memory
@@ -561,6 +562,8 @@ def plan(frame: pd.DataFrame | Table, outcome, favourable=None, sensitive=None, 
         if each.values:
             unlabelled_values = all_rows.unlabelled_rows[name].dropna().astype(str).unique()
             notes += tuple(alike(name, [*each.values, *unlabelled_values], most=1))
+    if table.client is not None:
+        notes += tuple(mismatches_by_source(rows, table.client, [*kinds, *converted - {*others}]))
     if spare.any():
         notes += (f"semi-supervised methods can use {spare.sum():,} of the rows without an outcome",)
     widest = sorted(kinds, key=lambda name: -len(kinds[name].features))[:3]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...core.spec.part import built_in_name
+from ...core.text import listed
 from ...core.user_code.user_objects import is_custom_class
 from .base import Task
 from .recommendation import Recommendation
@@ -29,7 +30,10 @@ def data_dependent_steps(task: Task) -> Iterator[tuple[str, str]]:
         yield "item catalogue", "the items that occur, and the total numbers of users and interactions"
         return
     if task.at_sites:
-        yield "sample counts", "each site's numbers of samples, and of test samples, by group and label"
+        counts = "each site's numbers of samples, and of test samples, by group and label"
+        if noisy := dict(task)["noisy_sites"]:
+            counts += f" (at {listed(noisy)}, only the totals are exact)"
+        yield "sample counts", counts
         if dict(task)["scales"]:
             yield "feature statistics", ("each site's count, mean and variance of the columns without a declared "
                                          "scale; the other sites see them combined")

@@ -1,6 +1,7 @@
 """The parts that run on real sites. The list is in one place, and not on the parts, so that an operator can audit it.
 
-None of them opens a file or runs code that it is given, and a test compares each with the simulation.
+None of them opens a file or runs code that it is given: `model_file` only names one that the operator has installed.
+A test compares each with the simulation.
 """
 
 from __future__ import annotations
@@ -10,17 +11,18 @@ from typing import Any
 
 from ...core.spec.part import built_in_name, paths_in
 from ...core.spec.problem import Problem
-from ...core.user_code.user_objects import runs_user_code
+from ...core.user_code.user_objects import is_custom_class, runs_user_code
 
 ALLOWED = {slot: frozenset(names.split()) for slot, names in {
-    "task": "site_tables", "partition": "natural", "net": "logistic mlp branches", "network": "instant",
+    "task": "site_tables", "partition": "natural", "net": "logistic mlp branches model_file", "network": "instant",
     "schedule": "lockstep", "sampler": "full fixed poisson in_turn by_size", "distribute": "broadcast keep_layers",
     "local": """sgd adam adam_w private_sgd head_then_body least_loss ordered_dropout sub_models fedala fedbabu fedlc
         fedntd fedrod gce lg_fedavg per_fedavg pfedme""",
     "correct": """contrastive control_variate dynamic_regulariser l1_penalty normalise_steps prototypes proximal
         sharpness_aware""",
     "personalise": "fine_tune mixture own_model",
-    "fairness": "afl fair_batch fair_weights parity_penalty prop_fair qffl reweigh steer term worst_group",
+    "fairness": """afl fair_batch fair_thresholds fair_weights parity_penalty prop_fair qffl reweigh steer term
+        worst_group""",
     "encode": """update drive float16 float4 log_byte low_rank nonzero one_branch quantise random_mask
         seeded_projection sign ternary top_k""",
     "aggregate": """mean median bucketing bulyan by_branch centred_clipping fed_mgda flag fltrust fools_gold
@@ -30,7 +32,7 @@ ALLOWED = {slot: frozenset(names.split()) for slot, names in {
 SEEDED = "its noise or keys follow from the run's seed, which the server knows, so they would protect nothing"
 SIMULATED = "it exists only to be simulated"
 REASONS = {"partition": "each site is one client, with the samples that it has",
-           "schedule": "sites train in synchronous rounds", "net": "sites train the built-in models for tables",
+           "schedule": "sites train in synchronous rounds", "net": "sites train models for tables",
            **dict.fromkeys(("attack", "probe", "network", "sampler"), SIMULATED)}
 
 
@@ -40,8 +42,12 @@ def unsupported(e: Any) -> Iterator[Problem]:
         allowed = ALLOWED.get(part.slot, frozenset())
         fix = f"choose one of {', '.join(sorted(allowed))}" if allowed else "remove it"
         private = part.slot == "privatise" or part.protected_unit and (path, part.name) != ("local", "private_sgd")
-        if runs_user_code(part):
+        if is_custom_class(part) or runs_user_code(part) and built_in_name(part) not in allowed:
             reason = "a site runs no code that it is sent"
+            if part.slot == "net":
+                fix = "put the model into a file that the operators install, and pass fl.ModelFile.of('net.py')"
+        elif part.slot == "fairness" and part.decides and part.stays:
+            reason, fix = "the run would not learn the sites' thresholds", "use scope='global' or 'both'"
         elif private or path == "encode" and e.encode.sums:
             reason, fix = SEEDED, "use local=fl.PrivateSGD(), for which each site draws secret noise"
         elif built_in_name(part) not in allowed:

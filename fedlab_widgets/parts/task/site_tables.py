@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Annotated, Any
 
@@ -10,14 +10,17 @@ import torch
 from pydantic import Field, NonNegativeInt
 
 from ...core.data.client_data import Data, Shards
+from ...core.data.metrics import Metric
 from ...core.data.withheld import Withheld
 from ...core.errors import BadInput
-from ...core.spec.part import part
+from ...core.spec.part import OMIT_DEFAULT, part
+from ...core.spec.problem import Problem
 from ...core.text import listed
 from ...core.world import World
 from ...readers.tables.declared_schema import Scale, Schema
 from .base import Classification, epochs_for_table
 from .site_parts import unsupported
+from .supervised import Supervised
 
 MAX_SITES, MAX_SAMPLES = 100, 20_000_000
 SITE_NAME = r"^\w[\w.-]{0,39}$"
@@ -47,6 +50,27 @@ class SiteTables(Classification):
     summaries: tuple[str, ...] = Field((), title="summaries", description="fingerprint of what each site reported")
     scales: tuple[Scale, ...] = Field((), title="scales",
                                       description="mean and standard deviation of the columns that declare none")
+    noisy_counts: bool = Field(False, title="noisy counts", json_schema_extra=OMIT_DEFAULT,
+                               description="whether sites add noise to the counts of each evaluation; needs DP-SGD")
+    noisy_sites: tuple[str, ...] = Field((), title="noisy sites", json_schema_extra=OMIT_DEFAULT,
+                                         description="the sites that have added noise to their sample counts too")
+
+    @property
+    def labels(self) -> tuple[str, ...]:
+        """The names of the classes."""
+        return self.table.labels if self.table else ()
+
+    @property
+    def target_mean(self) -> tuple[float, ...]:
+        return self.stand_in().target_mean
+
+    @property
+    def target_std(self) -> tuple[float, ...]:
+        return self.stand_in().target_std
+
+    @property
+    def by_cross_entropy(self) -> bool:
+        return bool(self.labels)
 
     @property
     def names_clients(self) -> bool:
@@ -58,7 +82,10 @@ class SiteTables(Classification):
 
     @property
     def default_epochs(self) -> int:
-        return epochs_for_table(sum(map(sum, (*self.counts, *self.test_counts))))
+        return epochs_for_table(sum(map(sum, (*self.counts, *self.test_counts)))) if self.labels else 1
+
+    def scoring(self, data: Data) -> tuple[Metric, ...]:
+        return self.stand_in().scoring(data)
 
     def table_schema(self) -> dict[str, Any] | None:
         return self.table.stored(self.scales) if self.table else None
@@ -68,46 +95,83 @@ class SiteTables(Classification):
             raise BadInput("task = site_tables has no sites; use study.task, after fl.Sites.create or fl.Sites.local")
         if (total := sum(map(sum, (*self.counts, *self.test_counts)))) > MAX_SAMPLES:
             raise BadInput(f"the sites have {total:,} samples; use at most {MAX_SAMPLES:,}")
-        labels, groups = len(schema.labels), len(schema.groups)
+        labels, groups = schema.outputs, len(schema.groups)
         own, test = (torch.repeat_interleave(torch.tensor(each).flatten()) for each in (self.counts, self.test_counts))
 
         def samples(cells: torch.Tensor) -> tuple[Any, torch.Tensor, torch.Tensor]:
-            return Withheld(torch.Size((len(cells), len(schema.features)))), cells % labels, cells // labels % groups
+            y = cells % labels if schema.labels else torch.zeros(len(cells))
+            return Withheld(torch.Size((len(cells), len(schema.features)))), y, cells // labels % groups
 
-        return Data(*samples(own), *samples(test), schema.labels, schema.groups, schema.features,
-                    own // (labels * groups), self.favourable, self.clients, validation=schema.validation,
-                    times=torch.arange(len(own)))
+        return Data(*samples(own), *samples(test), features=schema.features, client=own // (labels * groups),
+                    times=torch.arange(len(own)), **self.stand_in().data_fields())
 
-    def stand_in(self) -> Classification:
+    def shards(self, seed: int) -> Shards:
+        """The sites' training and validation samples, without features. The seed decides only their order."""
+        data = self.load()
+        assert data.client is not None
+        return Shards.of(replace(data, x=torch.empty(len(data.y), 0)), data.client, len(self.clients), seed)
+
+    def stand_in(self) -> StandIn:
         """A task of the same form with a few random samples, on which the model is built and tried."""
-        return StandIn(of=self)
+        if self.table is None:
+            return StandIn(of=self)
+        return StandIn(of=self, labels=self.labels, groups=self.table.groups, clients=self.clients,
+                       **self.table.task_fields())
 
     def placed(self, world: World) -> World:
         """The world of the stand-in, with the sites' true sizes and without samples."""
-        data = self.load()
-        assert data.client is not None
-        shards = Shards.of(replace(data, x=torch.empty(len(data.y), 0)), data.client, len(self.clients), world.seed)
-        return replace(world.with_task(self, same_loss=True), data=data, public=data, shards=replace(shards, x=data.x))
+        data = replace(self.load(), activation=world.data.activation, probabilities=world.data.probabilities)
+        return replace(world.with_task(AtSites(**dict(world.task)), same_loss=True), data=data, public=data,
+                       shards=replace(self.shards(world.seed), x=data.x))
 
     def misfits(self, e: Any) -> Iterable[str]:
         return unsupported(e) if self.clients else ()
+
+    def problems_with_data(self, plan: Any) -> Iterable[str]:
+        yield from super().problems_with_data(plan)
+        yield from self.noise_problems(plan.experiment)
+
+    def noise_problems(self, e: Any) -> Iterable[Problem]:
+        """Why the counts cannot be noised. These are no `misfits`, so that an experiment can be built in steps."""
+        if self.noisy_counts and not (e.local.protected_unit and e.local.noise_multiplier != 0):
+            yield Problem(f"task.noisy_counts takes its epsilon from DP-SGD, and local = {e.local.name} adds no noise",
+                          "use local=fl.PrivateSGD()", "local task")
+        if self.noisy_counts and not self.labels:
+            yield Problem("task.noisy_counts does not cover the summed errors of a regression", "set it to False",
+                          "task")
 
     def remarks(self, plan: Any) -> Iterable[str]:
         if plan.experiment.own_models:
             yield ("each personalised model is tested on its own site's test samples, not on all as in a simulation; "
                    "compare the two by mean_client")
+        if self.noisy_counts:
+            yield ("the sites add noise to their counts, least in the last round, and report no loss. Confidence "
+                   "intervals and null ranges leave that noise out; a larger evaluate.every lessens it")
 
     def phrase(self) -> str:
         return f"separate tables at the sites {listed(self.clients) if self.clients else 'of a study'}"
 
 
-class StandIn(Classification):
+class StandIn(Supervised):
     name = "site_tables"
 
     of: SiteTables
 
     def load(self) -> Data:
         data, index = self.of.load(), torch.arange(64 * len(self.of.clients))
-        x, y, group = torch.randn(len(index), data.x.shape[1]), index % len(data.labels), index % len(data.groups)
+        x, group = torch.randn(len(index), data.x.shape[1]), index % len(data.groups)
+        y = index % len(self.labels) if self.labels else torch.randn(len(index))
         return replace(data, x=x, y=y, group=group, test_x=x, test_y=y, test_group=group, client=index // 64,
                        times=None)
+
+    def for_private_training(self, load: Callable[[Any], Data]) -> Supervised:
+        return self   # the outcome's scale is declared
+
+
+class AtSites(StandIn):
+    """The task of a world on sites. It shares its loss and metrics with the simulation's."""
+
+    at_sites = True
+
+    def load(self) -> Data:
+        return self.of.load()

@@ -10,14 +10,27 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import numpy as np
-from pydantic import BeforeValidator, Field, PositiveFloat, TypeAdapter, ValidationError, model_validator
+from pydantic import (
+    BeforeValidator,
+    Field,
+    PositiveFloat,
+    TypeAdapter,
+    ValidationError,
+    model_serializer,
+    model_validator,
+)
 
+from ...core.data.metrics import BINARY, FROM_COUNTS, FROM_SUMS, default_metrics, named
 from ...core.errors import BadInput
 from ...core.identifiers import spell
 from ...core.spec.part import Spec
+from ...core.text import listed
 from . import table_schema
+from .cell_formats import is_number
+from .scale_check import FIX, MIN_SAMPLES, Moments, described, is_far
 
-MIN_SAMPLES = 10   # of a site, and of the values behind a mean that it reports
+AUC = "roc_auc"
+SHOWN = 5   # wrong values of a column that a message lists
 
 
 def _by_column(kind: Any, expected: str) -> BeforeValidator:
@@ -38,17 +51,18 @@ def _by_column(kind: Any, expected: str) -> BeforeValidator:
 
 Value = Annotated[str, BeforeValidator(spell)]
 Scale = tuple[float, PositiveFloat]   # mean and standard deviation
-Moments = tuple[int, float, float]    # count, mean and variance
 
 
 class Schema(Spec):
     """The columns, categories, labels and scales that the sites of a study agree on. Other columns are ignored.
 
-    A missing number counts as the column's mean, and a missing category as none of the categories.
+    A missing number counts as the column's mean, and a missing category as none of the categories. Values match in
+    any case, and Y or true match yes, unless that is ambiguous.
 
     Args:
         outcome: The column to predict.
         labels: Its classes.
+        outcome_scale: For regression, in place of `labels`: its approximate mean and standard deviation.
         numbers: The numeric features: `{"age": (55, 10)}` declares a mean and a standard deviation. With None in their
             place, or a list of names, they are combined from each site's count, mean and variance.
         categories: The categorical features and their values, such as `{"smoker": ["no", "yes"]}`.
@@ -57,6 +71,9 @@ class Schema(Spec):
         favourable: The label that is good to get. By default, the second of two.
         test: The fraction of its samples that each site sets aside for the test metrics.
         validation: The fraction of the rest that it sets aside for the metrics by site and group.
+        metrics: What to record, the primary metric first: accuracy, balanced_accuracy, recall, precision, f1 or auc;
+            for regression rmse, mse, mae or r2. Like `positive`, they can change without the sites joining again.
+        positive: The label that recall, precision and F1 score. By default, the second of two.
 
     Example:
         >>> Schema(outcome="ill", labels=[0, 1], numbers=["age"], categories={"smoker": ["no", "yes"]}).features
@@ -64,7 +81,7 @@ class Schema(Spec):
     """
 
     outcome: str
-    labels: tuple[Value, ...] = Field(min_length=2, max_length=100)
+    labels: tuple[Value, ...] = Field((), max_length=100)
     numbers: Annotated[tuple[tuple[str, Scale | None], ...], _by_column(
         Scale | None, "its mean and a positive standard deviation, as in {'age': (55, 10)}, or None")] = ()
     categories: Annotated[tuple[tuple[str, tuple[Value, ...]], ...], _by_column(
@@ -74,18 +91,29 @@ class Schema(Spec):
     favourable: Value | None = None
     test: float = Field(0.2, ge=0, le=0.5)
     validation: float = Field(0.2, ge=0, le=0.5)
+    outcome_scale: Scale | None = None
+    metrics: Annotated[tuple[str, ...], BeforeValidator(lambda one: [one] if isinstance(one, str) else one)] = ()
+    positive: Value | None = None
 
     if TYPE_CHECKING:   # the validators accept more than the tuples that are stored
-        def __init__(self, *, outcome: str, labels: Iterable[Any], numbers: Iterable[Any] = ...,
+        def __init__(self, *, outcome: str, labels: Iterable[Any] = ..., numbers: Iterable[Any] = ...,
                      categories: Iterable[Any] = ..., sensitive: str | None = ..., groups: Iterable[Any] = ...,
-                     favourable: Any = ..., test: float = ..., validation: float = ...) -> None: ...
+                     favourable: Any = ..., test: float = ..., validation: float = ...,
+                     outcome_scale: tuple[float, float] | None = ..., metrics: Iterable[str] = ...,
+                     positive: Any = ...) -> None: ...
+
+    @model_serializer(mode="wrap")
+    def _without_unused(self, inner: Any) -> dict[str, Any]:
+        """The JSON of earlier studies, and the fingerprints made from it, stay the same."""
+        return {name: value for name, value in inner(self).items()
+                if value or name not in ("outcome_scale", "metrics", "positive")}
 
     @model_validator(mode="after")
     def _consistent(self) -> Schema:
         columns = [self.outcome, *(name for name, _ in (*self.numbers, *self.categories))]
         for field, values in (("outcome, numbers and categories", columns), ("labels", self.labels),
                               ("outcome and sensitive", (self.outcome, self.sensitive)), ("groups", self.groups),
-                              *self.categories):
+                              ("metrics", self.metrics), *self.categories):
             for value, count in Counter(values).items():
                 if count > 1:
                     raise ValueError(f"{value!r} appears twice in {field}; list it once")
@@ -94,9 +122,54 @@ class Schema(Spec):
         if (self.sensitive is None) != (len(self.groups) == 1):
             raise ValueError(f"sensitive = {self.sensitive!r} does not fit groups = {[*self.groups]}; give a column "
                              "and at least two of its values, or neither")
-        if self.favourable not in (None, *self.labels):
-            raise ValueError(f"favourable = {self.favourable!r} must be one of the labels {[*self.labels]}")
+        if len(self.labels) == 1 or bool(self.labels) == bool(self.outcome_scale):
+            raise ValueError(f"labels = {[*self.labels]} does not fit outcome_scale = {self.outcome_scale}; give at "
+                             "least two labels, or for regression only the outcome's mean and standard deviation")
+        for field, label in (("favourable", self.favourable), ("positive", self.positive)):
+            if label not in (None, *self.labels):
+                raise ValueError(f"{field} = {label!r} must be one of the labels {[*self.labels]}")
         return self
+
+    @model_validator(mode="after")
+    def _metrics_add_up(self) -> Schema:
+        for metric in map(named, self.metrics):
+            if metric.key not in ((*FROM_COUNTS, AUC) if self.labels else FROM_SUMS):
+                offered = "accuracy, recall, precision, f1 or auc" if self.labels else "rmse, mae or r2"
+                raise ValueError(f"metrics contains {metric.name!r}, which sites do not compute for {self.kind}; use "
+                                 f"{offered}")
+            if metric.key in BINARY and len(self.labels) > 2 and self.positive is None:
+                raise ValueError(f"metrics contains {metric.name!r}, which scores one of {len(self.labels)} labels; "
+                                 f"name it with positive=, or use {metric.key}_macro")
+        return self
+
+    @property
+    def kind(self) -> str:
+        return "classification" if self.labels else "regression"
+
+    @property
+    def outputs(self) -> int:
+        """The number of a model's outputs, and of the counts that a site reports for each group."""
+        return len(self.labels) or 1
+
+    @property
+    def ranks(self) -> bool:
+        """Whether a metric needs scores, and not only predictions."""
+        return any(named(name).key == AUC for name in self.metrics)
+
+    @property
+    def agreed(self) -> Schema:
+        """What a site joins for. The metrics are approved with each experiment instead."""
+        return self.model_copy(update={"metrics": (), "positive": None})
+
+    def task_fields(self) -> dict[str, Any]:
+        """The fields of a supervised task that follow from the schema, apart from its labels and groups."""
+        fields: dict[str, Any] = {"kind": self.kind, "validation": self.validation, "favourable": self.favourable_index,
+                                  "metrics": self.metrics or default_metrics(self.kind, 0)}
+        if self.outcome_scale:
+            fields |= {"width": 1, "target_mean": self.outcome_scale[:1], "target_std": self.outcome_scale[1:]}
+        if self.positive is not None:
+            fields["positive"] = self.labels.index(self.positive)
+        return fields
 
     @property
     def features(self) -> tuple[str, ...]:
@@ -135,67 +208,133 @@ class Schema(Spec):
                             "mean": mean, "deviation": deviation})
         columns += [{"name": name, "sort": "text", "features": [f"{name}={value}" for value in values],
                      "held": [*values], "values": [*values]} for name, values in self.categories]
-        return {"columns": columns, "roles": {"outcome": self.outcome, "sensitive": self.sensitive}, "files": []}
+        return {"columns": columns, "roles": {"outcome": self.outcome, "sensitive": self.sensitive}, "files": [],
+                "declared": True}
 
 
 class SiteTable:
-    """One site's file. Raises BadInput, with the column and the fix, if it does not fit the schema.
+    """One site's file. If it does not fit the schema, BadInput lists every problem with its column and fix.
 
     The samples are shuffled, with the `size` training and validation samples first. No run's seed changes that order:
     otherwise a server could have the training samples of one run evaluated in the next. It follows from their values,
     so that it also survives sorting the file, or removing a row.
+
+    `as_earlier` reads spellings and decimal commas as they were read when an earlier version's site joined.
+
+    Attributes:
+        numbers: The values of each numeric column, without missing ones. They stay at the site.
+        categories: The values that occur in each categorical column.
+        far: A sentence for each column that is far from its declared scale.
     """
 
-    def __init__(self, path: str | Path, schema: Schema) -> None:
-        self.schema, stored = schema, schema.stored()
-        self._frame = frame = table_schema.read(Path(path), stored)
-        names = [*filter(None, (schema.outcome, schema.sensitive)), *dict(schema.numbers), *dict(schema.categories)]
-        found = table_schema.find_columns(frame.columns, names)
-        if lost := [name for name in names if name not in found]:
-            raise BadInput(f"the file has no column {lost[0]!r}; add it, or rename one of {[*frame.columns]!r:.200}")
-        if len(frame) < MIN_SAMPLES:
-            raise BadInput(f"the file has {len(frame)} rows; a site needs at least {MIN_SAMPLES}")
-        y = self._codes(schema.outcome, schema.labels, required=True)
-        group = self._codes(schema.sensitive, schema.groups, required=True) if schema.sensitive else 0 * y
-        columns = {}
-        for name, _ in schema.numbers:
-            typed = table_schema.converted(frame.iloc[:, found[name]], name, "number", stored)
-            columns[name] = table_schema.numbers(typed, "number")
-        for name, categories in schema.categories:
-            codes = self._codes(name, categories, required=False)
-            columns[name] = np.where(codes < 0, np.nan, codes)
+    def __init__(self, path: str | Path, schema: Schema, as_earlier: bool = False) -> None:
+        self.schema, self._as_earlier, self._problems = schema, as_earlier, list[str]()
+        self._frame = table_schema.read(Path(path), self.stored())
+        y, group, columns = self._columns()
         self.missing = Counter({name: int(np.isnan(values).sum()) for name, values in columns.items()})
         hashes = _hashes(np.column_stack([y, group, *columns.values()]))
         self._order = order = hashes.argsort(kind="stable")
-        self.y, self.group, self.size = y[order], group[order], len(y) - int(len(y) * schema.test)
+        self.y, self.group = y[order].astype(np.int64 if schema.labels else float), group[order].astype(np.int64)
+        self.size = len(y) - int(len(y) * schema.test)
         self.sha256 = hashlib.sha256(hashes[order].tobytes()).hexdigest()
-        self.moments: dict[str, Moments] = {}
-        for name in schema.unscaled:
-            values = columns[name][order[:self.size]]
-            if len(known := values[~np.isnan(values)]) >= MIN_SAMPLES:
-                self.moments[name] = len(known), float(known.mean()), float(known.var())
+        self.moments = {name: moments for name in schema.unscaled
+                        if (moments := _moments(columns[name][order[:self.size]]))}
+        declared = dict(schema.numbers)
+        if schema.outcome_scale:
+            declared[schema.outcome], columns[schema.outcome] = schema.outcome_scale, y
+        self.numbers = {name: columns[name][~np.isnan(columns[name])] for name in declared}
+        self.categories = {name: [value for i, value in enumerate(values) if i in columns[name]]
+                           for name, values in schema.categories}
+        self.far: dict[str, str] = {}
+        for name, scale in declared.items():
+            if scale and (own := _moments(columns[name])) and is_far(own, usual := (own[0], scale[0], scale[1] ** 2)):
+                self.far[name] = f"column {name!r} is {described(own)}, but is declared as {described(usual)}; {FIX}"
 
-    def _codes(self, column: str, allowed: Sequence[str], required: bool) -> np.ndarray:
-        """Each sample's position in `allowed`, or -1 if its cell is empty."""
-        values = table_schema.role(self._frame, {"roles": {"any": column}}, "any", allowed) or []
-        codes = {value: i for i, value in enumerate((None, *allowed), -1)}
-        for row, value in enumerate(values, 1):
-            if value is None and required:
-                raise BadInput(f"column {column!r} is empty in row {row}; fill it in, or remove the row")
-            if value not in codes:
-                raise BadInput(f"column {column!r} contains {value!r:.40} in row {row}; change it to one of "
-                               f"{[*allowed]!r:.200}, or have it added to the schema")
-        return np.array([codes[value] for value in values], dtype=np.int64)
+    def stored(self, scales: Sequence[Scale] = ()) -> dict[str, Any]:
+        """`Schema.stored`, as this table applies it."""
+        return self.schema.stored(scales) | {"declared": not self._as_earlier}
+
+    def _columns(self) -> tuple[np.ndarray, np.ndarray, dict[str, np.ndarray]]:
+        """The outcome, the group and the features as numbers or codes, with NaN for an empty cell."""
+        schema, frame = self.schema, self._frame
+        names = [*filter(None, (schema.outcome, schema.sensitive)), *dict(schema.numbers), *dict(schema.categories)]
+        self._places = table_schema.find_columns(frame.columns, names)
+        spare = [name for i, name in enumerate(frame.columns) if i not in self._places.values()]
+        fix = f"add it, or rename one of {spare!r:.200}" if spare else "add it"
+        self._problems += [f"the file has no column {name!r}; {fix}" for name in names if name not in self._places]
+        if len(frame) < MIN_SAMPLES:
+            self._problems.append(f"the file has {len(frame)} rows; a site needs at least {MIN_SAMPLES}")
+        y = self._column(schema.outcome, schema.labels, required=True)
+        group = self._column(schema.sensitive, schema.groups, required=True) if schema.sensitive else np.zeros(len(y))
+        columns = {name: self._column(name, ()) for name, _ in schema.numbers}
+        columns |= {name: self._column(name, categories) for name, categories in schema.categories}
+        problems = [*dict.fromkeys(self._problems)]
+        if len(problems) > 1:
+            problems.insert(0, f"the file has {len(problems)} problems:")
+        if problems:
+            raise BadInput("\n- ".join(problems))
+        return y, group, columns
+
+    def _column(self, name: str, allowed: Sequence[str], required: bool = False) -> np.ndarray:
+        """Positions in `allowed`, or without any the numbers. Problems are collected, and leave zeros."""
+        values = np.zeros(len(self._frame))
+        try:
+            if name in self._places:
+                values = self._codes(name, allowed) if allowed else self._numbers(name)
+        except BadInput as error:
+            self._problems.append(str(error))
+        if required and np.isnan(values).any():
+            self._problems.append(f"column {name!r} has no value in {_rows(np.isnan(values))}; fill it in, or remove "
+                                  "such rows")
+        return values
+
+    def _numbers(self, name: str) -> np.ndarray:
+        column = self._frame.iloc[:, self._places[name]]
+        try:
+            return table_schema.numbers(table_schema.converted(column, name, "number", self.stored()), "number")
+        except BadInput:   # which names only the first
+            cells = self._cells(name, ())
+            if not (words := [cell for cell in dict.fromkeys(cells) if cell and not is_number(cell)]):
+                raise
+            raise BadInput(f"column {name!r} contains {_located(words, cells)}; write a number, or leave the cell "
+                           "empty") from None
+
+    def _codes(self, name: str, allowed: Sequence[str]) -> np.ndarray:
+        cells, codes = self._cells(name, allowed), {None: math.nan} | {value: i for i, value in enumerate(allowed)}
+        if unknown := [cell for cell in dict.fromkeys(cells) if cell not in codes]:
+            self._problems.append(f"column {name!r} contains {_located(unknown, cells)}; use only {[*allowed]!r:.200}")
+        return np.array([codes.get(cell, 0) for cell in cells], dtype=float)
+
+    def _cells(self, name: str, allowed: Sequence[str]) -> list[str | None]:
+        return table_schema.role(self._frame, self.stored() | {"roles": {"any": name}}, "any", allowed) or []
 
     def features(self, scales: Sequence[Scale]) -> np.ndarray:
-        return table_schema.features(self._frame, self.schema.stored(scales))[self._order]
+        return table_schema.features(self._frame, self.stored(scales))[self._order]
 
     def summary(self) -> dict[str, Any]:
-        """All that the site reports before training. Counts are by group, and within each by label."""
-        labels = len(self.schema.labels)
-        own, test = (np.bincount(cells, minlength=len(self.schema.groups) * labels).tolist()
-                     for cells in np.split(self.group * labels + self.y, [self.size]))
+        """The statistics that the site reports before training. Counts are by group, and within each by any label."""
+        schema = self.schema
+        cells = self.group * schema.outputs + (self.y if schema.labels else 0)
+        own, test = (np.bincount(some, minlength=len(schema.groups) * schema.outputs).tolist()
+                     for some in np.split(cells, [self.size]))
         return {"counts": own, "test_counts": test, "moments": self.moments}
+
+
+def _moments(values: np.ndarray) -> Moments | None:
+    known = values[~np.isnan(values)]
+    return (len(known), float(known.mean()), float(known.var())) if len(known) >= MIN_SAMPLES else None
+
+
+def _rows(mask: np.ndarray) -> str:
+    first, more = int(mask.argmax()) + 1, int(mask.sum()) - 1
+    return f"row {first} and {more:,} more" if more else f"row {first}"
+
+
+def _located(wrong: Sequence[str | None], cells: Sequence[str | None]) -> str:
+    found = [f"{value!r:.40} ({_rows(np.array(cells, dtype=object) == value)})" for value in wrong[:SHOWN]]
+    if len(wrong) > SHOWN:
+        found.append(f"{len(wrong) - SHOWN:,} other values")
+    return listed(found)
 
 
 def _hashes(rows: np.ndarray) -> np.ndarray:

@@ -58,6 +58,7 @@ class Stored(TypedDict):
     roles: Roles
     files: list[FileForm | FrameForm]
     join: NotRequired[Joined]
+    declared: NotRequired[bool]
 
 
 def parse(raw: bytes) -> dict[str, Any]:

@@ -5,6 +5,7 @@ A schema is plain JSON (`stored_schema` defines it):
 - `columns`: for each column that makes features, its categories, or its median, mean and deviation.
 - `roles`: the names of the outcome, sensitive and client columns.
 - `files`: for each form that the training files had, the encoding, delimiter, header, and number and date formats.
+- `declared`: whether it was agreed on instead of learnt from a file, so that no spelling or format is the known one.
 """
 
 from __future__ import annotations
@@ -77,10 +78,10 @@ def features(frame: pd.DataFrame, schema: Schema) -> np.ndarray:
                        f"are {list(frame.columns)!r:.120}")
     rows, width = len(frame), sum(len(c["features"]) for c in columns)
     require_memory(4 * rows * width, f"a table of {rows:,} rows and {width:,} features", "use fewer rows at a time")
-    x = np.empty((rows, width), dtype=np.float32)
+    x, loosely = np.empty((rows, width), dtype=np.float32), schema.get("declared", False)
     made = (values * c["scale"] if "scale" in c else values for c in columns for values in encode(
         frame.iloc[:, found[c["name"]]] if c["sort"] == "text"
-        else converted(frame.iloc[:, found[c["name"]]], c["name"], c["sort"], schema), c))
+        else converted(frame.iloc[:, found[c["name"]]], c["name"], c["sort"], schema), c, loosely))
     for i, values in enumerate(made):
         x[:, i] = values
     return x
@@ -94,7 +95,7 @@ def role(frame: pd.DataFrame, schema: Schema, which: str, names: Iterable[str]) 
     name = schema["roles"].get(which)
     if name is None or not (found := find_columns(frame.columns, [name])):
         return None
-    find = matcher(names)
+    find = matcher(names, schema.get("declared", False))
     codes, values = _distinct(frame.iloc[:, found[name]], name)
     spelled = [find(value) or (None if _is_gap(value) else spell(value)) for value in values]
     return np.array([*spelled, None], dtype=object)[codes].tolist()
@@ -113,11 +114,11 @@ def incomplete(frame: pd.DataFrame, schema: Schema) -> np.ndarray:
     return gaps
 
 
-def encode(column: pd.Series, learnt: Mapping[str, Any]) -> Iterator[np.ndarray]:
+def encode(column: pd.Series, learnt: Mapping[str, Any], loosely: bool = False) -> Iterator[np.ndarray]:
     """The features of a typed column, each [rows]: one-hot categories, or standardised numbers and a missing flag."""
     if learnt["sort"] == "text":
         place = {value: i for i, value in enumerate(learnt["held"])}
-        codes, categories = _categories(column, learnt)
+        codes, categories = _categories(column, learnt, loosely)
         codes = np.array([place.get(category, -1) for category in categories], dtype=np.int16)[codes]
         yield from (codes == i for i in range(len(place)))
         return
@@ -156,7 +157,10 @@ def converted(column: pd.Series, name: str, sort: str, schema: Schema) -> pd.Ser
             raise _unreadable(name, sort, value, np.argmax(codes == i))
     places = [i for i, value in enumerate(values) if isinstance(value, str)]
     texts = [values[i] for i in places]
-    for formats in _formats(name, sort, schema, column.attrs.get("layout")):
+    layout = column.attrs.get("layout")
+    if schema.get("declared") and layout == {"delimiter": ";", "signs": []} and any("," in text for text in texts):
+        layout = {"delimiter": ";", "signs": [","]}   # programs write semicolons because the comma is taken
+    for formats in _formats(name, sort, schema, layout):
         attempts = [parse(texts, how) for how in formats]
         if fitting := [pd.Series(parsed) for parsed, failed in attempts if not failed]:
             break
@@ -226,10 +230,10 @@ def _formats(name: str, sort: str, schema: Schema, layout: Mapping[str, Any] | N
         yield [{"sort": sort, "decimal": sign, "missing": missing} for sign in some]
 
 
-def _categories(column: pd.Series, learnt: Mapping[str, Any]) -> tuple[np.ndarray, list[str | None]]:
+def _categories(column: pd.Series, learnt: Mapping[str, Any], loosely: bool) -> tuple[np.ndarray, list[str | None]]:
     """Codes [rows], and the training category of each (None if unknown). The last is that of missing values."""
     known = learnt.get("values", learnt["held"])
-    find = matcher(known)
+    find = matcher(known, loosely)
     codes, values = _distinct(column, learnt["name"])
     lost = [value for value in known if value in READ_AS_NAN and "layout" not in column.attrs]
     gap = GAP if GAP in known else "?" if "?" in known else lost[0] if len(lost) == 1 else None

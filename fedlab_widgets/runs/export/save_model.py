@@ -36,7 +36,7 @@ FIXED_BATCH = 16   # samples per batch, for a model that cannot be traced for an
 
 def save_model(model: FinalModel, folder: Path, run: Run) -> Path:
     """See `Run.save_model`."""
-    about = {"model": model.description, "round": model.round, "kind": model.kind, "labels": model.labels}
+    about: dict[str, Any] = {}
     if positives := PrimaryMetric.of(run.events).positives:
         about["positive_class"] = dict(positives)
     if spent := guarantee(run):
@@ -44,6 +44,12 @@ def save_model(model: FinalModel, folder: Path, run: Run) -> Path:
         if model.unshared:
             privacy |= {"guarantee": "none: this model was fitted to its client's samples and may reveal them",
                         "covers": f"not this model; the run's ε covers only {spent.covers}"}
+    return write_model(model, folder, about)
+
+
+def write_model(model: FinalModel, folder: Path, facts: dict[str, Any]) -> Path:
+    """Write the new folder of an export, with further `facts` in its `model.json`."""
+    about = {"model": model.description, "round": model.round, "kind": model.kind, "labels": model.labels} | facts
 
     def fill(draft: Path) -> None:
         if (found := _write_language_model(model, draft)) is None:

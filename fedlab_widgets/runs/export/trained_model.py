@@ -49,8 +49,8 @@ def trained_model(folder: RunFolder, e: Experiment, client: int | None, checkpoi
                   events: Iterable[Event]) -> nn.Module:
     """The global model, or a client's, from the file `checkpoint`; see `Run.model`."""
     if e.task.at_sites and e.own_models and (client is not None or not e.personalised):
-        raise BadInput("the personalised models of this run stay at the sites; each has its own as a state_dict in "
-                       "models/, inside the folder of fedlab site")
+        raise BadInput("the personalised models of this run stay at the sites; each has its own in exports/, and as a "
+                       "state_dict in models/, inside the folder of fedlab site")
     needs_data = client is not None or e.own_models or any(getattr(part, "needs_rows", False) for part in parts_in(e))
     has_data = has_rows(e.task)
     # A user's model may be large, so it is loaded without trial batches and without the clients' state.

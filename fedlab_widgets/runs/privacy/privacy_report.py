@@ -15,6 +15,7 @@ from ...core.spec.guarantee import GIVEN
 from ...core.spec.part import parts_in
 from ...core.text import listed, size
 from ...core.threads import one_thread
+from ...core.user_code.user_objects import runs_user_code
 from ...core.world import REVISION
 from ...drawing.html_table import Cell, html_table, tag
 from ...engine.build_world import cpu_world, trains_privately
@@ -168,21 +169,34 @@ def privacy_report(source: Experiment | Run, events: Sequence[Event] | None = No
 
 def site_disclosures(e: Experiment, sent: Counter[str] | None = None) -> Iterator[Disclosure]:
     """What leaves a real site in a round. Its operator approves this list, which needs no data."""
+    schema, everyone = dict(e.task)["table"], "the server, and whoever has the run folder"
+    noised = {UPDATE, *(release.demand.name for release in releases_of(e))} if trains_privately(e) else set()
     for entry in _messages(e, sent, [], False):
-        covered = entry.kind == UPDATE and trains_privately(e)
-        yield replace(entry, covered="yes", detail="DP-SGD, per sample") if covered else entry
-    reports = {"evaluation": "for the validation and for the test samples, the summed loss and the exact counts by "
-                             "group, label and prediction"}
+        yield replace(entry, covered="yes", detail="DP-SGD, per sample") if entry.kind in noised else entry
+    if sent is None and runs_user_code(e.net) and not e.is_private:   # the model is built only once it is approved
+        yield Disclosure("message", BUFFERS, f"any {BUFFER_MESSAGES[0].content}", "the server")
+    totals = "counts by group, label and prediction"
+    if not schema.labels:
+        totals = "count, summed errors, mean outcome and its variance by group"
+    if schema.ranks:
+        totals += ", and histograms of the scores by group and label"
     if e.personalised:
-        reports["evaluation"] += ", and how many of them the global model predicts correctly"
+        totals += ", also for the global model"
+    if dict(e.task)["noisy_counts"]:
+        yield Disclosure("message", "evaluation", f"for the validation and for the test samples, noisy {totals}",
+                         everyone, "yes", "these samples are not trained on, so they have the same ε for the counts")
+    else:
+        yield Disclosure("message", "evaluation", "for the validation and for the test samples, the summed loss and "
+                         f"the exact {totals}", everyone)
+    reports = {}
     if e.is_private:
         reports["ledger"] = "the site's total epsilon"
     else:
         reports["training loss"] = "the mean loss of the site's training batches"
     for kind, content in reports.items():
-        yield Disclosure("message", kind, content, "the server, and whoever has the run folder")
-    yield Disclosure("metadata", "participation", "the site's network address, when it replies, and the kind of any "
-                     "refusal", "the server")
+        yield Disclosure("message", kind, content, everyone)
+    yield Disclosure("metadata", "participation", "the site's network address, when it replies, its clock, and the "
+                     "kind of any refusal or connection problem", "the server")
 
 
 def _with_earlier(now: Sequence[Disclosure], earlier: Sequence[Disclosure], round: int) -> tuple[Disclosure, ...]:

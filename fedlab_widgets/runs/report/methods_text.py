@@ -87,6 +87,8 @@ def _sites(run):
     if "site_epsilon" in last:
         yield ("Sites drew batches and noise from a cryptographic generator, not from the seed. The largest epsilon "
                f"that their ledgers reported, over all runs, was {last.site_epsilon:.3g}.")
+    if run.experiment.task.noisy_counts:
+        yield "All metrics were computed from counts with Gaussian noise, which their intervals do not include."
 
 
 def _setup(run, start):

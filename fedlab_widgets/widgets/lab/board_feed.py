@@ -150,10 +150,10 @@ def _within_round(back: int, clients: int, loops: Sequence[Loop]) -> tuple[float
 def say(board: Board, events: Sequence[Event], phase: Phase, rounds: int, least: float,
         headlines: Sequence[Summary] = (), old: str = "", under_way: tuple[int, int] = (0, 0), privacy: str = "",
         training_baseline: bool = False, kinds: Mapping[tuple[str, str], int] | None = None,
-        loops: Sequence[Loop] = ()) -> None:
+        loops: Sequence[Loop] = (), awaited: Sequence[str] = ()) -> None:
     """State, progress, time left and the headlines; `rounds` until the run has said how many, `least` seconds a round
     takes, `old` why the results are out of date, `under_way` clients that are done in a long round, of how many,
-    and `loops` the steps or batches in progress in it."""
+    `loops` the steps or batches in progress in it, and `awaited` the real sites that have not replied."""
     ended = [e for e in events if isinstance(e, RoundEnded)]
     rounds = max(rounds, next((e.rounds for e in events if isinstance(e, Started)), 0))
     done = ended[-1].round if ended else 0
@@ -164,6 +164,8 @@ def say(board: Board, events: Sequence[Event], phase: Phase, rounds: int, least:
     if phase is Phase.DONE and events and isinstance(events[-1], Stopped) and events[-1].detail:
         text, rounds = translate("finished early: {why}", why=events[-1].detail), done or rounds
     share, text = _within_round(*under_way, loops) or (0.0, text)
+    if awaited:
+        text = translate("waiting for {sites}", sites=", ".join([*awaited[:3], "…"][:len(awaited)]))
     left = each * (rounds - done) if phase in AT_WORK and ended else None
     board.say(str(phase), text, (done + share) / rounds, left, headlines, old, rounds, privacy,
               [(direction, translate(kind), size) for (direction, kind), size in (kinds or {}).items()])

@@ -79,7 +79,7 @@ class LiveFeed:
             old = "" if phase in AT_WORK else board_feed.outdated(self.board.shown(), cut(settings))
             board_feed.say(self.board, events, phase, made.rounds if events else settings.rounds,
                            runner.seconds_a_round, self._headlines, old, runner.under_way, self._notes,
-                           self.training.waiting, self._bytes if events else None, runner.loops)
+                           self.training.waiting, self._bytes if events else None, runner.loops, runner.awaited)
             self.views.flush(now=changed)
             if not self._flush_panels(changed and phase not in AT_WORK) or changed:   # they take turns
                 self.board.flush()   # last: when the page says "done", the panels have their final state

@@ -104,6 +104,11 @@ class Runner:
         """The steps or batches in progress in a round that takes long; empty in all others."""
         return self._activity.loops if self.phase is Phase.RUNNING and time.monotonic() - self._began > LONG else []
 
+    @property
+    def awaited(self) -> list[str]:
+        """The real sites that the run is waiting for."""
+        return [*self._activity.awaited] if self.phase in AT_WORK else []
+
     def may(self, button: str) -> bool:
         return self.phase in MAY[button]
 
