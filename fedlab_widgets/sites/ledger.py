@@ -79,5 +79,6 @@ def _composed(entries: tuple[Spending, ...], delta: float) -> float:
     rough = float(dp.rdp.RdpAccountant([2, 3, 4, 6, 8, 16, 32, 64, 256]).compose(event).get_epsilon(delta))
     if not 0 < rough < 200:
         return rough
-    exact = dp.pld.PLDAccountant(value_discretization_interval=rough / 10_000).compose(event)
+    bins = min(max(100 * math.sqrt(sum(entry.steps for entry in entries)), 10_000), 200_000)   # each step rounds up
+    exact = dp.pld.PLDAccountant(value_discretization_interval=rough / bins).compose(event)
     return min(rough, float(exact.get_epsilon(delta)))

@@ -59,6 +59,10 @@ class Node:
         if not answer.admitted:
             self._stop()
             return f"the coordinator has not admitted this site's key; send them {self._site.public_key}"
+        if not answer.ready:
+            self._stop()
+            self._error = ""
+            return "the coordinator's Flower is restarting"
         if clock := wrong_clock(answer.ahead):
             return f"this machine's clock is {clock}"
         if answer.online or not self._activated:

@@ -22,7 +22,7 @@ def proposal(site: Site, table: SiteTable, costs: Costs, done: int) -> str:
     """What a run costs after the `done` rounds, how it differs from the defaults, and what leaves."""
     e = costs.experiment
     settings = [f"  {path[1:]} = {_brief(value)}" for path, value in differences(Experiment(task=e.task), e, "")]
-    lines = [f"Experiment {experiment_id(e)}: up to {e.rounds} rounds at {listed(task_of(e).clients)}.",
+    lines = [f"Experiment {experiment_id(e)}, at {listed(task_of(e).clients)}. Rounds: at most {e.rounds}.",
              f"The coordinator and all sites see this ID (FedLab Widgets {__version__}).", "",
              *_cost(site, costs, done), "",
              "Settings that differ from the defaults:", *(settings or ["  none"]), ""]

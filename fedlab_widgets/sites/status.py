@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Collection
 from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -19,6 +18,7 @@ from pydantic import BaseModel, Field
 from ..core.text import span
 from ..parts.task.site_tables import SITE_NAME
 from .keys import LOOPBACK, is_signed
+from .link import Link
 from .programs import FLOWER_VERSION
 
 ROUTE, SIGNATURE, MAX_REPORT = "/fedlab/status", "Fedlab-Signature", 1024
@@ -36,6 +36,7 @@ class Report(BaseModel, extra="forbid"):
 
 class Answer(BaseModel):
     admitted: bool
+    ready: bool = True     # whether the coordinator's Flower runs
     online: bool = False   # as Flower sees it
     ahead: float = Field(0.0, ge=-1e11, le=1e11)   # seconds by which the site's clock is
 
@@ -55,10 +56,10 @@ class _Heard(NamedTuple):
 
 
 class StatusServer:
-    """Receives the reports on loopback, behind the proxy. `online` gives the sites that Flower counts as connected."""
+    """Receives the reports on loopback, behind the proxy."""
 
-    def __init__(self, folder: Path, study: str, online: Callable[[], Collection[str]]) -> None:
-        self._folder, self._study, self._online, self._heard = folder, study, online, dict[str, _Heard]()
+    def __init__(self, folder: Path, study: str, link: Link) -> None:
+        self._folder, self._study, self._link, self._heard = folder, study, link, dict[str, _Heard]()
         answer = self._answer
 
         class Handler(BaseHTTPRequestHandler):
@@ -86,12 +87,15 @@ class StatusServer:
             key = (self._folder / f"{report.name}.pub").read_bytes()
             if report.study == self._study and is_signed(body, signature, key):
                 self._heard[report.name] = heard = _Heard(report.state, report.clock - time.time(), time.time())
-                return Answer(admitted=True, online=report.name in self._online(), ahead=heard.ahead)
+                return Answer(admitted=True, ready=not self._link.trouble, online=report.name in self._link.online,
+                              ahead=heard.ahead)
         return Answer(admitted=False)
 
     def cause(self, site: str) -> str:
         """Why a site is not connected, as the rest of a sentence; "" if it is."""
-        heard, online = self._heard.get(site), site in self._online()
+        heard, online = self._heard.get(site), site in self._link.online
+        if self._link.trouble:
+            return f"cannot connect, as {self._link.trouble}"
         if heard is None:   # a rehearsal without the proxy gets no reports
             return "" if online else "has not called yet: it is not serving, or cannot reach the study's address"
         if heard.state == "stopped":

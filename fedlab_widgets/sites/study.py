@@ -64,7 +64,7 @@ class Sites:
         with ExitStack() as stack:
             inner = free_port() if proxy else port
             self._link = Link(folder, inner, stack)
-            self._reports = StatusServer(folder, self._study.sha256, lambda: self._link.online)
+            self._reports = StatusServer(folder, self._study.sha256, self._link)
             stack.callback(self._reports.close)
             if proxy:
                 settings = caddy_configuration(f"{listen}:{port}", inner, self._reports.port, folder / CERTIFICATE,
@@ -230,13 +230,10 @@ class Sites:
     @property
     def status(self) -> dict[str, str]:
         """The state of each admitted site in words, with the cause if it is not connected. `print(study)` shows it."""
-        return {name: self._cause(name) or "is connected" for name in self.connected}
+        return {name: self._reports.cause(name) or "is connected" for name in self.connected}
 
     def _is_connected(self, name: str) -> bool:
-        return not self._cause(name)
-
-    def _cause(self, name: str) -> str:
-        return f"cannot connect, as {self._link.trouble}" if self._link.trouble else self._reports.cause(name)
+        return not self._reports.cause(name)
 
     @cached_property
     def task(self) -> Task:
@@ -246,7 +243,7 @@ class Sites:
         """
         if not self.connected:
             raise BadInput("the study has no sites; call study.invite and study.admit first")
-        return tasks.described(self._link, [*self.connected], self._study, self.folder.name, self._cause)
+        return tasks.described(self._link, [*self.connected], self._study, self.folder.name, self._reports.cause)
 
     def executor(self, deadline: float = 600, minimum: int | None = None, approval: float = 600) -> Executor:
         """Make the `executor` for `fl.run`, `Run.resume` and `fl.Lab`.
@@ -261,7 +258,7 @@ class Sites:
             An executor for experiments on `task`.
         """
         patience = Patience(deadline=deadline, minimum=minimum, approval=approval)
-        return OnSites(self._link, self._study.sha256, patience, self._cause)
+        return OnSites(self._link, self._study.sha256, patience, self._reports.cause)
 
     def close(self) -> None:
         """Stop every process that the study started."""

@@ -1,5 +1,8 @@
 """Examples of the parts that are made from a user's objects and so have no usable defaults."""
 
+import tempfile
+from pathlib import Path
+
 import pandas as pd
 import torch
 from torch import nn
@@ -17,6 +20,12 @@ def train(model, loader, client):
     return loss
 
 
+def model_file():
+    with tempfile.TemporaryDirectory() as folder:
+        (file := Path(folder, "net.py")).write_text("from torch.nn import Linear as build")
+        return fl.ModelFile.of(file)
+
+
 MADE = {
     "arrays": table(),
     "datasets": fl.from_datasets(TensorDataset(table().load().x, table().load().y)),
@@ -24,6 +33,7 @@ MADE = {
                                          "item"),
     "indices": fl.Partition.coerce([range(i, ROWS, 10) for i in range(10)]),
     "torch_module": fl.TorchModule.of(lambda: nn.Linear(5, 2)),
+    "model_file": model_file(),
     "training_function": fl.TrainingFunction.of(train),
     "aggregation_function": fl.AggregationFunction.of(lambda updates, weights: weights @ updates),
 }

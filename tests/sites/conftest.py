@@ -123,3 +123,4 @@ def stored_pilot(tmp_path, monkeypatch):
         for file, text in ((f"{name}/key", private), (f"{name}/{name}.pub", public), (f"study/{name}.pub", public)):
             Path(file).write_text(text)
         Path(name).chmod(0o700)
+        Path(f"{name}.csv").chmod(0o600)

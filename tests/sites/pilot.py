@@ -1,4 +1,4 @@
-"""A pilot across a network that fails: `sudo FEDLAB_FLOWER=$PWD/.venv-flower .venv/bin/python tests/sites/pilot.py`.
+"""A pilot across a network that fails: `sudo .venv/bin/python tests/sites/pilot.py`, after `fedlab site setup`.
 
 A coordinator and two sites run in network namespaces of their own, with real Flower and Caddy. The operators use the
 command line, and answer yes. After round 2, one site's link is cut for a minute. After round 4, all of the

@@ -35,7 +35,7 @@ def pair(tmp_path, files, schema, monkeypatch):
     invitation = write(Invitation(**dict(study), name="va"), tmp_path / "va.json")
     site = Site.join(invitation, files["va"], tmp_path / "va", str)
     shutil.copy(site.public_key, folder)
-    found = SimpleNamespace(site=site, folder=folder, port=port, online=[], started=[], now=1000.0, ahead=0.0)
+    found = SimpleNamespace(site=site, folder=folder, port=port, online=[], trouble="", started=[], now=1e3, ahead=0.0)
 
     def start(command, environment, log, *_):
         found.started.append(SimpleNamespace(running=True, environment=environment, log=log, close=list,
@@ -51,7 +51,7 @@ def pair(tmp_path, files, schema, monkeypatch):
     monkeypatch.setattr(status, "time", SimpleNamespace(time=lambda: found.now))
     monkeypatch.setattr(reporter, "time", SimpleNamespace(time=lambda: found.now + found.ahead, strftime=time.strftime))
     with ExitStack() as stack:
-        found.study = stack.enter_context(closing(status.StatusServer(folder, study.sha256, lambda: found.online)))
+        found.study = stack.enter_context(closing(status.StatusServer(folder, study.sha256, found)))
         settings = caddy_configuration(study.address, free_port(), found.study.port, folder / "certificate.pem",
                                        folder / "key.pem")
         found.caddy = stack.enter_context(closing(Program(
@@ -77,6 +77,9 @@ def test_a_supernode_is_replaced_when_it_ends_or_hangs(pair):
     pair.online.clear()
     assert all(states(pair, own)) and len(pair.started) == 2
     assert states(pair, own, node.STUCK)[0] and states(pair, own) == ("", "") and len(pair.started) == 3
+    pair.trouble = "it is restarting"
+    assert all("restarting" in state for state in states(pair, own))
+    pair.trouble = ""
     pair.caddy.close()
     at_site, at_study = states(pair, own, 30)
     assert pair.site.member.address in at_site and "30 s" in at_study

@@ -8,7 +8,7 @@ import sys
 import time
 from contextlib import closing, suppress
 from http.client import HTTPSConnection
-from json import loads
+from json import dumps, loads
 from multiprocessing import AuthenticationError
 from multiprocessing.connection import Client
 from pathlib import Path
@@ -19,7 +19,8 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.cli import _status
-from fedlab_widgets.sites.keys import LOOPBACK, node_keys
+from fedlab_widgets.sites import link
+from fedlab_widgets.sites.keys import LOOPBACK, certificate, node_keys
 from fedlab_widgets.sites.programs import Program, RelaySocket, as_user, flower, flower_environment, free_port
 from fedlab_widgets.sites.serve import isolation
 from fedlab_widgets.sites.site import Site
@@ -93,6 +94,39 @@ def assert_only_admitted_sites_get_in(study, port):
     assert "Failed to activate" in (log := stranger.log.read_text()) and "SuperNode ID" not in log
 
 
+def test_a_stored_study_trains_across_a_lost_message_and_a_lost_relay(stored_pilot, serve, monkeypatch):
+    def lose_the_relay(result):
+        for process in started() if result.round == 1 else ():
+            with suppress(psutil.Error):
+                if "flwr-serverapp" in " ".join(process.cmdline()):
+                    process.kill()
+                    killed.append(process)
+
+    key, public = certificate(LOOPBACK)
+    Path("study/key.pem").write_text(key)
+    Path("study/certificate.pem").write_text(public)
+    renewed, killed = {"certificate": public, "address": f"{LOOPBACK}:{(port := free_port())}"}, []
+    for file in (Path("study/study.json"), Path("hungarian/site.json")):
+        file.write_text(dumps(loads(file.read_bytes()) | renewed))
+    for name in ("cleveland", "hungarian"):
+        Path(f"study/{name}.pub").unlink()
+    with fl.Sites.open("study") as study:
+        assert_only_admitted_sites_get_in(study, port)
+        serve("hungarian")
+        study.remove("va")
+        study.admit("hungarian", "hungarian/hungarian.pub")
+        until(lambda: study.connected == {"hungarian": True})
+        with monkeypatch.context() as patch:   # the first message is lost
+            patch.setattr(link, "REPEAT", 3)
+            patch.setattr(link.Link, "_send", lambda *_: patch.undo())
+            e = fl.Experiment(task=study.task, method=fl.Scaffold(), rounds=2)
+        run = fl.run(e, executor=study.executor(), progress=False, on_round=lose_the_relay)
+    simulated = e.changed(task=fl.Sites.simulated({"hungarian": "hungarian.csv"}, e.task.table))
+    assert killed and run.tensor("model").equal(fl.run(simulated, executor=fl.Stacked(chunk=1)).tensor("model"))
+    assert [*Path("hungarian").glob("exports/*/model.pt2")]
+
+
+@pytest.mark.slow
 def test_three_hospitals_with_a_killed_site_and_a_restarted_server(files, schema, tmp_path, monkeypatch, serve,
                                                                   equals_simulation, refused):
     def kill_and_restart(result):
@@ -105,8 +139,7 @@ def test_three_hospitals_with_a_killed_site_and_a_restarted_server(files, schema
             raise KeyboardInterrupt
 
     monkeypatch.chdir(tmp_path)
-    with fl.Sites.create("heart", f"{LOOPBACK}:{(port := free_port())}", schema) as study:
-        assert_only_admitted_sites_get_in(study, port)
+    with fl.Sites.create("heart", f"{LOOPBACK}:{free_port()}", schema) as study:
         for name, file in files.items():
             assert not _status(["site", "join", str(study.invite(name)), f"--data={file}", "--folder", name, "--yes"])
             study.admit(name, f"{name}/{name}.pub")

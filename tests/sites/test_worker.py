@@ -135,6 +135,7 @@ def test_the_ledger_adds_up_runs_and_enforces_the_budget(direct, declared, refus
     assert run().status == run(local=fl.PrivateSGD(noise_multiplier=0)).status == "failed"
     first = run(local=fl.PrivateSGD(epsilon=2))
     assert first.history.site_epsilon.iloc[-1] == pytest.approx(first.history.epsilon.iloc[-1], rel=0.01)
+    assert [site.ledger.epsilon() for site in sites.sites.values()] == pytest.approx([2] * 3, rel=0.01)   # own noise
     assert first.privacy_report()["update"].covered == "yes" != first.privacy_report()["evaluation"].covered
     assert "seed" not in repr(first.privacy_report())
     sites = direct(schema=declared)   # joining again resets neither the ledger nor the budget

@@ -253,7 +253,8 @@ class PrivateSGD(Optimiser):
         yield ("each client has its own epsilon, which bounds what the server learns about any one of its samples (see "
                "client_epsilons); there is no client-level guarantee. Client sizes are treated as public. The noise is "
                f"{source}")
-        yield OUTSIDE
+        if not plan.world.task.at_sites or not plan.experiment.task.noisy_counts:
+            yield OUTSIDE
         world = plan.world
         unit, limit = world.task.privacy_unit(lambda: world.data)
         if limit:

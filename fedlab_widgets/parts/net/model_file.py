@@ -61,6 +61,9 @@ class ModelFile(UserObject, Net):
         self.require()
         return self
 
+    def restored(self, given: Any, strict: bool = True) -> Self:
+        return super().restored(given if isinstance(given, ModelFile) else self.of(given), strict)
+
     def build(self, inputs: torch.Size, outputs: int) -> nn.Module:
         make = _builder(self.value, self.title)
         model = make() if accepts(make, 0) else make(inputs.numel(), outputs)
