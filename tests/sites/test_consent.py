@@ -20,7 +20,8 @@ from .test_worker import ask, small
 pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.long]
 # Several tests use full batches, whose epsilon has a formula and is quick.
 LOCAL = fl.Reweigh(scope="local")
-MITIGATIONS = slow_except([*sorted(ALLOWED["fairness"]), LOCAL], ["reweigh", "fair_thresholds", "qffl", LOCAL])
+MITIGATIONS = slow_except([*sorted(ALLOWED["fairness"] - {"prop_fair"}), LOCAL],   # which DP-SGD always refuses
+                          ["reweigh", "fair_thresholds", "qffl", LOCAL])
 
 
 def constant_noise(monkeypatch, value):
