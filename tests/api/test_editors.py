@@ -11,7 +11,7 @@ import pytest
 
 import fedlab_widgets as fl
 
-from .write_stub import STUB, stub
+from .write_stub import LABELS, STUB, labels, stub
 
 ROOT = Path(__file__).parents[2]
 
@@ -19,6 +19,10 @@ ROOT = Path(__file__).parents[2]
 def test_the_stub_is_current():
     assert STUB.read_text(encoding="utf-8") == stub(), "run python -m tests.regenerate reference"
     assert Path(fl.__file__).with_name("py.typed").is_file()
+
+
+def test_regenerating_the_labels_of_methods_loses_nothing():
+    assert LABELS.read_text(encoding="utf-8") == labels(), "the generated table [methods] must come last"
 
 
 @pytest.mark.slow
