@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 
+from ..core.errors import BadInput
 from .keys import LOOPBACK
 from .programs import Program, flower_command, free_port
 from .reporter import Reporter, Unreachable
@@ -36,7 +37,7 @@ class Node:
             while not ended.is_set():
                 try:
                     cause = self.check()
-                except OSError as error:   # such as a full disk, which may pass
+                except (OSError, BadInput) as error:   # such as a full disk, which may pass
                     cause = f"Flower cannot be started ({error})"
                 if (kind := re.sub(r"\d", "", cause)) != said:   # a clock's offset varies a little
                     self._say(f"NOT CONNECTED: {cause}" if cause else f"connected to {self._site.member.address}")

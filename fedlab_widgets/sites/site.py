@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 
 import torch
 from filelock import FileLock, Timeout
-from pydantic import Field, ValidationError
+from pydantic import Field, ValidationError, model_serializer
 
 from ..core.accounting.budget import single_release
 from ..core.errors import BadInput
@@ -54,6 +54,11 @@ class Membership(Invitation):
     delta: float = Field(1e-5, gt=0, lt=1)
     far: tuple[str, ...] = ()   # the columns far from their declared scale that the operator agreed to name
     noisy_counts: dict[str, list[int]] | None = None   # the sample counts, if the site reports no exact counts
+
+    @model_serializer(mode="wrap")
+    def _without_unused(self, inner: Any) -> dict[str, Any]:
+        """A site that uses neither has the `site.json` of earlier releases."""
+        return {name: value for name, value in inner(self).items() if value or name not in ("far", "noisy_counts")}
 
     @property
     def samples(self) -> tuple[str, Schema]:

@@ -164,9 +164,10 @@ class Worker:
 
     def _require_own_data(self, e: Experiment) -> None:
         member, task, summary = self.site.member, task_of(e), self.site.member.summary(self.table)
-        own = dict(zip(task.clients, task.counts, strict=True)).get(member.name, ())
+        # Named twice, the site could be given another's size, and so evaluate the samples that it trains on.
+        own = [[*counts] for name, counts in zip(task.clients, task.counts, strict=True) if name == member.name]
         if (task.table is None or (task.sha256, task.table.agreed) != (member.sha256, member.table.agreed)
-                or [*own] != summary["counts"] or summary_digest(summary) not in task.summaries):
+                or own != [summary["counts"]] or summary_digest(summary) not in task.summaries):
             raise Refusal("data", "the experiment describes another study, schema or file")
         if member.noisy_counts and not task.noisy_counts:
             raise Refusal("exact", "the experiment asks for exact counts")

@@ -86,9 +86,14 @@ class Direct:
 
 @pytest.fixture
 def direct(tmp_path, files, schema, monkeypatch):
+    def make(files=files, schema=schema, exports=False, **options):
+        if not exports:   # they take longer than a short run
+            monkeypatch.setattr("fedlab_widgets.sites.worker.export", lambda *_: None)
+        return Direct(tmp_path, files, schema, **options)
+
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(roster, "RETRY", 0.05)
-    return lambda files=files, schema=schema, **options: Direct(tmp_path, files, schema, **options)
+    return make
 
 
 @pytest.fixture(scope="session")

@@ -180,7 +180,7 @@ def test_the_time_that_the_coordinator_slept_does_not_count(direct, clock):
 
     def sleep(seconds):
         tick(seconds)
-        clock.now += 1000 * (clock.now == 1)
+        clock.now += 1000 if clock.now < 1000 else 0
         if clock.now > 1020:
             sites.online = [*sites.sites]
 

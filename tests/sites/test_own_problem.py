@@ -61,10 +61,11 @@ CASES = [(name, method) for name in SCHEMAS for method in ("fedavg", "ditto", "f
 
 @pytest.mark.parametrize("case", slow_except(CASES, [*CASES[::3], ("regression", "ditto")]), ids=str)
 def test_metrics_and_exports_equal_the_simulations(case, direct, schema, files, equals_simulation):
-    sites = direct(schema=fl.Schema(**dict(schema) | SCHEMAS[case[0]]))
+    sites = direct(schema=fl.Schema(**dict(schema) | SCHEMAS[case[0]]), exports=True)
     real = sites.run(method=case[1])
-    # Scores in one bin are ties. One such pair among 30 validation samples is 0.004.
-    simulated = equals_simulation(real, atol=0.005 if sites.task.table.ranks else 1e-5)
+    # Scores in one bin are ties. One such pair among 30 validation samples is 0.003; Ditto begins with several.
+    ties = 0.02 if case[1] == "ditto" else 0.005
+    simulated = equals_simulation(real, atol=ties if sites.task.table.ranks else 1e-5)
     assert {*simulated.history} <= {*real.history} and real.methods_text()
     assert_exports_predict_alike(sites, real, simulated, files)
     if case[1] == "fedavg":
@@ -72,7 +73,7 @@ def test_metrics_and_exports_equal_the_simulations(case, direct, schema, files, 
 
 
 def test_an_export_has_the_sites_own_head_and_thresholds(direct, files, equals_simulation):
-    sites = direct()
+    sites = direct(exports=True)
     real = sites.run(method="fedper", fairness=fl.FairThresholds(scope="both"))
     simulated = equals_simulation(real)
     assert_exports_predict_alike(sites, real, simulated, files)
@@ -80,7 +81,7 @@ def test_an_export_has_the_sites_own_head_and_thresholds(direct, files, equals_s
 
 
 def test_metrics_change_without_joining_again_and_an_early_end_is_exported(direct):
-    sites = direct()
+    sites = direct(exports=True)
     run = sites.run(rounds=5, **{"task.table.metrics": ["auc"], "evaluate.target": 0.6})
     (about,) = sites.sites["va"].folder.glob("exports/*/model.json")
     assert run.history.auc.item() > 0.6 and json.loads(about.read_bytes())["round"] == 1
@@ -89,7 +90,7 @@ def test_metrics_change_without_joining_again_and_an_early_end_is_exported(direc
 @pytest.mark.parametrize(("model", "method", "buffers"), [
     ("batch norm", fl.FedAvg(), 20), ("batch norm", fl.FedBN(), 0), ("sigmoid", fl.Scaffold(), 0)], ids=range(3))
 def test_a_users_model_trains_and_no_code_travels(model, method, buffers, direct, files, equals_simulation):
-    sites = direct(models=[model_file(MODELS[model])], approve_all=False).approve()
+    sites = direct(models=[model_file(MODELS[model])], approve_all=False, exports=True).approve()
     real = sites.run(net=fl.ModelFile.of("net.py"), method=method)
     assert_exports_predict_alike(sites, real, equals_simulation(real, atol=1e-6), files)
     assert hashlib.sha256(MODELS[model].encode()).hexdigest() in sites.screens["va"]

@@ -63,7 +63,13 @@ def test_the_lab_trains_and_follows_the_connections(direct, equals_simulation):
     lab.settings(True)
     lab.bar.speed.value = 0.0
     assert "3 connected" in lab.board.preview[1] and len(sites.sent) == 3
+    sites.online.remove("va")
     lab.start()
+    end = time.monotonic() + 60
+    while "va " not in lab.board._status.get("waiting", ""):
+        assert time.monotonic() < end
+        time.sleep(0.05)
+    sites.online.append("va")
     equals_simulation(asyncio.run(lab.wait(120)))
     sites.online.remove("va")
     end = time.monotonic() + 60

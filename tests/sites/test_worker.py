@@ -49,7 +49,8 @@ def test_only_listed_parts_in_json_and_safetensors_are_accepted(direct):
         assert ask(sites, json.dumps(json.loads(e.to_json()) | change, indent=2)) == unsupported
     assert ask(sites, e, torch.zeros(3)) == ask(sites, e, round=2) == ask(sites, e, steps=("evaluate",)) == unsupported
     assert ask(sites, e, release="0.1") == ({"refused": "release"}, {})
-    for change in ({"task.table.outcome": "thal"}, {"task.table.test": 0.5}, {"task.sha256": "other"}):
+    for change in ({"task.table.outcome": "thal"}, {"task.table.test": 0.5}, {"task.sha256": "other"},
+                   {"task.clients": ("va", "hungarian", "va")}):
         assert ask(sites, e.changed(**change)) == ({"refused": "data"}, {})
     assert len(update(ask(sites, e))) == 22
 

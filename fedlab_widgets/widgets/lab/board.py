@@ -361,12 +361,12 @@ class Board(anywidget.AnyWidget):
 
     def say(self, state: str, text: str, done: float = 0.0, left: float | None = None,
             headlines: Iterable[Sequence[str]] = (), old: str = "", rounds: int = 0, privacy: str = "",
-            kinds: Iterable[tuple[str, str, int]] = ()) -> None:
+            kinds: Iterable[tuple[str, str, int]] = (), waiting: str = "") -> None:
         """State machine name, a sentence, progress from 0 to 1 and seconds left; goes out with the next flush.
 
         headlines: the `Summary` of the first two cards. old: why what is shown is out of date, if it is. rounds: those
         that are planned, as long as none has ended. privacy: the guarantee so far. kinds: the bytes so far, as
-        (direction, kind of message, bytes).
+        (direction, kind of message, bytes). waiting: which real sites the run waits for, and why.
         """
         left = None if left is None or not math.isfinite(left) else round(float(left), 1)
         status: dict[str, Any]
@@ -374,6 +374,8 @@ class Board(anywidget.AnyWidget):
                   if math.isfinite(_number(done)) else 0.0, "left": left,
                   "headlines": [[*each] for each in headlines], "privacy": privacy, "old": old,
                   "kinds": [[*each] for each in kinds], "rounds": int(rounds)}
+        if waiting:
+            status["waiting"] = waiting
         with self._lock:
             advice = self._advice(state)
             if advice.text:

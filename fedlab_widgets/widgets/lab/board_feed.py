@@ -164,8 +164,8 @@ def say(board: Board, events: Sequence[Event], phase: Phase, rounds: int, least:
     if phase is Phase.DONE and events and isinstance(events[-1], Stopped) and events[-1].detail:
         text, rounds = translate("finished early: {why}", why=events[-1].detail), done or rounds
     share, text = _within_round(*under_way, loops) or (0.0, text)
-    if awaited:
-        text = translate("waiting for {sites}", sites=", ".join([*awaited[:3], "…"][:len(awaited)]))
     left = each * (rounds - done) if phase in AT_WORK and ended else None
+    sites = [*awaited[:3], "…"] if len(awaited) > 3 else awaited
     board.say(str(phase), text, (done + share) / rounds, left, headlines, old, rounds, privacy,
-              [(direction, translate(kind), size) for (direction, kind), size in (kinds or {}).items()])
+              [(direction, translate(kind), size) for (direction, kind), size in (kinds or {}).items()],
+              translate("Waiting: {sites}.", sites="; ".join(sites)) if sites else "")

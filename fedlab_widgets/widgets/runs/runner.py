@@ -106,8 +106,8 @@ class Runner:
 
     @property
     def awaited(self) -> list[str]:
-        """The real sites that the run is waiting for."""
-        return [*self._activity.awaited] if self.phase in AT_WORK else []
+        """The real sites that the run is waiting for, each with its state."""
+        return [f"{site} {cause}" for site, cause in self._activity.awaited.items()]
 
     def may(self, button: str) -> bool:
         return self.phase in MAY[button]

@@ -78,7 +78,7 @@ function makeSentence(model, st, env) {
     const { repeat: [said, label] = ["", ""], offer: offered = "", idle = "", buttons } = env.controls(), [parts, matters] = sentence();
     const isFirst = buttons && st.say.state === "done" && !st.others.length, atEnd = parts.length > 0 && env.cut === null && !st.say.old;
     fill(parts);
-    put(verdict, isFirst ? translate("Change one setting and press Start again to see what it does.") : (atEnd && [idle, said].filter(Boolean).join(" ")) || "");
+    put(verdict, isFirst ? translate("Change one setting and press Start again to see what it does.") : (atEnd && [idle, said].filter(Boolean).join(" ")) || st.say.waiting || "");
     put(repeat, label);
     put(offer, offered);
     repeat.hidden = !(label && atEnd);
