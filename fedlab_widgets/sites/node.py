@@ -85,7 +85,7 @@ class Node:
             return
         if not self._program.running:
             lines = [line.strip() for line in self._program.output().splitlines()]
-            errors = [line for line in lines if re.search("error|failed", line, re.IGNORECASE)]
+            errors = [line for line in lines if re.search("ERROR|Error|Failed", line)]
             self._error = f"{(errors or ['its SuperNode ended'])[-1]:.200} (see {self._program.log})"
             self._stop()
         elif not self._activated:

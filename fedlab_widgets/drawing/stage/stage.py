@@ -67,7 +67,8 @@ class Stage:
         for i, state in enumerate(f.connections):
             at = self._layout.at[i]
             side = 1 if at.real > self._layout.server.real else -1
-            centre += placed(at + side * (self._layout.radius[i] + 3), CONNECTIONS[state])
+            corner = complex(0.6 * side, 0.8)   # clear of the links and of the result
+            centre += placed(at + corner * (self._layout.radius[i] + 3), CONNECTIONS[state])
         captions = self._results(results) if results else self._sizes
         return [*links.fragments, self._layout.backdrop, captions, *clients, centre,
                 placed(1j * (HEIGHT + 4 - height), drawn)]
