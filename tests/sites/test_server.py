@@ -18,6 +18,7 @@ def test_what_sites_do_not_run_is_refused_before_anything_is_sent(direct, refuse
                         ("attack", "sign_flip"), ("probe", "label_inference"), ("schedule", "buffer"),
                         ("network", "access_lines"), ("partition", "iid"), ("net", torch.nn.Linear(10, 2)),
                         ("local", lambda model, loader, client: None), ("local", "feddf"), ("schedule.unseen", 0.4),
+                        ("fairness", fl.FairThresholds(scope="local")),
                         ("evaluate.readings", [fl.Decomposition(epsilon=1)]), ("evaluate.validation", 0.5),
                         ("local", fl.FedNTD(base_optimiser=fl.PrivateSGD())), ("local", fl.PrivateSGD(clip=1e-25))]:
         refused(lambda change={path: value}: e.changed(**change), path)

@@ -46,7 +46,7 @@ def unsupported(e: Any) -> Iterator[Problem]:
             reason = "a site runs no code that it is sent"
             if part.slot == "net":
                 fix = "put the model into a file that the operators install, and pass fl.ModelFile.of('net.py')"
-        elif any(part is each and each.decides and each.stays for each in e.fairness):
+        elif part in [each for each in e.fairness if each.decides and each.stays]:
             reason, fix = "the run would not learn the sites' thresholds", "use scope='global' or 'both'"
         elif private or path == "encode" and e.encode.sums:
             reason, fix = SEEDED, "use local=fl.PrivateSGD(), for which each site draws secret noise"
