@@ -75,8 +75,8 @@ def measure(plan: Plan, state: State, map_blocks: MapBlocks | None = None, test_
         shared = [scorer(world, state.model[None], samples, recorded_metrics(world)[:1])
                   for samples in (Samples.held_out(world, panel, included), Samples.test_set(world, 1))]
         if shared[0].counts.numel():
-            found |= {"shared": _correct(shared[0].counts),
-                      "shared_test": int(_correct(shared[1].counts)) / max(len(data.test_y), 1)}
+            found |= {"shared": correct(shared[0].counts),
+                      "shared_test": int(correct(shared[1].counts)) / max(len(data.test_y), 1)}
     if not counts_suffice:
         found |= score_fields(world, own, test, shared, _validates(world, panel[included]))
     return Tables(panel, **found, groups=data.groups, favourable=data.favourable, seed=world.seed, round=state.round,
@@ -168,7 +168,8 @@ def score_fields(world: World, own: Scored, test: Scored, shared: list[Scored], 
     return found
 
 
-def _correct(counts: Tensor) -> Tensor:
+def correct(counts: Tensor) -> Tensor:
+    """The number of correct predictions in counts [..., groups, labels, predictions]."""
     return counts.diagonal(dim1=-2, dim2=-1).sum((-1, -2))
 
 

@@ -8,6 +8,7 @@ import torch
 from torch import Tensor
 
 from ..core.random import secret
+from ..parts.fairness.simplex import onto_simplex
 from .messages import Tensors
 from .totals import SPLITS
 
@@ -33,7 +34,6 @@ def nearest_counts(noisy: Tensor, total: int) -> Tensor:
     >>> nearest_counts(torch.tensor([9, -2, 5]), 10).tolist()
     [7, 0, 3]
     """
-    values = noisy.flatten().double()
-    excess = ((values.sort(descending=True).values.cumsum(0) - total) / torch.arange(1, len(values) + 1)).max()
-    ends = ((values - excess).clamp(min=0).cumsum(0) + 0.5).long()   # rounding the running sum keeps the total
+    nearest = onto_simplex(noisy.flatten().double(), total)
+    ends = (nearest.cumsum(0) + 0.5).long()   # rounding the running sum keeps the total
     return ends.diff(prepend=ends.new_zeros(1)).view(noisy.shape)

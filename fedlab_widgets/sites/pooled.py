@@ -15,12 +15,12 @@ from ..core.data.scores import Scores
 from ..core.types import State, Tables
 from ..core.world import World
 from ..disparity.private_tables import reading_of
-from ..engine.evaluation import score_fields
+from ..engine.evaluation import correct, score_fields
 from ..engine.plan import Plan
 from ..engine.scoring import Scored, recorded_metrics, spread
 from .count_noise import nearest_counts
 from .messages import Tensors, task_of, under
-from .totals import GLOBAL, SPLITS, correct, needs_only_accuracy, reply_shapes, shapes
+from .totals import GLOBAL, SPLITS, needs_only_accuracy, reply_shapes, shapes
 
 
 def tables(plan: Plan, state: State, replies: Mapping[int, Tensors], figures: dict[str, float]) -> Tables:

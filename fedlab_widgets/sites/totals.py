@@ -11,7 +11,7 @@ from ..core.data.metrics import positive_class
 from ..core.data.scores import Scores
 from ..core.types import State
 from ..core.world import World
-from ..engine.evaluation import scored_clients
+from ..engine.evaluation import correct, scored_clients
 from ..engine.plan import Plan
 from ..engine.scoring import Samples, Series, batches_of, in_threads, recorded_metrics
 from .messages import Tensors, prefixed, task_of
@@ -55,11 +55,6 @@ def reply_shapes(plan: Plan) -> dict[str, tuple[int, ...]]:
 
 def needs_only_accuracy(world: World) -> bool:
     return [metric.name for metric in world.task.scoring(world.data)] == ["accuracy"]
-
-
-def correct(counts: Tensor) -> Tensor:
-    """The number of correct predictions in counts [..., groups, labels, predictions]."""
-    return counts.diagonal(dim1=-2, dim2=-1).sum((-1, -2))
 
 
 def _compares_with_global(plan: Plan) -> bool:
