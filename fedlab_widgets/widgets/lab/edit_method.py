@@ -9,8 +9,8 @@ import ipywidgets as w
 
 from ...core.errors import BadInput
 from ...core.language import language, speaking, translate
-from ...core.spec.sharing import in_setting
 from ...experiments.experiment import Experiment
+from ...experiments.methods.named import FedAvg
 from ...experiments.methods.source import source
 from ..runs.take_home import COPY
 
@@ -39,19 +39,13 @@ class EditMethod(w.VBox):
 
 
 def _page(e: Experiment) -> str:
+    refusal = ""
     try:
-        code = _code(e)
+        code = source(e)
     except BadInput as error:
-        return f'<p role="status">{escape(str(error).removeprefix("method = "))}.</p>'
+        code = source(FedAvg())
+        instead = translate("The code below is plain FedAvg instead, as a starting point.")
+        refusal = f'<p role="status">{escape(str(error).removeprefix("method = "))}. {escape(instead)}</p>'
     steps = translate("Copy this into a cell, change it and run the cell. Then choose your class in its menu: Method, "
                       "Aggregator or Compression.")
-    return f'<p>{escape(steps)}</p><pre class="fl-code fl-source" tabindex="0">{escape(code)}</pre>{COPY}'
-
-
-def _code(e: Experiment) -> str:
-    try:
-        return source(e)
-    except BadInput:
-        if e.name == "fedavg" and in_setting(e.local):   # an aggregator or mitigation without code was added to it
-            return source(e.name)
-        raise
+    return f'{refusal}<p>{escape(steps)}</p><pre class="fl-code fl-source" tabindex="0">{escape(code)}</pre>{COPY}'

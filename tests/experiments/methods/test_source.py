@@ -14,6 +14,7 @@ from fedlab_widgets.core.spec.plain_version import FOLDER, PLAIN_VERSIONS
 from fedlab_widgets.experiments.recipes import BOOK
 
 from ...cells import run_cell
+from ...gpu.test_agreement import repeat_on_gpu
 from ...grids import slow_except
 from ...parts.method.test_method import experiment, net
 
@@ -74,6 +75,12 @@ def test_a_plain_version_equals_the_built_in(train, method, setting):
     for column in ("bytes_up", "bytes_down"):
         assert ours.history[column].tolist() == built_in.history[column].tolist()
     assert not [event.text for event in ours.events if isinstance(event, Warned)]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("method", slow_except(METHODS, [fl.Scaffold()]), ids=name_of)
+def test_a_plain_version_gives_the_same_result_on_a_gpu(train, method, tmp_path):
+    repeat_on_gpu(train(plain(method)), tmp_path)
 
 
 @pytest.mark.long

@@ -13,18 +13,23 @@ def shown(lab):
     return found and unescape(found[1])
 
 
+def refusal(lab):
+    return "".join(re.findall(r'<p role="status">(.*?)</p>', lab.edit_method.text.value))
+
+
 @pytest.mark.long
 def test_it_follows_the_settings(tmp_path):
-    setting = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10))
+    setting = fl.Experiment(task=fl.Adult(), partition=fl.IID(clients=10))
     lab = fl.Lab(setting.changed(method=fl.FedProx(mu=0.3)), out=tmp_path)
     assert shown(lab) is None
     lab.edit_method.button.click()
     assert shown(lab) == fl.source(fl.FedProx(mu=0.3))
-    for aggregate, method in ((fl.Krum(f=1), fl.Krum(f=1)), (fl.TrimmedMean(), fl.FedAvg())):
-        lab.form.show(setting.changed(aggregate=aggregate))
-        assert shown(lab) == fl.source(method)
-    lab.form.show(setting.changed(method=fl.FedYogi()))
-    assert shown(lab) is None and "FedYogi" in lab.edit_method.text.value
+    lab.form.show(setting.changed(aggregate=fl.Krum(f=1)))
+    assert shown(lab) == fl.source(fl.Krum(f=1)) and not refusal(lab)
+    for changes in ({"aggregate": fl.TrimmedMean()}, {"method": fl.FedYogi()}, {"fairness": "reweigh", "name": "mine"}):
+        e = setting.changed(**changes)
+        lab.form.show(e)
+        assert shown(lab) == fl.source(fl.FedAvg()) and e.method.label in refusal(lab)
     lab.edit_method.button.click()
     assert lab.edit_method.text.value == ""
     lab.retire()
