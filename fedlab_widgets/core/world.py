@@ -18,7 +18,7 @@ from . import mixed_precision, plain_path
 from .data.client_data import Data, Shards
 from .data.lazy_inputs import LazyInputs
 from .fast.batched_mlp import Stack
-from .fast.conv_net import ConvNet, channels_last
+from .fast.conv_net import ConvNet, channels_last, needs_channels_first
 from .fast.decoder import FusedDecoder
 from .fast.tracing import Traced, trace
 from .layout import Columns, Layout, converted_all, named_tensors, shallow_copy
@@ -425,7 +425,7 @@ class World:
             return {n: torch.cat([g[n] for g, _ in each]) for n in self.layout.names}, torch.cat([l for _, l in each])
         # Tensors of their own, not slices of one row: autograd would fill a whole [C, P] with zeros for each slice.
         tensors = self.layout.views(w if self.stacks else w[0])
-        if not self.stacks:
+        if not self.stacks and not any(map(needs_channels_first, tensors.values())):
             tensors, x = {name: channels_last(t) for name, t in tensors.items()}, channels_last(x[0])[None]
         tensors = {name: t.detach().requires_grad_() for name, t in tensors.items()}
         with mixed_precision.autocast(self):

@@ -12,6 +12,7 @@ from torch.overrides import TorchFunctionMode
 
 from ..core import plain_path
 from ..core.data.model_io import call, map_tensors
+from ..core.fast.conv_net import needs_channels_first
 from ..core.random.rng import seeded
 from ..core.world import World
 
@@ -42,6 +43,9 @@ def allows_channels_last(world: World, x: Any, y: Tensor) -> bool:
     """
     if not any(isinstance(layer, nn.Conv2d) and layer.weight.requires_grad for layer in world.net.modules()) or any(
             isinstance(layer, torch.jit.ScriptModule) for layer in world.net.modules()):   # its branches are hidden
+        return False
+    if any(needs_channels_first(weight, layer.stride if isinstance(layer, nn.Conv2d) else None)
+           for layer in world.net.modules() for weight in layer.parameters(recurse=False)):
         return False
     with suppress(Exception):
         found, expected = _results(replace(world, channels_last=world.net), x, y), _results(world, x, y)

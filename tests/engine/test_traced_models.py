@@ -129,6 +129,22 @@ def test_blocks_of_a_large_batch_are_clipped_like_single_samples():
     assert_equals_plain(e, "traced")
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("channels", [3, 12])
+@pytest.mark.parametrize("expected, norm", [("conv", nn.Identity()), ("vmap", nn.GroupNorm(2, 4)),
+                                            ("plain", nn.BatchNorm2d(4))], ids=["conv", "vmap", "plain"])
+def test_a_narrow_strided_projection_in_float32(channels, expected, norm):
+    """Channels-last, oneDNN corrupts memory when it computes the gradient of this weight."""
+    torch.manual_seed(0)
+    net = nn.Sequential(nn.Conv2d(1, channels, 3, padding=1), nn.Tanh(), nn.Conv2d(channels, 4, 1, stride=2), norm,
+                        nn.Flatten(), nn.Linear(64, 3))
+    plan, executor = ready(experiment("lenet", precision="float32").changed(net=net), fl.OneByOne(), "cpu")
+    assert way(plan.world) == expected
+    reference = replace(plan, world=plan.world.as_plain("as the reference"))
+    torch.testing.assert_close(one_round(plan, executor), one_round(reference, fl.OneByOne(plain=True)),
+                               rtol=0, atol=1e-5)
+
+
 def test_a_run_that_began_on_the_plain_path_resumes_on_it():
     assert trained(experiment("lenet"), as_described({"executor": "one by one", "path": "plain"}))[0] == "plain"
 

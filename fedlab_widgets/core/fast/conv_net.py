@@ -35,6 +35,15 @@ def channels_last(t: Tensor) -> Tensor:
     return t.contiguous(memory_format=torch.channels_last).as_strided((n, c, h, w), strides)
 
 
+def needs_channels_first(weight: Tensor, stride: tuple[int, ...] | None = None) -> bool:
+    """Whether the gradient of this weight must not be computed channels-last. An unknown stride counts as a large one.
+
+    For a strided 1 x 1 convolution with fewer input channels than a vector register holds, oneDNN writes past its
+    buffer (uxlfoundation/oneDNN#6035). The process then crashes or hangs, or the gradient is wrong.
+    """
+    return weight.shape[2:] == (1, 1) and weight.shape[1] < 16 and stride != (1, 1)
+
+
 class Layer(Protocol):
     def forward(self, w: Weights, x: Tensor) -> tuple[Tensor, Any]:
         """What comes out, and what `back` needs."""
@@ -66,6 +75,8 @@ class Convolution(NamedTuple):
     def gradients(self, seen: Any, d: Tensor, wanted: list[bool]) -> tuple[Tensor, Tensor, Tensor]:
         """The gradients of the input, the weight and the bias, as far as they are wanted."""
         x, weight = seen
+        if wanted[1] and needs_channels_first(weight, self.stride):   # `contiguous` would keep ambiguous strides
+            d, x, weight = (t.clone(memory_format=torch.contiguous_format) for t in (d, x, weight))
         return _OPS.convolution_backward(d, x, weight, [len(weight)], self.stride, self.padding, self.dilation, False,
                                          [0, 0], self.groups, wanted)
 
