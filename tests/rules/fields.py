@@ -15,7 +15,10 @@ UNEQUAL = {"partition": fl.Quantity(clients=5, min_rows=8), "schedule": fl.Locks
 MANY_CLASSES, HIDDEN = {"task": toy.Excerpt(of=fl.Digits())}, {"net": fl.MLP(hidden=(4, 4))}
 VALUES = {"drift": {"every": 1}, "reputation": {"patience": 0, "beta": 0.99}, "poisson": {"q": 0.6},
           "come_and_go": {"join": 2, "leave": 1, "period": 3}, "lockstep": {"sampler": fl.Fixed(m=2)},
-          "krum": {"f": 3, "select": 2}}
+          "krum": {"f": 3, "select": 2}, "aggregator_tree": {"capacity": 3},
+          "election": {"size": 4, "quotas": 0.0, "bias": 0.9},
+          "modest": {"sample": 5, "enough": 0.8, "there": fl.Poisson(q=0.7)}, "adaptive_sampling": {"size": 3},
+          "offsite": {"of": fl.CharTransformer(width=4, layers=7, heads=1), "kept": 2}}
 SETTINGS = {"mean": UNEQUAL, "contrastive": HIDDEN, "feature_distillation": HIDDEN, "drive": MANY_CLASSES,
             "extrapolation": MANY_CLASSES | {"partition": fl.Shards(clients=5)},
             "domain_adversarial": {"partition": fl.IID(clients=10)},
@@ -25,7 +28,8 @@ SETTINGS = {"mean": UNEQUAL, "contrastive": HIDDEN, "feature_distillation": HIDD
             **dict.fromkeys(("drift", "fedntd", "class_incremental", "labels_per_client", "noisy_labels"),
                             MANY_CLASSES),
             **{name: {"rounds": 4} for name in ("anchor_sampling", "sybil_wall", "ordered_dropout")},
-            "come_and_go": {"rounds": 4}, "krum": MANY_CLASSES}
+            **{name: {"rounds": 12} for name in ("buffer", "fixed_tick", "modest", "election", "adaptive_sampling")},
+            "come_and_go": {"rounds": 4}, "krum": MANY_CLASSES, "deep_to_shallow": HIDDEN}
 # Fields that a run reads, but that only other data or a later call can show.
 NOT_SHOWN = {
     "control_variate": {"weighted"},   # it only permits unequal weights
@@ -38,6 +42,10 @@ NOT_SHOWN = {
     "seeded_steps": {"skip"},   # no step changes the loss so much
     "streaming": {"strided", "nested"},   # there is one layer per fragment
     "token_vote": {"temperature"},   # so few votes release no token
+    "synthetic_table": {"public_schema", "standardised"},   # they concern tables that are read from a file
+    "tree_ensemble": {"max_trees"},   # a limit: a run that needs more is refused
+    "aggregator_tree": {"nodes"},   # likewise
+    "modest": {"ping"},   # with goodbye, so few clients all know who has left
     "lenet": {"pad"},   # images of 8 x 8 are always padded
 }
 
