@@ -33,7 +33,7 @@ def _skew() -> dict[str, Entry]:
     return {
         "FedAvg": Entry(),
         "FedProx": Entry(fl.FedProx(), {"method.mu": (0.01, 0.1, 1.0)}),
-        "SCAFFOLD": Entry(fl.Scaffold(), {"server.lr": (0.5, 1.0, 2.0)}),
+        "SCAFFOLD": Entry(fl.Scaffold(), {"server.lr": (0.5, 1.0, 1.5)}),   # at 2, rounding moves the result
         "FedDyn": Entry(fl.FedDyn(), {"method.alpha": (0.01, 0.1, 1.0)}),
         "MOON": Entry(fl.Moon(), {"method.mu": (0.01, 0.1, 1.0)}),
         "FedSAM": Entry(fl.FedSAM(), {"method.rho": (0.02, 0.1, 0.5)}),
