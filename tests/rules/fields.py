@@ -18,7 +18,8 @@ VALUES = {"drift": {"every": 1}, "reputation": {"patience": 0, "beta": 0.99}, "p
           "krum": {"f": 3, "select": 2}, "aggregator_tree": {"capacity": 3},
           "election": {"size": 4, "quotas": 0.0, "bias": 0.9},
           "modest": {"sample": 5, "enough": 0.8, "there": fl.Poisson(q=0.7)}, "adaptive_sampling": {"size": 3},
-          "offsite": {"of": fl.CharTransformer(width=4, layers=7, heads=1), "kept": 2}}
+          "offsite": {"of": fl.CharTransformer(width=4, layers=7, heads=1), "kept": 2},
+          "soft_mask": {"cut": 0.999}}
 SETTINGS = {"mean": UNEQUAL, "contrastive": HIDDEN, "feature_distillation": HIDDEN, "drive": MANY_CLASSES,
             "extrapolation": MANY_CLASSES | {"partition": fl.Shards(clients=5)},
             "domain_adversarial": {"partition": fl.IID(clients=10)},
@@ -46,6 +47,7 @@ NOT_SHOWN = {
     "tree_ensemble": {"max_trees"},   # a limit: a run that needs more is refused
     "aggregator_tree": {"nodes"},   # likewise
     "modest": {"ping"},   # with goodbye, so few clients all know who has left
+    "scaled_adapters": {"shared"},   # there is one layer
     "lenet": {"pad"},   # images of 8 x 8 are always padded
 }
 

@@ -115,7 +115,9 @@ def test_the_number_of_seeds_is_checked(tmp_path, seeds):
 def excluding_a_client(flipped, kind):
     """Three clients, of which 0 never takes part. The inputs of one have the opposite sign."""
     x, client = np.random.default_rng(0).normal(size=(400, 4)).astype("float32"), np.arange(300) % 3
-    y = {"regression": x[:, 0], "many classes": x[:, 0].argsort().argsort() // 4}.get(kind, (x[:, 0] > 0).astype(int))
+    sign = (x[:, 0] > 0).astype(int)
+    many = np.where(np.arange(400) % 4, sign, np.arange(400) // 4)   # two are common, or every accuracy would be 0
+    y = {"regression": x[:, 0], "many classes": many}.get(kind, sign)
     inputs = np.where((client == flipped)[:, None], -x[:300], x[:300])
     task = fl.from_arrays(inputs, y[:300], client=client, test=(x[300:], y[300:]))
     changes = {"personalised": {"personalise": fl.FineTune()}, "few evaluated": {"evaluate.clients": 1}}.get(kind, {})
