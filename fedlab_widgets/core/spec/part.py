@@ -587,9 +587,9 @@ def bad_input(error: ValidationError) -> BadInput:
         lines.append(f"{path}{_shown(line['input'])} {line['msg']}".strip())
         problems += line.get("ctx", {}).get("problems") or [Problem(lines[-1], paths=path)]
     # A list of choices is long, so several wrong items of one list share it.
-    tails = [line.partition("; expected a part")[2] for line in lines]
-    lines = [line.partition("; expected a part")[0] if tail and tail in tails[i + 1:] else line
-             for i, (line, tail) in enumerate(zip(lines, tails, strict=True))]
+    choices = ["".join(re.findall(r"(?<=one of )[^;]{100,}", line)) for line in lines]
+    lines = [line.replace(names, "the same names") if names and names in choices[:i] else line
+             for i, (line, names) in enumerate(zip(lines, choices, strict=True))]
     text = "".join(line + (" " if line.endswith("?") else "; ") for line in lines[:-1]) + lines[-1]
     refusal = BadInput(text if text.endswith("?") else f"{text}.")
     refusal.problems = tuple(problems)
