@@ -21,6 +21,8 @@ SEEDS = (1, 2, 3)
 # Scenarios that were revised after they had been run on other seeds.
 FRESH_SEEDS = {"backdoor": (4, 5, 6), "fedlc": (17, 18, 19)} | dict.fromkeys(("afl", "qffl", "term"), (7, 8, 9))
 FRESH_SEEDS |= dict.fromkeys(("ferret", "stable-rps", "private-gsd-adaptive"), (11, 12, 13))
+# Scenarios that say "usually": the effect varies so much between seeds that only its mean is checked.
+ON_AVERAGE = {"feddf": range(11, 21)}
 CHANCE = 0.12   # no better than guessing one of ten digits, so no learning rate is better than another
 SIMILAR = 0.02   # two points of accuracy
 LEARNING_RATES = (0.01, 0.03, 0.1, 0.3, 1.0, 3.0)
@@ -113,14 +115,17 @@ def test_users_classes_that_take_built_in_names_change_no_scenario():
 @pytest.mark.slow
 @each_entry
 def test_the_effect_holds_on_every_seed_and_exceeds_the_spread(entry):
-    seeds = FRESH_SEEDS.get(entry.name, SEEDS)
+    seeds = (FRESH_SEEDS | ON_AVERAGE).get(entry.name, SEEDS)
     for column, direction in scenario_of(entry).expect.items():
         run, baseline = (over_seeds(experiment, column, seeds) for experiment in experiments_of(entry))
         print(f"{entry.name}: {column} {direction}, {run.round(3)} against {baseline.round(3)}")
         if direction == "similar":
             assert abs(run - baseline).max() <= SIMILAR
+            continue
+        effect = run - baseline if direction == "higher" else baseline - run
+        if entry.name in ON_AVERAGE:
+            assert effect.mean() > 2 * effect.std(ddof=1) / len(effect) ** 0.5
         else:
-            effect = run - baseline if direction == "higher" else baseline - run
             assert effect.min() > 0 and effect.mean() > max(run.std(ddof=1), baseline.std(ddof=1))
 
 

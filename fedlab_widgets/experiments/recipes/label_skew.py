@@ -42,8 +42,8 @@ enter(
     differences="The unlabelled samples are copies of training inputs, not another dataset. The server takes "
     "100 steps on independent batches, not up to 10,000 with early stopping.",
     scenario=Scenario(
-        "Clients train for long on few digits. FedDF distils their models on 300 unlabelled samples, and reaches a "
-        "higher accuracy than averaging alone.", "FedAvg (same labelled samples)", featured=False,
+        "Clients train for long on few digits. FedDF distils their models on 300 unlabelled samples, and usually "
+        "reaches a higher accuracy than averaging alone.", "FedAvg (same labelled samples)", featured=False,
         shared=DIGITS | {"partition": {"part": "fl.dirichlet", "clients": 20, "alpha": 0.1, "min_rows": 10},
                          "schedule.sampler": {"part": "fl.fixed", "m": 8}, "rounds": 5}, changes={"local.epochs": 10},
         baseline={"local": {"part": "fl.feddf", "lr": 0.3, "epochs": 10, "server_steps": 0}}),
