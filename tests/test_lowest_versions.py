@@ -32,5 +32,6 @@ def test_the_quick_lane_passes(tmp_path):
     project, *tools = PROJECT["optional-dependencies"]["test"]
     project = project.replace("quantisation,", "").replace(PROJECT["name"], str(ROOT))
     subprocess.run([python, "-m", "pip", "install", "-q", "-c", tmp_path / "lowest.txt", project, *tools], check=True)
-    done = subprocess.run([python, "-m", "pytest", "-q", "-m", "quick"], cwd=ROOT, capture_output=True, text=True)
+    done = subprocess.run([python, "-m", "pytest", "-q", "-m", "quick", "--disable-warnings"], cwd=ROOT,
+                          capture_output=True, text=True)
     assert done.returncode == 0, done.stdout[-4000:]

@@ -42,6 +42,8 @@ SETTINGS = {"lr": 0.1}
 def no_workers_left():
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(pool, "GRACE", 30)   # on a busy machine too, the same two processes serve most tests
+        # Workers are assumed to be as large as this process, which earlier tests may have left with gigabytes.
+        patch.setattr(pool, "memory", lambda: (2**40, 2**40))
         yield
     while pool._FREE:
         pool._FREE.pop().kill()

@@ -5,7 +5,9 @@ from functools import partial
 
 import numpy as np
 import pytest
+import sklearn
 import torch
+from packaging.version import Version
 from sklearn import metrics as sk
 from torch import nn
 
@@ -36,6 +38,8 @@ def applies(name, kind):
         return named(name).for_regression and kind == "regression"
     if kind == "multilabel":
         return key.startswith((*CLASSES, "accuracy")) or key in ("roc_auc", "average_precision")
+    if "brier" in key and kind != "binary":   # scikit-learn takes several classes from 1.7 on
+        return Version(sklearn.__version__) >= Version("1.7")
     return not key.endswith("samples") and (kind != "multiclass" or "likelihood" not in key)
 
 

@@ -229,6 +229,12 @@ def assert_like_the_undisturbed(folder):
         assert list(run.history[column]) == pytest.approx(list(undisturbed.history[column]), rel=1e-3, nan_ok=True)
 
 
+# Older versions of pydantic set this attribute on a user's class, which changes the class's fingerprint.
+SAME_PYDANTIC = pytest.mark.skipif("model_fields" in vars(fl.Method), reason="written with a later pydantic")
+SWEEPS = [pytest.param(name, marks=SAME_PYDANTIC if name.endswith("sweep_methods") else ())
+          for name in ARCHIVES if "sweep" in name]
+
+
 def runs_in(folder):
     return sorted(file.parent for file in Path(folder).rglob("events.jsonl"))
 
@@ -248,7 +254,7 @@ def test_a_killed_run_of_a_later_release_resumes(scripts, unpacked, name):
 
 
 @pytest.mark.filterwarnings("ignore")
-@pytest.mark.parametrize("name", [name for name in ARCHIVES if "sweep" in name])
+@pytest.mark.parametrize("name", SWEEPS)
 def test_the_same_call_reuses_a_finished_sweep(scripts, unpacked, name):
     unpacked(ARCHIVES[name])
     before = {folder: lines(folder) for folder in runs_in("finished")}
@@ -259,7 +265,7 @@ def test_the_same_call_reuses_a_finished_sweep(scripts, unpacked, name):
 
 
 @pytest.mark.filterwarnings("ignore")
-@pytest.mark.parametrize("name", [name for name in ARCHIVES if "sweep" in name])
+@pytest.mark.parametrize("name", SWEEPS)
 def test_the_same_call_resumes_an_interrupted_sweep_from_its_stored_specs(scripts, unpacked, name, monkeypatch):
     """A row that has begun keeps its experiment, also for the seeds that it lacks."""
     # Those seeds are new runs, in which DP-SGD would draw other batches than the archive's.
