@@ -18,6 +18,7 @@ from ..core.errors import BadInput
 
 PATIENCE = 20.0   # seconds without a sign of life until a cluster counts as gone; Ray itself ends the process after 60
 TICK = 1.0        # seconds between two looks
+TIMEOUT = 10      # seconds that a query about the machines may take
 LOCAL = ("", "localhost", "127.0.0.1", "::1")
 # Held while Ray is asked something, so that nobody lets go of the cluster meanwhile.
 ASKING = threading.RLock()
@@ -146,17 +147,19 @@ def flag_is_up(name: str) -> bool:
 
 
 def _nodes(ray) -> list[Node]:
-    from ray._private.state import state
-
-    free = state.available_resources_per_node()
+    """Ray's public queries have no timeout: if the cluster went just before one, it would end this process."""
+    client = ray._private.worker.global_worker.gcs_client
+    reports = client.get_all_resource_usage(timeout=TIMEOUT).resource_usage_data.batch
+    free = {report.node_id: report.resources_available for report in reports}
 
     def used(node, name):
-        has = node["Resources"].get(name, 0.0)
-        left = free[node["NodeID"]].get(name, 0.0) if node["NodeID"] in free else has
+        has = node.resources_total.get(name, 0.0)
+        left = free[node.node_id].get(name, 0.0) if node.node_id in free else has
         return has - left, has
 
-    return sorted(Node(n["NodeManagerHostname"], used(n, "CPU"), used(n, "GPU"), n["Resources"].get("memory", 0.0),
-                       used(n, "object_store_memory")) for n in state.node_table() if n["Alive"])
+    return sorted(Node(n.node_manager_hostname, used(n, "CPU"), used(n, "GPU"), n.resources_total.get("memory", 0.0),
+                       used(n, "object_store_memory"))
+                  for n in client.get_all_node_info(timeout=TIMEOUT).values() if n.state == n.ALIVE)
 
 
 def _where(ray) -> str:
@@ -191,14 +194,14 @@ def _guarded(ray, here: str):
 
 
 def _guard(ray, here: str) -> None:
-    """Look at the machines, and let go of a cluster that has gone, before Ray ends this process for it. Only this
-    thread asks about machines, and only of a cluster that answers: without one the question stops the process."""
+    """Look at the machines, and let go of a cluster that has gone, before Ray ends this process for it."""
     sign = time.monotonic()
     with suppress(Exception):   # somebody let go of it at this very moment
         while ask(_where, ray) == here:
             if answers(here):
                 sign = time.monotonic()
-                _SEEN[here] = ask(_nodes, ray)
+                with suppress(ray.exceptions.RayError):   # it has gone since it answered, or it is busy
+                    _SEEN[here] = ask(_nodes, ray)
             elif time.monotonic() - sign > PATIENCE:
                 leave(ray)
             time.sleep(TICK)

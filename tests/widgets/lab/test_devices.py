@@ -196,11 +196,17 @@ def test_a_lab_runs_on_a_cluster_and_shows_what_it_does(cluster, tmp_path):
 
 @pytest.mark.slow
 def test_a_cluster_that_goes_away_is_said(cluster, bar, monkeypatch):
-    """The last of this file: it ends the cluster."""
+    """The last of this file: it ends the cluster, at the worst moment, between the guard's probe and its query."""
+    def answers_and_goes(address):
+        if alive := answers(address):
+            cluster.head_node.kill_all_processes(check_alive=False, allow_graceful=False)
+        return alive
+
+    answers = ray_connection.answers
     bar.devices.value = "cluster"
     bar.cluster.address.value = cluster.address
     wait_for(lambda: "of 1" in bar.cluster.machines.value)
     monkeypatch.setattr(ray_connection, "PATIENCE", 1.0)   # only now: a busy machine may be silent for longer
-    cluster.head_node.kill_all_processes(check_alive=False, allow_graceful=False)
+    monkeypatch.setattr(ray_connection, "answers", answers_and_goes)
     wait_for(lambda: "The cluster is unavailable" in bar.cluster.said.value)
     assert not bar.cluster.machines.value
