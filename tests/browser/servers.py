@@ -72,12 +72,15 @@ OPEN = ["--allow-root", "--ServerApp.ip=127.0.0.1", "--ServerApp.port_retries=0"
         "--KernelSpecManager.ensure_native_kernel=False"]   # a throw-away server
 
 
-def jupyterlab(home: Path, python: str = sys.executable, **how):
+def jupyterlab(home: Path, python: str = sys.executable, version: int = 4, **how):
     """(address, root folder) of a JupyterLab without news or updates. python: whose environment the server is."""
     settings = home / "settings"
     settings.mkdir(parents=True, exist_ok=True)
-    (settings / "overrides.json").write_text(json.dumps(QUIET))
+    # The default extension manager asks a registry for updates. JupyterLab 3 has no other, and fails on the option.
+    overrides, manager = QUIET, ["--LabApp.extension_manager=readonly"]
+    if version == 3:
+        overrides, manager = QUIET | {"@jupyterlab/extensionmanager-extension:plugin": {"enabled": False}}, []
+    (settings / "overrides.json").write_text(json.dumps(overrides))
     no_build = "--ServerApp.tornado_settings={{'page_config_data': {{'buildCheck': False}}}}"
-    return serving(home, [python, "-m", "jupyterlab", *OPEN, no_build, "--LabApp.expose_app_in_browser=True",
-                          "--LabApp.extension_manager=readonly",   # the default one asks PyPI for updates
+    return serving(home, [python, "-m", "jupyterlab", *OPEN, no_build, "--LabApp.expose_app_in_browser=True", *manager,
                           "--LanguageServerManager.autodetect=False", f"--LabApp.app_settings_dir={settings}"], **how)

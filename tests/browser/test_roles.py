@@ -40,7 +40,7 @@ def lab(request, chromium, tmp_path):
     else:
         python = request.getfixturevalue("older_python")
         open_ = request.getfixturevalue("other_server")(
-            python=python, kernel=(python, "-m", "ipykernel_launcher", "-f", "{connection_file}"))
+            python=python, version=3, kernel=(python, "-m", "ipykernel_launcher", "-f", "{connection_file}"))
 
     def opened(arguments=""):
         cell = f"import fedlab_widgets as fl\nlab = fl.Lab(out='{tmp_path.name}', {arguments})\nlab"
