@@ -137,8 +137,11 @@ def test_a_narrow_strided_projection_in_float32(channels, expected, norm):
     """Channels-last, oneDNN corrupts memory when it computes the gradient of this weight."""
     torch.manual_seed(0)
     net = nn.Sequential(nn.Conv2d(1, channels, 3, padding=1), nn.Tanh(), nn.Conv2d(channels, 4, 1, stride=2), norm,
-                        nn.Flatten(), nn.Linear(64, 3))
-    plan, executor = ready(experiment("lenet", precision="float32").changed(net=net), fl.OneByOne(), "cpu")
+                        nn.Conv2d(4, 4, 3, stride=8), nn.Flatten(), nn.Linear(64, 3))
+    # With AVX-512, small images do not show the fault.
+    *clients, test = (TensorDataset(torch.randn(16, 1, 64, 64), torch.arange(16) % 3) for _ in range(3))
+    e = experiment("lenet", precision="float32", net=net, task=fl.from_datasets(clients, test=test, validation=0))
+    plan, executor = ready(e, fl.OneByOne(), "cpu")
     assert way(plan.world) == expected
     reference = replace(plan, world=plan.world.as_plain("as the reference"))
     torch.testing.assert_close(one_round(plan, executor), one_round(reference, fl.OneByOne(plain=True)),
