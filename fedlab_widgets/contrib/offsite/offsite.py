@@ -24,6 +24,7 @@ from ...parts.net.austen_transformer import AustenTransformer
 from ...parts.net.base import Net
 from ...parts.net.classifier_head import head_weights
 from ...parts.net.hugging_face import language_model
+from ...parts.net.random_start import frozen_base_warnings
 from ...parts.net.warm_start import descend
 from ...parts.task.language import mean_loss
 from .emulator import Emulated, blocks_of, clustered, evenly_inside, hidden_states, linear_cka, uniform
@@ -156,6 +157,7 @@ class Offsite(Net):
         middle.requires_grad_(False)
 
     def remarks(self, plan: Any) -> Iterator[str]:
+        yield from frozen_base_warnings(self, self.of)
         e = plan.experiment
         metric = "perplexity" if plan.world.data.kind == "language" else "accuracy"
         yield (f"{metric} and loss refer to the clients' emulator; for the full model, see plugged_in_loss, in the lab "

@@ -12,6 +12,7 @@ from ...core.spec.part import part, slot
 from ...core.spec.problem import Problem
 from ...core.types import Cohort, State, View
 from ...parts.net.base import Net
+from ...parts.net.random_start import frozen_base_warnings
 from ...parts.net.warm_start import WarmStart
 
 LAYERS = nn.Linear, nn.modules.conv._ConvNd   # what adapters stand behind
@@ -122,9 +123,7 @@ class AdapterPool(Net):
             module.keys.copy_(centres(module.query(some), self.entries))
 
     def remarks(self, plan: Any) -> Iterator[str]:
-        if not self.public_rows:
-            yield (f"net = adapter_pool freezes net.of = {self.of.name} while it is still untrained; set net.of to "
-                   "'warm_start'")
+        return frozen_base_warnings(self, self.of)
 
     def _use(self, plan: Any, state: State) -> tuple[Tensor, Tensor]:
         """How the adapters share the test rows of each group [groups, entries]: means of their weights, and how many

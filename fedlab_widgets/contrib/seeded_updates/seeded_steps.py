@@ -6,14 +6,13 @@ from torch import Tensor
 
 from ...core.activity import track
 from ...core.random import seeds
-from ...core.spec.part import part, parts_in
+from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import Block, Interrupted, Kind, Memory, Space, Trained, View
-from ...core.user_code.user_objects import runs_user_code
 from ...parts.local.base import POLL
 from ...parts.local.batches import batches
 from ...parts.local.server_step import ServerStep
-from ...parts.net.base import Net
+from ...parts.net.random_start import has_random_start
 from .random_directions import Pool, is_large, two_point
 
 WALK = -1      # what is folded into a client's key for its directions; its epochs are 0, 1, …
@@ -201,8 +200,7 @@ class SeededSteps(ServerStep):
 
     def remarks(self, plan):
         e, K = plan.experiment, self.directions
-        pretrained = any(isinstance(net, Net) and net.pretrained for net in (e.net, *parts_in(e.net)))
-        if not (pretrained or runs_user_code(e.net)):   # of a user's model we cannot know
+        if has_random_start(e.net):
             yield (f"net = {e.net.name} starts from random weights, from which zeroth-order training converges very "
                    "slowly; use a pretrained model, or wrap it in net = 'warm_start'")
         if e.distribute.price(plan.world):

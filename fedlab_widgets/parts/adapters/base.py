@@ -26,6 +26,7 @@ from ..net.base import Net
 from ..net.classifier_head import classifier_head
 from ..net.hugging_face import LanguageModel, language_model
 from ..net.quantised_base import quantised_weights
+from ..net.random_start import frozen_base_warnings
 from ..net.warm_start import WarmStart
 
 READ = 512   # test rows, at most, of the live reading of the loss
@@ -147,6 +148,9 @@ class Adapter(Net):
         for name in classifier_head(module.net):
             module.net.get_submodule(name).requires_grad_()
         self.prepare(module, data)
+
+    def remarks(self, plan: Any) -> Iterator[str]:
+        return frozen_base_warnings(self, self.of)
 
     def views(self, plan: Any, state: State, cohort: Cohort) -> dict[str, View]:
         world, quantised = plan.world, quantised_weights(plan.world.net)

@@ -118,6 +118,7 @@ class ExactLora(Adapter, RoundPart):
                               f"{fix}, or use net = lora with freeze_a, which is also exact")
 
     def remarks(self, plan: Plan) -> Iterator[str]:
+        yield from super().remarks(plan)
         world = plan.world
         growth = (math.ceil(plan.participants - 1e-6) - 1) * self.rank
         needed = min(growth * world.rounds, max(min(shape) for shape in _shapes(world)))

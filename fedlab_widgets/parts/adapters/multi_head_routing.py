@@ -70,6 +70,7 @@ class MultiHeadRouting(Adapter):
         return Routed(linear_layers(net, self.layers), self.skills, self.heads, self.rank, self.gain)
 
     def remarks(self, plan: Any) -> Iterator[str]:
+        yield from super().remarks(plan)
         if not plan.experiment.own_models and plan.experiment.personalise is None:
             yield (f"net = {self.name}: all clients use one mixture, which is equivalent to a single LoRA; set "
                    f'distribute to KeepLayers(layers=("{ROUTING}",))')

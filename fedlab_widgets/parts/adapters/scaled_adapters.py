@@ -80,6 +80,7 @@ class ScaledAdapters(Adapter):
             raise BadInput(f"net.lr = {self.lr:g} is too high: training a source adapter diverged; lower it")
 
     def remarks(self, plan: Any) -> Iterator[str]:
+        yield from super().remarks(plan)
         public = plan.world.public
         if len(public.group.cpu().unique()) < 2:
             yield (f"net = {self.name} has one source, because all public samples are in one group; choose data with "

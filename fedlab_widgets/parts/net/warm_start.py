@@ -4,7 +4,9 @@ import torch
 from pydantic import Field
 from torch import Tensor, nn
 
+from ...core.data.lazy_inputs import LazyInputs
 from ...core.data.model_io import main_output
+from ...core.random.rng import seeded
 from ...core.spec.part import part, slot
 from .base import Net
 from .mlp import MLP
@@ -58,6 +60,11 @@ class WarmStart(Net):
     def warm(self, module, data):
         self.of.warm(module, data)
         x, y = (t.to("cpu") for t in (data.x, data.y))
+        if isinstance(x, LazyInputs):
+            with seeded(0):   # a frozen model is pretrained again on resume, so its augmentation must repeat
+                loaded = x.load()[0]
+            if isinstance(loaded, Tensor):
+                x = loaded
         like = next(module.parameters(), None)
         free = [p for p in module.parameters() if p.requires_grad]
         if not free:
