@@ -37,7 +37,7 @@ def novels(lr: float) -> dict:
 
 
 enter(
-    "lora", "A frozen language model learns capitals and punctuation through low-rank adapters.", FS_LLM,
+    "lora", "Clients fine-tune a frozen model through low-rank adapters, and send only these.", FS_LLM,
     label="LoRA", defines="net",
     differences=("The paper is a benchmark package; this is its baseline on a small character-level model, without its "
                  "datasets or dropout. Quantisation and gradient checkpointing need a Hugging Face model."),
