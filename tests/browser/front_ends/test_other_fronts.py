@@ -157,7 +157,6 @@ def test_voila_takes_a_file(voila, tmp_path):
     page.button("Use these data").click(timeout=60_000)
     page.open_page("Clients")
     page.page.locator(".flc tbody tr").nth(2).wait_for(timeout=60_000)
-    page.choose("full speed")
     page.button("Start").click()
     page.wait_for("b.dataset.state === 'done' && b.dataset.n === '30'", 120)
     page.open_page("Fairness")
