@@ -10,9 +10,6 @@ from typing import TYPE_CHECKING, Any
 
 from ...core.errors import BadInput
 from ...core.spec.part import Part, built_in_name, parts_in
-from ...parts.net.base import Net
-from ...parts.net.random_start import has_random_start
-from ...parts.net.warm_start import WarmStart
 from ...parts.partition.base import Partition, unpooled
 from ..default_optimiser import centralised_decay, has_centralised_decay, usual_optimiser
 from ..experiment import Experiment
@@ -83,12 +80,11 @@ def is_users_own(part: Part) -> bool:
     return is_supplied(part) or bool(dict(part).get("path")) or part.slot in DATA_AND_MODEL and not built_in_name(part)
 
 
-def recipe_changes(e: Experiment, name: str, whole: bool = False, pretrain: bool = False) -> dict[str, Any]:
+def recipe_changes(e: Experiment, name: str, whole: bool = False) -> dict[str, Any]:
     """The changes that put a recipe on an experiment: its name, its method and its `defining` values.
 
     With `whole`, and if it is a scenario rather than a method, a recipe brings its whole setting, unless that would
-    discard a part that is the user's own. With `pretrain`, a recipe that adapts a pretrained model gives an untrained
-    one a warm start. That takes samples from the clients, so it does not suit a sweep, whose methods share their data.
+    discard a part that is the user's own.
 
     >>> import fedlab_widgets as fl
     >>> recipe_changes(fl.Experiment(), "fedsgd")
@@ -104,10 +100,7 @@ def recipe_changes(e: Experiment, name: str, whole: bool = False, pretrain: bool
         if e.partition.splits_columns:   # the columns and their models are the user's choice
             del changes["partition"], changes["net"]
     elif "net" in changes:   # an adapter, which goes around the experiment's model
-        base = _unadapted(e)
-        if pretrain and not has_random_start(changes["net"]):
-            base = _pretrained(e, base)
-        changes["net"] = changes["net"].model_copy(update={"of": base})
+        changes["net"] = changes["net"].model_copy(update={"of": _unadapted(e)})
     if pools(changes):
         changes["partition"] = pooled(e.partition)
         changes |= centralised_decay(separate(e)[1].local, e.task, e.rounds)
@@ -145,14 +138,6 @@ def _unadapted(e: Experiment) -> Any:
     net = separate(e)[1].net
     adapters = {type(_setting(name).net) for name, entry in _book().items() if "net" in entry.defines.split()}
     return getattr(net, "of", net) if type(net) in adapters else net
-
-
-def _pretrained(e: Experiment, net: Net) -> Net:
-    """A model with a warm start, if it is untrained and the experiment's task allows one."""
-    if not has_random_start(net):
-        return net
-    warm = WarmStart(of=net)
-    return net if any(e.task.misfits(e.model_copy(update={"net": warm}))) else warm
 
 
 def _method(name: str) -> Algorithm:

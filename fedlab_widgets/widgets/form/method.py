@@ -50,7 +50,7 @@ def choose(host: FormState, name: str, brought: Brought | None) -> Brought:
     if name.startswith(OWN):
         changes[METHOD] = as_method(FedAvg(local=begun("local", name.removeprefix(OWN))).local)
     else:
-        changes |= recipe_changes(bare, name, pretrain=True)
+        changes |= recipe_changes(bare, name)
     if supplied_in(bare.net) and not supplied_in(changes.get("net", bare.net)):
         del changes["net"]   # the user's model is never discarded; a method that needs another one waits
     if host.submit_all(changes, METHOD):

@@ -73,20 +73,11 @@ def test_the_examples_are_known_by_name():
 
 
 @pytest.mark.long
-def test_a_method_from_the_menu_has_no_chip_but_for_a_warm_start(form):
+def test_a_method_from_the_menu_has_no_chips(form):
     for name in filter(is_method, BOOK):
         form.show(PLAIN)
         form.choose_method(name)
-        warm_start = isinstance(dict(form.experiment.net).get("of"), fl.WarmStart)
-        assert [chip.path for chip in chips(form.experiment)] == (["net.of"] if warm_start else []), name
-
-
-def test_a_warm_start_comes_and_goes_with_an_adapter(form):
-    form.show(PLAIN)
-    form.choose_method("lora")
-    assert form.experiment.net == fl.Lora(of=fl.WarmStart(of=PLAIN.net))
-    form.choose_method("fedavg")
-    assert form.experiment == PLAIN
+        assert chips(form.experiment) == [], name
 
 
 @pytest.mark.long

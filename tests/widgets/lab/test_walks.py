@@ -12,7 +12,7 @@ from ...grids import slow_except
 NUMBERS = {"clients": (1, 2, 3, 5, 20, 50, 200), "participation": (10, 30, 50, 100), "epsilon": (0.5, 3, 8),
            "malicious": (0, 10, 30, 50, 70), "epochs": (1, 2), "rounds": (1, 2, 3)}
 STEPS = 6
-UNSTABLE = {298}   # 70% of the clients flip their updates, which makes LoRA diverge at the default learning rate
+UNSTABLE = {298}   # LoRA on an untrained model diverges on MNIST at the default learning rate, as the lab warns
 
 
 def is_bundled(value):
