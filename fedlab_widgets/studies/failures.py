@@ -8,9 +8,9 @@ from typing import Any
 
 from ..core.text import listed
 
-# By the text, which is all that stored runs have. That of an exception begins with its class, and never matches.
+# By the text, which is all that stored runs have. That of an exception begins with its class.
 _DIVERGED = re.compile(r"[Tt]raining diverged|the model is no longer finite|fairness = \S+ received a non-finite loss|"
-                       r"a client's update contains a value of magnitude")
+                       r"a client's update contains a value of magnitude|BadInput: aggregate = .+ returned NaN")
 
 
 def is_retried(status: str, reason: str | None) -> bool:

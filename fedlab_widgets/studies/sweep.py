@@ -172,8 +172,8 @@ def _trained(grid: Grid, runs: list[tuple[Names, int]], progress: bool | None, r
                     note(job, event)
             except Exception:
                 # The user's code may raise when a candidate diverges, and a run that always fails must not block the
-                # others. Both end in a warning.
-                if _failures(job.path) == before or not (tuning or before):
+                # others. Both end in a warning. An error that reports divergence is the run's result.
+                if _failures(job.path) == before or not (tuning or before or grid.ended(*job.name)):
                     raise
             note(job, None)
 

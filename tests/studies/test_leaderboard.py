@@ -9,9 +9,11 @@ import numpy as np
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.drawing.chart import Points
 from fedlab_widgets.experiments.standard_settings import SETTINGS
 from fedlab_widgets.studies import sweep_grid
 from fedlab_widgets.studies.leaderboards.baselines import baselines, stored_results
+from fedlab_widgets.studies.leaderboards.charts import frontier_chart
 from fedlab_widgets.studies.leaderboards.departures import planned_departures
 from fedlab_widgets.studies.leaderboards.entries import Row
 from fedlab_widgets.studies.leaderboards.problems import CHALLENGES
@@ -106,7 +108,25 @@ def test_the_frontier_needs_evidence_and_has_no_constant_or_departing_row():
     table = board.table()
     assert table.method.tolist() == [*board.rows] and table["rank"].fillna(0).tolist() == [1, 1, 2, 0]
     assert table.constant.tolist() == [False, False, True, False] and board._repr_html_().count("<tr") == 5
-    assert board.table(formatted=True).Frontier.tolist() == ["undecided", "yes", "", ""]
+    assert board.table(formatted=True).Frontier.tolist() == table.frontier.tolist() == ["undecided", "yes", "", ""]
+    chart = frontier_chart(board.challenge, board.rows, standings(board.challenge, board.rows), ())
+    assert [mark.hollow for mark in chart.marks if isinstance(mark, Points)] == [True, False, True, True]
+
+
+def test_failed_rows_neither_tie_nor_unsettle_the_frontier():
+    failed = [[0.99, None, 0.99], [0.0, None, 0.0]]
+    table = board_of("fairness", first=failed, second=failed, plain=[[0.85] * 3, [0.18] * 3]).table()
+    assert table.tied_with.tolist() == [()] * 3 and table.frontier.tolist() == ["yes", "", ""]
+
+
+@pytest.mark.long
+def test_an_aggregator_that_returns_nan_fails_alone(small):
+    def undefined(updates, weights):
+        return updates.mean(0) / 0
+
+    board = fl.leaderboard("skew", {"broken": undefined, "sound": fl.FedYogi()}, seeds=2, workers=1)
+    assert board.rows["broken"].values == {"accuracy": [None, None]} and "undefined" in board.rows["broken"].failure
+    assert None not in board.rows["sound"].values["accuracy"] and board.table().method.iloc[-1] == "broken"
 
 
 @pytest.mark.cases("all")

@@ -26,7 +26,7 @@ def ranking_chart(challenge: Challenge, rows: Mapping[str, Row], order: Sequence
                   own: Collection[str]) -> Chart:
     """One line per row, with its mean and the range of its seeds."""
     metric, marks, limits = challenge.metric, list[Mark](), list[float]()
-    for place, (name, _, _) in enumerate(order):
+    for place, (name, *_) in enumerate(order):
         if has_failed(rows[name]):
             continue
         values, colour = values_of(rows[name], metric.name), "vermillion" if name in own else "blue"
@@ -34,7 +34,7 @@ def ranking_chart(challenge: Challenge, rows: Mapping[str, Row], order: Sequence
         marks += [Segments([((values.min(), place), (values.max(), place))], 2, colour=colour),
                   Points([values.mean()], [place], "diamond" if name in own else "circle", 9, colour=colour,
                          tips=[f"{name}: {metric.format(values.mean())}"])]
-    names = [row_label(challenge, name, rows[name]) for name, _, _ in order]
+    names = [row_label(challenge, name, rows[name]) for name, *_ in order]
     return Chart(Axis.around(limits, metric.label, percent=True), Axis.rows(names), marks, ROW * len(order),
                  note=SPREAD)
 
@@ -45,27 +45,29 @@ def frontier_chart(challenge: Challenge, rows: Mapping[str, Row], order: Sequenc
     metric, cost = challenge.metric, challenge.cost
     assert cost is not None
     shown = {name: (float(values_of(rows[name], cost.name).mean()) * cost.factor, values_of(rows[name], metric.name))
-             for name, _, _ in order if not has_failed(rows[name])}
+             for name, *_ in order if not has_failed(rows[name])}
     costs = [x * cost.factor for name in shown for x in values_of(rows[name], cost.name) if math.isfinite(x)]
     x_axis = Axis.around(costs, cost.title, zero=True)
     if not cost.unit and min(costs) > 0:   # bytes and epsilon span orders of magnitude
         x_axis = Axis((min(costs) / 1.6, max(costs) * 1.6), cost.title, log=True)
-    frontier = sorted((shown[name][0], shown[name][1].mean()) for name, rank, _ in order
-                      if rank == 1 and name in shown and math.isfinite(shown[name][0]))
+    frontier = sorted((shown[name][0], shown[name][1].mean()) for name, *_, place in order
+                      if place == "yes" and math.isfinite(shown[name][0]))
     marks: list[Mark] = [Line([x for x, _ in frontier], [y for _, y in frontier], 1.5, colour="soft")]
-    for number, (name, rank, _) in enumerate(order, 1):
+    for number, (name, *_, place) in enumerate(order, 1):
         if name not in shown:
             continue
         (x, values), colour = shown[name], "vermillion" if name in own else "blue"
         mean, entry = float(values.mean()), f"{number}  {row_label(challenge, name, rows[name])}"
+        if place == "undecided":
+            entry += " (undecided)"
         if not math.isfinite(x):
             marks.append(Line(x_axis.limits, [mean, mean], 1, (4, 3), name=entry, colour=colour, rank=number))
             continue
         by_seed = values_of(rows[name], cost.name) * cost.factor
         bars = [((x, values.min()), (x, values.max())), ((by_seed.min(), mean), (by_seed.max(), mean))]
         marks += [Segments(bars, colour=colour),
-                  Points([x], [mean], "diamond" if name in own else "circle", 9, hollow=rank != 1, name=entry,
+                  Points([x], [mean], "diamond" if name in own else "circle", 9, hollow=place != "yes", name=entry,
                          colour=colour, rank=number, tips=[f"{name}: {metric.format(mean)}"]),
-                  Label((x, mean), str(number), shift=(-7, 11) if rank == 1 else (9, -9))]
+                  Label((x, mean), str(number), shift=(-7, 11) if place == "yes" else (9, -9))]
     y_axis = Axis.around([value for _, values in shown.values() for value in values], metric.label, percent=True)
     return Chart(x_axis, y_axis, marks, 280, note=f"Filled points are on the frontier. {SPREAD}")

@@ -45,6 +45,7 @@ class Row(BaseModel):
         marks: How the entry leaves the setting. Such a row is not ranked.
         final: The `values` of the final model alone.
         constant: The accuracy of always predicting the majority class, if one global model is scored.
+        failure: Why the first failed run did.
         fingerprint: That of the entry, for a stored row.
     """
 
@@ -55,6 +56,7 @@ class Row(BaseModel):
     marks: str = ""
     final: dict[str, list[float | None]] = {}
     constant: float | None = None
+    failure: str = ""
     fingerprint: str = ""
 
     @property
@@ -114,10 +116,12 @@ class Entry:
             tuned[title] = {path: _plain(value) for path, value in chosen.items()}
             marks |= {topic(clause): clause for clause in self._departures(variant, chosen, sweeps[title])}
         constant = math.nan if challenge.personalised else _column(sweeps[""].data, CONSTANT).mean()
+        reasons = (reason for each in sweeps.values() for reason in each.data.reason[each.data.status == "failed"])
         return Row(values=_by_seed(challenge, sweeps, scored), final=_by_seed(challenge, sweeps, str), tuned=tuned,
                    at_edge=any(note.startswith(EDGE) for each in sweeps.values() for note in each.notes),
                    trials=math.prod(map(len, self.candidates(challenge).values())),
-                   marks=listed([*marks.values()]) if marks else "", constant=_rounded(constant))
+                   marks=listed([*marks.values()]) if marks else "", constant=_rounded(constant),
+                   failure=next(reasons, ""))
 
     def _departures(self, challenge: Challenge, chosen: Mapping[str, Any], results: Sweep) -> Iterator[str]:
         setting, e = challenge.experiment, self.experiment(challenge)

@@ -21,12 +21,14 @@ Wins = Collection[tuple[str, str]]  # pairs of a row and one that it beats
 class Standing(NamedTuple):
     """A row's place. In a trade-off, `rank` is 1 on the frontier, 2 on that of the remaining rows, and so on.
 
-    A row that leaves the setting has no rank.
+    A row that leaves the setting has no rank. `frontier` is "undecided" for a row of rank 1 if another has the better
+    mean in both columns, so that only noise keeps it unbeaten; "yes" for the others of rank 1; and otherwise empty.
     """
 
     name: str
     rank: int | None
     tied_with: tuple[str, ...]
+    frontier: str
 
 
 def values_of(row: Row, metric: str) -> np.ndarray:
@@ -72,8 +74,11 @@ def standings(challenge: Challenge, rows: Mapping[str, Row]) -> list[Standing]:
     ranks = _layers(order, wins) if challenge.cost else _shared_places(order, wins)
     last_rank = max(ranks.values(), default=1) + 1 if challenge.cost else len(order) + 1
     ranks |= dict.fromkeys(last, last_rank)
+    trailing = {other for (_, other), own in effects.items() if all(effect.gain > 0 for effect in own)}
+    unbeaten = [name for name in order if challenge.cost and ranks[name] == 1]
+    frontier = {name: "undecided" if name in trailing else "yes" for name in unbeaten}
     return [
-        Standing(name, ranks.get(name), tuple(other for own, other in ties if own == name))
+        Standing(name, ranks.get(name), tuple(other for own, other in ties if own == name), frontier.get(name, ""))
         for name in dict.fromkeys([*order, *last, *rows])
     ]
 

@@ -59,20 +59,23 @@ class Leaderboard:
         Returns:
             One row per `method`, with its `rank`, the mean and `_std` of each metric, the names that it is
             `tied_with`, the `tuned` values, the numbers of `trials` and `seeds`, and whether it is `yours` or no better
-            than a `constant`. In a trade-off, rank 1 is the frontier, rank 2 that of the remaining rows, and so on. The
-            rank is NaN if the row leaves the setting, and `marks` says how. The metrics are NaN if a run failed.
-            Example: `fl.leaderboard("skew").table()`.
+            than a `constant`. In a trade-off, rank 1 is the frontier, rank 2 that of the remaining rows, and so on;
+            `frontier` says whether that place is "undecided". The rank is NaN if the row leaves the setting, and
+            `marks` says how. The metrics are NaN if a run failed. Example: `fl.leaderboard("skew").table()`.
         """
         import pandas as pd
 
         if formatted:
             return pd.DataFrame(self._texts())
-        return pd.DataFrame([{"method": name, "rank": rank, **self._numbers(self.rows[name]), "tied_with": tied,
-                              "tuned": self.rows[name].tuned.get("", self.rows[name].tuned),
-                              "trials": self.rows[name].trials, "at_edge": self.rows[name].at_edge,
-                              "marks": self.rows[name].marks, "yours": name in self.sweeps,
-                              "seeds": self.rows[name].seeds, "constant": is_constant(self.challenge, self.rows[name])}
-                             for name, rank, tied in self._order])
+        records = []
+        for name, rank, tied, frontier in self._order:
+            row = self.rows[name]
+            records.append({"method": name, "rank": rank, **self._numbers(row), "tied_with": tied,
+                            "tuned": row.tuned.get("", row.tuned), "trials": row.trials, "at_edge": row.at_edge,
+                            "marks": row.marks, "yours": name in self.sweeps, "seeds": row.seeds,
+                            "constant": is_constant(self.challenge, row), "frontier": frontier})
+        table = pd.DataFrame(records)
+        return table if self.challenge.cost else table.drop(columns="frontier")
 
     def figure(self) -> Figure:
         """The ranking, or the frontier of a trade-off. Your methods are orange diamonds.
@@ -99,7 +102,7 @@ class Leaderboard:
         """
         texts = self._texts()
         body = [[rf"\textbf{{{latex(text)}}}" if name in self.sweeps else latex(text) for text in row.values()]
-                for row, (name, _, _) in zip(texts, self._order, strict=True)]
+                for row, (name, *_) in zip(texts, self._order, strict=True)]
         columns = "rl" + "c" * (len(texts[0]) - 2)
         return written(path, booktabs(columns, [*map(latex, texts[0])], body, self.caption), "utf-8")
 
@@ -134,7 +137,7 @@ class Leaderboard:
             if is_constant(self.challenge, row):
                 yield f"{name} is no better than a constant prediction ({row.constant:.1%})."
             if has_failed(row):
-                yield f"{name} has no score, because a run failed."
+                yield f"{name} has no score, because a run failed{f' ({row.failure})' if row.failure else ''}."
             elif row.seeds < STORED_SEEDS:
                 yield f"{name} has {row.seeds} seeds, and is compared with the others on these."
             if name in self.sweeps and (final := _final(row, self.challenge.metrics)):
@@ -155,7 +158,7 @@ class Leaderboard:
 
         texts, draw = self._texts(), frontier_chart if self.challenge.cost else ranking_chart
         body = [[tag("b", text) if name in self.sweeps else text for text in row.values()]
-                for row, (name, _, _) in zip(texts, self._order, strict=True)]
+                for row, (name, *_) in zip(texts, self._order, strict=True)]
         chart = svg(draw(self.challenge, self.rows, self._order, self.sweeps), f"Leaderboard: {self.challenge.name}")
         return tag("div", html_table(texts[0], body), tag("p", self.caption), Html(chart))
 
@@ -176,21 +179,15 @@ class Leaderboard:
             found[f"{metric.name}_std"] = float(values.std(ddof=1)) if np.isfinite(values).all() else math.nan
         return found
 
-    def _trails_on_average(self, row: Row) -> bool:
-        """Whether a ranked row has the better mean in both columns, so that only noise keeps this one unbeaten."""
-        rivals = [other for other in self.rows.values() if not other.marks and not has_failed(other)]
-        return any(all(effect_of(self.challenge, metric, other, row).gain > 0 for metric in self.challenge.metrics)
-                   for other in rivals)
-
     def _texts(self) -> list[dict[str, str]]:
         numbers = {each.name: number for number, each in enumerate(self._order, 1)}
         texts = []
-        for name, rank, tied in self._order:
+        for name, rank, tied, frontier in self._order:
             row = self.rows[name]
             text = {"#": str(numbers[name]) if rank else "–", "Method": name + MARK if row.marks else name}
             text |= {metric.title: _cell(row, metric) for metric in self._columns}
             if self.challenge.cost:
-                text["Frontier"] = "" if rank != 1 else "undecided" if self._trails_on_average(row) else "yes"
+                text["Frontier"] = frontier
             text["Tied with"] = _ranges([numbers[other] for other in tied])
             texts.append(text | {"Tuned": _tuned(row), "Trials": f"{row.trials}{EDGE * row.at_edge}"})
         return texts
