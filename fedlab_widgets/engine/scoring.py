@@ -196,7 +196,8 @@ def batches_of(world: World, models: Tensor, samples: Samples, metrics: Sequence
         if isinstance(x, LazyInputs):
             places += [run[positions] for positions in x[rows[run]].batches()]
         else:
-            size = evaluation_batch(x.shape[1:].numel(), samples.y.shape[1:].numel() * len(data.labels), heavy)
+            size = evaluation_batch(x.shape[1:].numel(), samples.y.shape[1:].numel() * len(data.labels),
+                                    heavy and not _flattens_inputs(world))
             places += run.tensor_split(math.ceil(len(run) / size))
     evaluator, blocks = Evaluator(world, models, samples.y is data.test_y, round, separate), []
     for i, at in enumerate(places):
@@ -211,6 +212,12 @@ def batches_of(world: World, models: Tensor, samples: Samples, metrics: Sequence
         results = map_blocks(evaluator, blocks) if heavy and len(blocks) > 1 else map(evaluator, blocks)
         yield from chain.from_iterable(track(results, "evaluating", len(blocks)))
     series.blocks += len(blocks)
+
+
+def _flattens_inputs(world: World) -> bool:
+    """Whether the model reads an image as a row of a table, so that it can take as many at once."""
+    first_layer = next(world.net.children(), None) if type(world.net) is torch.nn.Sequential else None
+    return type(first_layer) is torch.nn.Flatten and world.has(Change.FLAT_IMAGE_BATCHES)
 
 
 def in_threads(evaluator: Evaluator, blocks: list[Block]) -> Iterator[list[Batch]]:
