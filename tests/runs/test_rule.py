@@ -65,9 +65,12 @@ def test_that_also_holds_for_short_noisy_runs(rounds):
     assert share(single_effects(10_000, 0.1, rounds=rounds), "better", "worse") <= MAX_FALSE
 
 
-def test_the_bend_of_a_learning_curve_does_not_hide_a_steady_lead():
+@pytest.mark.parametrize("rounds", [7, 5, 6])
+def test_the_bend_of_a_learning_curve_does_not_hide_a_steady_lead(rounds):
+    stuck, learning = [0.764, 0.764, 0.764, 0.766, 0.768, 0.775, 0.78], [0.789, 0.84, 0.845, 0.847, 0.847, 0.85, 0.85]
+    assert of_single_runs(ACCURACY, stuck[:rounds], learning[:rounds], (0.003, 0.003)).verdict == "better"
     slow, fast = [0.3, 0.45, 0.68, 0.74, 0.76, 0.77, 0.775], [0.82, 0.83, 0.835, 0.836, 0.84, 0.838, 0.837]
-    assert of_single_runs(ACCURACY, slow, fast, (0.003, 0.003)).verdict == "better"
+    assert of_single_runs(ACCURACY, slow[-rounds:], fast[-rounds:], (0.003, 0.003)).verdict == "better"
 
 
 def test_the_rounds_before_a_branch_do_not_count_as_variation():

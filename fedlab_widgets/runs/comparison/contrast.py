@@ -137,7 +137,7 @@ class Contrast:
         if len(pairs) == 1 and "seed" in self._changes:
             yield translate("The seeds differ, which alone can change the partition and the result.")
         if len(pairs) == 1 and not pairs[0].shows_variation(self._quality(pairs)):
-            yield translate("There are too few evaluations to allow for the variation between rounds.")
+            yield few_evaluations_note()
         for name in sorted(effects.keys() - withheld.keys()):
             if (defined := sum(pair.measured(name, all) for pair in pairs)) < len(pairs):
                 yield translate("{metric} is defined for only {n} of the seeds.", metric=name, n=defined)
@@ -154,6 +154,10 @@ class Contrast:
         )
         if None in (self._before.experiment, self._after.experiment):
             yield translate("A run needs a class that is not defined here, so its aim and any ε are unknown.")
+
+
+def few_evaluations_note() -> str:
+    return translate("There are too few evaluations to allow for the variation between rounds.")
 
 
 def post_processing_note() -> str:

@@ -23,6 +23,7 @@ NEGLIGIBLE_SHARE = 0.01  # of the value of any other metric
 RECENT = 10  # evaluations from which the variation between rounds is estimated
 MIN_EVALUATIONS = 4  # with fewer, it cannot be told from a trend
 MIN_STEADY = 7  # evaluations; with fewer, noise alone too often puts the same run ahead in all of them
+SETTLED = 3  # the last evaluations, whose range shows how much a short run's lead still moves
 # Two models err on mostly the same samples. Runs do not record on which, so a cautious correlation is assumed.
 CORRELATION = 0.5
 UNLIMITED = -math.inf, math.inf
@@ -195,10 +196,13 @@ def _limits(differences: np.ndarray, sampling_margin: float) -> tuple[float, flo
 
     A model can swing by ten points, or still be learning fast, and yet never come near the other one.
     """
-    if len(differences) < MIN_STEADY:
+    if len(differences) <= MIN_EVALUATIONS:
         return UNLIMITED
+    margin = sampling_margin
+    if len(differences) < MIN_STEADY:  # then the lead must also have settled
+        margin += float(np.ptp(differences[-SETTLED:]))
     recent = differences[-RECENT - 1 :]
-    low, high = float(recent.min()) - sampling_margin, float(recent.max()) + sampling_margin
+    low, high = float(recent.min()) - margin, float(recent.max()) + margin
     return low if low > 0 else -math.inf, high if high < 0 else math.inf
 
 

@@ -6,12 +6,12 @@ import math
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
-from ...runs.comparison.contrast import Contrast, post_processing_note
+from ...runs.comparison.contrast import Contrast, few_evaluations_note, post_processing_note
 from ...runs.comparison.pair import Pair
 from ...runs.comparison.record import Record
 from ...runs.comparison.rule import RECENT, Effect, of_single_runs, quantile
 from ...runs.report.client_results import ClientResults
-from ...runs.report.run_metrics import describe
+from ...runs.report.run_metrics import TOTALS, describe
 from .sentence import sentence
 
 
@@ -46,9 +46,11 @@ class Findings:
             if difference.verdicts.get("parity_gap"):
                 arrows["gap"] = _arrows(self._gap_effects(pair.rounds))
         sentences = {criterion: sentence(difference, self._after.record, criterion) for criterion in criteria}
-        if pair.awaits_post_processing:
-            for each in sentences.values():
+        for each in sentences.values():
+            if pair.awaits_post_processing:
                 each.reasons.append(post_processing_note())
+            elif any(clause.is_finding and _rests_on_few_rounds(pair, clause.metric) for clause in each.clauses):
+                each.reasons.append(few_evaluations_note())
         return {"rounds": pair.rounds, "sentences": sentences, "arrows": arrows}
 
     def _gap_effects(self, rounds: tuple[int, int]) -> dict[int, Effect]:
@@ -61,6 +63,10 @@ class Findings:
             errors = first_error, second_error
             effects[client] = of_single_runs(describe("parity_gap"), first, second, errors, comparisons=len(clients))
         return effects
+
+
+def _rests_on_few_rounds(pair: Pair, name: str) -> bool:
+    return name not in TOTALS and pair.measured(name, all) and not pair.shows_variation(name)
 
 
 def _recent_gaps(side: Side, round: int) -> dict[int, tuple[list[float], float]]:
