@@ -73,6 +73,11 @@ class Local(LegacyLocal):
         return self
 
     @property
+    def has_decaying_rate(self) -> bool:
+        """Whether its learning rate falls over the rounds."""
+        return False
+
+    @property
     def written_as(self) -> Any:
         """The user's subclass of a named method, as an instance, if this part calls its hooks; otherwise None."""
         return None

@@ -31,6 +31,10 @@ class Scheduled(Local):
         lr_decay: float = 0.9
         lr_every: int = 10
 
+    @property
+    def has_decaying_rate(self) -> bool:
+        return self.schedule != "constant"
+
     def rate(self, round: int, rounds: int) -> float:
         """The learning rate in round 1 .. rounds; "step" is torch's StepLR and "exponential" its ExponentialLR.
 

@@ -176,8 +176,6 @@ def _follows(former: Experiment, e: Experiment, path: str) -> bool:
 
 
 def _method(e: Experiment) -> str:
-    if e.distribute.pools:   # as a baseline, it has the name of the run that it serves
-        return "centralised"
     return method_name(settings(json.loads(e.to_json())) if e.name.endswith("-baseline") else {"name": e.name})
 
 
@@ -209,14 +207,11 @@ def _holder(e: Experiment, path: str) -> tuple[Any, str]:
 
 def _cause(former: Experiment, e: Experiment) -> str:
     """What came with a choice, and would be taken for the effect of pooling, or of a reconstruction attack."""
-    if e.distribute.pools != former.distribute.pools and _decays(e) != _decays(former):
+    decays = [each.local.optimiser_in_force.has_decaying_rate for each in (former, e)]
+    if e.distribute.pools != former.distribute.pools and decays[0] != decays[1]:
         return translate("Only one of the runs lets its learning rate decay.")
     if former.probe == e.probe or not any(probe.curious for probe in e.probe):
         return ""
     if former.local == e.local:
         return translate("The server's attack only observes, and does not change the model.")
     return translate("The runs differ in local training; the server's attack only observes.")
-
-
-def _decays(e: Experiment) -> bool:
-    return dict(e.local).get("schedule", "constant") != "constant"

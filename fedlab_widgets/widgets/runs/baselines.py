@@ -28,6 +28,7 @@ class Baseline(NamedTuple):
 
     label: str
     changes: Callable[[Experiment], dict[str, Any]]
+    recipe: str = ""   # its method, if that is neither FedAvg nor the experiment's
 
 
 def _iid(e: Experiment) -> dict[str, Any]:
@@ -61,7 +62,7 @@ BASELINES = {"no attack": Baseline("No attack", lambda e: {"attack": None}),
                                     lambda e: {"privatise": None, "local": without_dp_sgd(e.local) or e.local}),
              "no mitigation": Baseline("No mitigation", lambda e: taken_out(e, remedies(e))),
              "iid": Baseline("IID clients", _iid), "fedavg": Baseline("Plain FedAvg", _fedavg),
-             "centralised": Baseline("Centralised training", _centralised)}
+             "centralised": Baseline("Centralised training", _centralised, "centralised")}
 
 
 def baseline_of(e: Experiment, key: str) -> Experiment | None:
@@ -70,7 +71,7 @@ def baseline_of(e: Experiment, key: str) -> Experiment | None:
         changes = BASELINES[key].changes(e)
         if all(getattr(e, path, ...) == value for path, value in changes.items()):
             return None
-        return replace(e, changes | {"name": f"{e.name[:51]}-baseline"})
+        return replace(e, changes | {"name": f"{BASELINES[key].recipe or e.name[:51]}-baseline"})
     except BadInput:
         return None
 
