@@ -14,7 +14,6 @@ import numpy as np
 if TYPE_CHECKING:
     import pandas as pd  # slow to import
 
-MOST_NAMES = 1000   # more clients than this go by number: a spec is read by people
 PLACEHOLDERS = {"na", "n/a", "#n/a", "nan", "null", "none", "-", "."}   # written among numbers for a missing value
 NUMBER = re.compile(r"[-+]?(?:\d+[.,]?\d*|\.\d+)(?:e[-+]?\d{1,4})?", re.I | re.A)
 INTEGER = re.compile(r"0|-?[1-9]\d{0,17}", re.A)

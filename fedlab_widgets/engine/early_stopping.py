@@ -9,13 +9,13 @@ from ..compat.revisions import Change, revision_of
 from ..core.errors import BadInput
 from ..core.events import Branched, Evaluated, Event, RoundEnded, Started, Stopped
 from ..experiments.experiment import TEST, Evaluation, Experiment
+from ..parts.evaluate.accuracy import ACROSS_CLIENTS, CLIENT_GAINS
 from ..parts.partition.changing import changing
 
 MEAN_CLIENT = "mean_client"
-OF_PRIMARY = (MEAN_CLIENT, "worst_client", "best_client", "worst_group")
+OF_PRIMARY = (*ACROSS_CLIENTS, "worst_group")
 ON_VALIDATION = (*OF_PRIMARY, "group_gap", "parity_gap", "opportunity_gap", "odds_gap", "global_disparity",
-                 "local_disparity", "unique", "redundant", "masked", "gain_mean", "gain_worst", "gain_best",
-                 "gain_share")
+                 "local_disparity", "unique", "redundant", "masked", *CLIENT_GAINS)
 
 
 def selects_model(settings: Evaluation) -> bool:

@@ -28,6 +28,7 @@ from ..disparity.gap_sources import GapSource
 from ..disparity.group_gaps import compared_values
 from ..disparity.private_tables import reading_of
 from ..experiments.experiment import Experiment
+from ..parts.evaluate.accuracy import ACROSS_CLIENTS
 from ..parts.partition.changing import in_round
 from ..parts.personalise.base import is_unseen, unseen_metrics
 from .answers import drawn_clients, points
@@ -154,7 +155,7 @@ def _from_task(plan: Plan, state: State, scores: dict[str, float], by_client: li
     return Tables(plan.panel, counts, torch.full((len(plan.panel),), math.nan, dtype=torch.float64), counts.sum(0),
                   math.nan, data.groups, data.favourable, world.seed, state.round,
                   reading_of(state.round, e.evaluate.every), by_client=by_client,
-                  scores=scores | dict(zip(("mean_client", "worst_client", "best_client"), ends, strict=True)),
+                  scores=scores | dict(zip(ACROSS_CLIENTS, ends, strict=True)),
                   own=plan.figures(state))
 
 
@@ -179,7 +180,7 @@ def score_fields(world: World, own: Scored, test: Scored, shared: list[Scored], 
     metrics = recorded_metrics(world)
     name, higher = metrics[0].name, metrics[0].higher_is_better
     scores = {metric: spread(values)[0] for metric, values in test.values.items()}
-    scores |= zip(("mean_client", "worst_client", "best_client"), spread(own.values[name], higher), strict=True)
+    scores |= zip(ACROSS_CLIENTS, spread(own.values[name], higher), strict=True)
     found: dict = {"scores": scores}
     if metrics[0] != named("accuracy") or not 0 < own.counts.numel() <= LARGEST_TABLE:
         by_group = of_groups.by_group
@@ -285,10 +286,13 @@ def readings(e: Experiment, tables: Tables, round: int) -> Evaluated:
     if e.partition.splits_columns:   # no client has samples of its own to be better or worse on
         metrics |= dict.fromkeys(metrics.keys() & {"worst_client", "best_client"}, math.nan)
     flat = tables.counts.flatten().tolist() if 0 < tables.counts.numel() <= LARGEST_TABLE else None
+    by_client = tables.by_client
+    if by_client is None and len(tables.ids) <= LARGEST_TABLE < tables.counts.numel():
+        by_client = accuracies(tables.counts.numpy()).tolist()
     return Evaluated(round, metrics, tables.ids.tolist() if flat else None, flat,
                      list(tables.counts.shape) if flat else None,
                      None if tables.shared is None else tables.shared.tolist(),
-                     by_client=tables.by_client, by_group=tables.by_group, **_gap_fields(tables, bool(flat)))
+                     by_client=by_client, by_group=tables.by_group, **_gap_fields(tables, bool(flat)))
 
 
 def _gap_fields(tables: Tables, records_counts: bool) -> dict:

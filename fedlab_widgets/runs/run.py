@@ -263,13 +263,13 @@ class Run:
         if len(table) < federation.get("count", 0) and federation["form"] != "vertical":
             table.columns.name = f"{len(table):,} of {federation['count']:,}"
         evaluations = [e for e in reversed(self._table_events) if isinstance(e, Evaluated)]
-        if counted := next((e for e in evaluations if e.counts is not None), None):
-            counts = np.array(counted.counts).reshape(counted.shape)
+        if (counts := self.counts()) is not None:
             table["accuracy"] = accuracies(counts)
-            if counted.shared is not None:
-                n = counts.sum((1, 2, 3))
-                table["shared_accuracy"] = np.array(counted.shared) / np.where(n > 0, n, np.nan)
         values = next((e.by_client for e in evaluations if e.by_client), None)
+        shared = next((e.shared for e in evaluations if e.shared), None)
+        if shared and (counts is not None or values):
+            scored = table.held_out * pd.notna(values) if counts is None else counts.sum((1, 2, 3))
+            table["shared_accuracy"] = np.array(shared) / np.where(scored > 0, scored, np.nan)
         if values is not None:
             table[self.metric] = np.array(values, dtype=float)
         for column, values in self._client_tests().items():
@@ -278,7 +278,7 @@ class Run:
 
     @property
     def _table_events(self) -> list[Event]:
-        """The events behind `clients` and `groups`, which describe the model of `reported`."""
+        """The events behind `clients`, `groups` and `counts`, which describe the model of `reported`."""
         if self.selected_round is None:
             return self.events
         start = next(event for event in self.events if isinstance(event, Started))
@@ -329,19 +329,19 @@ class Run:
         """Count the clients' validation samples by true and predicted label.
 
         Args:
-            round: An evaluated round; by default the last one.
+            round: An evaluated round; by default `selected_round`, or else the last one.
 
         Returns:
             An array [client, group, label, prediction], or None if it was not recorded. Example: `run.counts().sum((0,
             1))` is the confusion matrix.
         """
-        for event in reversed(self.events):
+        for event in reversed(self._table_events if round is None else self.events):
             if isinstance(event, Evaluated) and event.counts is not None and round in (None, event.round):
                 return np.array(event.counts).reshape(event.shape)
         return None
 
     def predictions(self) -> Predictions:
-        """The validation counts of the last evaluation, with the names of groups and labels, for fairness analysis.
+        """The validation counts of `counts()`, with the names of groups and labels, for fairness analysis.
 
         Returns:
             A `Predictions`. Example: `run.predictions().decomposition.unique`.

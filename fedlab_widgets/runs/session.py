@@ -248,7 +248,7 @@ def _names(event: Event) -> list[tuple]:
 def _same(event: Event, recorded: dict) -> None:
     fixed = event.fixed()
     for field, value in recorded.items():
-        if fixed.get(field) != value:
+        if value is not None and fixed.get(field) != value:   # a later release may record more
             raise Mismatch(f"round {event.round} came out differently from what was recorded: {field} is "
                            f"{str(fixed.get(field))[:80]} and was {str(value)[:80]}; possible causes are different "
                            "hardware, PyTorch version or thread count. The recorded results are kept")

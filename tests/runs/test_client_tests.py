@@ -3,9 +3,12 @@
 import numpy as np
 import pandas as pd
 import pytest
+import torch
 from sklearn.metrics import f1_score
+from torch.utils.data import TensorDataset
 
 import fedlab_widgets as fl
+from fedlab_widgets.compat.revisions import Change
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 
@@ -56,6 +59,30 @@ def test_early_stopping_reports_the_selected_model(tmp_path):
     assert run.clients.accuracy.tolist() == pytest.approx(accuracies(run, VALIDATION, best=True))
     assert run.clients.accuracy.tolist() != pytest.approx(accuracies(run, VALIDATION))
     assert np.ptp(run.groups.selection_rate) == pytest.approx(run.reported["parity_gap"])
+    selected, last = run.counts(run.selected_round), run.counts(len(run.rows))
+    assert np.array_equal(run.counts(), selected) and np.array_equal(run.predictions().counts, selected)
+
+    earlier = fl.open_run(run.path)
+    earlier.events[0].settings["revision"] = Change.TABLES_OF_SELECTED_MODEL.previous_revision
+    assert earlier.clients.accuracy.tolist() == pytest.approx(accuracies(run, VALIDATION))
+    assert np.array_equal(earlier.counts(), last) and not np.array_equal(last, selected)
+
+
+@pytest.mark.parametrize("as_dataset", [False, True])
+def test_many_clients_with_many_classes_keep_their_names_and_accuracies(as_dataset, tmp_path):
+    y = np.random.default_rng(0).integers(20, size=12_000)
+    x, names = np.eye(20, dtype=np.float32)[y // 2], [f"ward {i % 1200:04}" for i in range(len(y))]
+    if as_dataset:
+        task = fl.from_datasets(TensorDataset(torch.tensor(x), torch.tensor(y)), client=names)
+    else:
+        task = fl.from_arrays(x, y, client=names)
+    schedule = fl.Lockstep(sampler=fl.Fixed(m=20))
+    run = fl.run(fl.Experiment(task=task, schedule=schedule, personalise=fl.FineTune(), rounds=1), tmp_path / "run")
+    table = fl.open_run(run.path).clients
+    assert run.counts() is None and "ward" not in run.experiment.to_json()
+    assert table.name.tolist() == [f"ward {client:04}" for client in table.index]
+    assert table.accuracy.mean() == pytest.approx(run.reported["mean_client"])
+    assert (table.accuracy - table.shared_accuracy).mean() == pytest.approx(run.reported["gain_mean"])
 
 
 def test_clients_without_test_or_training_data(tmp_path):

@@ -5,6 +5,9 @@ import torch
 from ...core.spec.part import part
 from .base import Evaluate
 
+ACROSS_CLIENTS = ("mean_client", "worst_client", "best_client")
+CLIENT_GAINS = ("gain_mean", "gain_worst", "gain_best", "gain_share")
+
 
 @part
 class Accuracy(Evaluate):
@@ -41,7 +44,7 @@ class Accuracy(Evaluate):
             gains["shared_accuracy"] = tables.shared_test
         return {"accuracy": float(tables.test_counts.diagonal(dim1=-2, dim2=-1).sum()) / n if n else math.nan,
                 "loss": tables.test_loss / n if n else math.nan,
-                **dict(zip(("mean_client", "worst_client", "best_client"), figures, strict=True)),
+                **dict(zip(ACROSS_CLIENTS, figures, strict=True)),
                 **gains}
 
 

@@ -19,11 +19,12 @@ from pydantic import Field, PrivateAttr
 
 from ...core.data.client_data import Data, Unlabelled, held_out_together
 from ...core.errors import BadInput
-from ...core.identifiers import MOST_NAMES, alike
+from ...core.identifiers import alike
 from ...core.spec.keywords import keyword_hints
 from ...core.spec.part import part
 from ...core.spec.spec_text import Call
 from ...readers import splits
+from ...readers.client_names import CLIENT_NAMES, names_as_arrays, names_for_spec, names_in_arrays
 from ...readers.dependent_samples import has_copies, has_windows, leak_note, split_keys
 from ...readers.held_out_clients import TEST_CLIENT, client_codes
 from ...readers.report import REPORTS, Report
@@ -121,6 +122,10 @@ class Arrays(Supervised):
     def outside_fingerprint(self) -> bytes | None:
         owners = _ROWS.get(self.sha256, {}).get(TEST_CLIENT)
         return None if owners is None else owners.tobytes()
+
+    @property
+    def _client_names(self) -> tuple[str, ...]:
+        return self.clients or names_in_arrays(rows_of(self))
 
     def load(self):
         rows = rows_of(self)
@@ -385,13 +390,13 @@ def task_of(rows: dict[str, np.ndarray], names: dict[str, tuple[str, ...]], titl
             favourable: int | None = None, groups: tuple[str, ...] = ("all",), **fields: Any) -> Arrays:
     """The task on rows whose labels, groups and clients are numbers, each the place of its name; see `Arrays.load`."""
     return Arrays(title=title, sha256=kept(rows, names, title), shape=rows["x"].shape, labels=names["y"], groups=groups,
-                  clients=telling(names.get("client", ())), favourable=favourable, keep_rows=keep_rows, **fields)
+                  clients=names_for_spec(names.get("client", ())), favourable=favourable, keep_rows=keep_rows, **fields)
 
 
 def kept(rows: dict[str, np.ndarray], names: dict[str, tuple[str, ...]], title: str) -> str:
     """Register rows for the task that is about to be made of them, and return their fingerprint."""
     fingerprint = _fingerprint(rows, names, title)
-    _keep(fingerprint, rows).title = title
+    _keep(fingerprint, rows | names_as_arrays(names.get("client", ()))).title = title
     return fingerprint
 
 
@@ -408,11 +413,6 @@ def _fingerprint(rows: dict[str, np.ndarray], names: dict[str, tuple[str, ...]],
 def _floats(x: torch.Tensor) -> torch.Tensor:
     """Bytes from -1 to 1; other features as they are."""
     return x.float().div_(127.5).sub_(1) if x.dtype == torch.uint8 else x
-
-
-def telling(names: tuple[str, ...]) -> tuple[str, ...]:
-    """The names of clients, unless they are their numbers or too many to keep."""
-    return names if len(names) <= MOST_NAMES and names != tuple(map(str, range(len(names)))) else ()
 
 
 def rows_of(task: Arrays) -> dict[str, np.ndarray]:
@@ -452,6 +452,8 @@ def _keep(fingerprint: str, rows: dict[str, np.ndarray]) -> Rows:
         _ROWS[fingerprint] = held = Rows(rows)
     elif TEST_CLIENT in rows and (rows[TEST_CLIENT] >= 0).any():   # the user may have corrected a client's name
         held[TEST_CLIENT] = rows[TEST_CLIENT]
+    if CLIENT_NAMES in rows:   # the copy in an earlier release's run folder lacks them
+        held[CLIENT_NAMES] = rows[CLIENT_NAMES]
     _LAST.append(held)
     return held
 

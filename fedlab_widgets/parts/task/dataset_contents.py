@@ -24,6 +24,7 @@ from ...core.random import seeds
 from ...core.random.rng import seeded
 from ...core.user_code.fingerprint import fingerprint
 from ...readers import splits
+from ...readers.client_names import names_for_spec
 from ...readers.dependent_samples import has_windows, leak_note, split_keys
 from ...readers.held_out_clients import client_codes, named_sets
 from ...readers.torch_data.dataset_reader import Reader, is_dataset, is_hugging_face
@@ -31,7 +32,6 @@ from ...readers.torch_data.dataset_source import DatasetSource
 from ...readers.torch_data.sample_origins import origins
 from ...readers.unlabelled import is_unlabelled, links, marker_notes
 from . import array_fields
-from .arrays import telling
 from .dataset_scan import HELD_OUT, Scan, spot_check
 from .objective import Options
 
@@ -360,7 +360,7 @@ class Contents:
             codes, names = _identifiers("client", values, len(self.positions), self.request.client)
             self.client = torch.from_numpy(codes)
         self.client_names = names
-        self.fields |= {"clients": telling(names), "names_clients": self.client is not None}
+        self.fields |= {"clients": names_for_spec(names), "names_clients": self.client is not None}
         self.held_out_clients = {argument: self._clients_in(argument) for argument, readers in self.held_out.items()
                                  if readers and self.client is not None}
 

@@ -20,6 +20,7 @@ from ...core.spec.part import OMIT_DEFAULT, part
 from ...core.spec.spec_text import Call
 from ...core.user_code.user_objects import UserObject
 from ...readers import splits
+from ...readers.client_names import meaningful_names
 from .array_fields import LARGE_TARGET, named_classes, scaling
 from .base import Batching
 from .dataset_contents import Contents, Request
@@ -58,6 +59,10 @@ class Datasets(UserObject, Supervised):
     @property
     def captured(self) -> str:
         return self.sha256 + self.unlabelled_sha256   # of the samples themselves, whatever code and values made them
+
+    @property
+    def _client_names(self) -> tuple[str, ...]:
+        return self.clients or meaningful_names(self.value.client_names)
 
     def load(self) -> Data:
         contents: Contents = self.value

@@ -144,13 +144,18 @@ class Supervised(Classification):
                           "task net")
         yield from incompatibilities(e, self.kind)
 
+    @property
+    def _client_names(self) -> tuple[str, ...]:
+        """`clients`, or the names that are too many for a spec."""
+        return self.clients
+
     def data_fields(self) -> dict[str, Any]:
         """The fields of `Data` that follow from the settings."""
         same = ("kind", "groups", "favourable", "validation", "width", "probabilities", "class_axis", "ignore_index",
                 "target_mean", "target_std", "positive", "stratified")
         classes = max(self.outputs, 2) if self.kind in ("classification", "segmentation") else self.outputs
         return {name: getattr(self, name) for name in same} | {
-            "client_names": self.clients, "labels": self.labels or tuple(map(str, range(classes)))}
+            "client_names": self._client_names, "labels": self.labels or tuple(map(str, range(classes)))}
 
     def adapted_to(self, data: Data) -> Supervised:
         if data.probabilities and not self.probabilities:

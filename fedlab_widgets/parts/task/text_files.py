@@ -14,6 +14,7 @@ from ...core.data.client_data import Data
 from ...core.errors import BadInput
 from ...core.spec.part import OMIT_DEFAULT, part
 from ...core.user_code.file_digest import digest_of
+from ...readers.client_names import meaningful_names
 from ...readers.report import REPORTS
 from ...readers.splits import TEST_SHARE
 from ...readers.text.model_folder import fingerprint
@@ -23,7 +24,6 @@ from ...readers.text.text_input import read_corpus
 from ...readers.text.text_records import Reading, records_of
 from ...readers.text.text_report import TextReport
 from ...readers.text.text_samples import Tokenised, data_of, tokenised
-from .arrays import telling
 from .language import TextTask
 from .texts import CONTEXT, LONGEST
 
@@ -119,7 +119,8 @@ class TextFiles(TextTask):
         rows, names, report = self._tokenised()
         labels = names.get("labels", ())
         return data_of(rows, self.tokenizer, report.warnings, labels=labels, groups=names.get("group", ("all",)),
-                       client_names=telling(names.get("client", ())), favourable=1 if len(labels) == 2 else None,
+                       client_names=meaningful_names(names.get("client", ())),
+                       favourable=1 if len(labels) == 2 else None,
                        validation=self.validation, stratified=self.stratified)
 
     def _tokenised(self) -> Tokenised:

@@ -16,6 +16,7 @@ from ...core.errors import BadInput
 from ...core.spec.keywords import keyword_hints
 from ...core.spec.part import part
 from ...readers import splits
+from ...readers.client_names import names_for_spec
 from ...readers.report import REPORTS
 from ...readers.text.byte_texts import MAX_BYTES, as_rows
 from ...readers.text.model_folder import fingerprint
@@ -70,7 +71,7 @@ class Texts(TextTask, arrays.Arrays):
 
     def load(self) -> Data:
         return data_of(arrays.rows_of(self), self.tokenizer, labels=self.labels, groups=self.groups,
-                       client_names=self.clients, favourable=self.favourable, validation=self.validation,
+                       client_names=self._client_names, favourable=self.favourable, validation=self.validation,
                        positive=self.positive, stratified=self.stratified)
 
     def phrase(self) -> str:
@@ -116,7 +117,7 @@ def tokenised_task(texts: Any, tokenizer: Any, columns: Columns, name: str, keep
     pair = any(isinstance(text, tuple) for text in corpus.texts)
     named = columns.text_columns
     task = Texts(title=name, sha256=arrays.kept(rows, codes, name), shape=(len(rows["lengths"]),), labels=labels,
-                 groups=codes.get("group", ("all",)), clients=arrays.telling(codes.get("client", ())),
+                 groups=codes.get("group", ("all",)), clients=names_for_spec(codes.get("client", ())),
                  tokenizer=tokenizer, context=int(context), text_column=named[0] if named else "", pairs=pair,
                  more_columns=tuple(named[1:]), keep_rows=keep_rows, validation=validation, test_share=share,
                  conversations="responses" in rows, stratified=bool(labels), **fields)

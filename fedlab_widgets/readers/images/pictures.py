@@ -11,7 +11,6 @@ from typing import Any
 import numpy as np
 
 from ...core.errors import BadInput
-from ...core.identifiers import MOST_NAMES
 from ...core.machine import memory
 from ...core.text import size
 from ..report import Report
@@ -71,8 +70,7 @@ class Pictures:
         if self.test is not None:
             said.append(f"{self.test.sum():,} of them are the predefined test set.")
         if self.client is not None and (clients := len(set(self.client) - {""})) > 1:
-            many = f", which are numbered because there are more than {MOST_NAMES:,}" if clients > MOST_NAMES else ""
-            said.append(f"They belong to {clients:,} clients{many}.")
+            said.append(f"They belong to {clients:,} clients.")
         by_reason: dict[str, list[str]] = {}
         for name, reason in self.left_out.items():
             by_reason.setdefault(reason, []).append(name)

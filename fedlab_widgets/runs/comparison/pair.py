@@ -10,11 +10,12 @@ import numpy as np
 
 from ...core.events import Evaluated
 from ...disparity.gap_sources import GapSource
+from ...parts.evaluate.accuracy import ACROSS_CLIENTS
 from ..report.run_metrics import BALANCED, DISPARITIES, GAPS, TOTALS, Metric, describe
 from .record import Curve, Record
 from .rule import MIN_EVALUATIONS, RECENT, Effect, of_single_runs, of_totals
 from .same_samples import mismatch_of_test_sets, same_clients, same_features
-from .sampling_error import ACROSS_CLIENTS, OF_GROUPS, client_scores, least_error, sampling_error
+from .sampling_error import OF_GROUPS, client_scores, least_error, sampling_error
 
 ON_GAP_SAMPLES = (*GAPS, *OF_GROUPS, BALANCED)
 ROUNDING = 1e-4  # the relative difference up to which two runs' losses are those of the same model

@@ -14,6 +14,7 @@ import numpy as np
 
 from ...disparity.criteria import comparable
 from ...disparity.group_gaps import Rate, group_rates, ranked_gaps
+from ...parts.evaluate.accuracy import ACROSS_CLIENTS
 from ..report.gaps import compared_groups
 from ..report.predictions import group_counts, group_sizes
 from ..report.primary_metric import client_values
@@ -21,7 +22,6 @@ from ..report.run_metrics import BALANCED, GAPS, IN_BITS, Metric
 from .record import Record
 from .rule import Effect, least_sampling_error, quantile
 
-ACROSS_CLIENTS = ("mean_client", "worst_client", "best_client")
 OF_GROUPS = ("worst_group", "group_gap")
 
 

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 def of_run(run: Run) -> Predictions:
     """What `Run.predictions` returns."""
-    return of_events(run.experiment, run.events, str(run.path))
+    return of_events(run.experiment, run._table_events, str(run.path))
 
 
 def of_events(experiment: Experiment, events: Sequence[Event], name: str = "the run") -> Predictions:

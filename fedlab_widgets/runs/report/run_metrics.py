@@ -17,6 +17,7 @@ from ...core.errors import BadInput
 from ...core.events import Evaluated, Started
 from ...drawing.chart import last_of
 from ...drawing.numbers import significant
+from ...parts.evaluate.accuracy import ACROSS_CLIENTS, CLIENT_GAINS
 from ..privacy.privacy_guarantees import Guarantee, privacy_guarantees
 from .headline_metric import PERSONAL, headlines_of, personalises
 from .predictions import favourable_of, group_counts
@@ -52,8 +53,8 @@ BALANCED = "held_out_balanced_accuracy"   # on the samples behind the gaps; comp
 IN_BITS = ("global_disparity", "local_disparity", "unique", "redundant", "masked", "unique_corrected",
            "redundant_corrected", "masked_corrected")
 DISPARITIES = {*GAPS, "group_gap", *IN_BITS}   # a constant prediction can minimise these
-OF_CLIENTS = {"mean_client", "worst_client", "best_client", "unseen_zero_shot", "unseen_client", "unseen_personalised",
-              "gain_mean", "gain_worst", "gain_best", "gain_share"}   # these depend on which samples form a client
+# These depend on which samples form a client.
+OF_CLIENTS = {*ACROSS_CLIENTS, *CLIENT_GAINS, "unseen_zero_shot", "unseen_client", "unseen_personalised"}
 NO_METRICS = {"round", "bytes_up", "bytes_down",
               *(f"{atom}_{end}" for atom in ("unique", "redundant", "masked") for end in ("lo", "hi"))}
 
