@@ -75,6 +75,8 @@ class Change(Enum):
     GAPS_OF_ALL_CLIENTS = 9, "gaps counted only the evaluation clients, and a tiny group could blank or decide them"
     TABLES_OF_SELECTED_MODEL = 9, "with early stopping, the tables of clients and groups described the last model"
     FLAT_IMAGE_BATCHES = 9, "an MLP on the plain path evaluated 64 images at a time, with other rounding"
+    WEIGHTS_AFTER_CLIPPING = 9, "DP-SGD applied class weights before clipping, and used autograd for a single logit"
+    THRESHOLD_OBJECTIVE = 9, "group thresholds maximised plain accuracy, whatever the task's metric and class weights"
 
     def __init__(self, revision: int, before: str) -> None:
         self.revision = revision

@@ -18,7 +18,7 @@ from ..core.fast.batched_mlp import Stack
 from ..core.fast.conv_net import ConvNet
 from ..core.fast.decoder import FusedDecoder
 from ..core.fast.tracing import LOG_SOFTMAX, Traced, as_stack, trace
-from ..core.fast.weighted import ClassWeights, WeighsClasses, Weighted
+from ..core.fast.weighted import ClassWeights, Weighted, class_weights_of
 from ..core.layout import Layout, named_tensors
 from ..core.random.rng import seeded
 from ..core.threads import full_precision
@@ -235,13 +235,12 @@ def _traced_layers(world: World) -> ConvNet | None:
 
 def _weighted_passes(world: World) -> Weighted | None:
     """The model's layers, if they can be traced and the loss is their cross-entropy with class weights."""
-    weights = world.task.loss_weights(bool(world.logit_shape)) if isinstance(world.task, WeighsClasses) else None
+    weights = class_weights_of(world)
     if weights is None or world.shards.y.dtype != torch.int64 or world.shards.y.dim() != 1:
         return None
     layers = trace(world.net, world.layout, world.shards.x[:1], single_logit=bool(world.logit_shape))
     if layers is None or world.task.output_spec.log_probabilities and layers.layers[-1] != LOG_SOFTMAX:
         return None
-    weights = weights._replace(values=weights.values.detach().to(world.device, world.dtype))
     passes = Weighted(Traced(world.net, type(world.task), layers, as_stack(layers, world.layout)), weights)
     return passes if Trial(world, learns=True).agrees_weighted(passes.unweighted(world), weights) else None
 

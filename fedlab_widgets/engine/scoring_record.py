@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..core.fast.weighted import WeighsClasses
+from ..core.fast.weighted import class_weights_of
 from .plan import Plan
 from .sample_signatures import held_out_signatures
 
@@ -15,6 +15,6 @@ def scoring_record(plan: Plan) -> dict[str, Any]:
     record: dict[str, Any] = {"held_out": held_out_signatures(plan)}
     if world.data.is_validation is not None:
         record["own_validation"] = True
-    if isinstance(world.task, WeighsClasses) and (weights := world.task.loss_weights(bool(world.logit_shape))):
-        record["weighs_classes"] = len(weights.values.unique()) > 1
+    if weights := class_weights_of(world):
+        record["weighs_classes"] = len(weights.values.cpu().unique()) > 1
     return record

@@ -20,6 +20,14 @@ class ClassWeights(NamedTuple):
     values: Tensor     # [classes], all positive
     normalised: bool   # whether their sum is divided by the sum of the weights, rather than by the batch size
 
+    @property
+    def per_sample(self) -> Tensor:
+        """The weights [classes] in a plain mean that needs no count of the classes.
+
+        Their harmonic mean stands in for the batch's mean weight. That is its expectation if they balance the classes.
+        """
+        return self.values * self.values.reciprocal().mean() if self.normalised else self.values
+
     def shares(self, share: Tensor, y: Tensor) -> Tensor:
         """Each sample's weight in its batch's loss, from its `share` [..., B] in the plain mean and its label."""
         weighted = share * self.values.take(y)
@@ -34,6 +42,12 @@ class WeighsClasses(Protocol):
 
     def loss_weights(self, single_logit: bool, /) -> ClassWeights | None:
         """Its weights for a model with one logit in all, or one per class; None for any other loss."""
+
+
+def class_weights_of(world: World) -> ClassWeights | None:
+    """The weights with which the task's loss is a cross-entropy, in the world's dtype and on its device."""
+    weights = world.task.loss_weights(bool(world.logit_shape)) if isinstance(world.task, WeighsClasses) else None
+    return weights._replace(values=weights.values.detach().to(world.device, world.dtype)) if weights else None
 
 
 @dataclass(frozen=True)

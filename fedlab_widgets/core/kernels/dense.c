@@ -90,14 +90,6 @@ static int blocks_descend(Client c, long N, const Block *k, long B, real *x, rea
     return 0;
 }
 
-// `top`, where a single logit z stands for the two logits (0, z).
-static real top_or_binary(long K, const real *out, long label, real share, real *d) {
-    if (K > 1) return top(K, out, label, share, d);
-    real logits[2] = {0, out[0]}, errors[2] = {NAN, NAN}, loss = top(2, logits, label, share, errors);
-    d[0] = errors[1];
-    return loss;
-}
-
 // `fused_sgd.steps` with N blocks and L layers: w, push, speed [C, P]; rows, share [T, C, batch]; alive [T, C];
 // masks as from `Stack.masks`, of M masked inputs in all.
 int steps(long L, const Dense *layers, long T, long C, long batch, long P, real *w, const real *x, const long *y,

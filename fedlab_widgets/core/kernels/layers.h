@@ -25,3 +25,11 @@ static void slope(long kind, long n, const real *out, real *d) {
         else AT(d + i) *= kind == TANH ? 1 - a * a : a * (1 - a);
     }
 }
+
+// `top`, where a single logit z stands for the two logits (0, z).
+static inline real top_or_binary(long K, const real *out, long label, real share, real *d) {
+    if (K > 1) return top(K, out, label, share, d);
+    real logits[2] = {0, out[0]}, errors[2] = {NAN, NAN}, loss = top(2, logits, label, share, errors);
+    d[0] = errors[1];
+    return loss;
+}

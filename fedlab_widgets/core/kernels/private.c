@@ -44,7 +44,7 @@ static real add_pass(Model m, Samples s, long first, long B, real *w, real *g) {
     }
     FOR(b, B) {
         real *d = errors[L] + b * whole(K);
-        loss += top(K, seen[L] + b * whole(K), m.y[rows[b]], s.share ? s.share[first + b] : 1, d);
+        loss += top_or_binary(K, seen[L] + b * whole(K), m.y[rows[b]], s.share ? s.share[first + b] : 1, d);
         if (s.extra) mix(K, 1, d, 1, s.extra + (first + b) * K);
     }
     for (long l = L - 1; l >= 0; l--) {   // the norms are those of `clipped_gradients.gradient_norms`

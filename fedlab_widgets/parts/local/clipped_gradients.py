@@ -34,14 +34,18 @@ def samples_at_once(world: World, width: int) -> int:
     return TOGETHER
 
 
-def clipped_sum(world: World, w: Tensor, x: Any, y: Any, there: Tensor, clip: float) -> tuple[Tensor, Tensor]:
+def clipped_sum(world: World, w: Tensor, x: Any, y: Any, there: Tensor, clip: float,
+                weights: Tensor | None = None) -> tuple[Tensor, Tensor]:
     """The summed gradients [C, P] at w [C, P], each clipped to norm `clip`, and the summed losses [C].
 
-    Of the samples x [C, B, ...], y [C, B], only those count for which `there` [C, B], on the CPU, is 1.
+    Of the samples x [C, B, ...], y [C, B], only those count for which `there` [C, B], on the CPU, is not 0. Any
+    `weights` [C, B] multiply the clipped gradients.
     """
     few = (world.has(Change.GPU_SAMPLE_GRADIENTS) and world.device.type != "cpu" and world.stacks
            and there.shape[1] * world.layout.total <= FEW)
     if world.stack is None and world.layers is not None and not few:
+        if weights is not None:
+            return _by_weight(world, w, x, y, there, clip, weights)
         places = (upload(row.nonzero()[:, 0], w.device) for row in there)
         sums, losses = zip(*(clipped_gradient(world.layers, world.layout, w[i], x[i].index_select(0, real), y[i, real],
                                               clip, fused=world.has(Change.CONVOLUTION_KERNELS))
@@ -49,8 +53,19 @@ def clipped_sum(world: World, w: Tensor, x: Any, y: Any, there: Tensor, clip: fl
         return torch.stack(sums), torch.stack(losses)
     if world.stack is None:
         gradient = (world.vectorised() if world.vmaps else world).gradient
-        return sample_by_sample(gradient, samples_at_once(world, there.shape[1]), w, x, y, there, clip)
-    return ghost_clipped(world, w, x, y, upload(there, w.device), clip)
+        return sample_by_sample(gradient, samples_at_once(world, there.shape[1]), w, x, y, there, clip, weights)
+    return ghost_clipped(world, w, x, y, upload(there, w.device), clip, weights)
+
+
+def _by_weight(world: World, w: Tensor, x: Any, y: Any, there: Tensor, clip: float,
+               weights: Tensor) -> tuple[Tensor, Tensor]:
+    """`clipped_sum` for passes that take no weights: one pass for the samples of each weight."""
+    total, losses = torch.zeros_like(w), w.new_zeros(len(w))
+    for weight in weights.unique():
+        summed, its_losses = clipped_sum(world, w, x, y, there * (weights == weight).cpu(), clip)
+        total += weight * summed
+        losses += its_losses
+    return total, losses
 
 
 def ghost_clipped(world: World, w: Tensor, x: Tensor, y: Tensor, share: Tensor, clip: float,
@@ -85,13 +100,15 @@ def _penalty_errors(penalty: Callable[[Tensor], Tensor], outputs: Tensor, share:
 
 
 def clipped_sum_stacked(module: StackedModule, generators: list[torch.Generator], w: Tensor, x: Tensor, y: Tensor,
-                        there: Tensor, clip: float) -> tuple[Tensor, Tensor]:
+                        there: Tensor, clip: float, weights: Tensor | None = None) -> tuple[Tensor, Tensor]:
     """Like `clipped_sum`, for a model with dropout. Each sample gets masks of its own from its client's generator."""
     def gradient(each: Tensor, inputs: Tensor, targets: Tensor, real: Tensor) -> tuple[Tensor, Tensor]:
         g, losses = module.gradient(each, module.buffers(each), inputs, targets, generators)
+        if weights is not None:   # `there` then holds the weights before clipping
+            g, losses = g * real, losses * real[:, 0]
         return g.masked_fill_(empty := real == 0, 0), losses.masked_fill(empty[:, 0], 0)
 
-    return sample_by_sample(gradient, samples_at_once(module.world, there.shape[1]), w, x, y, there, clip)
+    return sample_by_sample(gradient, samples_at_once(module.world, there.shape[1]), w, x, y, there, clip, weights)
 
 
 def gradient_norms(layers: Sequence[Dense], seen: list[Tensor], found: list[Tensor]) -> Tensor:

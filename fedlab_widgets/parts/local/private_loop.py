@@ -24,9 +24,10 @@ from .clipped_gradients import TOGETHER, clipped_sum, clipped_sum_stacked, ghost
 from .flat_loop import FlatRound
 from .poisson_batches import ROOM, poisson_steps, steps_by_client, wide
 from .private_kernel import PrivateKernel
-from .private_weights import looked_up, weight_table
+from .private_weights import labels_of, looked_up, private_class_weights, weight_table
 from .stacked_loop import mask_generators
 from .step_loop import Batch
+from .weighted_loop import WeightedRound
 
 NOISE_AT_ONCE = 2**18   # values: few enough to stay in the cache until the kernel reads them
 
@@ -34,8 +35,11 @@ NOISE_AT_ONCE = 2**18   # values: few enough to stay in the cache until the kern
 class PrivateRound(FlatRound):
     """DP-SGD on flat weights. The gradient is the noisy sum, which `update` divides by the expected batch size.
 
-    `noise` [C, 1] is the standard deviation of each client's noise, and `table` holds any weights of clipped gradients.
+    `noise` [C, 1] is the standard deviation of each client's noise. Clipped gradients are multiplied by any weights of
+    fairness parts in `table`, and of the loss in `classes`, so the noise grows with the largest of each.
     """
+
+    loss_has_weights = True   # whether the world's gradients contain the class weights
 
     def __init__(self, private: Any, *arguments: Any):
         super().__init__(private, *arguments)
@@ -46,6 +50,9 @@ class PrivateRound(FlatRound):
         self.table = weight_table(world, self.told)
         if self.table is not None:
             self.noise = self.noise * self.table.amax(1, keepdim=True)
+        self.classes = private_class_weights(world)
+        if self.classes is not None:
+            self.noise = self.noise * self.classes.per_sample.max()
         self.size = upload(self.cohort.sizes.clamp(min=1, max=private.batch).to(world.dtype), world.device)
 
     def train(self) -> Trained:
@@ -58,9 +65,16 @@ class PrivateRound(FlatRound):
         for clients, steps, rows, counts in track(pieces, "training", math.ceil(int(self.total.sum()) / most)):
             if self.stop():
                 raise Interrupted
-            weights = None if self.table is None else looked_up(self.table[clients], self.world, rows)
-            compiled.steps(self, clients, rows, counts, weights, self._normals(steps))
+            compiled.steps(self, clients, rows, counts, self._weights(clients, rows), self._normals(steps))
         return self.finish()
+
+    def _weights(self, clients: Any, indices: Tensor, y: Any = None) -> Tensor | None:
+        """The factors [A, B] of the clipped gradients of the samples `indices`, of the clients at these positions."""
+        weights = None if self.table is None else looked_up(self.table[clients], self.world, indices)
+        if self.classes is None:
+            return weights
+        of_classes = self.classes.per_sample[labels_of(self, indices, y)]
+        return of_classes if weights is None else weights * of_classes
 
     def _kernel(self) -> PrivateKernel | None:
         """The C kernel, if it can take whole steps. The choice does not depend on the chunk."""
@@ -91,21 +105,24 @@ class PrivateRound(FlatRound):
         generators = [] if self.module is None else mask_generators(seeds.fold(step, 2), world.device)
         keeps_weights = world.has(Change.PRIVATE_CLASS_WEIGHTS) and world.plain and not world.traced
         for indices, x, y, there in passes:
+            weights = self._weights(batch.clients, indices, y)
+            if self.classes is not None and self.loss_has_weights:   # they must not count before clipping too
+                there = there / self.classes.values[labels_of(self, indices, y)].cpu()
             with KeepClassWeights() if keeps_weights else nullcontext():
                 if self.weighted or self.penalised or world.task.at_sites:
-                    summed, losses = self._fair_sum(w, x, y, indices, there)
+                    summed, losses = self._fair_sum(w, x, y, indices, there, weights)
                 elif self.module is not None:
-                    summed, losses = clipped_sum_stacked(self.module, generators, w, x, y, there, self.clip)
+                    summed, losses = clipped_sum_stacked(self.module, generators, w, x, y, there, self.clip, weights)
                 else:
-                    summed, losses = clipped_sum(world, w, x, y, there, self.clip)
+                    summed, losses = clipped_sum(world, w, x, y, there, self.clip, weights)
             g += summed
             self.loss[batch.clients] += losses / self.size[batch.clients] * batch.alive
         return w, g
 
-    def _fair_sum(self, w: Tensor, x: Any, y: Any, indices: Tensor, there: Tensor) -> tuple[Tensor, Tensor]:
+    def _fair_sum(self, w: Tensor, x: Any, y: Any, indices: Tensor, there: Tensor,
+                  weights: Tensor | None) -> tuple[Tensor, Tensor]:
         """Like `clipped_sum`, with the weights and penalties of fairness parts."""
         world, clip, stack = self.world, self.clip, self.world.stack
-        weights = None if self.table is None else looked_up(self.table, world, indices)
         told = self.told[:len(w), None].expand(*indices.shape, -1)
         if stack is None or world.task.at_sites or not world.has(Change.FAST_DP_SGD):
             labelled = Inputs((y, indices, told))
@@ -139,3 +156,11 @@ class PrivateRound(FlatRound):
 
     def update(self, w: Tensor, g: Any, batch: Batch) -> None:
         w.addcmul_(g, (batch.alive / self.size[batch.clients])[:, None], value=-self.lr)
+
+
+class WeightedPrivateRound(PrivateRound, WeightedRound):
+    """The same with the explicit passes of the unweighted loss."""
+
+    loss_has_weights = False
+    since = Change.WEIGHTS_AFTER_CLIPPING
+    unsupported_hooks = ("penalty",)

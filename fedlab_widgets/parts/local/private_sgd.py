@@ -39,7 +39,8 @@ from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
 from .optimiser import Loss, Optimiser
 from .plain_loop import Backward, ClientRound, client_by_client, packed, unpacked
 from .poisson_batches import loads_alone, poisson_steps
-from .private_loop import PrivateRound
+from .private_loop import PrivateRound, WeightedPrivateRound
+from .private_weights import labels_of, private_class_weights
 from .step_loop import Batch, clipped
 from .unshared import NOTHING_SENT
 
@@ -52,8 +53,9 @@ class PrivateSGD(Optimiser):
     probability `q_k = min(1, batch / n_k)` (Poisson sampling). Per-sample gradients are clipped to norm `clip` and
     summed, Gaussian noise of standard deviation `noise_multiplier * clip` is added, and the result is divided by the
     expected batch size `min(batch, n_k)`. An epoch is `ceil(n_k / batch)` steps. Each sample is loaded, collated and
-    scored alone, and its loss is multiplied by its class weight before clipping. Corrections such as FedProx
-    then change the noisy gradient, which is post-processing and costs no privacy.
+    scored alone. Class weights multiply the clipped gradients, and the largest multiplies the noise; the training loss
+    is recorded without them. Corrections such as FedProx then change the noisy gradient, which is post-processing and
+    costs no privacy.
 
     Neighbouring datasets differ in one sample of one client, and n_k is treated as public. Each client has its own
     epsilon (see `fl.client_epsilons`), which is larger for smaller clients. Since each sample belongs to one client,
@@ -276,6 +278,9 @@ class PrivateSGD(Optimiser):
 
     train_stacked = train
 
+    def _weighted_round(self) -> type[WeightedPrivateRound]:
+        return WeightedPrivateRound
+
     def _closure_steps(self, loader: Iterable[Any], loss: Loss, epochs: int | None,
                        context: ClientRound | None) -> tuple[Iterable[Batch], Backward, None]:
         accounted = isinstance(loader, ClientLoader) and epochs in (None, self.epochs)
@@ -284,16 +289,24 @@ class PrivateSGD(Optimiser):
                            "epsilon would not hold; call self.sgd once in `train`, with the loader and without epochs")
         world, sizes, context.spent = context.world, context.cohort.sizes, True
         noise, size = float(self._noise(world, sizes)), min(self.batch, int(sizes))
+        if classes := private_class_weights(world):
+            noise *= float(classes.per_sample.max())
 
         def backward(batch: Batch, weights: list[Tensor]) -> Tensor:
             (step, passes), weights = batch.source, [weight for weight in weights if weight.requires_grad]
             g = normals(seeds.fold(step, 1), sum(weight.numel() for weight in weights), context.start)[0].mul_(noise)
             summed = g.new_zeros(())
-            for x, y in ((x[0, i:i + 1], y[0, i:i + 1]) for _, x, y, on in passes for i in range(int(on.sum()))):
+            samples = ((indices[0, i:i + 1], x[0, i:i + 1], y[0, i:i + 1])
+                       for indices, x, y, on in passes for i in range(int(on.sum())))
+            for index, x, y in samples:
                 with KeepClassWeights():
                     value = loss(x, y)
+                factor: Any = 1.0
+                if classes:
+                    label = labels_of(context, index, y)[0]
+                    value, factor = value / classes.values[label], classes.per_sample[label]
                 # Not by `backward`, which would leave gradients without noise on the tensors that are not trained.
-                g += clipped(packed(mixed_precision.gradients(world, value, weights)), self.clip)
+                g += factor * clipped(packed(mixed_precision.gradients(world, value, weights)), self.clip)
                 summed += value.detach().sum()
             for weight, grad in zip(weights, unpacked(g / size, weights), strict=True):
                 weight.grad = grad

@@ -1,13 +1,29 @@
-"""Sample weights under DP-SGD. Clipping would erase them, so they multiply the clipped gradients."""
+"""Sample and class weights under DP-SGD. Clipping would erase them, so they multiply the clipped gradients."""
 
 from __future__ import annotations
+
+from typing import Any
 
 import torch
 from torch import Tensor
 
+from ...compat.revisions import Change
+from ...core.fast.weighted import ClassWeights, class_weights_of
 from ...core.user_code.user_objects import implements
 from ...core.world import World
 from ..fairness.noisy_counts import MAX_WEIGHT
+from .step_loop import Training
+
+
+def private_class_weights(world: World) -> ClassWeights | None:
+    """The class weights that apply after clipping, if the loss has any. The user gave them, so they are public."""
+    weights = class_weights_of(world) if world.has(Change.WEIGHTS_AFTER_CLIPPING) else None
+    return weights if weights and bool((weights.values != 1).any()) else None
+
+
+def labels_of(run: Training, indices: Tensor, y: Any) -> Tensor:
+    """The classes [A, B] of the samples `indices`. Their targets y count only if an attack may have changed them."""
+    return (run.world.shards.y[indices] if run.tamper is None else y).long().view(indices.shape)
 
 
 def weight_table(world: World, told: Tensor) -> Tensor | None:

@@ -6,6 +6,7 @@ from typing import Any
 
 from torch import Tensor
 
+from ...compat.revisions import Change
 from ...core.user_code.user_objects import runs_user_code
 from ..correct.base import is_affine
 from .base import Local
@@ -18,6 +19,9 @@ TRAINING = {"train", "chunk_trainer", "_train_flat", "_train_plain"}
 
 class WeightedRound(FlatRound):
     """Folds the class weights into each sample's share of its batch."""
+
+    since = Change.WEIGHTED_PASSES
+    unsupported_hooks: tuple[str, ...] = ("rows", "penalty")   # of fairness parts
 
     def __init__(self, *arguments: Any):
         super().__init__(*arguments)   # the corrections keep the world with the task's own loss
