@@ -46,7 +46,10 @@ def width(statistic: Statistic, world: World) -> int:
 
 def _pieces(statistic: Statistic, world: World, start: Tensor, ids: Tensor, most: int = ROWS) -> Iterator[Piece]:
     shards = world.shards
-    if not statistic.once and (world.separates_samples or world.privacy_unit != "sample"):
+    if statistic.once:
+        yield from _without_model(world, start, ids, most)
+        return
+    if world.separates_samples or world.privacy_unit != "sample":
         for look in looks(world, start, ids):
             there = look.there.cpu().nonzero(as_tuple=True)
             fields = look.y, look.group, look.outputs, world.losses(look.outputs, look.y)
@@ -55,12 +58,19 @@ def _pieces(statistic: Statistic, world: World, start: Tensor, ids: Tensor, most
     for i, (first, size) in enumerate(zip(shards.offsets[ids].tolist(), shards.train[ids].tolist(), strict=True)):
         for at in range(first, first + size, most):
             indices = torch.arange(at, min(at + most, first + size), device=world.device)
-            if statistic.once:
-                nothing = start.new_zeros(len(indices), 0)
-                samples = Sample(shards.y[indices], shards.group[indices], nothing, nothing)
-            else:
-                samples = _scored_alone(world, start[i], indices)
-            yield torch.full((len(indices),), i), samples
+            yield torch.full((len(indices),), i), _scored_alone(world, start[i], indices)
+
+
+def _without_model(world: World, start: Tensor, ids: Tensor, most: int) -> Iterator[Piece]:
+    """The labels and groups of the clients' samples. A piece may hold those of many clients."""
+    shards, sizes = world.shards, world.shards.train[ids]
+    owners = torch.repeat_interleave(sizes)
+    shifts = shards.offsets[ids] - (sizes.cumsum(0) - sizes)
+    every = (torch.arange(len(owners)) + shifts[owners]).to(world.device)
+    for at in range(0, len(owners), most):
+        indices = every[at:at + most]
+        nothing = start.new_zeros(len(indices), 0)
+        yield owners[at:at + most], Sample(shards.y[indices], shards.group[indices], nothing, nothing)
 
 
 def _scored_alone(world: World, w: Tensor, indices: Tensor) -> Sample:
