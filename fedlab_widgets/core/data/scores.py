@@ -38,6 +38,14 @@ class Scores:
         self._origin: Tensor | None = None
         self._kept: list[tuple[Tensor, Tensor, Tensor]] = []
 
+    @classmethod
+    def of_confusion(cls, metric: Metric, data: Data, table: np.ndarray) -> float:
+        """A metric of `FROM_COUNTS`, without its sign, for a confusion matrix [label, prediction]."""
+        scores = cls([metric], data)
+        scores._totals = np.stack([table.diagonal(), table.sum(0), table.sum(1)])
+        scores._items, scores._correct = table.sum(), table.trace()
+        return scores._value(metric)
+
     def add(self, outputs: Tensor, y: Tensor, loss: float = 0.0, offsets: Tensor | None = None) -> None:
         """Add a batch with its summed loss. `offsets` [B, classes] shift the decision thresholds."""
         self.samples, self.loss = self.samples + int(self._count(y)), self.loss + loss

@@ -15,6 +15,7 @@ from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.stages import Stage
 from ...core.types import Cohort, Memory, Reply, State, View
+from ...core.user_code.user_objects import user_defines
 from ...core.world import World
 from ...disparity.private_tables import LEAST, MOST
 from ..shared_scenarios import group_fairness
@@ -26,12 +27,14 @@ from .post_processing import OFFSETS, final_messages, final_stages
 from .releases import privacy_unit
 from .score_histograms import ScoreHistogram
 from .statistic import Statistic
+from .threshold_objective import Objective
 
 if TYPE_CHECKING:
     from ...engine.plan import Plan
     from ...experiments.experiment import Experiment
 
 TARGETS = 201   # shares of favourable answers that are tried
+TEMPERATURE = 2.0   # of the scores, unless plain accuracy is maximised: thresholds may then lie close to 0 or 1
 NOISY = 0.05    # share of a group that noise may pretend before it is said
 
 
@@ -42,8 +45,9 @@ class FairThresholds(Fairness):
     A sample's score is the predicted probability p of the favourable label. After the last round, each evaluation
     client sends a histogram of its training scores per group and label, integers [C, G 2 bins]. The server returns the
     thresholds as offsets to the outputs, [C, G 2]. Each group's selection rate moves a fraction `strength` of the way
-    from its value at p = 1/2 to a common rate r, the most accurate of 201 candidates. A group without samples keeps the
-    threshold 1/2.
+    from its value at p = 1/2 to a common rate r, the best of 201 candidates. A group without samples keeps the
+    threshold 1/2. The task's primary metric chooses r if it is balanced accuracy, F1 or the Jaccard index. Otherwise
+    accuracy does, with the class weights of the loss.
 
     - "global": one threshold per group, over all clients.
     - "local": each client closes its own gap with its own r, and sends nothing.
@@ -56,7 +60,7 @@ class FairThresholds(Fairness):
     `run.predict` and `run.save_model` apply the thresholds and need each sample's group: the frame's sensitive column,
     or `group=`. `run.views["thresholds"]` shows them.
 
-    Raises BadInput for fields out of range and, before the run, unless there are two groups, two classes and a
+    Raises BadInput for fields out of range and, before the run, unless there are groups, two classes and a
     favourable label. Source: Hardt et al. (2016). Differs: one deterministic threshold per group, without randomised
     predictions; the histograms and `strength` are additions.
     """
@@ -118,6 +122,8 @@ class FairThresholds(Fairness):
     def remarks(self, plan: Plan) -> Iterator[str]:
         yield Note("fairness = fair_thresholds treats people differently by group: whoever deploys the model must know "
                    "each person's group and be allowed to use it")
+        if objective := self._objective(plan.world):
+            yield Note(f"the group thresholds maximise {objective.label}")
         if self.epsilon is None or self.stays:
             return
         people = int(torch.bincount(plan.world.shards.group.cpu()).min())
@@ -144,11 +150,16 @@ class FairThresholds(Fairness):
     def _histogram(self, unit: str) -> ScoreHistogram:
         return ScoreHistogram.suiting(unit, self.bins, needs_labels=self.gap == "opportunity")
 
+    def _objective(self, world: World) -> Objective | None:
+        # A subclass's own steps expect bins of equal width, and `cuts` with one argument.
+        return None if user_defines(self, "answer", "reply", "cuts") else Objective.of(world)
+
     def answer(self, world: World, start: Tensor, ids: Tensor) -> Tensor:
         good, groups = good_label(world), len(world.data.groups)
         counts = torch.zeros(len(ids) * groups * 2 * self.bins, dtype=world.dtype, device=world.device)
+        temperature = TEMPERATURE if self._objective(world) else 1.0
         for look in looks(world, start, ids):
-            score = (look.outputs[..., good] - look.outputs[..., 1 - good]).sigmoid()
+            score = ((look.outputs[..., good] - look.outputs[..., 1 - good]) / temperature).sigmoid()
             cell = (look.who[:, None] * groups + look.group) * 2 + (look.y == good)
             cell = cell * self.bins + (score * self.bins).long().clamp(max=self.bins - 1)
             counts.index_add_(0, cell.flatten(), look.there.flatten())
@@ -162,15 +173,20 @@ class FairThresholds(Fairness):
     def reply(self, world: World, answers: Tensor, shares: Tensor, mine: Memory) -> Reply:
         good = good_label(world)
         counts = answers.cpu().double().view(len(answers), len(world.data.groups), 2, -1)   # 1: the favourable label
-        cut = self.cuts(counts.sum(0, keepdim=True) if self.scope == "global" else counts)
+        if self.scope == "global":
+            counts = counts.sum(0, keepdim=True)
+        objective = self._objective(world)
+        cut = self.cuts(counts, objective) if objective else self.cuts(counts)
         warning = ""
         if world.privacy_unit and not self.stays:
             cut, warning = self._histogram(world.privacy_unit).probability(cut), hidden_groups(world, answers)
+        elif objective:
+            cut = (TEMPERATURE * cut.logit()).sigmoid()
         added = torch.zeros(*cut.shape, 2, dtype=torch.float64)
         added[..., good] = 1 - 2 * cut if _one_probability(world) else -cut.logit(1e-6)
         return Reply(added.flatten(1).expand(len(answers), -1).to(answers), warning=warning)
 
-    def cuts(self, counts: Tensor) -> Tensor:
+    def cuts(self, counts: Tensor, objective: Objective | None = None) -> Tensor:
         """Compute thresholds [K, G] from score histograms [K, G, 2, bins], with the favourable label second."""
         bins = counts.shape[-1]
         above = torch.nn.functional.pad(counts.flip(-1).cumsum(-1).flip(-1), (0, 1))   # scores from each edge on
@@ -180,7 +196,6 @@ class FairThresholds(Fairness):
             there = there & (there.sum(1, keepdim=True) > 1)   # else there is nothing to compare
         rate = torch.where(there, given / given[..., :1], 0.0).clamp(0, 1)   # from 1 down to 0 …
         rate = (rate.cummin(-1).values + rate.flip(-1).cummax(-1).values.flip(-1)) / 2   # … also through noise
-        right = above[:, :, 1] - above[:, :, 0] + above[:, :, 0, :1]
         half = torch.full_like(rate[..., :1], bins / 2)
         own = _at(rate, half)
         goal = own + self.strength * (torch.linspace(0, 1, TARGETS, dtype=rate.dtype) - own)   # [K, G, TARGETS]
@@ -188,8 +203,11 @@ class FairThresholds(Fairness):
         high, low = rate.gather(-1, edge - 1), rate.gather(-1, edge)
         place = edge - 1 + ((high - goal) / (high - low).clamp(min=1e-12)).clamp(0, 1)
         place = torch.where(there & ((goal - own).abs() > 1e-9), place, half)
-        score = _at(right, place).sum(1)                                     # [K, TARGETS]
-        score = score if self.scope == "local" else score.sum(0, keepdim=True)
+        selected = _at(above, place[:, :, None].expand(-1, -1, 2, -1))       # [K, G, label, TARGETS]
+        confusion = torch.stack([above[..., :1] - selected, selected], -1).sum(1).transpose(1, 2)
+        if self.scope != "local":
+            confusion = confusion.sum(0, keepdim=True)
+        score = objective(confusion) if objective else confusion.diagonal(dim1=-2, dim2=-1).sum(-1)   # [K, TARGETS]
         best = score.round(decimals=6).argmax(-1)                            # sums in another order choose the same
         return place.gather(-1, best.view(-1, 1, 1).expand(*place.shape[:2], 1))[..., 0] / bins
 

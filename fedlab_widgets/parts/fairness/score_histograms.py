@@ -11,6 +11,7 @@ from ...core.world import World
 from . import noisy_counts
 from .group_losses import good_label
 from .statistic import Sample, Sums, in_cell
+from .threshold_objective import label_weights
 
 CLIENT_BINS = 6   # at most, under client-level DP, where each bin's noise is worth several clients
 
@@ -41,6 +42,9 @@ class ScoreHistogram:
         counts = noisy_counts.by_group(world, sums)
         if not self.by_label:
             p = self.probability((torch.arange(self.bins, dtype=torch.float64) + 0.5) / self.bins)
+            weights = label_weights(world)
+            if weights[0] != weights[1]:   # they have multiplied the model's odds
+                p = (p.logit() - (weights[1] / weights[0]).log()).sigmoid()
             counts = torch.cat([counts * (1 - p), counts * p], -1)
         return counts.flatten(1)
 

@@ -97,15 +97,14 @@ class FairnessFeed:
 def advice(found: Predictions, e: Experiment) -> Advice:
     """What the decomposition means and, where one is known to help, the mitigation that the button applies.
 
-    Group thresholds are the only built-in mitigation that closes either gap at either scope. They need two groups and
-    two classes, and do not target equalised odds. A private run gets them only if it protects their histograms too.
+    Group thresholds are the only built-in mitigation that closes either gap at either scope. They need two classes,
+    and do not target equalised odds. A private run gets them only if it protects their histograms too.
     """
     from ...parts.fairness.fair_thresholds import FairThresholds
     from ...parts.fairness.releases import mechanisms, releases_of
 
     text, scope = explain(found.reading)
-    binary = len(found.groups) == len(found.labels) == 2
-    if not scope or not binary or found.criterion == "odds":
+    if not scope or len(found.labels) != 2 or found.criterion == "odds":
         return Advice(text)
     part = FairThresholds.model_validate({"scope": scope, "gap": found.criterion})
     changes: dict[str, Any] = {"fairness": (*(other for other in e.fairness if not other.decides), part)}
