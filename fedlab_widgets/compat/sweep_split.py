@@ -34,7 +34,8 @@ def with_stored_split(e: Experiment, out: Path) -> Experiment:
         with suppress(OSError, ValueError, LookupError, TypeError):   # damage is reported when the run is opened
             stored = json.loads(spec.read_bytes())["task"]
             if _same_input(e.task, stored, spec.parent):
-                return e if stored.get("stratified") else e.changed(task=_as_stored(e.task, stored))
+                task = _as_stored(e.task, stored)
+                return e if task is e.task else e.changed(task=task)
     return e
 
 
@@ -46,6 +47,9 @@ def _same_input(task: Any, stored: dict[str, Any], run: Path) -> bool:
 
 def _as_stored(task: Any, stored: dict[str, Any]) -> Any:
     fields = dict(task)
+    if stored.get("stratified"):   # only the scale of long-tailed features may have changed since
+        is_current = stored.get("sha256") == fields.get("sha256")
+        return task if is_current else task.model_copy(update={"sha256": stored["sha256"]})
     earlier: dict[str, Any] = {name: value for name, value in UNSTRATIFIED.items() if name in fields}
     if "positive" in fields and "positive" not in stored and task.positive == task.favourable:
         earlier["positive"] = None

@@ -49,7 +49,7 @@ class Rows(dict):
 _ROWS: WeakValueDictionary[str, Rows] = WeakValueDictionary()
 _LAST: deque[Rows] = deque(maxlen=3)   # whoever makes a task anew in a later cell has them still
 SCHEMAS: dict[str, dict] = {}   # of the tasks that were made from tables, by fingerprint; see `table_schema`
-MOST_EARLIER = 6   # each holds on to its input, and a task may be made many times
+MOST_EARLIER = 7   # each holds on to its input, and a task may be made many times
 UNTITLED = "my data"
 FAR = 100.0        # numbers of a feature beyond which steps are too long for the others
 

@@ -125,6 +125,7 @@ class Plan:
     join: party_tables.Join | None = None
     split_by: Mapping[str, Any] = field(default_factory=dict)   # those arguments of `from_arrays`
     by_mean: bool = False   # centre every column on its mean, as versions up to 0.6 did
+    bounds_tails: bool = True   # in regression; versions up to 0.7 did not
     all_rows: AllRows | None = None   # None ignores the rows that are left out, as earlier versions did
     validation_rows: pd.DataFrame | None = None   # those that a mask selects, indexed by position; they are not `used`
 
@@ -137,7 +138,9 @@ class Plan:
             if file.get("names"):
                 file["names"] = list(map(str, file["names"]))
             files += [file] * (file not in files)
-        schema = {"columns": [learnt_of(self.rows[name], kind, self.by_mean) for name, kind in self.kinds.items()],
+        bounded = self.bounds_tails and self.kind == "regression"
+        columns = [learnt_of(self.rows[name], kind, self.by_mean, bounded) for name, kind in self.kinds.items()]
+        schema = {"columns": columns,
                   "roles": {role: name if name is None else str(name) for role, name in self.roles.items()},
                   "files": files}
         return self.join.added_to(schema) if self.join else schema
@@ -333,7 +336,10 @@ def from_table(load: Callable[[], Table], earlier: Callable[[], Table] | None, c
         if read is earlier and isinstance(test, (str, os.PathLike)):
             test = earlier_tables.of_file(test, **reading or {}).frame
         then = choices if read is load else choices | {"test": test}
-        planned_then = replace(plan(read(), **_planning(then)), by_mean=by_mean, all_rows=None)
+        return made_as(read, then, by_mean=by_mean, all_rows=None)
+
+    def made_as(read: Callable[[], Table], then: dict[str, Any], **rules: Any) -> str:
+        planned_then = replace(plan(read(), **_planning(then)), bounds_tails=False, **rules)
         old, its_schema = _task(planned_then, name, False, then)
         if schema_of(old) is None:
             put_schema(old, its_schema)
@@ -344,6 +350,8 @@ def from_table(load: Callable[[], Table], earlier: Callable[[], Table] | None, c
         earlier_read_as(task, partial(read_as, read))
     if not planned.used.all():
         earlier_read_as(task, partial(read_as, load, by_mean=False))
+    if planned.kind == "regression":
+        earlier_read_as(task, partial(made_as, load, choices))
     return made_by(task, "fl.from_frame(frame, ", choices, name)
 
 

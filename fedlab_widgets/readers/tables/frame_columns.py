@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
 MOST_VALUES = 100   # different texts of a column: each becomes a feature
 MAX_EIGENVALUE = 6.0
+MAX_FEATURE = 16.0   # in regression; from 18 on, one sample in a default batch makes a step of SGD overshoot
 NUMBERS = {"integer", "floating", "mixed-integer-float", "decimal"}
 DATES = {"datetime64", "datetime", "date"}
 REFUSED = {"timedelta64", "timedelta", "time", "complex", "bytes"}
@@ -126,11 +127,12 @@ def regression_scale(x: np.ndarray) -> float:
     return float(0.5 ** (np.ceil(np.log2(max(np.linalg.norm(vector) / MAX_EIGENVALUE, 1))) / 2))
 
 
-def learnt_of(column: pd.Series, kind: Kind, by_mean: bool = False) -> LearntTexts | LearntNumbers:
+def learnt_of(column: pd.Series, kind: Kind, by_mean: bool = False,
+              bounded: bool = False) -> LearntTexts | LearntNumbers:
     """What is needed to make the same features of other rows, as plain values.
 
     Unless `by_mean`, a column is centred on its median where outliers move the mean so far that float32 would merge
-    the other values.
+    the other values. If `bounded`, the divisor of a long-tailed column is doubled until no value exceeds MAX_FEATURE.
     """
     about = {"name": str(column.name), "sort": kind.sort, "features": list(kind.features), "held": list(kind.held)}
     if kind.sort == "text":
@@ -141,8 +143,11 @@ def learnt_of(column: pd.Series, kind: Kind, by_mean: bool = False) -> LearntTex
     median, mean = float(np.median(values[~gaps])), float(values.mean())
     low, high = np.quantile(np.unique(values[::1 + len(values) // 10_000]), [0.25, 0.75], method="lower")
     merges = abs(mean - median) > 1e5 * (high - low) > 0
+    deviation, farthest = float(values.std()), np.abs(values - mean).max()
+    while bounded and farthest > MAX_FEATURE * deviation > 0:
+        deviation *= 2
     return about | {"median": median, "mean": median if merges and not by_mean else mean,
-                    "deviation": float(values.std()), "whole": bool(((values == values.round()) | gaps).all())}
+                    "deviation": deviation, "whole": bool(((values == values.round()) | gaps).all())}
 
 
 def _different(column: pd.Series):
