@@ -183,7 +183,8 @@ class Search:
         """Whether a better value may lie outside the grid. Zero is the end of most ranges, so it does not count."""
         for path, value in self.settings(trial).items():
             grid = [*self.values[path].values()]
-            if all(isinstance(each, Real) for each in grid) and value and value in (min(grid), max(grid)):
+            is_range = len(grid) > 1 and all(isinstance(each, Real) for each in grid)
+            if is_range and value and value in (min(grid), max(grid)):
                 return True
         return False
 

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import numpy as np
 import pytest
+import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.drawing.chart import Points
@@ -96,6 +97,13 @@ def test_neither_easy_seeds_nor_noise_lift_an_entry_with_few_seeds():
     assert table.method.tolist() == ["high", "entry", "low", "noisy"] and table["rank"].tolist() == [1, 2, 3, 3]
 
 
+def test_a_copy_with_few_seeds_does_not_outrank_its_baseline():
+    accuracies, gaps = [0.8, 0.84] * 5, [0.1, 0.2] * 5
+    table = board_of("fairness", best=[[0.85] * 10, [0.05] * 10], baseline=[accuracies, gaps],
+                     entry=[accuracies[:2], gaps[:2]]).table().set_index("method")
+    assert table["rank"].to_dict() == {"best": 1, "baseline": 2, "entry": 2} and table.frontier.entry == "undecided"
+
+
 def test_small_losses_do_not_add_up_along_a_frontier():
     rows = {f"step {i}": [[0.85 - 0.003 * i] * 3, [0.1 - 0.02 * i] * 3] for i in range(4)}
     assert board_of("fairness", **rows).table()["rank"].tolist() == [1] * 4
@@ -142,6 +150,11 @@ def test_more_work_or_more_clients_leave_the_setting(method, tuned, leaves):
     assert any(planned_departures(setting, method, setting.changed(method=method).changed(**tuned))) == leaves
 
 
+def one_step(model, loader, client, lr=0.1):
+    client.loss(model, *next(iter(loader))).backward()
+    torch.optim.SGD(model.parameters(), lr).step()
+
+
 class Longer(fl.Method):
     def train(self, model, loader, client):
         return self.sgd(model, loader, lambda x, y: client.loss(model, x, y), epochs=3)
@@ -149,7 +162,8 @@ class Longer(fl.Method):
 
 @pytest.mark.long
 @pytest.mark.parametrize("problem, method, tune, leaves", [
-    ("skew", Longer(), {}, True), ("bytes", fl.TopK(), {"local.steps": [25]}, True),
+    ("skew", Longer(), {}, True), ("skew", fl.Adam(), {}, True), ("bytes", fl.TopK(), {"local.steps": [25]}, True),
+    ("bytes", fl.Centralised(), {}, True), ("attacks", "fedsgd", {}, True), ("bytes", one_step, {}, True),
     ("privacy", fl.Gaussian(epsilon=2, delta=5e-4), {}, True),
     ("privacy", fl.Gaussian(epsilon=2, delta=1e-6), {}, False),
     ("privacy", fl.FedAvg(), {"privatise.delta": [5e-4]}, True)])
@@ -296,7 +310,7 @@ def test_a_function_counts_with_its_worst_attack_and_a_codec_with_its_bytes(smal
 @pytest.mark.long
 @pytest.mark.parametrize("problem, method, how", [
     ("drift", None, {}), ("skew", fl.Ditto(), {}), ("skew", fl.Reweigh(), {}), ("skew", fl.Gaussian(), {}),
-    ("privacy", fl.Median(), {}), ("attacks", fl.Bulyan(f=4), {}), ("skew", fl.Adam(), {}), ("skew", 3, {}),
+    ("privacy", fl.Median(), {}), ("attacks", fl.Bulyan(f=4), {}), ("skew", 3, {}),
     ("skew", fl.FedAvg(), {"seeds": 1}), ("skew", fl.FedAvg(), {"seeds": 11}),
     ("bytes", [fl.TopK(), fl.Ditto()], {}), ("bytes", [fl.TopK(), fl.TopK(fraction=0.2)], {}),
     ("skew", fl.FedAvg(), {"tune": {"method.mu": [1, 2]}}), ("skew", fl.FedProx(), {"tune": {"method.mu": [-1]}})])

@@ -23,6 +23,7 @@ from ...experiments.paths import has_path
 from ...runs.run import Run
 from ..sweep import run_sweep
 from ..sweep_grid import Grid, slug, up_to_date
+from ..sweep_methods import changed
 from ..sweep_record import topic
 from ..sweep_results import Sweep
 from ..sweep_tuning import EDGE
@@ -74,8 +75,12 @@ class Entry:
 
     def experiment(self, challenge: Challenge) -> Experiment:
         """Its experiment before tuning. Raises BadInput if it does not fit the problem."""
-        e = challenge.experiment.changed(**self.changes).changed(method=self.method)
-        if e.own_models and not challenge.personalised:
+        setting = challenge.experiment.changed(**self.changes)
+        try:
+            e = setting.changed(method=self.method)
+        except BadInput:   # as in a sweep, it may still run with a mark
+            e = changed(setting, {METHOD: self.method})
+        if e.own_models and not e.distribute.pools and not challenge.personalised:
             raise BadInput("it gives each client its own model, but this problem scores one global model; use the "
                            'problem "personalisation"')
         if lacks_groups(e):

@@ -21,8 +21,8 @@ Wins = Collection[tuple[str, str]]  # pairs of a row and one that it beats
 class Standing(NamedTuple):
     """A row's place. In a trade-off, `rank` is 1 on the frontier, 2 on that of the remaining rows, and so on.
 
-    A row that leaves the setting has no rank. `frontier` is "undecided" for a row of rank 1 if another has the better
-    mean in both columns, so that only noise keeps it unbeaten; "yes" for the others of rank 1; and otherwise empty.
+    A row that leaves the setting has no rank. `frontier` is "undecided" for an unbeaten row if another has the better
+    mean in both columns, "yes" for other unbeaten rows, and otherwise empty.
     """
 
     name: str
@@ -70,12 +70,14 @@ def standings(challenge: Challenge, rows: Mapping[str, Row]) -> list[Standing]:
     }
     wins = {pair for pair, own in effects.items() if _is_win(own)}
     ties = [pair for pair, own in effects.items() if not any(effect.direction for effect in own)]
-    ties += itertools.permutations([name for name in last if not has_failed(rows[name])], 2)
-    ranks = _layers(order, wins) if challenge.cost else _shared_places(order, wins)
+    leads = {pair for pair, own in effects.items() if all(effect.gain > 0 for effect in own)}
+    # With few seeds, a row is hard to beat. That must not lift it above rows that have more.
+    presumed_wins = {(name, other) for name, other in leads if rows[name].seeds > rows[other].seeds}
+    ranks = _layers(order, wins | presumed_wins) if challenge.cost else _shared_places(order, wins)
     last_rank = max(ranks.values(), default=1) + 1 if challenge.cost else len(order) + 1
     ranks |= dict.fromkeys(last, last_rank)
-    trailing = {other for (_, other), own in effects.items() if all(effect.gain > 0 for effect in own)}
-    unbeaten = [name for name in order if challenge.cost and ranks[name] == 1]
+    beaten, trailing = ({other for _, other in pairs} for pairs in (wins, leads))
+    unbeaten = [name for name in order if challenge.cost and name not in beaten]
     frontier = {name: "undecided" if name in trailing else "yes" for name in unbeaten}
     return [
         Standing(name, ranks.get(name), tuple(other for own, other in ties if own == name), frontier.get(name, ""))

@@ -60,7 +60,7 @@ class Leaderboard:
             One row per `method`, with its `rank`, the mean and `_std` of each metric, the names that it is
             `tied_with`, the `tuned` values, the numbers of `trials` and `seeds`, and whether it is `yours` or no better
             than a `constant`. In a trade-off, rank 1 is the frontier, rank 2 that of the remaining rows, and so on;
-            `frontier` says whether that place is "undecided". The rank is NaN if the row leaves the setting, and
+            `frontier` is "yes", "undecided" or empty. The rank is NaN if the row leaves the setting, and
             `marks` says how. The metrics are NaN if a run failed. Example: `fl.leaderboard("skew").table()`.
         """
         import pandas as pd
@@ -104,7 +104,8 @@ class Leaderboard:
         body = [[rf"\textbf{{{latex(text)}}}" if name in self.sweeps else latex(text) for text in row.values()]
                 for row, (name, *_) in zip(texts, self._order, strict=True)]
         columns = "rl" + "c" * (len(texts[0]) - 2)
-        return written(path, booktabs(columns, [*map(latex, texts[0])], body, self.caption), "utf-8")
+        caption = f"{self.caption} The added methods are in bold." if self.sweeps else self.caption
+        return written(path, booktabs(columns, [*map(latex, texts[0])], body, caption), "utf-8")
 
     @property
     def caption(self) -> str:
