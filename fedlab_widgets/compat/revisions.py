@@ -74,6 +74,7 @@ class Change(Enum):
     POOLED_TRAINING_ONLY = 9, "centralised training also pooled the validation samples, and was scored as one client"
     GAPS_OF_ALL_CLIENTS = 9, "gaps counted only the evaluation clients, and a tiny group could blank or decide them"
     TABLES_OF_SELECTED_MODEL = 9, "with early stopping, the tables of clients and groups described the last model"
+    TEST_RESULTS_BY_CLASS = 9, "evaluations recorded no test results by class"
     FLAT_IMAGE_BATCHES = 9, "an MLP on the plain path evaluated 64 images at a time, with other rounding"
     WEIGHTS_AFTER_CLIPPING = 9, "DP-SGD applied class weights before clipping, and used autograd for a single logit"
     THRESHOLD_OBJECTIVE = 9, "group thresholds maximised plain accuracy, whatever the task's metric and class weights"

@@ -115,8 +115,10 @@ class Evaluated(Event):
     group_sizes: list[int] | None = None                # their number in each group, unless either table has it
     # Columns of `Run.clients`, if the run may end with this model. An extended run repeats the round without them.
     client_tests: dict[str, list[Any]] | None = field(default=None, repr=False, compare=False)
-    measured: ClassVar = ("client_tests",)
-    optional: ClassVar = ("gap_source", "group_counts", "group_sizes", "client_tests")
+    # The test samples of each class, and how many of them were predicted correctly.
+    test_by_class: list[list[int]] | None = field(default=None, repr=False, compare=False)
+    measured: ClassVar = ("client_tests", "test_by_class")
+    optional: ClassVar = ("gap_source", "group_counts", "group_sizes", "client_tests", "test_by_class")
 
 
 @dataclass(frozen=True)

@@ -292,7 +292,15 @@ def readings(e: Experiment, tables: Tables, round: int) -> Evaluated:
     return Evaluated(round, metrics, tables.ids.tolist() if flat else None, flat,
                      list(tables.counts.shape) if flat else None,
                      None if tables.shared is None else tables.shared.tolist(),
-                     by_client=by_client, by_group=tables.by_group, **_gap_fields(tables, bool(flat)))
+                     by_client=by_client, by_group=tables.by_group, test_by_class=_test_by_class(tables),
+                     **_gap_fields(tables, bool(flat)))
+
+
+def _test_by_class(tables: Tables) -> list[list[int]] | None:
+    confusion = tables.test_counts.sum(0)
+    if not confusion.any() or not Change.TEST_RESULTS_BY_CLASS.applies_to(tables.revision):
+        return None
+    return [confusion.sum(1).tolist(), confusion.diagonal().tolist()]
 
 
 def _gap_fields(tables: Tables, records_counts: bool) -> dict:

@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 from scipy import stats
 
-from fedlab_widgets.runs.comparison.rule import Effect, of_single_runs, of_totals, over_seeds
+from fedlab_widgets.runs.comparison.rule import Effect, of_single_runs, of_totals, over_seeds, shows_variation
 from fedlab_widgets.runs.comparison.sampling_error import binomial_error
 from fedlab_widgets.runs.report.run_metrics import describe
 
@@ -71,6 +71,12 @@ def test_the_bend_of_a_learning_curve_does_not_hide_a_steady_lead(rounds):
     assert of_single_runs(ACCURACY, stuck[:rounds], learning[:rounds], (0.003, 0.003)).verdict == "better"
     slow, fast = [0.3, 0.45, 0.68, 0.74, 0.76, 0.77, 0.775], [0.82, 0.83, 0.835, 0.836, 0.84, 0.838, 0.837]
     assert of_single_runs(ACCURACY, slow[-rounds:], fast[-rounds:], (0.003, 0.003)).verdict == "better"
+
+
+def test_equal_first_rounds_do_not_silently_remove_the_variation():
+    flat = np.full(5, 0.7)
+    assert of_single_runs(ACCURACY, flat, flat + [0, -0.01, -0.03, 0.04, 0.1], (0.02, 0.02)).verdict == "undecided"
+    assert [shows_variation(flat, flat + (np.arange(5) >= shared)) for shared in (1, 2, 4)] == [True, False, True]
 
 
 def test_the_rounds_before_a_branch_do_not_count_as_variation():

@@ -10,15 +10,17 @@ import pandas as pd
 import pytest
 import torch
 from scipy import stats
+from sklearn.metrics import balanced_accuracy_score
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.events import Started
+from fedlab_widgets.core.events import Evaluated, Started
+from fedlab_widgets.disparity.gap_sources import GapSource
 from fedlab_widgets.runs.comparison.changes import aimed_metrics
 from fedlab_widgets.runs.comparison.contrast import Contrast
 from fedlab_widgets.runs.comparison.pair import Pair
 from fedlab_widgets.runs.comparison.record import Record
 from fedlab_widgets.runs.comparison.sampling_error import sampling_error
-from fedlab_widgets.runs.report.run_metrics import BALANCED, describe
+from fedlab_widgets.runs.report.run_metrics import HELD_OUT_BALANCED, TEST_BALANCED, describe
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 
@@ -279,9 +281,13 @@ def test_with_a_rare_outcome_balanced_accuracy_tells_which_model_is_constant(tra
     always = train(task=by_recall, attack=fl.LabelFlip(liars=(0, 1, 2)))
     found = fl.difference(train(task=by_recall), always)
     assert always.reported["recall"] == 1 and [bool(side) for side in found.constant] == [False, True]
-    confusion = always.counts().sum((0, 1))
-    assert found.effects[BALANCED].after == pytest.approx((confusion.diagonal() / confusion.sum(1)).mean())
-    assert found.leading == ("recall", BALANCED) and found.verdicts[BALANCED] == "worse"
+    assert found.leading == ("recall", TEST_BALANCED) and found.verdicts[TEST_BALANCED] == "worse"
+
+    personalised = train(task=weighted, method=fl.LocalOnly())
+    for other, name, on in (broken, TEST_BALANCED, "test"), (personalised, HELD_OUT_BALANCED, "validation"):
+        samples = good.predict(on=on)
+        expected = balanced_accuracy_score(samples.targets, samples.predictions)
+        assert fl.difference(good, other).effects[name].before == pytest.approx(expected)
 
     # The few positives decide this gap, whichever criterion includes it.
     record = Record.of(good)
@@ -295,6 +301,19 @@ def test_two_positives_do_not_decide_the_gap_in_recall(train):
     run = train(task=fl.from_frame(tables[0], "approved", sensitive="sex", validation=tables[1], metrics="recall"))
     recall = run.groups.recall
     assert recall["x"] == 0 and run.reported["group_gap"] == pytest.approx(abs(recall["f"] - recall["m"]))
+
+
+def test_one_prediction_in_a_tiny_group_does_not_change_a_gap(plain):
+    def record(found, gap):
+        counts = [[[400, 0], [10, 90]], [[400, 0], [15, 85]], [[2, 0], [4 - found, found]]]
+        metrics = {"accuracy": 0.9, "parity_gap": 0.01, "opportunity_gap": gap, "odds_gap": gap}
+        event = Evaluated(1, metrics, group_counts=counts, gap_source=GapSource.TEST.value)
+        return Record(plain.experiment, [replace(Record.of(plain).start, groups=["f", "m", "x"]), event])
+
+    left_out, counted = record(1, 0.05), record(0, 0.9)
+    pair = Pair(left_out, counted)
+    assert pair.values("opportunity_gap") == pair.values("odds_gap") == pytest.approx((0.05, 0.05))
+    assert pair.unshared_groups == ["x"] and Pair(counted, counted).values("odds_gap") == (0.9, 0.9)
 
 
 def test_a_named_method_is_one_change(plain, train):

@@ -10,7 +10,7 @@ import numpy as np
 from ...core.language import numerals, translate
 from ..report.headline_metric import personalises
 from ..report.predictions import group_counts
-from ..report.run_metrics import BALANCED, describe
+from ..report.run_metrics import BALANCED, TEST_BALANCED, describe
 from .record import Record
 from .rule import Effect, quantile
 from .sampling_error import sampling_error
@@ -32,16 +32,19 @@ def predicts_one_class(record: Record, round: int) -> bool:
     counts = group_counts(event) if event else None
     if counts is None or not record.headlines[-1].predicts:
         return False
+    if sum(recall.positives > 0 for recall in record.recalls(TEST_BALANCED, round)) > 1:
+        return False
     return bool(np.count_nonzero(counts.sum((0, 1))) == 1 < np.count_nonzero(counts.sum((0, 2))))
 
 
 def against_chance(record: Record, round: int) -> Effect | None:
     """The same as `against_constant` for balanced accuracy, in which all constants tie; None unless a run needs it."""
-    value, metric = record.value(BALANCED, round), describe(BALANCED)
-    if math.isnan(value) or personalises(record.headlines):
+    name = next((name for name in BALANCED if round in record.curve(name)), None)
+    if name is None or personalises(record.headlines):
         return None
+    value, metric = record.value(name, round), describe(name)
     margin = quantile(math.inf) * sampling_error(record, metric, round)
-    return Effect(metric, 1 / len(record.recalls(round)), value, margin)
+    return Effect(metric, 1 / len(record.recalls(name, round)), value, margin)
 
 
 def shortfall(record: Record, round: int) -> Effect | None:
@@ -80,4 +83,4 @@ def _constant_value(effect: Effect) -> str:
     value = (
         translate("{share:.1f}%", share=100 * effect.before) if metric.unit else numerals(metric.format(effect.before))
     )
-    return translate("{value} in balanced accuracy", value=value) if metric.name == BALANCED else value
+    return translate("{value} in balanced accuracy", value=value) if metric.name in BALANCED else value

@@ -69,8 +69,8 @@ class Contrast:
         leading = list(dict.fromkeys([*aims, *headlines[:1], quality, *headlines[1:]]))
         leading = [name for name in leading if name in (*aims, quality) or name != self._after.metric.name]
         leading = [name for name in leading if any(pair.measured(name, any) for pair in pairs)]
-        if any(pair.measured(BALANCED, all) for pair in pairs) and BALANCED not in leading:
-            leading.append(BALANCED)
+        balanced = [name for name in BALANCED if any(pair.measured(name, all) for pair in pairs)]
+        leading = list(dict.fromkeys([*leading, *balanced[:1]]))
         further = [
             name
             for name in dict.fromkeys([*self._after.directions, *FURTHER])
@@ -132,6 +132,7 @@ class Contrast:
             yield translate("A run has not finished, so both are compared in the last round that they share.")
         if any(pair.has_selected_model for pair in pairs):
             yield translate("With early stopping, the model that was best on the validation samples is compared.")
+            yield translate("Costs cover all rounds that were trained.")
         if pairs[0].awaits_post_processing:
             yield post_processing_note()
         if len(pairs) == 1 and "seed" in self._changes:
@@ -143,6 +144,11 @@ class Contrast:
                 yield translate("{metric} is defined for only {n} of the seeds.", metric=name, n=defined)
         if (effects.keys() - withheld.keys()) & {*GAPS, *OF_GROUPS}:
             yield from _gap_notes(pairs[0])
+            if unshared := sorted({group for pair in pairs for group in pair.unshared_groups}):
+                yield translate(
+                    "Small groups that count in only one run's gap are left out of both; see their rates: {groups}.",
+                    groups=", ".join(unshared),
+                )
         if self._after.has_rare_outcome:
             yield translate(
                 "With so rare an outcome, accuracy says little; choose balanced accuracy or AUC as the metric."

@@ -11,13 +11,14 @@ import numpy as np
 from ...core.events import Evaluated
 from ...disparity.gap_sources import GapSource
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS
-from ..report.run_metrics import BALANCED, DISPARITIES, GAPS, TOTALS, Metric, describe
+from ..report.run_metrics import DISPARITIES, GAPS, HELD_OUT_BALANCED, TEST_BALANCED, TOTALS, Metric, describe
 from .record import Curve, Record
-from .rule import MIN_EVALUATIONS, RECENT, Effect, of_single_runs, of_totals
+from .rule import RECENT, Effect, of_single_runs, of_totals, shows_variation
+from .same_groups import on_same_groups
 from .same_samples import mismatch_of_test_sets, same_clients, same_features
 from .sampling_error import OF_GROUPS, client_scores, least_error, sampling_error
 
-ON_GAP_SAMPLES = (*GAPS, *OF_GROUPS, BALANCED)
+ON_GAP_SAMPLES = (*GAPS, *OF_GROUPS, HELD_OUT_BALANCED)
 ROUNDING = 1e-4  # the relative difference up to which two runs' losses are those of the same model
 
 
@@ -31,7 +32,6 @@ class Pair:
     """
 
     def __init__(self, before: Record, after: Record, round: int | None = None) -> None:
-        self.before, self.after = before, after
         self.failures = [record for record in (before, after) if record.failed and round is None]
         self._at_ends = round is None and before.finished and after.finished
         self.is_cut_short = round is None and not self._at_ends
@@ -42,6 +42,7 @@ class Pair:
             common = before.evaluations.keys() & after.evaluations.keys()
             last = max((number for number in common if round is None or number <= round), default=0)
             self.rounds = last, last
+        self.before, self.after, self.unshared_groups = on_same_groups(before, after, self.rounds)
 
     @cached_property
     def test_mismatch(self) -> str:
@@ -74,7 +75,7 @@ class Pair:
 
     def shows_variation(self, name: str) -> bool:
         """Whether there are enough earlier evaluations of a metric to estimate its variation between rounds."""
-        return min(map(len, self._series(name))) > MIN_EVALUATIONS
+        return shows_variation(*self._series(name))
 
     def effect(self, metric: Metric, comparisons: int = 1) -> Effect:
         """A metric's difference, with the interval for single runs."""
@@ -96,7 +97,8 @@ class Pair:
             return has_own_validation
         if name in ON_GAP_SAMPLES:
             return has_own_validation or all(event.gap_source == GapSource.TEST for event in self.evaluations)
-        return name in (*record.directions, "accuracy", "loss", "attack_success") and record.start.test_rows > 0
+        on_test_set = (*record.directions, "accuracy", "loss", "attack_success", TEST_BALANCED)
+        return name in on_test_set and record.start.test_rows > 0
 
     def shared_error(self, effect: Effect) -> float:
         """The sampling error of a difference that more seeds do not reduce, if they share the samples."""

@@ -25,7 +25,7 @@ from ..privacy.privacy_guarantees import privacy_guarantees
 from ..report.headline_metric import headlines_of
 from ..report.predictions import favourable_of, group_counts
 from ..report.primary_metric import PrimaryMetric, client_history
-from ..report.run_metrics import BALANCED, column_of, cumulative_costs
+from ..report.run_metrics import BALANCED, TEST_BALANCED, column_of, cumulative_costs
 from ..store.run_folder import SPEC
 
 if TYPE_CHECKING:
@@ -102,10 +102,10 @@ class Record:
             for name, value in (derived | event.metrics).items():
                 if value is not None and math.isfinite(value):
                     found[name][event.round] = value
-        if self.needs_balanced_accuracy:
-            recalls = {round: self.recalls(round) for round in self.evaluations}
+        for name in BALANCED if self.needs_balanced_accuracy else ():
+            recalls = {round: self.recalls(name, round) for round in self.evaluations}
             balanced = {round: fmean(each.rate for each in own) for round, own in recalls.items() if len(own) > 1}
-            found |= {BALANCED: balanced} if balanced else {}
+            found |= {name: balanced} if balanced else {}
         return dict(found)
 
     @property
@@ -119,15 +119,21 @@ class Record:
         has_weights = self.metric.is_class_accuracy and self.start.settings.get("weighs_classes", False)
         return self.has_rare_outcome or has_weights or self.metric.name in self.start.positives
 
-    def recalls(self, round: int) -> list[Rate]:
-        """The recall of each class that occurs among a round's held-out samples; none without their counts."""
+    def recalls(self, name: str, round: int) -> list[Rate]:
+        """The recall of each class among the samples of a `BALANCED` metric; none without their counts."""
         event = self.evaluations.get(round)
-        counts = group_counts(event) if event else None
-        if counts is None or not self.headlines[-1].predicts:
+        if event is None or not self.headlines[-1].predicts:
             return []
-        confusion = counts.sum(0)
-        rates = map(Rate, self.start.labels, confusion.sum(1).tolist(), confusion.diagonal().tolist())
-        return [rate for rate in rates if rate.n]
+        if name == TEST_BALANCED:
+            sizes, correct = event.test_by_class or ([], [])
+            # Clients' own models or thresholds each predict the whole test set, for which they are not meant.
+            if sum(sizes) != self.start.test_rows:
+                return []
+        elif (counts := group_counts(event)) is not None:
+            sizes, correct = counts.sum((0, 2)).tolist(), counts.sum(0).diagonal().tolist()
+        else:
+            return []
+        return [rate for rate in map(Rate, self.start.labels, sizes, correct) if rate.n]
 
     @cached_property
     def client_curves(self) -> dict[int, Curve]:

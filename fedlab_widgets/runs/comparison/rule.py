@@ -177,10 +177,7 @@ def of_single_runs(
     """
     covariance = CORRELATION * errors[0] * errors[1] if correlated else 0.0
     error = math.sqrt(errors[0] ** 2 + errors[1] ** 2 - 2 * covariance)
-    length = min(len(before), len(after))
-    differences = np.subtract(after[-length:], before[-length:])
-    # A branch shares its first rounds with its parent. The step at their end is an effect, and no variation.
-    differences = np.trim_zeros(differences, "f")
+    differences = _differences(before, after)
     # The last evaluation is left out, or the effect of post-processing would count as noise.
     earlier = differences[:-1]
     # So is the first third, if enough remain: there, a learning curve bends too much for a linear trend.
@@ -189,6 +186,22 @@ def of_single_runs(
     sampling_margin = quantile(math.inf, comparisons) * error
     margin = math.hypot(sampling_margin, quantile(degrees, comparisons) * deviation)
     return Effect(metric, float(before[-1]), float(after[-1]), margin, _limits(differences, sampling_margin))
+
+
+def shows_variation(before: Values, after: Values) -> bool:
+    """Whether `of_single_runs` can allow for the variation between rounds, or there is none before the last."""
+    differing = len(_differences(before, after))
+    return differing > MIN_EVALUATIONS or (differing <= 1 and min(len(before), len(after)) > MIN_EVALUATIONS)
+
+
+def _differences(before: Values, after: Values) -> np.ndarray:
+    """Without the first rounds that a branch shares with its parent: the step at their end is no variation.
+
+    A single shared round stays, since many methods begin like FedAvg.
+    """
+    length = min(len(before), len(after))
+    differences = np.subtract(after[len(after) - length :], before[len(before) - length :])
+    return differences if differences[:2].any() else np.trim_zeros(differences, "f")
 
 
 def _limits(differences: np.ndarray, sampling_margin: float) -> tuple[float, float]:

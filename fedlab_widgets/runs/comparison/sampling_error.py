@@ -31,8 +31,8 @@ def sampling_error(record: Record, metric: Metric, round: int) -> float:
     value = record.value(name, round)
     if name in GAPS:
         return _gap_error(_gap_rates(record, name, round))
-    if name == BALANCED:
-        errors = [binomial_error(recall.rate, recall.n) for recall in record.recalls(round)]
+    if name in BALANCED:
+        errors = [binomial_error(recall.rate, recall.n) for recall in record.recalls(name, round)]
         return math.hypot(*errors) / len(errors) if errors else math.nan
     if name in OF_GROUPS:
         return _group_error(record, name, round)
@@ -68,8 +68,8 @@ def _deciding_samples(record: Record, name: str, round: int) -> float:
     if name in GAPS:
         rates = _gap_rates(record, name, round)
         return harmonic_mean([rate.n for rate in rates]) / 2 if rates else 0.0
-    if name == BALANCED:
-        sizes = [recall.n for recall in record.recalls(round)]
+    if name in BALANCED:
+        sizes = [recall.n for recall in record.recalls(name, round)]
         return len(sizes) * harmonic_mean(sizes or [0])
     if name in OF_GROUPS:
         return min((size for _, size in _group_scores(record, round)), default=0)

@@ -16,9 +16,11 @@ from ...core.errors import BadInput
 from ...core.events import Started
 from ...core.identifiers import match
 from ...core.user_code.user_objects import implements, runs_user_code
-from ...engine.build_world import cpu_world
+from ...engine.build_world import cpu_world, rows_of
 from ...experiments.experiment import Experiment
 from ...parts.net.special_modules import Proxy
+from ...parts.partition.natural import client_names
+from ...parts.task.arrays import has_rows
 from ...parts.task.base import Task
 from ...parts.task.recommendation import Recommendation
 from ...parts.task.supervised import Supervised
@@ -100,6 +102,9 @@ def client_id(run: Run, client: Any) -> int | None:
         return client if client is None else int(client)
     clients = next((event.clients for event in run.events if isinstance(event, Started)), [])
     ids = {each["name"]: each["client"] for each in clients if "name" in each}
+    e = run.experiment
+    if ids and isinstance(client, str) and client not in ids and has_rows(e.task):   # it may not be evaluated
+        ids |= {name: i for i, name in enumerate(client_names(e.partition, rows_of(e.task)))}
     if not isinstance(client, str) or (name := match(client, ids)) is None:
         example = f" or name, such as {next(iter(ids))!r}" if ids else ""
         raise BadInput(f"client = {client!r:.60} is not a valid client; give one client's ID{example} (see "

@@ -34,7 +34,7 @@ OF_PRIMARY = {"mean_client": "Mean client {}", "worst_client": "Worst client {}"
 ON_OWN_DATA = ("Each client's model, personalised if the method has one, is scored on that client's validation "
                "samples.")
 ON_TEST_SET = "Personalised models are scored on the global test set here, not on their own clients' data."
-WHY_BALANCED = ("Balanced accuracy is the mean recall of the classes, on the validation samples or those of the gaps. "
+WHY_BALANCED = ("Balanced accuracy is the mean recall of the classes, on {}. "
                 "It is added because the main metric can favour a model that ignores a class.")
 ONE_RUN = "Each ε holds for one run alone: runs with the same seed draw the same noise."
 GAPS = {"parity_gap": "Demographic parity difference", "opportunity_gap": "Equal opportunity difference",
@@ -49,7 +49,9 @@ COSTS = {"loss": "Test loss", "epsilon": "Privacy spent (ε)", "megabytes": "Com
 BYTE_COLUMNS = {"megabytes": ("bytes_up", "bytes_down"), "upload_mb": ("bytes_up",), "download_mb": ("bytes_down",)}
 TOTALS = {"round", "epsilon", "site_epsilon", "tables_epsilon", "megabytes", "upload_mb", "download_mb", "seconds",
           "simulated", "time", "trips"}
-BALANCED = "held_out_balanced_accuracy"   # on the samples behind the gaps; comparisons derive it from their counts
+TEST_BALANCED, HELD_OUT_BALANCED = "test_balanced_accuracy", "held_out_balanced_accuracy"
+# Comparisons derive them from counts, and use the first that both runs have.
+BALANCED = {TEST_BALANCED: "the test set", HELD_OUT_BALANCED: "the validation samples or those of the gaps"}
 IN_BITS = ("global_disparity", "local_disparity", "unique", "redundant", "masked", "unique_corrected",
            "redundant_corrected", "masked_corrected")
 DISPARITIES = {*GAPS, "group_gap", *IN_BITS}   # a constant prediction can minimise these
@@ -111,8 +113,8 @@ def describe(name: str, primary: PrimaryMetric = PrimaryMetric(), headlines: Seq
         return Metric(name, f"{GAPS[gap]}, {groups[:-1].replace(' - ', ' − ')}", "points", signed=True)
     if name in GAPS:
         return Metric(name, f"{GAPS[name]}, absolute", "points", False)
-    if name == BALANCED:
-        return Metric(name, "Balanced accuracy", "%", True, about=WHY_BALANCED)
+    if name in BALANCED:
+        return Metric(name, "Balanced accuracy", "%", True, about=WHY_BALANCED.format(BALANCED[name]))
     if name == "forgetting":
         return Metric(name, "Forgetting", "points", False)
     if name in COSTS:

@@ -64,7 +64,7 @@ def sentence(difference: Difference, run: Record, criterion: str = "parity", als
     ]
     if difference.constant[1] or _attack_persists(difference, run):
         clauses = list(map(_unpraised, clauses))
-    elif difference.verdicts.get(BALANCED) == "worse":  # other scores then rise because a class is ignored
+    elif "worse" in map(difference.verdicts.get, BALANCED):  # other scores then rise because a class is ignored
         clauses = [_unpraised(clause) if clause.metric not in TOTALS else clause for clause in clauses]
     reasons = [difference.withheld[name] for name in (*shared, "worst_client") if name in difference.withheld]
     return Sentence(clauses, list(dict.fromkeys(reasons)))

@@ -14,7 +14,7 @@ from fedlab_widgets.runs.comparison.contrast import Contrast, few_evaluations_no
 from fedlab_widgets.runs.comparison.record import Record
 from fedlab_widgets.runs.comparison.rule import Effect
 from fedlab_widgets.runs.report.client_results import ClientResults
-from fedlab_widgets.runs.report.run_metrics import BALANCED, describe
+from fedlab_widgets.runs.report.run_metrics import TEST_BALANCED, describe
 from fedlab_widgets.widgets.lab import board_feed
 from fedlab_widgets.widgets.lab.board import Board
 from fedlab_widgets.widgets.lab.findings import Findings, Side
@@ -98,7 +98,7 @@ def test_a_constant_model_is_named_first_and_not_praised(records):
 
 
 def test_accuracy_is_not_praised_if_it_comes_from_ignoring_a_class(records):
-    effects = {"upload_mb": (5, 1, 0), "accuracy": UP, BALANCED: DOWN}
+    effects = {"upload_mb": (5, 1, 0), "accuracy": UP, TEST_BALANCED: DOWN}
     difference = with_effects(records["plain"], effects, leading=tuple(effects))
     assert colours(sentence(difference, records["plain"])) == list(zip(effects, [True, None, False], strict=True))
 
