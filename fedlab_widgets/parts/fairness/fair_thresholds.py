@@ -25,7 +25,7 @@ from .group_losses import good_label, problems_with_groups
 from .noisy_counts import hidden_groups
 from .post_processing import OFFSETS, final_messages, final_stages
 from .releases import privacy_unit
-from .score_histograms import ScoreHistogram
+from .score_histograms import ScoreHistogram, subdivided
 from .statistic import Statistic
 from .threshold_objective import Objective
 
@@ -176,7 +176,7 @@ class FairThresholds(Fairness):
         if self.scope == "global":
             counts = counts.sum(0, keepdim=True)
         objective = self._objective(world)
-        cut = self.cuts(counts, objective) if objective else self.cuts(counts)
+        cut = self.cuts(subdivided(counts), objective) if objective else self.cuts(counts)
         warning = ""
         if world.privacy_unit and not self.stays:
             cut, warning = self._histogram(world.privacy_unit).probability(cut), hidden_groups(world, answers)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+import numpy as np
 import torch
 from torch import Tensor
+from torch.nn import functional as F
 
 from ...core.world import World
 from . import noisy_counts
@@ -14,6 +16,16 @@ from .statistic import Sample, Sums, in_cell
 from .threshold_objective import label_weights
 
 CLIENT_BINS = 6   # at most, under client-level DP, where each bin's noise is worth several clients
+SUBDIVISIONS = 8
+
+
+def subdivided(counts: Tensor) -> Tensor:
+    """Histograms [..., SUBDIVISIONS * bins] that follow a smooth curve: a rare outcome's scores fill few bins."""
+    from scipy.interpolate import PchipInterpolator  # slow to import
+
+    bins = counts.shape[-1]
+    cumulative = PchipInterpolator(np.arange(bins + 1), F.pad(counts.cumsum(-1), (1, 0)).numpy(), axis=-1)
+    return torch.from_numpy(cumulative(np.linspace(0, bins, SUBDIVISIONS * bins + 1))).diff().contiguous()
 
 
 @dataclass(frozen=True)

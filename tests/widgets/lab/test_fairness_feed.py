@@ -114,6 +114,8 @@ def test_a_run_that_fails_before_it_starts_clears_the_last_runs_panels(trained):
 def test_there_is_no_button_where_thresholds_do_not_apply(tmp_path):
     found = fl.run(E, out=tmp_path / "run", progress=False).predictions()
     assert advice(found, E).changes and advice(found.under("odds"), E).changes is None
+    ages = E.changed(task=fl.Adult(sensitive="age"), partition=fl.IID(clients=2), rounds=1)
+    assert advice(fl.run(ages, out=tmp_path / "ages", progress=False).predictions(), ages).changes
     for e in (E.changed(fairness=fl.FairThresholds()), E.changed(privatise=fl.LocalNoise(epsilon=3.0)),
               E.changed(**{"evaluate.readings": [fl.Decomposition(epsilon=1.0)]})):
         assert advice(found, e).text and advice(found, e).changes is None
