@@ -103,7 +103,7 @@ def results(e, mitigations):
         return
     yield "majority class", scores(plain.metric, test, np.full_like(test.targets, np.bincount(test.targets).argmax()))
     yield "ε = 8", trained(local=PRIVATE)
-    if not e.task.has_groups:
+    if len(set(test.groups)) < 2:
         return
     for name in mitigations:
         yield f"ε = 8, {name}", trained(local=PRIVATE, fairness=MITIGATIONS[name])

@@ -18,7 +18,8 @@ CLIP = 1.5
 X = 2 * torch.randn(40, 4, generator=torch.Generator().manual_seed(0))
 Y = (X[:, 0] > 1.5).long()
 CROSS_ENTROPY = nn.CrossEntropyLoss(torch.tensor([0.5, 4.5]))
-BALANCING = 5 / 9, 5.0  # the same weights, with a mean of 1 if a tenth of the samples is positive
+POS_WEIGHT = nn.BCEWithLogitsLoss(pos_weight=torch.tensor([9.0]))
+BALANCING = 5 / 9, 5.0  # the cross-entropy's weights, with a mean of 1 if a tenth of the samples is positive
 
 
 class Closure(fl.Method):
@@ -26,12 +27,12 @@ class Closure(fl.Method):
         return self.sgd(model, loader, lambda x, y: client.loss(model, x, y))
 
 
-def mlp(outputs=2):
-    return nn.Sequential(nn.Linear(4, 300), nn.ReLU(), nn.Linear(300, outputs))
+def mlp(outputs=2, bias=True):
+    return nn.Sequential(nn.Linear(4, 300), nn.ReLU(), nn.Linear(300, outputs, bias))
 
 
-def cnn():
-    return nn.Sequential(nn.Conv2d(1, 300, 2), nn.ReLU(), nn.Flatten(), nn.Linear(300, 2))
+def cnn(outputs=2):
+    return nn.Sequential(nn.Conv2d(1, 300, 2), nn.ReLU(), nn.Flatten(), nn.Linear(300, outputs))
 
 
 def normalised():
@@ -47,11 +48,9 @@ PATHS = {
     "lazy": {"lazy": True},
     "equal weights": {"loss": nn.CrossEntropyLoss(torch.tensor([3.0, 3.0])), "factors": (1, 1)},
     "single logit": {"model": partial(mlp, 1), "loss": nn.BCEWithLogitsLoss(), "factors": (1, 1)},
-    "pos_weight": {
-        "model": partial(mlp, 1),
-        "loss": nn.BCEWithLogitsLoss(pos_weight=torch.tensor([9.0])),
-        "factors": (1, 9),
-    },
+    "convolution, single logit": {"model": partial(cnn, 1), "loss": nn.BCEWithLogitsLoss(), "factors": (1, 1)},
+    "no kernel": {"model": partial(mlp, 1, bias=False), "loss": POS_WEIGHT, "factors": (1, 9)},
+    "pos_weight": {"model": partial(mlp, 1), "loss": POS_WEIGHT, "factors": (1, 9)},
 }
 
 
@@ -59,10 +58,10 @@ def model_and_inputs(path, x):
     with torch.random.fork_rng(devices=[]):
         torch.manual_seed(0)
         model = path.get("model", mlp)().double()
-    return model, x.view(-1, 1, 2, 2) if path.get("model") is cnn else x
+    return model, x.view(-1, 1, 2, 2) if isinstance(model[0], nn.Conv2d) else x
 
 
-def noisy_sum(path, x=X, y=Y, noise=0.0, revision=REVISION, device="cpu", **settings):
+def noisy_sum(path, x=X, y=Y, noise=0.0, revision=REVISION, **settings):
     """One client's summed gradient in a step whose batch has every sample."""
     model, x = model_and_inputs(path, x)
     options = {"validation": 0, "loss": path.get("loss", CROSS_ENTROPY)}
@@ -74,10 +73,10 @@ def noisy_sum(path, x=X, y=Y, noise=0.0, revision=REVISION, device="cpu", **sett
     local = fl.PrivateSGD(lr=1, batch=100, steps=1, clip=CLIP, noise_multiplier=noise)
     e = fl.Experiment(task=task, net=model, local=local, partition=fl.IID(clients=1), rounds=1, precision="float64")
     e = e.changed(method=path.get("method", fl.FedAvg())).changed(**settings)
-    plan, executor = ready(e, path.get("executor"), device, revision=revision)
+    plan, executor = ready(e, path.get("executor"), "cpu", revision=revision)
     layout = plan.world.layout
     start = layout.flatten(plan.world.net, plan.world.dtype, plan.world.device)
-    return len(y) * layout.real.take(start - run(plan, 1, executor=executor)[0].model).cpu()
+    return len(y) * layout.real.take(start - run(plan, 1, executor=executor)[0].model)
 
 
 def sample_gradients(path, y=Y):

@@ -1,0 +1,50 @@
+"""Default regression copes with long-tailed features, and runs of earlier releases keep their scaling."""
+
+import math
+
+import numpy as np
+import pandas as pd
+import pytest
+from sklearn.linear_model import LinearRegression
+from sklearn.metrics import r2_score
+
+import fedlab_widgets as fl
+from fedlab_widgets.parts.task.arrays import same_data
+from fedlab_widgets.readers.tables import frame_columns
+
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+FEATURES = ["income", "rooms"]
+
+
+def houses(size, seed):
+    """The long tail matters for the price, so cutting it off would not do."""
+    rng = np.random.default_rng(seed)
+    frame = pd.DataFrame({"income": rng.normal(size=size), "rooms": rng.lognormal(size=size)})
+    frame.loc[:2, "rooms"] = [900, 400, 300]
+    return frame.assign(price=frame.income + frame.rooms / 20 + rng.normal(0, 0.5, size))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("net", [fl.Logistic(), fl.MLP()])
+def test_it_comes_close_to_least_squares(net, tmp_path):
+    train, test = houses(6000, 0), houses(3000, 1)
+    task = fl.from_frame(train, "price", test=test, validation=0)
+    run = fl.run(fl.Experiment(task=task, net=net, partition=fl.IID(clients=2), rounds=6), tmp_path / "run")
+    reference = LinearRegression().fit(train[FEATURES], train.price).score(test[FEATURES], test.price)
+    assert run.reported["r2"] > reference - 0.1
+    assert r2_score(test.price, run.predict(test)) == pytest.approx(run.reported["r2"], abs=1e-4)
+
+
+def test_a_stored_sweep_continues_on_its_own_features(tmp_path, monkeypatch):
+    def sweep(seeds):
+        task = fl.from_frame(houses(600, 0), "price")
+        e = fl.Experiment(task=task, local=fl.SGD(lr=0.001), rounds=1)
+        return task, fl.sweep(e, seeds=seeds, out=tmp_path, workers=1)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(frame_columns, "MAX_FEATURE", math.inf)
+        earlier, _ = sweep(1)
+    task, results = sweep(2)
+    assert task.sha256 != earlier.sha256 and same_data(task, earlier.sha256)
+    fingerprints = [fl.open_run(tmp_path / folder).experiment.task.sha256 for folder in results.data.folder]
+    assert fingerprints == [earlier.sha256] * 2
