@@ -64,12 +64,10 @@ def for_class_weights(world: World, e: Experiment) -> World:
     """The world without its weighted passes, unless the experiment's local training can use them."""
     if world.weighted_passes is None:
         return world
-    training = weighted_round(e.local)
-    if training is None or not world.has(training.since):
+    changes_loss = world.data.probabilities or e.attack is not None and implements(e.attack, "poison")
+    if changes_loss or weighted_round(e.local, world) is None:
         return replace(world, weighted_passes=None)
-    changes_loss = (world.data.probabilities or any(implements(f, *training.unsupported_hooks) for f in e.fairness)
-                    or e.attack is not None and implements(e.attack, "poison"))
-    return replace(world, weighted_passes=None) if changes_loss else world
+    return world
 
 
 def for_gpu(world: World, e: Experiment) -> World:

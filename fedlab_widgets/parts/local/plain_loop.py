@@ -43,7 +43,7 @@ def train_locally(local: Local, world: World, start: Tensor, cohort: Cohort, sta
     if not world.plain:
         return local.chunk_trainer(world, start, cohort, state, keys, tamper, stop)
     passes = world.weighted_passes
-    if passes and passes.fits(world) and tamper is None and (weighted := weighted_round(local)):
+    if passes and passes.fits(world) and tamper is None and (weighted := weighted_round(local, world)):
         def train(*arguments: Any) -> Trained:
             return weighted(local, *arguments).train()
 

@@ -7,7 +7,8 @@ from typing import Any
 from torch import Tensor
 
 from ...compat.revisions import Change
-from ...core.user_code.user_objects import runs_user_code
+from ...core.user_code.user_objects import implements, runs_user_code
+from ...core.world import World
 from ..correct.base import is_affine
 from .base import Local
 from .batches import Steps
@@ -37,9 +38,11 @@ class WeightedSGDRound(SGDRound, WeightedRound):
     """The same with the shortcuts of SGD."""
 
 
-def weighted_round(local: Local) -> type[WeightedRound] | None:
+def weighted_round(local: Local, world: World) -> type[WeightedRound] | None:
     """The round that equals `local.train`, if the class that defines its training names one in `_weighted_round`."""
     owner: Any = next(base for base in type(local).__mro__ if vars(base).keys() & TRAINING)
     if "_weighted_round" not in vars(owner) or runs_user_code(local) or not all(map(is_affine, local.corrections)):
         return None
-    return owner._weighted_round(local)
+    training = owner._weighted_round(local)
+    is_unsupported = any(implements(part, *training.unsupported_hooks) for part in world.fairness)
+    return training if world.has(training.since) and not is_unsupported else None

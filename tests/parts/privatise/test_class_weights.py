@@ -124,6 +124,19 @@ def test_the_weights_of_a_mitigation_multiply_them_and_the_noise(name):
     assert noise.std().item() == pytest.approx(0.01 * CLIP * max(BALANCING) * table.max().item(), rel=0.1)
 
 
+@pytest.mark.parametrize("method, scope", [(fl.FedProx(), "global"), (fl.LocalOnly(), "local")])
+def test_unequal_clients_with_a_mitigation_train_as_in_plain_pytorch(method, scope):
+    task = fl.from_arrays(X, Y, X[:, 1] > 0, client=torch.arange(len(Y)) > 12, validation=0, loss=CROSS_ENTROPY)
+    local = fl.PrivateSGD(batch=4, epochs=1, noise_multiplier=0.0)
+    e = fl.Experiment(task=task, local=local, method=method, precision="float64")
+    e = e.changed(fairness=fl.Reweigh(scope=scope))
+    models = []
+    for choice in (None, fl.OneByOne(plain=True)):
+        plan, executor = ready(e, choice, "cpu")
+        models.append(plan.models(run(plan, 2, executor=executor)[0], plan.panel))
+    torch.testing.assert_close(*models)
+
+
 def test_an_earlier_run_resumes_with_the_weights_before_clipping():
     found = noisy_sum({}, revision=Change.WEIGHTS_AFTER_CLIPPING.previous_revision)
     torch.testing.assert_close(found, clipped(CROSS_ENTROPY.weight[Y, None] * sample_gradients({})).sum(0))
