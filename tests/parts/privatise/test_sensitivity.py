@@ -157,8 +157,8 @@ def dp_sgd(plan, seen):
     """Whole steps in C have no sum to record. `test_private_kernel.py` shows that they equal these, and their bound."""
     clipped_sum = private_loop.clipped_sum
 
-    def summed(world, w, x, y, there, clip):
-        total, losses = clipped_sum(world, w, x, y, there, clip)
+    def summed(world, w, x, y, there, clip, weights):
+        total, losses = clipped_sum(world, w, x, y, there, clip, weights)
         seen.append(total.double() / (2 * clip))   # a replacement is a removal and an addition
         return torch.zeros_like(total), losses
 
