@@ -263,6 +263,7 @@ from .parts.fairness.fair_batch import FairBatch as FairBatch
 from .parts.fairness.fair_thresholds import FairThresholds as FairThresholds
 from .parts.fairness.fair_weights import FairWeights as FairWeights
 from .parts.fairness.parity_penalty import ParityPenalty as ParityPenalty
+from .parts.fairness.parity_prices import ParityPrices as ParityPrices
 from .parts.fairness.prop_fair import PropFair as PropFair
 from .parts.fairness.qffl import QFFL as QFFL
 from .parts.fairness.reweigh import Reweigh as Reweigh

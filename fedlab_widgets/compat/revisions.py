@@ -78,6 +78,11 @@ class Change(Enum):
     FLAT_IMAGE_BATCHES = 9, "an MLP on the plain path evaluated 64 images at a time, with other rounding"
     WEIGHTS_AFTER_CLIPPING = 9, "DP-SGD applied class weights before clipping, and used autograd for a single logit"
     THRESHOLD_OBJECTIVE = 9, "group thresholds maximised plain accuracy, whatever the task's metric and class weights"
+    PLANNED_PARTICIPATION = 9, "DP-SGD calibrated its noise as if every client were sampled in every round"
+    BOUNDED_PRICES = 9, "under DP-SGD, the parity penalty's prices rose to 10, and penalties had no C kernel"
+    FEDFB_SIGNAL = 9, "FedFB followed selection rates in a private run, and otherwise losses with their class weights"
+    MEASURED_LABELS = 9, "thresholds equalised true positive rates that noise had drowned, or a single group's"
+    LARGER_CLIP = 9, "DP-SGD's clip defaulted to 1"
 
     def __init__(self, revision: int, before: str) -> None:
         self.revision = revision

@@ -16,11 +16,13 @@ from ..experiments.methods.algorithm import DEFAULTS, METHOD_SLOTS, SHARED_SLOTS
 from ..experiments.methods.recipes import defining, has_centralised_decay, is_method
 from ..experiments.methods.swap import separate
 from ..experiments.paths import has_path, paths_of, value_at
+from ..parts.local.private_sgd import PrivateSGD
 from ..runs.run import Run
 from ..runs.store.stale import specs_below
 from .revisions import Change, revision_of
 
 EARLIER = ("0.1.", "0.2.", "0.3.", "0.4.", "0.5.", "0.6.")
+FORMER_CLIP = 1.0
 ONCE_UNIFORM = {"fedpaq", "per_fedavg", "pfedme"}   # by the name of the experiment or of its local training
 SLOTS = (*SHARED_SLOTS, *METHOD_SLOTS, "privatise", "name")   # what those rules decided
 
@@ -39,7 +41,7 @@ def earlier_row(cell: Experiment, folders: Iterable[Path], tuned: Collection[str
 
 def with_earlier_defaults(cell: Experiment, folders: Collection[Path]) -> Experiment:
     """A combination with the defaults that its stored runs had, where these have changed since."""
-    cell = _with_former_noise(cell, folders)
+    cell = _with_former_clip(_with_former_noise(cell, folders), folders)
     earlier = {f"{path}.{name}": value for path, part in paths_of(cell) for name, value in part.earlier_defaults.items()
                if getattr(part, name) == type(part).model_fields[name].default}
     earlier |= _former_settings(cell)
@@ -90,6 +92,16 @@ def _with_former_noise(cell: Experiment, folders: Collection[Path]) -> Experimen
         if at_default and has_path(stored, noise) and value_at(stored, noise) == former.value:
             changes[noise] = former.value
     return cell.changed(**changes) if changes else cell
+
+
+def _with_former_clip(cell: Experiment, folders: Collection[Path]) -> Experiment:
+    """Where DP-SGD has its default clip, the former default, if the stored runs have that."""
+    for path, part in paths_of(cell):
+        if isinstance(part, PrivateSGD) and part.clip == PrivateSGD.model_fields["clip"].default:
+            stored, clip = next(earlier_specs(folders, before=Change.LARGER_CLIP), None), f"{path}.clip"
+            if stored and has_path(stored, clip) and value_at(stored, clip) == FORMER_CLIP:
+                return cell.changed(**{clip: FORMER_CLIP})
+    return cell
 
 
 def earlier_specs(folders: Iterable[Path], before: Change | None = None,

@@ -11,9 +11,11 @@ from ..core.data.metrics import ALIASES, FROM_LOSS, FROM_SUMS
 from ..core.errors import BadInput
 from ..core.events import Started
 from ..core.text import listed
+from ..experiments.experiment import Experiment
 from ..runs.run import Run
 from ..runs.store.run_folder import SPEC
 from .revisions import Change, revision_of
+from .sweep_stored import FORMER_CLIP
 
 UNCHANGED = ("accuracy", "balanced_accuracy", *FROM_LOSS, *FROM_SUMS)   # on the test set
 ORIGIN = "_origin"   # the key of a run's row
@@ -51,9 +53,23 @@ def _earlier_scoring(run: Run) -> tuple[str, ...] | None:
         e = run.experiment
         if e.partition.pools:
             return ("scoring as one client",)
+        if _trained_differently(e):
+            return ("rules for privacy or fairness",)
         if len(start.groups) > 1 and not e.own_models and (start.federation or {}).get("count", 0) > e.evaluate.clients:
             return ("samples for gaps",)
     return ()
+
+
+def _trained_differently(e: Experiment) -> bool:
+    """Whether the changes of revision 9 to DP-SGD and the mitigations may alter this experiment's results."""
+    has_objective = dict(e.task).get("objective") is not None
+    has_former_clip = dict(e.local.optimiser_in_force).get("clip") == FORMER_CLIP
+    is_sampled = e.schedule != type(e).model_fields["schedule"].default
+    if e.local.protected_unit and (has_objective or has_former_clip or is_sampled):
+        return True
+    if (e.is_private or has_objective) and any(part.name in ("fair_batch", "parity_penalty") for part in e.fairness):
+        return True
+    return any(part.decides for part in e.fairness) and bool(has_objective or dict(e.task).get("metrics"))
 
 
 def _redefined(run: Run, task: dict[str, Any]) -> Iterator[str]:

@@ -223,7 +223,7 @@ def _fairness(p, s):
     shares = torch.full((N,), 1 / N, dtype=torch.float64)
     mine = s.state.memory["fairness"].under("0").of(s.ids)
     reply = p.reply(world, answers, shares, mine)
-    cells = len(world.data.groups) * len(world.data.labels)
+    cells = p._offsets_width(world)
     messages = 1 if len(reply.told) == 1 else N   # one message goes to all clients
     _is(reply.told, (messages, cells if p.decides else T), "the server's message in reply", (world.dtype,))
     if isinstance(reply.factor, Tensor):

@@ -93,6 +93,7 @@ class World:
     privacy_unit: str = ""                # what their noise protects: "sample" or "client"
     weighted_passes: Weighted | None = None   # on the plain path: for optimisers that apply class weights
     pooled_panel: Tensor | None = None    # in centralised training: the evaluation clients among those that were pooled
+    planned_rounds: Tensor | None = None   # [N]: how often each client is sampled, if its noise depends on that
 
     def __post_init__(self) -> None:
         # Users' parts may change the model or loss by `replace`, without `with_net` or `with_task`.

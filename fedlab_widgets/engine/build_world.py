@@ -39,6 +39,7 @@ from ..experiments.experiment import Experiment
 from ..parts.fairness.releases import privacy_unit, releases_of
 from ..parts.net.base import Net
 from ..parts.partition.base import Partition, nested, unpooled
+from ..parts.schedule.planned_rounds import planned_rounds
 from ..parts.task.base import Task
 from . import hardware
 from .fast_path_checks import checked, for_class_weights, for_gpu
@@ -239,7 +240,7 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
     if task.at_sites:
         sites: Any = task
         simulated = world_of(e.model_copy(update={"task": sites.stand_in()}), torch.device("cpu"), revision)
-        return sites.placed(simulated)
+        return sites.placed(replace(simulated, planned_rounds=None))
     make = _world.__wrapped__ if runs_user_code(e.net) else _world
     code = (_source(e.task), *class_fingerprints(e.task, e.partition).values(),
             *file_fingerprints(e.task, e.net).values())
@@ -275,7 +276,8 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
     world = replace(world, task=task, private_by=e.privatise.name if e.privatise else "",
                     sent=layout.columns((*patterns, *map(glob.escape, withheld)), outside=True),
                     rounds=e.rounds, fairness=e.fairness, eligible=e.participation(world.clients).eligible,
-                    revision=revision, releases=releases_of(e, revision), privacy_unit=privacy_unit(e))
+                    revision=revision, releases=releases_of(e, revision), privacy_unit=privacy_unit(e),
+                    planned_rounds=planned_rounds(e, world.shards.train, revision))
     return for_gpu(for_class_weights(world, e), e)
 
 

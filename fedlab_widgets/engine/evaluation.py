@@ -17,6 +17,7 @@ from ..compat.revisions import Change
 from ..core.data.device_copies import download, upload, wait_for
 from ..core.data.metrics import named
 from ..core.data.targets import class_scores
+from ..core.data.thresholds import with_thresholds
 from ..core.evaluation.on_gpu import PassSize
 from ..core.events import Evaluated, Started
 from ..core.machine import processors
@@ -252,7 +253,7 @@ def _table(world, models, x, y, group, rows, place, clients, added=None, runs=1)
             out = torch.cat([world.read(models[k], x.index_select(0, mine))
                              for k, mine in zip(each.tolist(), some.split(counts.tolist()), strict=True)])
         said = class_scores(out, len(world.data.labels), world.data.probabilities)
-        said = said if added is None else said + added[upload(whose, x.device), group[some]].to(out)
+        said = said if added is None else with_thresholds(said, added[upload(whose, x.device), group[some]])
         return said.argmax(1), world.task.loss(out, y[some])
 
     blocks = [[block for run in part.chunk(runs) if len(run) for block in run.split(SLOW_ROWS if slow else ROWS)]

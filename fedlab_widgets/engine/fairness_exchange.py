@@ -12,7 +12,7 @@ from ..core.events import Warned
 from ..core.round_state import Question, Round
 from ..core.types import Cohort, Memory, Reply, payload_bytes
 from ..core.world import World
-from ..parts.fairness.base import PARTIAL, Fairness, message_kinds
+from ..parts.fairness.base import PARTIAL, VARIANT, Fairness, message_kinds
 from ..parts.fairness.releases import Release, release_for
 from ..parts.private_release import all_clients, released, reply_to_total
 
@@ -50,6 +50,8 @@ def query_fairness(round: Round) -> None:
         reply = _reply(round, i, part, answers)
         if reply.warning and not (round.remote and part.stays):   # such a part gets only zeros from a real site
             round.warnings.append(Warned(cohort.round, reply.warning, mark=PARTIAL))
+        if release and release.unit and (variant := part.private_variant(release.unit)):
+            round.warnings.append(Warned(cohort.round, variant, mark=VARIANT, note=getattr(variant, "subject", "")))
         told.append(reply.told.expand(len(cohort), -1).to(world.device, world.dtype))
         factor = factor * reply.factor
         round.update("fairness", reply.memory.prefixed(i))

@@ -7,7 +7,8 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Any
 
-from torch import nn
+import torch
+from torch import Tensor, nn
 
 from ..compat.revisions import REVISION, Change, revision_of
 from ..core.data.client_data import Data
@@ -20,6 +21,7 @@ from ..experiments.experiment import Experiment
 from ..experiments.supplied import is_supplied
 from ..parts.fairness.releases import demands_of, ledger_of, releases_of
 from ..parts.partition.natural import Natural
+from ..parts.schedule.planned_rounds import planned_rounds
 from ..parts.task.preprocessing import data_dependent_steps
 from .build_world import cpu_world, rows_of, trained_task, trains_privately
 
@@ -75,6 +77,14 @@ class PrivacyRecord:
         if self.start is not None and len(self.start.clients) == self.clients:
             return {client["client"]: client["train"] for client in self.start.clients}
         return dict(enumerate(cpu_world(self.experiment, self.events).shards.train.tolist()))
+
+    @cached_property
+    def planned_rounds(self) -> Tensor | None:
+        """Like `World.planned_rounds`."""
+        e = self.experiment
+        if e.local.optimiser_in_force.rounds_of_budget(e.rounds) is None:   # the sizes may be unknown
+            return None
+        return planned_rounds(e, torch.tensor([*self.training_sizes().values()]), self.revision)
 
     @cached_property
     def ledger(self) -> Any:

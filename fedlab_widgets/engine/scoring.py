@@ -24,6 +24,7 @@ from ..core.data.lazy_inputs import LazyInputs
 from ..core.data.metrics import FROM_COUNTS, FROM_LOSS, FROM_SUMS, Metric, named
 from ..core.data.scores import Scores
 from ..core.data.targets import class_scores, evaluation_batch
+from ..core.data.thresholds import with_thresholds
 from ..core.evaluation.blocks import Batch, Block, Evaluator, run_lengths
 from ..core.evaluation.on_gpu import GpuEvaluation
 from ..core.machine import processors
@@ -141,7 +142,7 @@ def score(world: World, models: Tensor, samples: Samples, metrics: Sequence[Metr
             if classes:
                 logits = class_scores(without_logarithm(outputs, data.activation), classes,
                                       data.probabilities or bool(data.activation))
-                predicted = (logits if offsets is None else logits + offsets.to(logits)).argmax(1)
+                predicted = with_thresholds(logits, offsets).argmax(1)
                 counts[owner].index_put_((group, y.long(), predicted), counts.new_ones(()), accumulate=True)
         losses[owner] = scores.loss
         for name, value in scores.values().items():

@@ -508,6 +508,32 @@ class Run:
                 return held_out(self, on, client_id(self, client), self._checkpoint(best), thresholds)
             return predict(final_model(self, client, best, thresholds, plugged_in), x, group)
 
+    def threshold_choices(self, gap: Literal["parity", "opportunity", "odds"] = "parity",
+                          **objects: Any) -> pd.DataFrame:
+        """Compare the scopes of `fl.FairThresholds` on the last model, without training again.
+
+        Thresholds are chosen on training samples, with any privacy noise. Every row is then scored on the validation
+        samples of the evaluation clients. No epsilon covers the result.
+
+        Args:
+            gap: The fairness criterion.
+            **objects: After a kernel restart, your own `net` and `task`.
+
+        Returns:
+            A data frame with the rows "none", "global", "local" and "both", except those that the run's settings rule
+            out. It has the `accuracy`, any other metric that the thresholds maximise, the `global_gap`, and the
+            `local_gap`: the mean gap within a client, weighted by its samples.
+            Example: `run.threshold_choices("odds")`.
+
+        Raises:
+            BadInput: Without groups, two classes or validation samples.
+        """
+        from .report.threshold_choices import threshold_choices
+
+        self._holding(supplied(self._folder, self.experiment, objects, strict=True, used=("net",)))
+        with cpu_only(self.events):
+            return threshold_choices(self, gap)
+
     def save_model(self, path: str | Path, client: int | str | None = None, *, best: bool = False,
                    thresholds: bool = True, plugged_in: bool = False) -> Path:
         """Export the model of `predict` to a new folder that works without FedLab Widgets.
@@ -780,7 +806,8 @@ class Run:
                 "partition", "clients", "hull", "gains", "remedy" (the effect and cost of a fairness mitigation,
                 compared with the run without it in the same folder), "round" (the clients' updates as arrows), "path"
                 (the global model's path, with the clients' endpoints), "confusion" and "roc" (of the samples of
-                `predict()`, with the model of `selected_round` if there is one), or a key of `views`.
+                `predict()`, with the model of `selected_round` if there is one), "clipping" (the gradients that DP-SGD
+                clips, by class and group), or a key of `views`.
             x: For figures over rounds: "rounds", "MB", "seconds" or "time" (virtual).
             round: For "round" and "path": the round to show. Defaults to the last one.
 

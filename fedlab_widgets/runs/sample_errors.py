@@ -13,6 +13,7 @@ from ..core.data.client_data import Data, load_batch
 from ..core.data.lazy_inputs import LazyInputs
 from ..core.data.scores import unscaled
 from ..core.data.targets import class_scores, evaluation_batch
+from ..core.data.thresholds import with_thresholds
 from ..core.errors import BadInput
 from ..core.threads import one_thread
 from ..core.types import State
@@ -120,7 +121,7 @@ def _errors(world: World, model: Tensor, x: Tensor | LazyInputs, y: Tensor, rows
     outputs = world.read(model, inputs)
     if data.kind == "classification":
         scores = class_scores(outputs, len(data.labels), data.probabilities)[:count]
-        return (scores if offsets is None else scores + offsets.to(scores)).argmax(1) != targets[:count].flatten()
+        return with_thresholds(scores, offsets).argmax(1) != targets[:count].flatten()
     if data.kind == "regression" and outputs.numel() == targets.numel():
         errors = (outputs.reshape(targets.shape) - targets).abs()
         errors = unscaled(errors, [0.0], data.target_std) if data.target_std else errors

@@ -36,13 +36,12 @@ def privacy_tradeoff(experiment: Experiment, epsilons: Iterable[float] | None = 
                      **unknown: Never) -> PrivacyTradeoff:
     """Train without privacy and at several epsilons, each with and without the fairness mitigation.
 
-    Runs without privacy lose only the mechanism: DP-SGD becomes SGD with the same learning rate, batch size, schedule
-    and corrections. Nothing is tuned. Each epsilon holds for one run, and none covers the comparison. The parity
-    penalty and FairBatch use stronger algorithms under DP-SGD, so their runs differ in more than privacy.
+    Runs without privacy lose only the mechanism: the optimiser keeps all its other settings. Nothing is tuned. Each
+    epsilon holds for one run, and none covers the comparison.
 
     Args:
         experiment: A classification experiment. Without a privacy mechanism it gets DP-SGD. Without a mitigation it
-            gets group thresholds, or where they cannot run, reweighing or else the parity penalty.
+            gets group thresholds, or where they cannot run, reweighing or else parity prices.
         epsilons: The target epsilons; `math.inf` clips without noise. By default that, the experiment's own epsilon
             (or 3), and about a third and a tenth of it.
         seeds: The number of runs of each combination. Confidence intervals need at least two.

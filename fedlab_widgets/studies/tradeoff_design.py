@@ -9,7 +9,7 @@ from numbers import Real
 from typing import Any
 
 from ..core.errors import BadInput
-from ..core.spec.auto import as_written, auto_values, with_computed
+from ..core.spec.auto import as_written
 from ..core.spec.part import Part
 from ..core.text import listed
 from ..disparity.criteria import CRITERIA, criterion_key
@@ -18,15 +18,14 @@ from ..engine.plan import Plan
 from ..experiments.changes import OPTIMISER
 from ..experiments.experiment import Experiment
 from ..experiments.paths import paths_of, value_at
-from ..experiments.privacy_choice import dp_sgd_settings, without_dp_sgd
+from ..experiments.privacy_choice import with_dp_sgd, without_dp_sgd
 from ..experiments.remedies import remedies, taken_out
 from ..parts.evaluate.accuracy import Accuracy
 from ..parts.evaluate.gaps import Gaps
 from ..parts.fairness.fair_thresholds import FairThresholds
-from ..parts.fairness.parity_penalty import ParityPenalty
+from ..parts.fairness.parity_prices import ParityPrices
 from ..parts.fairness.reweigh import Reweigh
 from ..parts.local.private_sgd import PrivateSGD
-from ..parts.local.unshared import without_noise
 from ..runs.session import ready
 
 NO_PRIVACY, CLIPPING = "no privacy", "clipping only"
@@ -94,15 +93,9 @@ def _mechanism(e: Experiment) -> tuple[str, Part, Part | None]:
     fix = f"set {path}=fl.PrivateSGD(...), or choose a mechanism under privatise"
     if (plain := without_dp_sgd(optimiser)) is not None:
         return path, optimiser, plain
-    if not (shared := dp_sgd_settings(optimiser)):
+    if (private := with_dp_sgd(optimiser)) is None:
         raise BadInput(f"{path} = {optimiser.name} cannot be trained both with and without DP-SGD; {fix}")
-    private = with_computed(PrivateSGD(**shared), **dict(auto_values(optimiser)))
-    plain = without_noise(private)
-    for name, value in optimiser:
-        if value != getattr(plain, name):
-            raise BadInput(f"DP-SGD cannot keep {path}.{name} = {value}, so the runs would differ in more than "
-                           f"privacy; reset it, {fix}")
-    return path, private, plain
+    return path, private, optimiser
 
 
 def _levels(epsilons: Iterable[float] | None, mechanism: Part) -> dict[str, float]:
@@ -173,6 +166,6 @@ def _check_data(plan: Plan, criterion: str) -> None:
 
 def _usual_mitigation(e: Experiment, criterion: str) -> Part:
     """The first that can run. If none can, the sweep explains why thresholds cannot."""
-    thresholds = FairThresholds(gap="parity" if criterion == "parity" else "opportunity")
-    return next((part for part in (thresholds, Reweigh(), ParityPenalty()) if not e.problems(fairness=part)),
+    thresholds = FairThresholds.model_validate({"gap": criterion})
+    return next((part for part in (thresholds, Reweigh(), ParityPrices()) if not e.problems(fairness=part)),
                 thresholds)

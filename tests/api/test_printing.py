@@ -102,7 +102,7 @@ def test_a_users_own_repr_is_kept():
 
 
 def test_tab_lists_fields_and_what_users_call():
-    assert {*dir(fl.SGD())} == {*fl.SGD.model_fields, "name", "slot"}
+    assert {*dir(fl.SGD())} == {*fl.SGD.model_fields, "name", "slot", "private"}
     assert "load" in dir(fl.Digits()) and "download" not in dir(fl.Digits())
     assert "download" in dir(fl.Cifar10())
     names = {*dir(fl.Experiment())}

@@ -15,17 +15,17 @@ def test_the_advice_is_in_sight_and_its_button_closes_the_gap(notebook):
     page.button("Start").click()
     find, card = page.page.locator, page.page.locator("[data-card=disparity]")
     page.enlarge("disparity")
-    find(".flb-advice button").wait_for(timeout=180_000)
+    find(".flb-advice [data-scope=global] button").wait_for(timeout=180_000)
     window, advice = find(".jp-WindowedPanel-outer").bounding_box(), find(".flb-advice").bounding_box()
     assert advice["y"] + advice["height"] <= window["y"] + window["height"]
     assert card.locator(".uplot").get_attribute("data-faded") == ""
 
-    find(".flb-advice button").press("Enter")
+    find(".flb-advice [data-scope=global] button").press("Enter")
     page.wait_for("b.dataset.run == 2 && b.dataset.state === 'done'", 180)
     card.locator(".uplot[data-faded~=masked]").wait_for()
     assert abs(float(card.locator("strong").inner_text().split()[0].replace("−", "-"))) < 3
 
     page.page.get_by_label("Fairness criterion").select_option("opportunity")
     card.locator(".flb-value", has_text="Opportunity gap").wait_for()
-    find(".flb-advice button").wait_for(timeout=120_000)   # closing one gap has opened the other
+    find(".flb-advice [data-scope=global] button").wait_for(timeout=120_000)   # closing one gap has opened the other
     assert not page.broken

@@ -11,7 +11,7 @@ from contextlib import chdir
 import numpy as np
 import pandas as pd
 import torch
-from fairlearn.metrics import demographic_parity_difference, true_positive_rate_difference
+from fairlearn.metrics import demographic_parity_difference, equalized_odds_difference, true_positive_rate_difference
 from fairlearn.postprocessing import ThresholdOptimizer
 from sklearn import metrics
 from sklearn.base import BaseEstimator
@@ -22,13 +22,16 @@ from fedlab_widgets.engine.build_world import cpu_world
 
 from .tables import TABLES, TUNING
 
-PRIVATE = fl.PrivateSGD(epsilon=8)
-CONSTRAINTS = {"parity": "demographic_parity", "opportunity": "true_positive_rate_parity"}
+PRIVATE = fl.SGD().private(epsilon=8)
+CONSTRAINTS = {"parity": "demographic_parity", "opportunity": "true_positive_rate_parity", "odds": "equalized_odds"}
 MITIGATIONS = {
     "thresholds": fl.FairThresholds(),
+    "opportunity thresholds": fl.FairThresholds(gap="opportunity"),
+    "odds thresholds": fl.FairThresholds(gap="odds"),
     "reweighing": fl.Reweigh(),
     "FedFB": fl.FairBatch(),
-    "penalty": fl.ParityPenalty(),
+    "FedFB on rates": fl.FairBatch(signal="rate"),
+    "prices": fl.ParityPrices(),
     "steering": fl.Steer(),
 }
 
@@ -58,6 +61,7 @@ def scores(metric, test, predictions=None):
     if len(set(test.groups)) > 1:
         found["parity gap"] = demographic_parity_difference(y, predictions, sensitive_features=test.groups)
         found["opportunity gap"] = true_positive_rate_difference(y, predictions, sensitive_features=test.groups)
+        found["odds gap"] = equalized_odds_difference(y, predictions, sensitive_features=test.groups)
     return found
 
 
@@ -116,10 +120,11 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--tables", nargs="+", choices=TABLES, default=TABLES)
     parser.add_argument("--seeds", nargs="+", type=int, default=[1, 2, 3])
-    parser.add_argument("--mitigations", nargs="*", choices=MITIGATIONS, default=["thresholds", "reweighing"])
+    parser.add_argument("--mitigations", nargs="*", choices=MITIGATIONS, default=MITIGATIONS)
     options = parser.parse_args()
     for name in options.tables:
-        e = fl.Experiment(task=TABLES[name](), evaluate=fl.Evaluation(every=30, record_updates=False))
+        evaluation = fl.Evaluation(every=30, record_updates=False, readings=[fl.Accuracy()])
+        e = fl.Experiment(task=TABLES[name](), evaluate=evaluation)
         rows = [row for seed in options.seeds for row in results(e.changed(seed=seed), options.mitigations)]
         labels, values = zip(*rows, strict=True)
         means = pd.DataFrame(values, index=labels).groupby(level=0, sort=False).mean()

@@ -196,6 +196,7 @@ def test_all_rows_of_a_sweep_share_the_setting_of_a_recipe():
 
 @pytest.mark.long
 @pytest.mark.parametrize("then, now", [
+    (lambda: {"local": fl.PrivateSGD(clip=1)}, lambda: {"local": fl.PrivateSGD()}),
     (lambda: {"method": fl.Scaffold(weighted=False), "aggregate": UNIFORM, "name": "scaffold"},
      lambda: {"method": fl.Scaffold()}),
     (lambda: {"method": fl.FedPAQ(), "aggregate": UNIFORM, "name": "fedpaq"}, lambda: {"method": fl.FedPAQ()}),

@@ -126,7 +126,7 @@ class Workload:
         return fl.Experiment(
             task=fl.from_datasets(data, test=test) if self.lazy else fl.from_arrays(*data, test=test),
             net=self.model(size), partition=fl.IID(clients=size.clients), rounds=rounds,
-            local=fl.PrivateSGD(lr=LR, epochs=1, batch=BATCH, noise_multiplier=1.0) if self.private else local,
+            local=fl.PrivateSGD(lr=LR, epochs=1, batch=BATCH, clip=1, noise_multiplier=1) if self.private else local,
             schedule=fl.Lockstep(sampler=fl.Fixed(m=size.cohort)))
 
     def loop(self, size: Size, device: torch.device) -> Iterator[float]:

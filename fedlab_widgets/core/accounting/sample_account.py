@@ -86,20 +86,20 @@ def with_noise(workloads: tuple[Workload, ...], rounds: int, multiplier: float, 
 
 
 @lru_cache(maxsize=64)
-def with_target(workloads: tuple[Workload, ...], rounds: int, epsilon: float, delta: float,
+def with_target(workloads: tuple[Workload, ...], participations: tuple[int, ...], epsilon: float, delta: float,
                 demands: tuple[Demand, ...]) -> SampleAccount:
-    """The account in which a client that participates in every round spends epsilon. Raises ValueError for none."""
-    once = single_release(epsilon, delta)
-    statistics = StatisticsNoise.sharing(demands, once, once * math.sqrt(rounds))
+    """The account in which each workload spends epsilon in its `participations`. Raises ValueError for none."""
+    once, rounds = single_release(epsilon, delta), dict(zip(workloads, participations, strict=True))
+    statistics = StatisticsNoise.sharing(demands, once, once * math.sqrt(max(participations)))
     account = SampleAccount({work.size: work for work in workloads}, {}, statistics, delta, has_target=True)
 
     def spent(level: list[Workload], z: float) -> float:
         trial = replace(account, multipliers={work.size: z for work in level})
-        return trial.epsilon([(work.size, rounds) for work in level], finished=True)
+        return trial.epsilon([(work.size, rounds[work]) for work in level], finished=True)
 
-    left, multipliers, correction = once**-2 - statistics.cost(rounds), dict[int, float](), 1.0
+    left, multipliers, correction = once**-2 - statistics.cost(max(participations)), dict[int, float](), 1.0
     for level in _levels(workloads):
-        guess = max(_approximate(rate, steps, left) for rate, steps in _in_all(level, rounds))
+        guess = max(_approximate(work.rate, work.steps * rounds[work], left) for work in level)
         z = noise_for_target(partial(spent, level), epsilon, guess * correction)
         multipliers |= {work.size: z for work in level}
         correction = z / guess

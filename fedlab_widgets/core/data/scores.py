@@ -16,6 +16,7 @@ from .client_data import Data
 from .metrics import FROM_COUNTS, FROM_SUMS, Metric, positive_class, sklearn_function
 from .sklearn_metrics import name_of, parameters, value_or_nan
 from .targets import class_scores, classes_second, elementwise
+from .thresholds import with_thresholds
 
 TARGET_FIRST = {"y_true", "y", "y1", "labels_true", "labels", "label", "target", "targets", "true", "truth"}
 
@@ -138,7 +139,7 @@ class Scores:
         if y.dim() == 2:
             return positives(scores, self._probabilities, self.data.activation)
         if offsets is not None and self.data.kind == "classification":
-            scores = scores + offsets.to(scores)
+            scores = with_thresholds(scores, offsets)
         return scores.argmax(1)
 
     def _add_errors(self, predicted: Tensor, y: Tensor) -> None:

@@ -80,3 +80,15 @@ class Weighted:
         if self.stacks:
             return replace(world, plain=False, stacks=True, stack=self.traced.stack, weighted_passes=None)
         return replace(world, traced=self.traced, weighted_passes=None)
+
+
+def separates_weighted_samples(world: World) -> bool:
+    """Like `World.separates_samples`, for `weighted_outputs`."""
+    passes = world.weighted_passes
+    return passes is not None and passes.fits(world) and isinstance(world.shards.x, Tensor)
+
+
+def weighted_outputs(world: World, w: Tensor, x: Tensor) -> Tensor:
+    """The model's outputs for a batch under the weights w [P], by its explicit passes."""
+    assert world.weighted_passes is not None
+    return world.weighted_passes.outputs(world, world.layout.views(w), x)

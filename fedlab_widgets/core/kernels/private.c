@@ -5,9 +5,9 @@ enum { PASS = 64 };   // samples that go through the model at once
 
 typedef struct { long L; const Dense *layers; const real *x; const long *y; real clip, *room; } Model;
 
-// Indices into x and y. Optional for each: a share of the loss and further errors [K] of the outputs, which both
-// apply before clipping, and a weight that applies after it.
-typedef struct { const long *rows; const real *share, *extra, *weights; } Samples;
+// Indices into x and y. Optional for each: a share of the loss, further errors [K] of the outputs and prices [classes]
+// of their softmax, which all apply before clipping, and a weight that applies after it.
+typedef struct { const long *rows; const real *share, *extra, *weights, *prices; } Samples;
 
 static real *room_for(long L, const Dense *layers) {
     long values = whole(layers->inputs);
@@ -24,6 +24,18 @@ INLINE real squared_norm(long n, const real *a) {
     for (; i < n; i++) sum += a[i] * a[i];
     UNROLLED(j, LANES) sum += squares[j];
     return sum;
+}
+
+// Turns the errors d of an unweighted cross-entropy, softmax - label, into those with `linear_penalty`.
+static void add_prices(long K, long label, const real *prices, real *d) {
+    if (K == 1) {
+        real p = d[0] + label;
+        d[0] += p * (1 - p) * (prices[1] - prices[0]);
+        return;
+    }
+    real mean = prices[label];
+    FOR(k, K) mean += d[k] * prices[k];
+    FOR(k, K) d[k] += (d[k] + (k == label)) * (prices[k] - mean);
 }
 
 // g += the clipped gradients at w of B <= PASS samples from `first` on. Returns their summed loss.
@@ -45,6 +57,7 @@ static real add_pass(Model m, Samples s, long first, long B, real *w, real *g) {
     FOR(b, B) {
         real *d = errors[L] + b * whole(K);
         loss += top_or_binary(K, seen[L] + b * whole(K), m.y[rows[b]], s.share ? s.share[first + b] : 1, d);
+        if (s.prices) add_prices(K, m.y[rows[b]], s.prices + (first + b) * (K > 1 ? K : 2), d);
         if (s.extra) mix(K, 1, d, 1, s.extra + (first + b) * K);
     }
     for (long l = L - 1; l >= 0; l--) {   // the norms are those of `clipped_gradients.gradient_norms`
@@ -93,16 +106,16 @@ int clipped_sum(long L, const Dense *layers, const real *x, const long *y, doubl
     FOR(i, C) {
         long count = B;
         while (count && !share[i * B + count - 1]) count--;
-        loss[i] = add_clipped(m, (Samples){rows, share, extra, weights}, i * B, count, w + i * P, total + i * P);
+        loss[i] = add_clipped(m, (Samples){rows, share, extra, weights, 0}, i * B, count, w + i * P, total + i * P);
     }
     free(m.room);
     return 0;
 }
 
 // `PrivateKernel.steps`: client, count [S]; rows, weights [S, B]; normals [S, the coordinates in R ranges];
-// w, push [C, P]; deviation, size, loss [C].
+// prices [S, B, classes]; w, push [C, P]; deviation, size, loss [C].
 int steps(long L, const Dense *layers, const real *x, const long *y, double clip, long S, long B, const long *client,
-          const long *rows, const long *count, const real *weights, const real *normals, long R,
+          const long *rows, const long *count, const real *weights, const real *prices, const real *normals, long R,
           const long (*ranges)[2], long P, real *w, const real *deviation, const real *size, double lr, double pull,
           const real *push, real *loss) {
     Model m = {L, layers, x, y, clip, room_for(L, layers)};
@@ -111,7 +124,7 @@ int steps(long L, const Dense *layers, const real *x, const long *y, double clip
     FOR(s, S) {
         long i = client[s];
         memset(g, 0, P * sizeof(real));
-        loss[i] += add_clipped(m, (Samples){rows, 0, 0, weights}, s * B, count[s], w + i * P, g) / size[i];
+        loss[i] += add_clipped(m, (Samples){rows, 0, 0, weights, prices}, s * B, count[s], w + i * P, g) / size[i];
         FOR(r, R) {
             long n = ranges[r][1] - ranges[r][0];
             mix(n, 1, g + ranges[r][0], deviation[i], normals);

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Literal
 
 from ...core.spec import index
 from ...core.spec.plain_version import plain_version
@@ -296,6 +296,7 @@ class FedFB(Algorithm):
     recipe = "fedfb"
     brings = {"fairness": (FairBatch(),)}
     step: float = argument(FairBatch, "step")
+    signal: Literal["loss", "rate"] = argument(FairBatch, "signal")
 
 
 class FedPAQ(Algorithm):

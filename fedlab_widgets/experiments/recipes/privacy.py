@@ -42,7 +42,7 @@ enter(
     differences=("The paper trains centrally; here each client runs its algorithm, accounted for by privacy loss "
                  "distributions."),
     partition=Quantity(clients=50),
-    local=PrivateSGD(lr=0.2, steps=20, batch=64, epsilon=3.0),
+    local=PrivateSGD(lr=0.2, steps=20, batch=64, clip=1.0, epsilon=3.0),
 )
 
 enter(

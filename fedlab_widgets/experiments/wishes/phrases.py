@@ -298,21 +298,18 @@ def criterion(s: Settings, m: Match) -> None:
         s.notes.append("Every run with groups reports demographic parity, equal opportunity and equalised odds.")
     elif m.negated:
         s.reset("fairness")
-    elif m.has("ODDS"):
-        s.notes.append("No mitigation enforces equalised odds. The closest is “equal opportunity”, which equalises "
-                       "true positive rates only.")
-        raise NotUnderstood
     else:
-        gap, there = "parity" if m.has("PARITY") else "opportunity", s.get("fairness")
+        gap, there = "odds" if m.has("ODDS") else "parity" if m.has("PARITY") else "opportunity", s.get("fairness")
         adjustable = [i for i, mitigation in enumerate(there) if "gap" in mitigation]
         if adjustable:
             s.set(f"fairness.{adjustable[0]}.gap", gap)
         elif "fairness" not in s.asked:
-            s.suggest("fairness", "parity_penalty" if gap == "parity" else "fair_thresholds")
-            if gap == "opportunity":
+            s.suggest("fairness", "parity_prices" if gap == "parity" else "fair_thresholds")
+            if gap != "parity":
                 s.set(f"fairness.{len(there)}.gap", gap)
-        elif gap == "opportunity":
-            s.notes.append("Only group thresholds and FairFed can target equal opportunity.")
+        elif gap != "parity":
+            s.notes.append("Only group thresholds can target equalised odds." if gap == "odds" else
+                           "Only group thresholds and FairFed can target equal opportunity.")
             raise NotUnderstood
 
 

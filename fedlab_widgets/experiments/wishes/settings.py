@@ -15,6 +15,7 @@ from ...core.errors import BadInput
 from ...core.spec.auto import AUTO, AUTO_NAMES, auto_fields, auto_names
 from ...core.spec.part import Part, Spec, catalogue, parts_in
 from ...core.spec.problem import PrivacyProblem, problems_of, refuse
+from ...parts.local.private_sgd import PrivateSGD
 from ...parts.privatise.gaussian import Gaussian
 from ..changes import draft, put
 from ..conflicts import BOUNDED_MEAN, Resolution, resolutions
@@ -29,8 +30,8 @@ from ..recipes import BOOK
 from ..supplied import hidden_fields, supplied_in
 
 USUAL = {slot: draft(value) for slot, value in Experiment()}
-# What a new part takes over from the one before it, by its path or its name.
-KEPT = {"partition": ("clients",), "attack": ("liars", "malicious_count"), "private_sgd": ("lr", "epochs", "batch")}
+# What a new part takes over from the one before it, by its path.
+KEPT = {"partition": ("clients",), "attack": ("liars", "malicious_count")}
 CLIENT_LEVEL = re.compile(r"central|(client|user).level", re.IGNORECASE)
 
 
@@ -147,7 +148,9 @@ class Settings:
             self.asked[path] = old
             self.reasons.setdefault(path, self.why)
             return path
-        kept = {name: self.get(self.inner(path, name)) for name in KEPT.get(path, KEPT.get(cls.name, ()))
+        if cls is PrivateSGD and (private := with_dp_sgd(self._now().local.optimiser_in_force)):
+            new = draft(private)
+        kept = {name: self.get(self.inner(path, name)) for name in KEPT.get(path, ())
                 if name not in (old or {}).get(AUTO_NAMES, ())}
         keeps_method = vars(cls).get("in_setting") and ("name" in self.asked or not replaced(self._now()))
         method = self._now().method if keeps_method else None

@@ -5,6 +5,7 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
+from ...core.notes import Note
 from ...core.spec.part import part
 from ...core.types import Memory, Table
 from ...core.world import World
@@ -55,6 +56,9 @@ class AFL(ClientLoss):
     def remarks(self, plan: Any) -> Iterator[str]:
         yield from switched_off(self, "rate")
         yield from single_client(self, plan)
+
+    def private_variant(self, unit: str) -> str:
+        return Note("under DP-SGD, AFL's weights decay towards their initial values")
 
     def phrase(self) -> str:
         return ("the client weights were updated by projected gradient ascent on the client losses, with learning rate "

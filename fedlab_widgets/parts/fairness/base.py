@@ -14,6 +14,7 @@ from ...core.world import World
 from .statistic import Statistic, Sums
 
 PARTIAL = "is only partly mitigated"   # how a sweep marks a run in which a reply has a warning
+VARIANT = "runs a variant of its mitigation under privacy"
 
 
 class Fairness(LegacyFairness):
@@ -107,6 +108,18 @@ class Fairness(LegacyFairness):
             The penalties, [C].
         """
         return outputs.new_zeros(len(outputs))
+
+    def _offsets_width(self, world: World) -> int:
+        """The number of values in the reply of a part that post-processes."""
+        return len(world.data.groups) * len(world.data.labels)
+
+    def _replies_with_prices(self, world: World) -> bool:
+        """Whether `penalty` is the `linear_penalty` of the reply, which DP-SGD's kernel can compute."""
+        return False
+
+    def private_variant(self, unit: str) -> str:
+        """Say how the algorithm differs under this unit of privacy, if in more than noise. Such a run is marked."""
+        return ""
 
     def private_phrase(self) -> str:
         """Return what replaces `phrase` in a methods section if the part's statistic is noised."""

@@ -1,23 +1,24 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 
 import torch
 from pydantic import Field
 from torch import Tensor
 
+from ...compat.revisions import Change
 from ...core.messages import Message
-from ...core.spec.part import part
+from ...core.spec.part import OMIT_DEFAULT, part
 from ...core.types import Memory, Reply
 from ...core.world import World
 from ..no_effect import switched_off
 from ..shared_scenarios import group_fairness
-from . import noisy_counts
+from . import loss_signal, noisy_counts
 from .base import Fairness, message_kinds
 from .group_losses import good_label, group_losses, problems_with_groups
 from .releases import privacy_unit
-from .statistic import Statistic, Sums
+from .statistic import Sample, Statistic, Sums
 
 if TYPE_CHECKING:
     from ...engine.plan import Plan
@@ -34,7 +35,8 @@ class FairBatch(Fairness):
     <- c_z + step / sqrt(t) F_z / P(z), clipped to 0 to 2, where F_z = s_z - s_0 and F_0 is minus their sum. Positives
     get the weight 2 - c_z. The server sends c [C, G] to the clients.
 
-    Under differential privacy the loss must be bounded, so s_z is the selection rate itself, from noised counts.
+    With `signal="rate"`, s_z is the selection rate itself. That closes more of the gap, and costs more accuracy. Under
+    differential privacy, a sample's loss is capped at ln 2 + 3.
 
     Raises BadInput for a step outside 0 to 100 and, before the run, unless there are two groups, two classes and a
     favourable label. Source: Zeng et al. (2021), following its released code. Differs: there a group's weights sum to
@@ -49,12 +51,16 @@ class FairBatch(Fairness):
         "accuracy.")
 
     step: float = Field(0.3, ge=0, le=100, description="learning rate of the sample weights")
+    signal: Literal["loss", "rate"] = Field("loss", json_schema_extra=OMIT_DEFAULT, description=(
+        "what the weights follow: the groups' losses as in the paper, or their selection rates, which is stronger"))
 
     def problems_with_data(self, plan: Plan) -> Iterator[str]:
         return problems_with_groups(self, plan, favourable=True)
 
     def messages(self, e: Experiment) -> Iterator[Message]:
-        content = "counts by group and prediction" if privacy_unit(e) else "sample counts and losses by group and label"
+        content = "capped sums by group" if privacy_unit(e) else "sample counts and losses by group and label"
+        if self.signal == "rate":
+            content = "counts by group and prediction"
         yield Message(message_kinds(self)[0], content=content)
 
     def asks(self, world: World) -> int:
@@ -68,10 +74,23 @@ class FairBatch(Fairness):
                               "server rounds": torch.zeros((), dtype=torch.float64)})
 
     def declare_statistic(self, unit: str) -> Statistic:
-        return Statistic(noisy_counts.prediction_term, estimate=_without_losses)
+        return Statistic(self._term, estimate=self._estimate)
+
+    def _releases_rates(self, world: World) -> bool:
+        return self.signal == "rate" or not world.has(Change.FEDFB_SIGNAL)
+
+    def _term(self, world: World, sample: Sample) -> Tensor:
+        return (noisy_counts.prediction_term if self._releases_rates(world) else loss_signal.term)(world, sample)
+
+    def _estimate(self, world: World, sums: Sums) -> Tensor:
+        return _without_losses(world, sums) if self._releases_rates(world) else loss_signal.estimate(world, sums)
 
     def answer(self, world: World, start: Tensor, ids: Tensor) -> Tensor:
-        return group_losses(world, start, ids, by_label=True).flatten(1)
+        if self.signal == "rate":
+            return super().answer(world, start, ids)
+        tables = group_losses(world, start, ids, by_label=True).reshape(len(ids), -1, 2, 2)
+        tables[..., 1] /= loss_signal.weights_in_loss(world).to(tables)
+        return tables.flatten(1)
 
     def reply(self, world: World, answers: Tensor, shares: Tensor, mine: Memory) -> Reply:
         good, t = good_label(world), mine.shared["server rounds"] + 1
@@ -94,8 +113,9 @@ class FairBatch(Fairness):
         return switched_off(self, "step")
 
     def phrase(self) -> str:
+        signal = ", in their selection rates" if self.signal == "rate" else ""
         return ("samples were weighted by group and label, and the server updated these weights with step size "
-                f"{self.step:g} to reduce the demographic parity difference that clients reported (following "
+                f"{self.step:g} to reduce the demographic parity difference that clients reported{signal} (following "
                 "FedFB, Zeng et al., 2021)")
 
 

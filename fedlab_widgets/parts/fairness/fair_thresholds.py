@@ -7,6 +7,8 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
+from ...compat.revisions import Change
+from ...core.data.thresholds import RANDOMISED
 from ...core.messages import Message, Protection
 from ...core.notes import Note
 from ...core.random import seeds
@@ -14,12 +16,14 @@ from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.stages import Stage
+from ...core.text import listed
 from ...core.types import Cohort, Memory, Reply, State, View
 from ...core.user_code.user_objects import user_defines
 from ...core.world import World
 from ...disparity.private_tables import LEAST, MOST
 from ..shared_scenarios import group_fairness
 from .base import Fairness, message_kinds
+from .equalised_odds import equalised
 from .forward_pass import looks
 from .group_losses import good_label, problems_with_groups
 from .noisy_counts import hidden_groups
@@ -34,7 +38,7 @@ if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
 
 TARGETS = 201   # shares of favourable answers that are tried
-TEMPERATURE = 2.0   # of the scores, unless plain accuracy is maximised: thresholds may then lie close to 0 or 1
+TEMPERATURE = 2.0   # of the scores, where thresholds may lie close to 0 or 1
 NOISY = 0.05    # share of a group that noise may pretend before it is said
 
 
@@ -49,6 +53,10 @@ class FairThresholds(Fairness):
     threshold 1/2. The task's primary metric chooses r if it is balanced accuracy, F1 or the Jaccard index. Otherwise
     accuracy does, with the class weights of the loss.
 
+    Equal opportunity equalises the rate among actual positives. Equalised odds equalises that among actual negatives
+    too, for which a group needs two thresholds and a random choice between them. The choice follows from the later
+    digits of the score, so a sample always gets the same prediction.
+
     - "global": one threshold per group, over all clients.
     - "local": each client closes its own gap with its own r, and sends nothing.
     - "both": one r for every group at every client, which closes both gaps.
@@ -61,8 +69,8 @@ class FairThresholds(Fairness):
     or `group=`. `run.views["thresholds"]` shows them.
 
     Raises BadInput for fields out of range and, before the run, unless there are groups, two classes and a
-    favourable label. Source: Hardt et al. (2016). Differs: one deterministic threshold per group, without randomised
-    predictions; the histograms and `strength` are additions.
+    favourable label. Source: Hardt et al. (2016). Differs: only equalised odds is randomised; the histograms and
+    `strength` are additions.
     """
 
     label = "Group thresholds"
@@ -76,8 +84,8 @@ class FairThresholds(Fairness):
     scope: Literal["global", "local", "both"] = Field("global",
                                                       description="which gap is closed: the global one, each client's, "
                                                                   "or both")
-    gap: Literal["parity", "opportunity"] = Field(
-        "parity", description="the fairness criterion: demographic parity or equal opportunity")
+    gap: Literal["parity", "opportunity", "odds"] = Field(
+        "parity", description="the fairness criterion: demographic parity, equal opportunity or equalised odds")
     strength: float = Field(1.0, ge=0, le=1, description="0 keeps one threshold for all, 1 closes the gap")
     bins: int = Field(20, ge=2, le=1000,
                       description="number of histogram bins; fewer mean less communication and less noise")
@@ -148,16 +156,19 @@ class FairThresholds(Fairness):
         return Statistic(histogram.term, per_client=self.scope != "global", estimate=histogram.estimate)
 
     def _histogram(self, unit: str) -> ScoreHistogram:
-        return ScoreHistogram.suiting(unit, self.bins, needs_labels=self.gap == "opportunity")
+        return ScoreHistogram.suiting(unit, self.bins, needs_labels=self.gap != "parity")
 
     def _objective(self, world: World) -> Objective | None:
         # A subclass's own steps expect bins of equal width, and `cuts` with one argument.
         return None if user_defines(self, "answer", "reply", "cuts") else Objective.of(world)
 
+    def _temperature(self, world: World) -> float:
+        return TEMPERATURE if self.gap == "odds" or self._objective(world) else 1.0
+
     def answer(self, world: World, start: Tensor, ids: Tensor) -> Tensor:
         good, groups = good_label(world), len(world.data.groups)
         counts = torch.zeros(len(ids) * groups * 2 * self.bins, dtype=world.dtype, device=world.device)
-        temperature = TEMPERATURE if self._objective(world) else 1.0
+        temperature = self._temperature(world)
         for look in looks(world, start, ids):
             score = ((look.outputs[..., good] - look.outputs[..., 1 - good]) / temperature).sigmoid()
             cell = (look.who[:, None] * groups + look.group) * 2 + (look.y == good)
@@ -170,21 +181,51 @@ class FairThresholds(Fairness):
         noise = torch.distributions.Laplace(0.0, 1 / self.epsilon).icdf(drawn.clamp(min=1e-16))
         return counts + noise.to(counts)
 
+    def _offsets_width(self, world: World) -> int:
+        return len(world.data.groups) * (RANDOMISED if self.gap == "odds" else len(world.data.labels))
+
     def reply(self, world: World, answers: Tensor, shares: Tensor, mine: Memory) -> Reply:
-        good = good_label(world)
         counts = answers.cpu().double().view(len(answers), len(world.data.groups), 2, -1)   # 1: the favourable label
         if self.scope == "global":
             counts = counts.sum(0, keepdim=True)
+        compared = (counts[:, :, 1] if self.gap == "opportunity" else counts.sum(2)).sum((0, 2)) > 0
+        if compared.sum() < 2 and world.has(Change.MEASURED_LABELS):   # moving one group alone could widen the gap
+            counts = torch.zeros_like(counts)
         objective = self._objective(world)
-        cut = self.cuts(subdivided(counts), objective) if objective else self.cuts(counts)
-        warning = ""
+        if self.gap == "odds":
+            strict, lenient, probability = self._chords(subdivided(counts), objective).unbind(-1)
+            added = torch.cat([self._offsets(world, strict), self._offsets(world, lenient), probability[..., None]], -1)
+        else:
+            added = self._offsets(world, self.cuts(subdivided(counts), objective) if objective else self.cuts(counts))
+        return Reply(added.flatten(1).expand(len(answers), -1).to(answers), warning=self._warning(world, answers))
+
+    def _warning(self, world: World, answers: Tensor) -> str:
+        if self.stays:
+            return ""
+        if world.privacy_unit:
+            return hidden_groups(world, answers)
+        positives = answers.view(len(answers), len(world.data.groups), 2, -1)[:, :, 1].sum((0, 2)).tolist()
+        names = [repr(name) for name, count in zip(world.data.groups, positives, strict=True) if count <= 0]
+        if self.gap == "parity" or not names:
+            return ""
+        return (f"the thresholds found no actual positives in {listed(names)}, whose true positive rate they therefore "
+                "cannot equalise; merge small groups, or use gap='parity'")
+
+    def _offsets(self, world: World, cut: Tensor) -> Tensor:
+        """The offsets [..., 2] to the class scores, for thresholds from 0 to 1 along the bins."""
         if world.privacy_unit and not self.stays:
-            cut, warning = self._histogram(world.privacy_unit).probability(cut), hidden_groups(world, answers)
-        elif objective:
+            cut = self._histogram(world.privacy_unit).probability(cut)
+        elif self._temperature(world) != 1:
             cut = (TEMPERATURE * cut.logit()).sigmoid()
         added = torch.zeros(*cut.shape, 2, dtype=torch.float64)
-        added[..., good] = 1 - 2 * cut if _one_probability(world) else -cut.logit(1e-6)
-        return Reply(added.flatten(1).expand(len(answers), -1).to(answers), warning=warning)
+        added[..., good_label(world)] = 1 - 2 * cut if _one_probability(world) else -cut.logit(1e-6)
+        return added
+
+    def _chords(self, counts: Tensor, objective: Objective | None) -> Tensor:
+        """Like `cuts`, for equalised odds: two thresholds and the probability of the second, [K, G, 3]."""
+        compared = counts if self.scope == "local" else counts.flatten(0, 1)[None]
+        chords = [equalised(groups, objective or _correct, self.strength) for groups in compared]
+        return torch.stack(chords).view(*counts.shape[:2], 3)
 
     def cuts(self, counts: Tensor, objective: Objective | None = None) -> Tensor:
         """Compute thresholds [K, G] from score histograms [K, G, 2, bins], with the favourable label second."""
@@ -207,7 +248,7 @@ class FairThresholds(Fairness):
         confusion = torch.stack([above[..., :1] - selected, selected], -1).sum(1).transpose(1, 2)
         if self.scope != "local":
             confusion = confusion.sum(0, keepdim=True)
-        score = objective(confusion) if objective else confusion.diagonal(dim1=-2, dim2=-1).sum(-1)   # [K, TARGETS]
+        score = (objective or _correct)(confusion)   # [K, TARGETS]
         best = score.round(decimals=6).argmax(-1)                            # sums in another order choose the same
         return place.gather(-1, best.view(-1, 1, 1).expand(*place.shape[:2], 1))[..., 0] / bins
 
@@ -216,11 +257,9 @@ class FairThresholds(Fairness):
             return {}
         data, good = plan.world.data, good_label(plan.world)
         added = state.memory["fairness"].shared[f"{plan.experiment.fairness.index(self)}.{OFFSETS}"]
-        shift = -added.view(len(added), -1, 2)[..., good]
-        cut = (1 + shift) / 2 if _one_probability(plan.world) else shift.sigmoid()
         who = ["everybody"] if self.scope == "global" else [f"client {i}" for i in plan.panel.tolist()]
-        each = [", ".join(f"{z}: {100 * c:.1f} %" for z, c in zip(data.groups, row, strict=True))
-                for row in cut.tolist()]
+        each = [", ".join(f"{z}: {_described(plan.world, its)}" for z, its in zip(data.groups, row, strict=True))
+                for row in added.cpu().view(len(added), len(data.groups), -1)[:len(who)]]
         return {"thresholds": View("text", "Thresholds", "the probability above which the prediction is "
                                                          f"“{data.labels[good]}”",
                                    values=tuple(zip(who, each, strict=False)))}
@@ -231,9 +270,26 @@ class FairThresholds(Fairness):
     def phrase(self) -> str:
         whose = {"global": "over all clients", "local": "within each client", "both": "across all clients and groups"}
         rate = "selection rates" + " among actual positives" * (self.gap == "opportunity")
+        given = "its own threshold"
+        if self.gap == "odds":
+            rate, given = "true and false positive rates", "a random choice between two thresholds"
         noisy = "" if self.epsilon is None else f" from counts with Laplace noise (epsilon = {self.epsilon:g})"
-        return (f"after the last round each group was given its own threshold{noisy}, to close {self.strength:.0%} of "
+        return (f"after the last round each group was given {given}{noisy}, to close {self.strength:.0%} of "
                 f"the gap in {rate} {whose[self.scope]} (following Hardt et al., 2016)")
+
+
+def _described(world: World, offsets: Tensor) -> str:
+    """One group's threshold, or its two."""
+    shift = -offsets[good_label(world):4:2]
+    cuts = (1 + shift) / 2 if _one_probability(world) else shift.sigmoid()
+    first, *second = (f"{100 * cut:.1f} %" for cut in cuts.tolist())
+    if second in ([], [first]):
+        return first
+    return f"{first} (or {second[0]} with probability {offsets[-1]:.2f})"
+
+
+def _correct(confusion: Tensor) -> Tensor:
+    return confusion.diagonal(dim1=-2, dim2=-1).sum(-1)
 
 
 def _one_probability(world: World) -> bool:

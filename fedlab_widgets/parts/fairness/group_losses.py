@@ -52,7 +52,7 @@ def problems_with_groups(part: Part, plan: Plan, favourable: bool = False) -> It
         return
     if len(data.labels) != 2:
         yield Problem(f"{who} needs two classes, but task = {task} has {len(data.labels)}",
-                      "compare the favourable label with all others, or use fairness = parity_penalty", "task")
+                      "compare the favourable label with all others, or use fairness = parity_prices", "task")
     elif data.favourable is None:
         yield Problem(f"{who} needs a favourable label, but task = {task} has none",
-                      "set it in the task (favourable=…), or use fairness = parity_penalty", "task")
+                      "set it in the task (favourable=…), or use fairness = parity_prices", "task")

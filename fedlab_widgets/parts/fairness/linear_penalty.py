@@ -1,4 +1,4 @@
-"""Penalties under DP-SGD.
+"""Penalties that suit DP-SGD.
 
 A penalty on a batch's mean prediction lets one sample change the gradients of all others. Its tangent at the released
 statistics does not: it charges each sample a price for its own prediction, which depends only on its group.
@@ -8,10 +8,20 @@ from __future__ import annotations
 
 import torch
 from torch import Tensor
+from torch.nn import functional as F
+
+from ...compat.revisions import Change
+from ...core.types import Memory, Reply
+from ...core.user_code.user_objects import implements, user_defines
+from ...core.world import World
+
+PRICES = "server prices"   # the state [G K]
 
 
 def linear_penalty(outputs: Tensor, group: Tensor, share: Tensor, prices: Tensor) -> Tensor:
     """The penalties [C] of outputs [C, B, K], at the prices [C, G K] of each group's predicted probabilities."""
+    if outputs.shape[-1] == 1:   # the logit of the second class
+        outputs = F.pad(outputs, (1, 0))
     prices = prices.reshape(len(prices), -1, outputs.shape[-1]).gather(1, group[..., None].expand_as(outputs))
     return ((prices * outputs.softmax(-1)).sum(-1) * share).sum(1)
 
@@ -27,3 +37,34 @@ def parity_prices(table: Tensor) -> Tensor:
         means = table[present] / sizes[present]
         prices[present] = 2 * (means - means.mean(0)) / (groups - 1) * sizes.sum() / sizes[present]
     return prices.flatten()
+
+
+def moved_prices(world: World, answers: Tensor, memory: Memory, step: float) -> Tensor:
+    """The prices [G K] after a step on the counts [C, G K] by group and prediction."""
+    table = answers.cpu().double().sum(0).view(len(world.data.groups), -1)
+    return memory.shared[PRICES] + step * parity_prices(table)
+
+
+def bounded(prices: Tensor, bound: float) -> Tensor:
+    """Scale the prices down to the bound. Clamping one group's alone would shift everyone's selection rate."""
+    largest = float(prices.abs().max())
+    return prices if largest <= bound else prices * (bound / largest)
+
+
+def price_reply(prices: Tensor, answers: Tensor) -> Reply:
+    """The reply that stores the prices, and sends them to all who answered."""
+    return Reply(prices.to(answers).expand(len(answers), -1), memory=Memory(shared={PRICES: prices}))
+
+
+def has_only_prices(world: World) -> bool:
+    """Whether every penalty of the run is the `linear_penalty` of its part's reply."""
+    penalties = [part for part in world.fairness if implements(part, "penalty")]
+    return all(world.has(Change.BOUNDED_PRICES) and part._replies_with_prices(world)
+               and not user_defines(part, "penalty") for part in penalties)
+
+
+def total_prices(world: World, told: Tensor) -> Tensor:
+    """The summed prices [C, G, K] of such penalties, from the replies [C, T] of all parts."""
+    replies = told.split([part.tells(world) for part in world.fairness], dim=1)
+    prices = [reply for part, reply in zip(world.fairness, replies, strict=True) if implements(part, "penalty")]
+    return torch.stack(prices).sum(0).view(len(told), len(world.data.groups), -1)

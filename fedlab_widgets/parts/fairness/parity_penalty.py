@@ -6,20 +6,21 @@ import torch
 from pydantic import Field
 from torch import Tensor
 
+from ...compat.revisions import Change
 from ...core.messages import Message
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.types import Memory, Reply
 from ...core.world import World
 from ..no_effect import switched_off, unmixed_groups
-from ..shared_scenarios import group_fairness
 from . import noisy_counts
 from .base import Fairness, message_kinds, sends_statistics
-from .linear_penalty import linear_penalty, parity_prices
+from .linear_penalty import PRICES, bounded, linear_penalty, moved_prices, price_reply
+from .parity_prices import ParityPrices
 from .releases import privacy_unit, release_for
 from .statistic import Statistic
 
-MAX_PRICE = 10.0   # in nats; it keeps the noise of a long run from accumulating
+FORMER_BOUND = 10.0
 
 
 @part
@@ -30,10 +31,8 @@ class ParityPenalty(Fairness):
     between their mean softmax outputs [K]. With two groups and two classes this is weight (mean p | z=1 - mean p |
     z=0)^2. There is no extra communication, and a batch with a single group has no penalty.
 
-    Under DP-SGD no sample's loss may depend on its batch, so the method of multipliers is used. In every round, clients
-    send noised counts by group and prediction. The server moves a price for each by weight / (weight + 2) times the
-    gradient of the squared global gap, and a sample pays its group's prices for its softmax output. Prices rise until
-    the gap is closed, so `weight` sets how quickly, and the result is fairer than without privacy.
+    Under DP-SGD no sample's loss may depend on its batch, so `fl.ParityPrices(step=weight / (weight + 2))` runs
+    instead, and the run is marked.
 
     Raises BadInput for a weight outside 0 to 1000. Source: standard. The squared gap and weight 2 are those used here
     to reproduce Hamman and Dutta (2024), whose code uses a different parity loss; the extension to more than two
@@ -42,9 +41,7 @@ class ParityPenalty(Fairness):
 
     needs_classes = True
     when = "for demographic parity within each client"
-    scenario = group_fairness(
-        "The penalty narrows the gap between women and men in predicted high incomes, and costs some accuracy.",
-        expect={"parity_gap": "lower", "accuracy": "lower"})
+    scenario = None   # the lab features `ParityPrices`
 
     weight: float = Field(2.0, ge=0, le=1000, description="weight of the squared gap relative to the loss in nats")
 
@@ -70,16 +67,25 @@ class ParityPenalty(Fairness):
     def init(self, world: World) -> Memory:
         if not release_for(self, world):
             return Memory()
-        return Memory(shared={"server prices": torch.zeros(self.tells(world), dtype=torch.float64)})
+        return Memory(shared={PRICES: torch.zeros(self.tells(world), dtype=torch.float64)})
 
     @property
-    def _step(self) -> float:
-        return self.weight / (self.weight + 2)   # above 1, many local steps overshoot
+    def _stand_in(self) -> ParityPrices:
+        step = self.weight / (self.weight + 2)   # above 1, many local steps overshoot
+        return ParityPrices().model_copy(update={"step": step})
 
     def reply(self, world: World, answers: Tensor, shares: Tensor, mine: Memory) -> Reply:
-        table = answers.cpu().double().sum(0).view(len(world.data.groups), -1)
-        prices = (mine.shared["server prices"] + self._step * parity_prices(table)).clamp(-MAX_PRICE, MAX_PRICE)
-        return Reply(prices.to(answers).expand(len(answers), -1), memory=Memory(shared={"server prices": prices}))
+        prices = moved_prices(world, answers, mine, self._stand_in.step)
+        if not world.has(Change.BOUNDED_PRICES):
+            return price_reply(prices.clamp(-FORMER_BOUND, FORMER_BOUND), answers)
+        return price_reply(bounded(prices, self._stand_in.bound), answers)
+
+    def _replies_with_prices(self, world: World) -> bool:
+        return release_for(self, world) is not None
+
+    def private_variant(self, unit: str) -> str:
+        return ("DP-SGD cannot compare the samples of a batch, so fairness = parity_penalty runs as parity prices; use "
+                "fl.ParityPrices(), which is the same with and without privacy")
 
     def penalty(self, world, outputs, y, group, share, told):
         if release_for(self, world):
@@ -106,4 +112,5 @@ class ParityPenalty(Fairness):
 
     def private_phrase(self) -> str:
         return ("each sample's loss included a price on its prediction, which the server adapted for each group by the "
-                f"method of multipliers, with step size {self._step:.2g}, to close the demographic parity difference")
+                f"method of multipliers, with step size {self._stand_in.step:.2g}, to close the demographic parity "
+                "difference")

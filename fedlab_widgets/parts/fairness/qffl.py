@@ -7,6 +7,7 @@ from pydantic import Field
 from torch import Tensor
 
 from ...core.float64 import double
+from ...core.notes import Note
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.stages import Order, Point, Stage
@@ -80,6 +81,9 @@ class QFFL(ClientLoss):
 
     def remarks(self, plan: Any) -> Iterator[str]:
         return switched_off(self, "q")
+
+    def private_variant(self, unit: str) -> str:
+        return Note("under DP-SGD, q-FFL divides the server's step by 1 + q")
 
     def phrase(self) -> str:
         return (f"clients were weighted by their loss to the power of {self.q:g}, and the server step was divided by "

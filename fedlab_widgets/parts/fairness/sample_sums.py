@@ -10,12 +10,15 @@ from typing import Any
 import torch
 from torch import Tensor
 
+from ...compat.revisions import Change
 from ...core import plain_path
 from ...core.data.model_io import call, map_tensors
+from ...core.fast.weighted import separates_weighted_samples, weighted_outputs
 from ...core.world import World
 from .forward_pass import ROWS, looks
 from .statistic import Sample, Statistic
 
+INPUT_VALUES = 2**18   # that explicit passes score at once
 Piece = tuple[Tensor, Sample]   # the positions [n] of the samples' clients among those asked, and the samples [n, ...]
 
 
@@ -55,10 +58,13 @@ def _pieces(statistic: Statistic, world: World, start: Tensor, ids: Tensor, most
             fields = look.y, look.group, look.outputs, world.losses(look.outputs, look.y)
             yield look.who.cpu()[there[0]], Sample(*(field[there] for field in fields))
         return
+    scored = _scored_alone
+    if separates_weighted_samples(world) and world.has(Change.WEIGHTS_AFTER_CLIPPING):
+        scored, most = _scored_together, max(most, INPUT_VALUES // shards.x[0].numel())
     for i, (first, size) in enumerate(zip(shards.offsets[ids].tolist(), shards.train[ids].tolist(), strict=True)):
         for at in range(first, first + size, most):
             indices = torch.arange(at, min(at + most, first + size), device=world.device)
-            yield torch.full((len(indices),), i), _scored_alone(world, start[i], indices)
+            yield torch.full((len(indices),), i), scored(world, start[i], indices)
 
 
 def _without_model(world: World, start: Tensor, ids: Tensor, most: int) -> Iterator[Piece]:
@@ -71,6 +77,13 @@ def _without_model(world: World, start: Tensor, ids: Tensor, most: int) -> Itera
         indices = every[at:at + most]
         nothing = start.new_zeros(len(indices), 0)
         yield owners[at:at + most], Sample(shards.y[indices], shards.group[indices], nothing, nothing)
+
+
+def _scored_together(world: World, w: Tensor, indices: Tensor) -> Sample:
+    """Equals `_scored_alone`, since explicit passes cannot mix the samples of a batch."""
+    x, y = world.shards.batch(indices)
+    outputs = plain_path.scores(world, weighted_outputs(world, w, x))
+    return Sample(y, world.shards.group[indices], outputs, plain_path.sample_losses(world, outputs, y))
 
 
 def _scored_alone(world: World, w: Tensor, indices: Tensor) -> Sample:

@@ -9,6 +9,7 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
+from ...compat.revisions import Change
 from ...core.world import World
 from . import noisy_counts
 from .group_losses import good_label
@@ -17,6 +18,7 @@ from .threshold_objective import label_weights
 
 CLIENT_BINS = 6   # at most, under client-level DP, where each bin's noise is worth several clients
 SUBDIVISIONS = 8
+MEASURED = 4.0    # standard deviations of noise in a label's count, from which its rates err by about 12 points
 
 
 def subdivided(counts: Tensor) -> Tensor:
@@ -35,13 +37,14 @@ class ScoreHistogram:
     bins: int
     temperature: float
     by_label: bool
+    needs_labels: bool = False   # whether rates are compared within a label
 
     @classmethod
     def suiting(cls, unit: str, bins: int, needs_labels: bool) -> ScoreHistogram:
         """Clipped per-sample gradients make a model overconfident, so its thresholds lie close to 0 or 1."""
         if unit == "client":
-            return cls(min(bins, CLIENT_BINS), 1.5, needs_labels)
-        return cls(bins, 4.0, by_label=True)
+            return cls(min(bins, CLIENT_BINS), 1.5, needs_labels, needs_labels)
+        return cls(bins, 4.0, by_label=True, needs_labels=needs_labels)
 
     def term(self, world: World, sample: Sample) -> Tensor:
         good, groups = good_label(world), len(world.data.groups)
@@ -52,6 +55,10 @@ class ScoreHistogram:
     def estimate(self, world: World, sums: Sums) -> Tensor:
         """Histograms [R, G 2 bins]. Without labels, the predicted probabilities stand in for them."""
         counts = noisy_counts.by_group(world, sums)
+        if self.needs_labels and sums.deviation and world.has(Change.MEASURED_LABELS):
+            # One group's random rates would drag all others towards a constant prediction.
+            rarer = counts.unflatten(-1, (2, self.bins)).sum(-1).amin(-1, keepdim=True)
+            counts = counts * (rarer > MEASURED * sums.deviation * self.bins**0.5)
         if not self.by_label:
             p = self.probability((torch.arange(self.bins, dtype=torch.float64) + 0.5) / self.bins)
             weights = label_weights(world)

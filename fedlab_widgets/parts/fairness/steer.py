@@ -7,6 +7,7 @@ import torch
 from pydantic import Field
 
 from ...core.messages import Message
+from ...core.notes import Note
 from ...core.spec.part import part
 from ...core.spec.problem import Problem
 from ...core.text import listed
@@ -67,7 +68,7 @@ class Steer(Fairness):
         count = len(plan.world.data.groups)
         if count != 2:
             yield Problem(f"fairness = steer needs two groups, but task = {plan.world.task.name} has {count}",
-                          "compare one group with all others, or use the parity penalty", "task")
+                          "compare one group with all others, or use parity prices", "task")
 
     def messages(self, e: Experiment) -> Iterator[Message]:
         yield Message(message_kinds(self)[0], content="summed predictions by group")
@@ -103,6 +104,12 @@ class Steer(Fairness):
             return Reply(prices.to(answers), memory=Memory({"prices": prices}))
         means = tables / tables.sum(2, keepdim=True).clamp(min=1e-12)
         return Reply((means - g * due[:, None, None] / self.hold).flatten(1).to(answers))
+
+    def _replies_with_prices(self, world: World) -> bool:
+        return world.privacy_unit == "sample"
+
+    def private_variant(self, unit: str) -> str:
+        return Note("under DP-SGD, PID steering prices each prediction instead of pulling a batch towards targets")
 
     def penalty(self, world, outputs, y, group, share, told):
         if world.privacy_unit == "sample":

@@ -60,6 +60,11 @@ class AdamW(Adam):
     def train_stacked(self, world, start, cohort, mine, keys, tamper, stop):
         return StackedRound(self, world, start, cohort, mine, keys, tamper, stop).train()
 
+    def _step_phrases(self):
+        moments = "kept between rounds" if self.keep else "reset every round"
+        decay = [f"weight decay {self.weight_decay:g}"] if self.weight_decay else []
+        return [f"the updates of Adam{'W' * self.decoupled} (moments {moments})", *decay, *super()._step_phrases()]
+
     def phrase(self):
         moments = "each client kept between rounds" if self.keep else "were reset every round"
         return f"{self.phrase_of_steps()}, with moments that {moments} (DiLoCo, Douillard et al., 2023)"

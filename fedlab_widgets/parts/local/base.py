@@ -113,6 +113,10 @@ class Local(LegacyLocal):
     def noise_added_by(self) -> str:
         return "clients"
 
+    def rounds_of_budget(self, rounds: int) -> int | None:
+        """Return the rounds, of a run with so many, over which each client spends a target epsilon; None if none."""
+        return None
+
     def guarantees(self, record: Any) -> Iterator[Guarantee]:
         if self.own_account:   # a promise in words only
             yield Guarantee(self.name, "sample", covers=self.own_account)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from itertools import islice
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, ClassVar
 
 import torch
 from torch import Tensor, nn
@@ -20,12 +20,17 @@ from .corrected import Corrected
 from .plain_loop import Backward, ClientRound, descend_tensors
 from .step_loop import Batch
 
+if TYPE_CHECKING:
+    from .private_sgd import PrivateSGD
+
 Loss = Callable[[Any, Any], Tensor]
 
 
 @inserted
 class Optimiser(Corrected):
     """Base class of local training whose steps `step_loop.descend` takes. The defaults are those of plain SGD."""
+
+    _for_users: ClassVar[tuple[str, ...]] = ("private",)
 
     if TYPE_CHECKING:
         epochs: int | None = None
@@ -42,6 +47,32 @@ class Optimiser(Corrected):
     def takes_plain_steps(self) -> bool:
         """Whether the round's learning rate, the epochs and the batch size say all about its steps."""
         return False
+
+    def private(self, epsilon: float | None = None, **privacy: Any) -> PrivateSGD:
+        """Return this optimiser under DP-SGD, with all its settings.
+
+        Only the gradient changes: batches are Poisson-sampled, each sample's gradient is clipped, and noise is added.
+        If the optimiser has a `clip`, it now bounds each sample's gradient instead of the batch's.
+
+        Args:
+            epsilon: The target that no client exceeds; 3 by default.
+            **privacy: Other arguments of `fl.PrivateSGD`, such as `clip`, `delta`, or `noise_multiplier` instead of
+                `epsilon`.
+
+        Returns:
+            The part for an experiment's `local`.
+
+        Raises:
+            BadInput: If an argument is invalid, or the optimiser is not `fl.SGD`, `fl.Adam` or `fl.AdamW`.
+
+        Example:
+            >>> import fedlab_widgets as fl
+            >>> fl.SGD(lr=0.02, momentum=0.9).private(epsilon=8)
+            PrivateSGD(lr=0.02, epsilon=8.0, momentum=0.9)
+        """
+        from .private_settings import with_noise  # imports the subclasses
+
+        return with_noise(self, privacy if epsilon is None else privacy | {"epsilon": epsilon})
 
     def minimise(self, parameters: nn.Module | Iterable[Any], loader: Iterable[Any], loss: Loss,
                  epochs: int | None = None, *, context: ClientRound | None = None, **options: Any) -> Tensor:
@@ -119,7 +150,14 @@ class Optimiser(Corrected):
 
     def _steps_taken(self, world: World, cohort: Cohort, sizes: Tensor) -> Tensor:
         """The steps [C] of this round, for clients that have `sizes` [C] samples in an epoch."""
-        return self.steps_of(sizes, world.shards.largest)
+        total = self.steps_of(sizes, world.shards.largest)
+        if not getattr(self, "stragglers", 0):
+            return total
+        return total // (self.steps or self.epochs or 1) * self._work(world, cohort)
+
+    def _step_phrases(self) -> list[str]:
+        """What sets its steps apart from plain SGD's, for the methods text."""
+        return [correct.phrase() for correct in self.corrections]
 
     @property
     def _momentum(self) -> float:

@@ -51,7 +51,7 @@ class PrivateKernel:
         return total, losses
 
     def steps(self, run: PrivateRound, clients: Tensor, rows: Tensor, counts: Tensor, weights: Tensor | None,
-              normals: Tensor) -> None:
+              normals: Tensor, prices: Tensor | None = None) -> None:
         """Take S steps in order, which change `run.w` and `run.loss`.
 
         Args:
@@ -61,12 +61,13 @@ class PrivateKernel:
             counts: How many of them precede the padding, [S].
             weights: Factors of the clipped gradients, [S, B].
             normals: Standard normal numbers, [S, parameters].
+            prices: Each sample's prices for its softmax output, [S, B, classes].
         """
         w, ranges = run.w, run.world.layout.real.ranges
         self._call("steps", run.clip, *rows.shape, clients.contiguous(), rows.contiguous(), counts.contiguous(),
-                   self._real(weights), self._real(normals), len(ranges), torch.tensor(ranges), w.shape[1], w,
-                   self._real(run.noise.expand(len(w), 1)), run.size, float(run.lr), float(run.corrections.pull),
-                   run.push, run.loss)
+                   self._real(weights), self._real(prices), self._real(normals), len(ranges), torch.tensor(ranges),
+                   w.shape[1], w, self._real(run.noise.expand(len(w), 1)), run.size, float(run.lr),
+                   float(run.corrections.pull), run.push, run.loss)
 
     def _call(self, function: str, clip: float, *arguments: Tensor | int | float | None) -> None:
         self.compiled(function, len(self.layers), self.layers, self.x, self.y, float(clip), *arguments)

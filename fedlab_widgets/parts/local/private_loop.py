@@ -18,12 +18,15 @@ from ...core.fast.stacked_module import StackedModule
 from ...core.random import rng, secret, seeds
 from ...core.random.noise import normals
 from ...core.types import Beside, Interrupted, Trained
+from ...core.world import World
+from ..fairness.linear_penalty import has_only_prices, total_prices
 from .base import POLL
 from .class_weights import KeepClassWeights
 from .clipped_gradients import TOGETHER, clipped_sum, clipped_sum_stacked, ghost_clipped, sample_by_sample
 from .flat_loop import FlatRound
 from .poisson_batches import ROOM, poisson_steps, steps_by_client, wide
 from .private_kernel import PrivateKernel
+from .private_settings import without_noise
 from .private_weights import labels_of, looked_up, private_class_weights, weight_table
 from .stacked_loop import mask_generators
 from .step_loop import Batch
@@ -40,11 +43,15 @@ class PrivateRound(FlatRound):
     """
 
     loss_has_weights = True   # whether the world's gradients contain the class weights
+    taken = 0                 # steps so far
 
     def __init__(self, private: Any, *arguments: Any):
         super().__init__(private, *arguments)
         world = self.world
-        self.clip, self.batch, self.width = private.clip, private.batch, wide(private.batch, world.shards.largest)
+        self.clip, self.batch = private.clip, private.expected_batch
+        self.width = wide(self.batch, world.shards.largest)
+        self.rule: Any = without_noise(private)
+        self.is_bare = not (self.state or self.rule.weight_decay)   # whether a step is just w -= lr * gradient
         self.module = StackedModule(world) if world.stacking else None
         self.noise = upload(private._noise(world, self.cohort.sizes).to(world.dtype), world.device)[:, None]
         self.table = weight_table(world, self.told)
@@ -53,7 +60,7 @@ class PrivateRound(FlatRound):
         self.classes = private_class_weights(world)
         if self.classes is not None:
             self.noise = self.noise * self.classes.per_sample.max()
-        self.size = upload(self.cohort.sizes.clamp(min=1, max=private.batch).to(world.dtype), world.device)
+        self.size = upload(self.cohort.sizes.clamp(min=1, max=self.batch).to(world.dtype), world.device)
 
     def train(self) -> Trained:
         """Take all steps of the round, in C unless something has to run in Python during a step."""
@@ -65,7 +72,8 @@ class PrivateRound(FlatRound):
         for clients, steps, rows, counts in track(pieces, "training", math.ceil(int(self.total.sum()) / most)):
             if self.stop():
                 raise Interrupted
-            compiled.steps(self, clients, rows, counts, self._weights(clients, rows), self._normals(steps))
+            compiled.steps(self, clients, rows, counts, self._weights(clients, rows), self._normals(steps),
+                           self._prices(clients, rows))
         return self.finish()
 
     def _weights(self, clients: Any, indices: Tensor, y: Any = None) -> Tensor | None:
@@ -76,11 +84,28 @@ class PrivateRound(FlatRound):
         of_classes = self.classes.per_sample[labels_of(self, indices, y)]
         return of_classes if weights is None else weights * of_classes
 
+    def _prices(self, clients: Tensor, indices: Tensor) -> Tensor | None:
+        """The prices [A, B, classes] of the same samples, if there is a penalty."""
+        if not self.penalised:
+            return None
+        prices = self._price_table[clients[:, None], self.world.shards.group[indices]]
+        return self._unweighted(prices, indices)
+
+    @cached_property
+    def _price_table(self) -> Tensor:
+        return total_prices(self.world, self.told)
+
+    def _unweighted(self, prices: Tensor, indices: Tensor) -> Tensor:
+        """Divide prices [A, B, ...] by the class weights that follow clipping, which are not meant for a penalty."""
+        if self.classes is None or self.loss_has_weights:
+            return prices
+        return prices / self.classes.per_sample[labels_of(self, indices, None), None]
+
     def _kernel(self) -> PrivateKernel | None:
         """The C kernel, if it can take whole steps. The choice does not depend on the chunk."""
         world, corrections = self.world, self.corrections
-        changes_loss = self.tamper is not None or self.penalised or (self.weighted and self.table is None)
-        affine = not corrections.general and not isinstance(corrections.pull, Tensor)
+        changes_loss = self.tamper is not None or not has_only_prices(world) or (self.weighted and self.table is None)
+        affine = self.is_bare and not corrections.general and not isinstance(corrections.pull, Tensor)
         if changes_loss or not affine or self.module is not None or world.task.at_sites:
             return None
         return PrivateKernel.of(world, self.w, world.shards.x, world.shards.y, self.width)
@@ -107,8 +132,8 @@ class PrivateRound(FlatRound):
         for indices, x, y, there in passes:
             weights = self._weights(batch.clients, indices, y)
             if self.classes is not None and self.loss_has_weights:   # they must not count before clipping too
-                there = there / self.classes.values[labels_of(self, indices, y)].cpu()
-            with KeepClassWeights() if keeps_weights else nullcontext():
+                there = there / self.classes.per_sample[labels_of(self, indices, y)].cpu()
+            with KeepClassWeights(self.classes) if keeps_weights else nullcontext():
                 if self.weighted or self.penalised or world.task.at_sites:
                     summed, losses = self._fair_sum(w, x, y, indices, there, weights)
                 elif self.module is not None:
@@ -123,7 +148,7 @@ class PrivateRound(FlatRound):
                   weights: Tensor | None) -> tuple[Tensor, Tensor]:
         """Like `clipped_sum`, with the weights and penalties of fairness parts."""
         world, clip, stack = self.world, self.clip, self.world.stack
-        told = self.told[:len(w), None].expand(*indices.shape, -1)
+        told = self._unweighted(self.told[:len(w), None].expand(*indices.shape, -1), indices)
         if stack is None or world.task.at_sites or not world.has(Change.FAST_DP_SGD):
             labelled = Inputs((y, indices, told))
             with rng.seeded(secret.seed(), shared=world.shared_random) if world.task.at_sites else nullcontext():
@@ -155,12 +180,22 @@ class PrivateRound(FlatRound):
         return super().correct(g / size, w, batch) * size if self.corrections.active else g
 
     def update(self, w: Tensor, g: Any, batch: Batch) -> None:
-        w.addcmul_(g, (batch.alive / self.size[batch.clients])[:, None], value=-self.lr)
+        if self.is_bare:
+            w.addcmul_(g, (batch.alive / self.size[batch.clients])[:, None], value=-self.lr)
+            return
+        # A client that has finished may still be computed. No epsilon covers that gradient, so it enters no state.
+        working = slice(int((self.total > self.taken).sum()))
+        state = {name: rows[working] for name, rows in self.state.items()}
+        mean = g[working] / self.size[working, None]
+        self.rule._update(w[working], mean, batch.alive[working, None], self.lr, state)
+        self.taken += 1
 
 
 class WeightedPrivateRound(PrivateRound, WeightedRound):
     """The same with the explicit passes of the unweighted loss."""
 
     loss_has_weights = False
-    since = Change.WEIGHTS_AFTER_CLIPPING
-    unsupported_hooks = ("penalty",)
+
+    @staticmethod
+    def supports(world: World) -> bool:
+        return world.has(Change.WEIGHTS_AFTER_CLIPPING) and has_only_prices(world)

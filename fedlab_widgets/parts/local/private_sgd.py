@@ -1,8 +1,5 @@
-import math
-from collections import Counter
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
-from typing import Any, ClassVar, Self
+from typing import Any, ClassVar, Literal, Self
 
 import torch
 from pydantic import Field
@@ -31,18 +28,24 @@ from ..fairness.base import Fairness, couples_samples, declares_dp_sgd, sends_st
 from ..fairness.releases import accounts_for_statistics, demands_of
 from ..privatise.clipping import OUTSIDE
 from ..shared_scenarios import DIGITS
-from ..task.preprocessing import pooled_statistics
 from .base import POLL
 from .class_weights import KeepClassWeights
 from .client_batches import ClientLoader
 from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
+from .noise_level import excessive_noise
 from .optimiser import Loss, Optimiser
 from .plain_loop import Backward, ClientRound, client_by_client, packed, unpacked
 from .poisson_batches import loads_alone, poisson_steps
+from .private_guarantee import guarantee_of
 from .private_loop import PrivateRound, WeightedPrivateRound
+from .private_settings import field_of, without_noise
 from .private_weights import labels_of, private_class_weights
 from .step_loop import Batch, clipped
 from .unshared import NOTHING_SENT
+
+ALL_SAMPLES = 2**30   # more than any client has
+RULE_FIELDS = {**dict.fromkeys(("momentum", "keep_momentum", "stragglers"), ("sgd",)),
+               **dict.fromkeys(("beta1", "beta2", "eps", "keep"), ("adam", "adamw"))}
 
 
 @part
@@ -54,14 +57,15 @@ class PrivateSGD(Optimiser):
     summed, Gaussian noise of standard deviation `noise_multiplier * clip` is added, and the result is divided by the
     expected batch size `min(batch, n_k)`. An epoch is `ceil(n_k / batch)` steps. Each sample is loaded, collated and
     scored alone. Class weights multiply the clipped gradients, and the largest multiplies the noise; the training loss
-    is recorded without them. Corrections such as FedProx then change the noisy gradient, which is post-processing and
-    costs no privacy.
+    is recorded without them. Corrections such as FedProx, and the `rule` of SGD, Adam or AdamW, then use the noisy
+    gradient, which is post-processing and costs no privacy. `optimiser.private(epsilon=3)` returns this part with all
+    of an optimiser's settings.
 
     Neighbouring datasets differ in one sample of one client, and n_k is treated as public. Each client has its own
     epsilon (see `fl.client_epsilons`), which is larger for smaller clients. Since each sample belongs to one client,
     the largest epsilon holds for all. Client sampling gives no amplification against the server. A target `epsilon`
-    sets each client's noise multiplier as if it participated in every round; clients of similar size share one. The
-    target also covers the statistics of fairness mitigations, whose sample weights multiply the clipped gradients.
+    sets each client's noise multiplier for the rounds in which it is sampled; clients of similar size share one.
+    The target also covers the statistics of fairness mitigations, whose sample weights multiply the clipped gradients.
 
     Raises BadInput if the model uses BatchNorm, a sample is used more than once, the partition transforms samples with
     each other's statistics, a correction reads samples, or a fairness method sends undeclared statistics or lets one
@@ -77,17 +81,20 @@ class PrivateSGD(Optimiser):
     when = "when every sample must be protected, including from the server"
     alternatives = (("epochs", "steps"), ("noise_multiplier", "epsilon"))
     former_default = UNIT_NOISE
+    only_with = Optimiser.only_with | {name: ("rule", *rules) for name, rules in RULE_FIELDS.items()}
     scenario = Scenario(
         "Each client clips and perturbs its gradients to hide single samples. The model still learns, but privacy "
         "costs accuracy.",
         "No privacy", shared=DIGITS | {"partition.clients": 5, "local.epochs": 2, "rounds": 10},
-        changes={"local.epsilon": 3.0, "local.lr": 0.3}, baseline={"local.lr": 1.0}, expect={"accuracy": "lower"})
+        changes={"local.epsilon": 3.0, "local.lr": 0.3, "local.clip": 1.0}, baseline={"local.lr": 1.0},
+        expect={"accuracy": "lower"})
 
     lr: float = Field(0.1, gt=0, le=100, description="learning rate")
     epochs: int | None = auto_field(1, ge=1, le=1000, description="expected local epochs per round")
     steps: int | None = Field(None, ge=1, le=100_000, description="local steps per round, instead of epochs")
-    batch: int = auto_field(32, ge=1, le=1_000_000, description="expected batch size under Poisson sampling")
-    clip: float = Field(1.0, gt=0, le=1e6, description="clipping norm of per-sample gradients")
+    batch: int | None = auto_field(32, ge=1, le=1_000_000,
+                                   description="expected batch size under Poisson sampling; if empty, all samples")
+    clip: float = Field(5.0, gt=0, le=1e6, description="clipping norm of per-sample gradients")
     noise_multiplier: float | None = Field(None, ge=0, le=1e4,
                                            description="standard deviation of the noise, in clipping norms")
     epsilon: float | None = Field(3.0, gt=0, le=100,
@@ -101,38 +108,71 @@ class PrivateSGD(Optimiser):
     correct: slots(Correct) = Field((), description="corrections for client drift", json_schema_extra=OMIT_DEFAULT)
     budget_rounds: int | None = Field(None, ge=1, le=100_000, json_schema_extra=OMIT_DEFAULT, description=(
         "rounds that the noise is calibrated for; all if empty. Extending a run sets it, and spends more than epsilon"))
+    rule: Literal["sgd", "adam", "adamw"] = Field("sgd", json_schema_extra=OMIT_DEFAULT,
+                                                  description="the optimiser that steps along the noisy gradient")
+    weight_decay: float = Field(0.0, ge=0, le=10, json_schema_extra=OMIT_DEFAULT,
+                                description="weight decay, as that optimiser applies it")
+    momentum: float = field_of("sgd", "momentum")
+    keep_momentum: bool = field_of("sgd", "keep_momentum")
+    stragglers: float = field_of("sgd", "stragglers")
+    beta1: float = field_of("adam", "beta1")
+    beta2: float = field_of("adam", "beta2")
+    eps: float = field_of("adam", "eps")
+    keep: bool = field_of("adam", "keep")
 
-    def account(self, sizes: Tensor, rounds: int, demands: tuple[Demand, ...] = (),
-                per_client: bool = True) -> SampleAccount:
-        """Return the noise and the accountant for clients of these sizes [N], who also release some statistics."""
-        sizes, rounds = sizes[sizes > 0].unique(), self.budget_rounds or rounds
+    @property
+    def expected_batch(self) -> int:
+        """The expected batch size of a client that has at least so many samples."""
+        return self.batch or ALL_SAMPLES
+
+    def rounds_of_budget(self, rounds: int) -> int | None:
+        return None if self.epsilon is None else self.budget_rounds or rounds
+
+    def account(self, sizes: Tensor, rounds: int, demands: tuple[Demand, ...] = (), per_client: bool = True,
+                planned: Tensor | None = None) -> SampleAccount:
+        """Return the noise and the accountant for clients of these sizes [N], who also release some statistics.
+
+        They train in all rounds, or in at most `planned` [N] of them.
+        """
+        has_samples, rounds = sizes > 0, self.budget_rounds or rounds
+        sizes, position = sizes[has_samples].unique(return_inverse=True)
         steps = self.steps_of(sizes, int(sizes.max()))
-        workloads = tuple(Workload(size, min(self.batch / size, 1.0), count)
+        workloads = tuple(Workload(size, min(self.expected_batch / size, 1.0), count)
                           for size, count in zip(sizes.tolist(), steps.tolist(), strict=True))
         if self.epsilon is None or not (per_client or demands) or user_defines(self, "calibrated"):
             return with_noise(workloads, rounds, self.calibrated(sizes, rounds).noise_multiplier, self.delta, demands)
+        most = torch.full_like(sizes, rounds)
+        if planned is not None:
+            most = torch.ones_like(sizes).scatter_reduce(0, position, planned[has_samples], "amax")
         try:
-            return with_target(workloads, rounds, self.epsilon, self.delta, demands)
+            return with_target(workloads, tuple(most.tolist()), self.epsilon, self.delta, demands)
         except ValueError as error:
             raise BadInput(f"local = private_sgd: {error}") from None
 
     def account_in(self, world: World) -> SampleAccount:
         """Return the account that a run trains with."""
         per_client = world.has(Change.PER_CLIENT_NOISE)
-        return self.account(world.shards.train, world.rounds, demands_of(world.releases), per_client)
+        return self._account(world.planned_rounds, world.shards.train, world.rounds, demands_of(world.releases),
+                             per_client)
 
     def account_of(self, record: Any, sizes: Iterable[int]) -> SampleAccount:
         """Return the same from a `PrivacyRecord` and the sizes of all clients."""
         e = record.experiment
         per_client = Change.PER_CLIENT_NOISE.applies_to(record.revision)
-        return self.account(torch.tensor([*sizes]), e.rounds, record.demands, per_client)
+        return self._account(record.planned_rounds, torch.tensor([*sizes]), e.rounds, record.demands, per_client)
+
+    def _account(self, planned: Tensor | None, *arguments: Any) -> SampleAccount:
+        if user_defines(self, "account"):   # it may not take `planned`
+            return self.account(*arguments)
+        return self.account(*arguments, planned=planned)
 
     def calibrated(self, sizes: Tensor, rounds: int) -> Self:
         """Return a copy with one noise multiplier that meets the target for all clients of these sizes [N]."""
         if self.epsilon is None:
             return self
         sizes, rounds = sizes[sizes > 0].unique(), self.budget_rounds or rounds
-        rates, steps = (self.batch / sizes.double()).clamp(max=1), self.steps_of(sizes, int(sizes.max())) * rounds
+        rates = (self.expected_batch / sizes.double()).clamp(max=1)
+        steps = self.steps_of(sizes, int(sizes.max())) * rounds
         try:
             noise = noise_for_worst(zip(rates.tolist(), steps.tolist(), strict=True), self.epsilon, self.delta)
         except ValueError as error:
@@ -147,8 +187,34 @@ class PrivateSGD(Optimiser):
     def steps_per_poll(self, world):
         return POLL
 
+    # All but the gradient is as without privacy.
+
+    def init(self, world):
+        return without_noise(self).init(world)
+
+    def _work(self, world, cohort):
+        return without_noise(self)._work(world, cohort)
+
+    def _state(self, start, memory):
+        return without_noise(self)._state(start, memory)
+
+    @property
+    def _momentum(self):
+        return without_noise(self)._momentum
+
+    def _torch(self, weights, **options):
+        return without_noise(self)._torch(weights, **options)
+
+    def _torch_state(self, world, state):
+        return without_noise(self)._torch_state(world, state)
+
+    def moot(self, e):
+        defaults = PrivateSGD.model_fields
+        return {name: defaults[name].default for name, rules in RULE_FIELDS.items() if self.rule not in rules}
+
     def misfits(self, e):
-        return self._unprotected(() if accounts_for_statistics(self) else e.fairness)   # see `fairness_conflicts`
+        yield from without_noise(self).misfits(e)
+        yield from self._unprotected(() if accounts_for_statistics(self) else e.fairness)   # see `fairness_conflicts`
 
     def _unprotected(self, fairness: Iterable[Fairness]) -> Iterator[Problem]:
         """The corrections and fairness parts with which epsilon would not hold."""
@@ -192,45 +258,7 @@ class PrivateSGD(Optimiser):
     own_account = "each client has its own sample-level epsilon (client_epsilons); there is no client-level guarantee"
 
     def guarantees(self, record: Any) -> Iterator[Guarantee]:
-        """The largest epsilon of any client. Before a run, every client is assumed to participate in every round."""
-        e, start = record.experiment, record.start
-        (unit, limit), pooled = e.task.privacy_unit(record.data), pooled_statistics(e.task)
-        relation = f"add or remove one {unit}" + (f"; {limit}" if limit else "")
-        public = "the clients' sample counts" + (f" and {pooled}" if pooled else "")
-        sent = "update and fairness statistic" if record.demands else "update"
-        guarantee = Guarantee("DP-SGD", unit, self.slot, relation, f"every {sent} that a client sends",
-                              f"no server is trusted; {public} are public", self.delta)
-        if e.task.at_sites:
-            guarantee = replace(guarantee, covers="the updates that the server used; each site's ledger also counts "
-                                                  "late and unused ones, and other runs")
-        try:
-            sizes = record.training_sizes()
-        except BadInput:
-            if start is None:
-                raise
-            if (target := self.epsilon) is not None:
-                planned = self.budget_rounds or e.rounds
-                yield replace(guarantee, spent=lambda round: target if round <= planned else math.inf)
-                return
-            if record.demands:   # their noise depends on the clients that are unknown
-                yield replace(guarantee, spent=lambda round: math.inf, covers="unknown without the data")
-                return
-            sizes = {client["client"]: client["train"] for client in start.clients}
-            guarantee = replace(guarantee, covers="the updates of the evaluation clients; the others' epsilon is "
-                                                  "unknown without the data")
-        account = self.account_of(record, sizes.values())
-        clients = [client for client in e.participation(record.clients).eligible if sizes.get(client)]
-
-        def after(round: int) -> tuple[list[tuple[int, int]], bool]:
-            """Each client's size and number of rounds, and whether the run has finished."""
-            cohorts = [record.ended[r].cohort for r in range(1, round + 1) if r in record.ended]
-            listed = Counter(client for cohort in cohorts for client in cohort or ())
-            unlisted = round - sum(cohort is not None for cohort in cohorts)
-            return [(sizes[client], listed[client] + unlisted) for client in clients], round == e.rounds
-
-        if record.demands:
-            guarantee = replace(guarantee, spent_on=lambda round: account.breakdown(*after(round)))
-        yield replace(guarantee, spent=lambda round: account.epsilon(*after(round)))
+        yield guarantee_of(self, record)
 
     def remarks(self, plan):
         yield from super().remarks(plan)
@@ -252,6 +280,8 @@ class PrivateSGD(Optimiser):
                    f"{1 / int(sizes.max()):.2g}")
         if plan.local_training is not plan.experiment.local:
             yield NOTHING_SENT.text
+        elif self.epsilon is not None:
+            yield from excessive_noise(self, plan)
         source = "derived from the seed, so it demonstrates the mechanism but gives no real protection"
         if plan.world.task.at_sites:
             source = "each site's secret, and site_epsilon is the largest total that their ledgers last reported"
@@ -288,7 +318,7 @@ class PrivateSGD(Optimiser):
             raise BadInput("local = private_sgd accounts for its own steps on a client's loader, once per round, so "
                            "epsilon would not hold; call self.sgd once in `train`, with the loader and without epochs")
         world, sizes, context.spent = context.world, context.cohort.sizes, True
-        noise, size = float(self._noise(world, sizes)), min(self.batch, int(sizes))
+        noise, size = float(self._noise(world, sizes)), min(self.expected_batch, int(sizes))
         if classes := private_class_weights(world):
             noise *= float(classes.per_sample.max())
 
@@ -299,12 +329,12 @@ class PrivateSGD(Optimiser):
             samples = ((indices[0, i:i + 1], x[0, i:i + 1], y[0, i:i + 1])
                        for indices, x, y, on in passes for i in range(int(on.sum())))
             for index, x, y in samples:
-                with KeepClassWeights():
+                with KeepClassWeights(classes):
                     value = loss(x, y)
                 factor: Any = 1.0
                 if classes:
-                    label = labels_of(context, index, y)[0]
-                    value, factor = value / classes.values[label], classes.per_sample[label]
+                    factor = classes.per_sample[labels_of(context, index, y)[0]]
+                    value = value / factor
                 # Not by `backward`, which would leave gradients without noise on the tensors that are not trained.
                 g += factor * clipped(packed(mixed_precision.gradients(world, value, weights)), self.clip)
                 summed += value.detach().sum()
@@ -312,16 +342,15 @@ class PrivateSGD(Optimiser):
                 weight.grad = grad
             return summed / size
 
-        return poisson_steps(context, self.batch, self.steps_of(sizes, world.shards.largest)), backward, None
+        steps = self._steps_taken(world, context.cohort, sizes)
+        return poisson_steps(context, self.expected_batch, steps), backward, None
 
     def phrase(self):
+        count, unit = (self.epochs, "epoch") if self.epochs else (self.steps, "step")
+        batches = f"Poisson-sampled batches of expected size {self.batch:,}" if self.batch else "full batches"
         span = f" over the first {self.budget_rounds:,} rounds" if self.budget_rounds else ""
-        return (f"{self.epochs} epoch" if self.epochs else f"{self.steps} step") + "s" * (
-            (self.epochs or self.steps) != 1
-        ) + (
-            f" of DP-SGD (Abadi et al., 2016) on Poisson-sampled batches of expected size {self.batch:,}, with a "
-            f"learning rate of {self.lr:g}{self._schedule_phrase()}, per-sample gradients clipped to norm "
-            f"{self.clip:g}, and "
-        ) + (f"a noise multiplier of {self.noise_multiplier:g}" if self.epsilon is None else
-             f"noise calibrated to an epsilon of at most {self.epsilon:g} for every client{span}") + "".join(
-            f", with {correct.phrase()}" for correct in self.corrections)
+        noise = (f"a noise multiplier of {self.noise_multiplier:g}" if self.epsilon is None else
+                 f"noise calibrated to an epsilon of at most {self.epsilon:g} for every client{span}")
+        return (f"{count} {unit}{'s' * (count != 1)} of DP-SGD (Abadi et al., 2016) on {batches}, with a learning rate "
+                f"of {self.lr:g}{self._schedule_phrase()}, per-sample gradients clipped to norm {self.clip:g}, and "
+                f"{noise}" + "".join(f", with {clause}" for clause in without_noise(self)._step_phrases()))

@@ -104,10 +104,6 @@ class SGD(Optimiser):
         late, done = seeds.uniforms(world.keys("stragglers", cohort.round, cohort.ids), 2, torch.float64).unbind(1)
         return torch.where(late < self.stragglers, 1 + (done * (units - 1)).long(), units)
 
-    def _steps_taken(self, world: World, cohort: Cohort, sizes: Tensor) -> Tensor:
-        total = self.steps_of(sizes, world.shards.largest)
-        return total // (self.epochs or self.steps) * self._work(world, cohort) if self.stragglers else total
-
     @property
     def _momentum(self) -> float:
         return self.momentum
@@ -147,15 +143,17 @@ class SGD(Optimiser):
     def train_stacked(self, world, start, cohort, mine, keys, tamper, stop):
         return StackedRound(self, world, start, cohort, mine, keys, tamper, stop).train()
 
-    def phrase(self):
-        long = f"{self.epochs} epoch" if self.epochs else f"{self.steps} step"
-        rows = f"batches of {self.batch:,}" if self.batch else "full batches"
-        fall = self._schedule_phrase()
+    def _step_phrases(self):
         more = [f"momentum {self.momentum:g}{' kept between rounds' * self.keep_momentum}"] if self.momentum else []
         more += [f"weight decay {self.weight_decay:g}"] if self.weight_decay else []
         more += [f"gradients clipped to norm {self.clip:g}"] if self.clip else []
         more += [f"stragglers (probability {self.stragglers:g}) that sent partial work"] if self.stragglers else []
-        more += (part.phrase() for part in self.correct)
+        return more + super()._step_phrases()
+
+    def phrase(self):
+        long = f"{self.epochs} epoch" if self.epochs else f"{self.steps} step"
+        rows = f"batches of {self.batch:,}" if self.batch else "full batches"
+        fall, more = self._schedule_phrase(), self._step_phrases()
         return (
             f"{long}{'s' * ((self.epochs or self.steps) != 1)} of SGD on {rows}, with a learning rate of "
             f"{self.lr:g}{fall}"

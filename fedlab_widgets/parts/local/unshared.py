@@ -7,12 +7,11 @@ that is sent may depend on it. Local layers that are trained together with trans
 from __future__ import annotations
 
 from ...compat.revisions import Change
-from ...core.spec.auto import auto_names, set_auto
 from ...core.spec.guarantee import Caveat
 from ...core.world import World
 from .base import Local
 from .optimiser import Optimiser
-from .sgd import SGD
+from .private_settings import without_noise
 
 # What `Part.disclosures` yields for such models.
 UNSHARED_MODELS = "personalised models", "models fitted to a client's samples, which it does not send", "each client"
@@ -21,7 +20,7 @@ NOTHING_SENT = Caveat("trained without noise", "clients send nothing, so their m
 
 
 def unshared_training(local: Local, world: World) -> Local:
-    """The local training for a model that stays on its client: `local`, with plain SGD in the place of DP-SGD.
+    """The local training for a model that stays on its client: `local`, without DP-SGD.
 
     A private optimiser that defines its own steps is kept, since its noise cannot be told from the rest of them.
     """
@@ -32,10 +31,3 @@ def unshared_training(local: Local, world: World) -> Local:
     if optimiser is local:
         return without_noise(optimiser)
     return local.model_copy(update={local.holds_setting: without_noise(optimiser)})
-
-
-def without_noise(private: Local) -> SGD:
-    """SGD with a private optimiser's learning rate, schedule, batch size, epochs or steps, and corrections."""
-    shared = SGD.model_fields.keys() - {"clip"}
-    plain = SGD().with_settings(**{name: value for name, value in private if name in shared})
-    return set_auto(plain, auto_names(private))

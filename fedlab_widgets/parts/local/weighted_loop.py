@@ -21,8 +21,11 @@ TRAINING = {"train", "chunk_trainer", "_train_flat", "_train_plain"}
 class WeightedRound(FlatRound):
     """Folds the class weights into each sample's share of its batch."""
 
-    since = Change.WEIGHTED_PASSES
-    unsupported_hooks: tuple[str, ...] = ("rows", "penalty")   # of fairness parts
+    @staticmethod
+    def supports(world: World) -> bool:
+        """Whether it applies the run's fairness parts as the plain path does."""
+        changes_loss = any(implements(part, "rows", "penalty") for part in world.fairness)
+        return world.has(Change.WEIGHTED_PASSES) and not changes_loss
 
     def __init__(self, *arguments: Any):
         super().__init__(*arguments)   # the corrections keep the world with the task's own loss
@@ -44,5 +47,4 @@ def weighted_round(local: Local, world: World) -> type[WeightedRound] | None:
     if "_weighted_round" not in vars(owner) or runs_user_code(local) or not all(map(is_affine, local.corrections)):
         return None
     training = owner._weighted_round(local)
-    is_unsupported = any(implements(part, *training.unsupported_hooks) for part in world.fairness)
-    return training if world.has(training.since) and not is_unsupported else None
+    return training if training.supports(world) else None

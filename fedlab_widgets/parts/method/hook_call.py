@@ -12,7 +12,7 @@ from torch import Tensor
 from ..local.corrected import effective_steps
 from ..local.optimiser import Loss
 from ..local.plain_loop import ClientRound
-from ..local.unshared import without_noise
+from ..local.private_settings import without_noise
 from .observed_steps import ObservedSteps, groups_of
 from .private_training import minimise_privately
 

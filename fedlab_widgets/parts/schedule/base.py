@@ -40,6 +40,10 @@ class Sampler(LegacySampler):
         """Like `draw`, given the eligible clients' IDs. Override it if the choice depends on the clients' data."""
         return self.draw(len(eligible), round, key)
 
+    def _draw_for(self, sizes: Tensor, round: int, key: Tensor) -> Tensor:
+        """What a built-in sampler's `select` returns for eligible clients of these sizes."""
+        return self.draw(len(sizes), round, key)
+
     def participation(self, clients: int) -> Participation:
         """Declare the sampling rate among `clients` eligible clients: `Participation(range(clients), rate, ...)`."""
         raise NotImplementedError(f"{type(self).__name__} must implement participation")
@@ -77,6 +81,10 @@ class Schedule(LegacySchedule):
     def participation(self, clients: int) -> Participation:
         """Declare which of the `clients` clients may participate, and how often."""
         raise NotImplementedError(f"{type(self).__name__} must implement participation")
+
+    def times_sampled(self, seed: int, sizes: Tensor, rounds: int) -> Tensor | None:
+        """Count the rounds [N] in which clients of these sizes [N] will be sampled; None if it may be all of them."""
+        return None
 
     def rate(self, clients: int) -> float:
         """Return the mean number of reports per eligible client and round; by default that of `participation`."""

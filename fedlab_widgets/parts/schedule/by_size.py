@@ -42,6 +42,9 @@ class BySize(Sampler):
     def draw(self, eligible: int, round: int, key: Tensor) -> Tensor:
         return self._first(torch.ones(eligible), key)
 
+    def _draw_for(self, sizes: Tensor, round: int, key: Tensor) -> Tensor:
+        return self._first(sizes, key)
+
     def _first(self, sizes: Tensor, key: Tensor) -> Tensor:
         """The first m of exponential clocks with these rates are distributed as m successive weighted draws."""
         times = -seeds.uniforms(key, len(sizes), torch.float64).log() / sizes

@@ -65,6 +65,16 @@ class Lockstep(Schedule):
         return Participation(eligible, drawn.rate * (1 - self.dropout), drawn.sampling,
                              drawn.exact and self.dropout == 0, drawn.sampled)
 
+    def times_sampled(self, seed, sizes, rounds):
+        eligible = self.eligible(len(sizes))
+        if self.sampler == Full() or eligible[-1] >= len(sizes):   # invalid IDs are refused later
+            return None
+        ids, counts = torch.tensor(eligible), torch.zeros_like(sizes)
+        sizes = sizes[ids]
+        for round in range(1, rounds + 1):
+            counts[ids[self.sampler._draw_for(sizes, round, seeds.keys(seed, "sampling", round, 0))]] += 1
+        return counts
+
     def next(self, world, state):
         round = state.round + 1
         eligible = self.eligible(world.clients)

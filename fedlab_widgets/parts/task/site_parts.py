@@ -21,8 +21,8 @@ ALLOWED = {slot: frozenset(names.split()) for slot, names in {
     "correct": """contrastive control_variate dynamic_regulariser l1_penalty normalise_steps prototypes proximal
         sharpness_aware""",
     "personalise": "fine_tune mixture own_model",
-    "fairness": """afl fair_batch fair_thresholds fair_weights parity_penalty prop_fair qffl reweigh steer term
-        worst_group""",
+    "fairness": """afl fair_batch fair_thresholds fair_weights parity_penalty parity_prices prop_fair qffl reweigh
+        steer term worst_group""",
     "encode": """update drive float16 float4 log_byte low_rank nonzero one_branch quantise random_mask
         seeded_projection sign ternary top_k""",
     "aggregate": """mean median bucketing bulyan by_branch centred_clipping fed_mgda flag fltrust fools_gold

@@ -44,7 +44,7 @@ class FinalModel:
     row_shape: list[int]               # of one sample; empty if it varies
     select: Callable[[Any], Tensor]    # finds the prediction among the outputs of `net`
     schema: dict[str, Any] | None      # of the training table, or None
-    offsets: Tensor | None             # [groups, classes], added to the class scores: the decision thresholds
+    offsets: Tensor | None             # the decision thresholds of each group, for `with_thresholds`
     description: str
     round: int
     custom: bool = False               # whether the model is the user's, and so may return probabilities

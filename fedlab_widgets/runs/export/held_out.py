@@ -107,7 +107,7 @@ def held_out(run: Run, on: str | None, client: int | None, checkpoint: str, thre
         elif on == "test":
             included = tested_clients(plan, included)
         scores, found = Scores([], data), []
-        for place, batch in _batches(plan, state, on, included, alike):
+        for place, batch in held_out_batches(plan, state, on, included, alike):
             added = offsets[place, batch.group] if thresholds and offsets is not None else None
             found.append((*scores.per_sample(batch.outputs, batch.y, added), batch.group, batch.rows,
                           plan.evaluation_clients[place].expand(len(batch.group))))
@@ -126,7 +126,7 @@ def held_out(run: Run, on: str | None, client: int | None, checkpoint: str, thre
                    clients, data.labels, positive_class(data), on, state.round, owners)
 
 
-def _batches(plan: Plan, state: State, on: str, included: Tensor, alike: bool) -> Iterator[tuple[int, Batch]]:
+def held_out_batches(plan: Plan, state: State, on: str, included: Tensor, alike: bool) -> Iterator[tuple[int, Batch]]:
     """The outputs for the `included` clients [K], each batch with its client's position among all K."""
     world, series = plan.world, Series(not alike and (plan.experiment.own_models or on == "test"))
     for some in [slice(None)] if alike else plan.chunks(len(plan.panel)):

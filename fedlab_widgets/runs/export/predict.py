@@ -16,6 +16,7 @@ from ...core.data.activation import Activation, activation_of, positives, withou
 from ...core.data.model_io import Inputs, call, map_tensors, tensors_in
 from ...core.data.scores import unscaled
 from ...core.data.targets import IGNORE, class_scores, evaluation_batch
+from ...core.data.thresholds import with_thresholds
 from ...core.errors import BadInput
 from ...core.random.rng import seeded
 from ...parts.net.special_modules import TextReader
@@ -62,7 +63,7 @@ class Predictor(nn.Module):
             outputs = without_logarithm(outputs, self.activation)
         if self.kind == "classification":
             scores = class_scores(outputs, 2, self.probabilities)
-            return scores if self.offsets is None or group is None else scores + self.offsets[group].to(scores.dtype)
+            return scores if self.offsets is None or group is None else with_thresholds(scores, self.offsets[group])
         if self.kind == "regression":
             outputs = unscaled(outputs, self.mean, self.std) if self.std else outputs
             return outputs[:, 0] if outputs.shape[1:] == (1,) and not self.target_dims else outputs
@@ -118,7 +119,7 @@ def predict(model: FinalModel, x: Any, group: Any) -> np.ndarray:
             indices = torch.from_numpy(group_indices(group, model.groups, len(outputs)))
         except ValueError as error:
             raise BadInput(f"{error}{' (thresholds=False predicts without thresholds)' * (group is None)}") from None
-        outputs = outputs if model.offsets is None else outputs + model.offsets[indices].to(outputs)
+        outputs = outputs if model.offsets is None else with_thresholds(outputs, model.offsets[indices])
     return (outputs.argmax(1) if model.kind == "classification" else outputs).cpu().numpy()
 
 

@@ -44,7 +44,7 @@ def figure(run, name: str, x: str = "rounds", round: int | None = None) -> Figur
     draw, axes = DRAWERS.get(name, (partial(shown, name=name), ("rounds",)))
     if of_a_round:
         draw = partial(draw, round=round)
-    elif name in run.views and name in (*OF_A_ROUND, "confusion", "roc"):
+    elif name in run.views and name in (*OF_A_ROUND, "confusion", "roc", "clipping"):
         draw = partial(shown, name=name)
     if x not in axes:
         way = f"choose {' or '.join(axes)}" if len(axes) > 1 else "omit x"
@@ -134,6 +134,13 @@ def gains(run, x):
     return found.figure, found.data
 
 
+def clipping(run, x):
+    """The fraction of gradients that DP-SGD clips, by class and group."""
+    from .clipping import clipping as described  # which few runs need
+
+    return _rendered(described, run, x)
+
+
 def remedy(run, x):
     """The effect of a fairness mitigation, beside the run without it and what is attainable."""
     from ..report.remedy_effect import effect  # which few runs need
@@ -187,7 +194,7 @@ DRAWERS = {"convergence": (partial(_rendered, over_rounds.convergence), tuple(AX
            "communication_by_kind": (partial(_rendered, over_rounds.communication_by_kind),
                                      ("rounds", "seconds", "time")),
            "confusion": (partial(_rendered, classification.confusion), ("rounds",)),
-           "roc": (partial(_rendered, classification.roc), ("rounds",)),
+           "roc": (partial(_rendered, classification.roc), ("rounds",)), "clipping": (clipping, ("rounds",)),
            "accuracy_per_mb": (accuracy_per_mb, ("rounds",)),
            "epsilon": (partial(_rendered, over_rounds.epsilon), tuple(AXES)), "partition": (partition, ("rounds",)),
            "clients": (clients, ("rounds",)), "hull": (hull, ("rounds",)), "gains": (gains, ("rounds",)),

@@ -12,6 +12,7 @@ from ...core.accounting.local_ledger import LocalLedger
 from ...core.errors import BadInput
 from ...engine.build_world import rows_of
 from ...engine.privacy_record import PrivacyRecord
+from ...parts.local.private_guarantee import charged_rounds
 from ...parts.local.unshared import NOTHING_SENT
 from .privacy_guarantees import privacy_guarantees
 
@@ -31,7 +32,7 @@ def client_epsilons(run) -> pd.DataFrame:
     q_k is rounded up by at most 2%. With `privatise=fl.LocalNoise()`, it protects all data of the client.
 
     The guarantee holds against the server, so client sampling gives no amplification. A client is charged for the
-    rounds in which it participated, or for all rounds if cohorts of more than 1000 were not recorded. Clients' data are
+    rounds in which it participated, or could have if cohorts of more than 1000 were not recorded. Clients' data are
     disjoint, so the largest epsilon holds for all clients in the table; `evaluate.clients` may make that a subset.
 
     Source: Abadi et al. (2016); parallel composition, McSherry (2009).
@@ -74,6 +75,7 @@ def client_epsilons(run) -> pd.DataFrame:
         record = PrivacyRecord(e, run.events)
         depends_on_all = local.epsilon is not None or record.demands
         sizes = record.training_sizes().values() if depends_on_all else table.rows.clip(lower=1).tolist()
+        table["rounds"] = charged_rounds(local, record, table.index, record.rounds)
         unit, _ = e.task.privacy_unit(lambda: rows_of(e.task))
         return _of_rows(local, local.account_of(record, sizes), record, table, unit)
     settings = start.settings
@@ -85,7 +87,7 @@ def client_epsilons(run) -> pd.DataFrame:
 
 def _of_rows(local, account, record, table, unit):
     steps = local.steps_of(torch.tensor(table.rows.values), max(int(table.rows.max()), 1)).numpy() * table.rounds
-    q = (local.batch / table.rows.clip(lower=1)).clip(upper=1.0)
+    q = (local.expected_batch / table.rows.clip(lower=1)).clip(upper=1.0)
     rates = q.tolist()
     if len(set(zip(q, steps, strict=True))) > FEW:
         rates = [min(1.0, math.exp(GRID * math.ceil(math.log(rate) / GRID))) for rate in rates]

@@ -23,7 +23,8 @@ from ...disparity.reading import Rate, other_pairs, read, signed, wilson
 from ...engine.forecast import size
 from ...engine.privacy_record import PrivacyRecord
 from ...parts.fairness.releases import fairness_phrase
-from ...parts.local.unshared import NOTHING_SENT, without_noise
+from ...parts.local.private_settings import without_noise
+from ...parts.local.unshared import NOTHING_SENT
 from ...parts.privatise.correlated_noise import CorrelatedNoise
 from ...parts.schedule.samplers import Full
 from ..privacy.participation import verify_participation

@@ -138,7 +138,7 @@ def effect(run: Run, before: Run | None = None) -> Effect:
     used = remedies(run.experiment)
     if not used:
         raise BadInput(f"{run.path} has no fairness mitigation whose effect could be shown; choose one, as in "
-                       'fairness="parity_penalty"')
+                       'fairness="parity_prices"')
     table, before = _counts(run), before or without_remedy(run)
     whom = next(iter(used.values())).fair_between
     if whom == "clients":

@@ -108,7 +108,12 @@ def _fairness() -> dict[str, Entry]:
         "Reweighing": Entry(fl.Reweigh()),
         "FairFed": Entry(fl.FairFed()),
         **{f"FedFB, step {step:g}": Entry(fl.FedFB(step=step)) for step in (0.3, 1)},
+        "FedFB on rates": Entry(fl.FedFB(signal="rate")),
+        **{f"Parity prices, bound {bound:g}": Entry(fl.ParityPrices(bound=bound)) for bound in (0.5, 1)},
+        **{f"PID steering, weight {weight:g}": Entry(fl.Steer(unique=weight, redundant=weight, masked=0))
+           for weight in (3, 10)},
         **{f"Parity penalty, weight {weight:g}": Entry(fl.ParityPenalty(weight=weight)) for weight in (2, 10, 50)},
         **{f"Group thresholds, strength {strength:g}": Entry(fl.FairThresholds(strength=strength))
            for strength in (0.5, 1)},
+        "Pooled data, group thresholds": Entry(fl.Algorithm(**fl.Centralised().parts, fairness=fl.FairThresholds())),
     }

@@ -9,17 +9,17 @@ from typing import Any, cast
 
 from ...core.errors import BadInput
 from ...core.language import numerals, translate
-from ...core.spec.auto import AUTO, as_written
+from ...core.spec.auto import AUTO
 from ...core.spec.part import Part
 from ...core.spec.problem import Problem
-from ...core.spec.sharing import LOCAL_WORK, in_setting, setting_of
+from ...core.spec.sharing import in_setting, setting_of
 from ...experiments import editing
 from ...experiments.conflicts import resolutions
 from ...experiments.experiment import Experiment, misfits
 from ...experiments.methods.algorithm import SHARED_SLOTS
 from ...experiments.methods.swap import METHOD, swap
 from ...experiments.paths import value_at
-from ...experiments.privacy_choice import are_few, budget_of, dp_sgd_settings, with_dp_sgd, without_dp_sgd
+from ...experiments.privacy_choice import are_few, budget_of, with_dp_sgd, without_dp_sgd
 from ...experiments.remedies import remedies, taken_out
 from ...parts.local.base import Local
 from ...parts.schedule.samplers import Fixed, InTurn, Poisson
@@ -324,12 +324,11 @@ def _beneath_method(e: Experiment, path: str, value: Any) -> Changes:
 
 
 def _with_private_optimiser(e: Experiment, fields: dict[str, Any]) -> Changes:
-    """DP-SGD beneath the method, with as many of the optimiser's settings as it can keep."""
+    """DP-SGD beneath the method, with the optimiser's settings."""
     if local := with_dp_sgd(e.local, **budget_of(fields)):
         return {"local": local}
-    optimiser = as_written(setting_of(e.local, USUAL.local))
-    work = {name: optimiser[name] for name in LOCAL_WORK if optimiser.get(name)}
-    return {"local": work | dp_sgd_settings(e.local) | fields | {"correct": ()}, METHOD: e.method}
+    optimiser = cast(Local, setting_of(e.local, USUAL.local))
+    return {"local": with_dp_sgd(optimiser, **budget_of(fields)) or fields, METHOD: e.method}
 
 
 def _default_epsilon(key: str, entry: str) -> float | None:

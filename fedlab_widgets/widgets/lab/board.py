@@ -70,12 +70,20 @@ LIVE = ("starting", "preparing", "running", "stopping")     # in any other state
 
 
 class Advice(NamedTuple):
-    """The sentence under the plots, and the label, tooltip and changes of its button, if it has one."""
+    """The sentence under the plots, and the scope and changes of the thresholds that it suggests, if any."""
 
     text: str = ""
-    action: str = ""
-    about: str = ""
+    scope: str = ""
     changes: dict[str, Any] | None = None
+
+
+class Choices(NamedTuple):
+    """The table beside that sentence. A row has its scope, name and cells, and a button if its scope has changes."""
+
+    caption: str = ""
+    head: Sequence[str] = ()
+    rows: Sequence[tuple[str, str, list[str]]] = ()
+    changes: Mapping[str, dict[str, Any] | None] = {}
 
 
 @dataclass(eq=False)
@@ -100,6 +108,7 @@ class _Shown:
     criteria: list[tuple[str, str, str]] = field(default_factory=list)
     judged: dict[str, dict[int, dict]] = field(default_factory=dict)   # by criterion and round; replaces `rows`
     advice: dict[str, Advice] = field(default_factory=dict)
+    choices: dict[str, Choices] = field(default_factory=dict)
     marks: dict[int, str] = field(default_factory=dict)   # what changed after a round
     details: RoundDetails = field(default_factory=RoundDetails)
     scenes: Scenes | None = None
@@ -202,6 +211,7 @@ class Board(anywidget.AnyWidget):
         self._status: dict = {"state": "idle", "text": "", "done": 0.0, "left": None, "headlines": [], "privacy": "",
                               "old": "", "kinds": []}
         self.on_advice: Callable[[dict[str, Any]], object] | None = None   # runs the experiment with these changes
+        self.shows_choices = False   # whether a page has enlarged the decomposition
         self._language = language()
         self._said = True
         self._has_new_findings = False
@@ -369,6 +379,9 @@ class Board(anywidget.AnyWidget):
         advice = self._run.advice.get(self._run.criterion) if state not in (*LIVE, "paused") else None
         return advice or Advice()
 
+    def _choices(self, state: str) -> Choices:
+        return self._run.choices.get(self._run.criterion, Choices()) if self._advice(state).text else Choices()
+
     def say(self, state: str, text: str, done: float = 0.0, left: float | None = None,
             headlines: Iterable[Sequence[str]] = (), old: str = "", rounds: int = 0, privacy: str = "",
             kinds: Iterable[tuple[str, str, int]] = (), waiting: str = "") -> None:
@@ -389,7 +402,11 @@ class Board(anywidget.AnyWidget):
         with self._lock:
             advice = self._advice(state)
             if advice.text:
-                status["advice"] = [advice.text, advice.action if self.on_advice and not old else "", advice.about]
+                status["advice"] = [advice.text, advice.scope]
+            if (table := self._choices(state)).rows:
+                offered = [scope for scope, changes in table.changes.items() if changes and self.on_advice and not old]
+                status["choices"] = {"caption": table.caption, "head": table.head, "rows": table.rows,
+                                     "offered": offered}
             self._said = self._said and status == self._status
             self._status = status
 
@@ -470,8 +487,10 @@ class Board(anywidget.AnyWidget):
                 self._repeat()
         elif op == "criterion" and content.get("value") in [key for key, *_ in self._run.criteria]:
             self.criterion = content["value"]
+        elif op == "choices":
+            self.shows_choices = content.get("value") is True
         elif op == "advice" and not self._status["old"]:   # else the advice is for other settings
-            changes = self._advice(self._status["state"]).changes
+            changes = self._choices(self._status["state"]).changes.get(str(content.get("value")))
             if changes and self.on_advice:
                 self.on_advice(changes)
 

@@ -1,13 +1,12 @@
-"""The disparity plot under the chosen criterion, its confidence intervals, and the sentence and button beneath it.
+"""The disparity plot under the chosen criterion, its confidence intervals, and the sentence and table beneath it.
 
-All of it is derived from the counts in a run's events, so it works for stored runs and adds nothing to training.
+They derive from the counts in a run's events. Only the table needs the model, so it is computed once it is in view.
 """
 
 from __future__ import annotations
 
 import threading
 from collections.abc import Iterator, Sequence
-from typing import Any
 
 import numpy as np
 
@@ -40,13 +39,15 @@ class FairnessFeed:
         """Bring the board up to date, and return the criterion that it shows. Advice is for a run that has `ended`."""
         runs = self.board.runs()
         now = runs[0]
+        if self._asked[1:3] != (now.number, len(now.events)):   # a resumed run has another model
+            now.choices = {}
         if self._known != (known := (now.number, len(now.events) > 1)):   # the first evaluation tells
             found = _predictions(now) if now.decomposes else None
             self._known, self.criteria = known, found.criteria if found else ()
         criterion = self.board.criterion if self.board.criterion in self.criteria else "parity"
         self.board.judge_by(criterion, [(key, translate(CRITERIA[key].name), translate(CRITERIA[key].gap))
                                         for key in self.criteria])
-        asked = criterion, now.number, len(now.events), ended
+        asked = criterion, now.number, len(now.events), ended, self.board.shows_choices
         needed = self.criteria and (ended or criterion != "parity") and asked != self._asked
         if needed and not (self._thread and self._thread.is_alive()):
             self._asked, self._thread = asked, aside(self._compute, runs, criterion, ended, language())
@@ -65,7 +66,7 @@ class FairnessFeed:
             yield criterion
 
     def _compute(self, runs: Sequence[_Shown], criterion: str, ended: bool, spoken: str) -> None:
-        now = runs[0]
+        now, choices = runs[0], runs[0].choices
         for run in runs if criterion != "parity" else ():
             first = _predictions(run)
             if first is None or criterion not in first.criteria:
@@ -92,33 +93,20 @@ class FairnessFeed:
             with speaking(spoken):
                 now.advice[criterion] = advice(found, now.made)
         self.board.add_judged(now, criterion, max(ranged), row)
+        if ended and self.board.shows_choices and now.path and criterion not in choices:
+            from .threshold_table import choices_of
+
+            with speaking(spoken):
+                choices[criterion] = choices_of(now.path, found, now.made)
 
 
 def advice(found: Predictions, e: Experiment) -> Advice:
-    """What the decomposition means and, where one is known to help, the mitigation that the button applies.
-
-    Group thresholds are the only built-in mitigation that closes either gap at either scope. They need two classes,
-    and do not target equalised odds. A private run gets them only if it protects their histograms too.
-    """
-    from ...parts.fairness.fair_thresholds import FairThresholds
-    from ...parts.fairness.releases import mechanisms, releases_of
+    """What the decomposition means and, for two classes, the group thresholds that suit it."""
+    from .threshold_table import changes_for  # imports the engine
 
     text, scope = explain(found.reading)
-    if not scope or len(found.labels) != 2 or found.criterion == "odds":
-        return Advice(text)
-    part = FairThresholds.model_validate({"scope": scope, "gap": found.criterion})
-    changes: dict[str, Any] = {"fairness": (*(other for other in e.fairness if not other.decides), part)}
-    try:
-        mitigated = e.changed(**changes)
-    except BadInput:   # the method or the privacy mechanism does not allow it
-        return Advice(text)
-    has_epsilon = found.private or mechanisms(e)   # masks alone would not keep it
-    protected = any(release.part == part and (release.unit or not has_epsilon) for release in releases_of(mitigated))
-    if mitigated == e or (e.is_private and not protected):
-        return Advice(text)
-    action = translate("Try group thresholds") if scope == "global" else translate("Try thresholds per client")
-    return Advice(text, action, translate("Train again, and choose a threshold for each group after the last round. "
-                                          "This can cost accuracy and widen the other criteria's gaps."), changes)
+    changes = changes_for(found, e, scope) if scope and len(found.labels) == 2 else None
+    return Advice(text, scope if changes else "", changes)
 
 
 def _has_counts(event: object) -> bool:

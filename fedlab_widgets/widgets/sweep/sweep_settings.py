@@ -30,7 +30,7 @@ COMMON = "Common"
 # Listed first, with values to begin with. Parts are given by their catalogue names.
 SUGGESTED = {METHOD: "fedavg, fedprox, scaffold", "partition.alpha": "0.1, 1, 10", "partition.clients": "5, 10, 20",
              "aggregate": "mean, median, trimmed_mean", "attack": "none, sign_flip, label_flip",
-             "privatise.epsilon": "1, 3, 8", "local.epsilon": "1, 3, 8", "fairness": "none, reweigh, parity_penalty",
+             "privatise.epsilon": "1, 3, 8", "local.epsilon": "1, 3, 8", "fairness": "none, reweigh, parity_prices",
              "encode": "update, top_k, sign", "local.lr": "0.01, 0.1, 0.5", "local.epochs": "1, 2, 5"}
 NO_SETTINGS = ("name", "seed", "evaluate", "probe")
 

@@ -21,8 +21,8 @@ MECHANISMS = {
     "distributed": {"privatise": fl.DiscreteGaussian(epsilon=EPSILON), "aggregate": BOUNDED, "encode": "secure_sum"}}
 # When each mitigation releases its statistic, written down here so that no test takes it from the accountant.
 TIMES = {"reweigh": "first", "fair_thresholds": "last", "fair_batch": "each", "worst_group": "each",
-         **dict.fromkeys(("parity_penalty", "steer", "afl", "qffl", "term", "fair_weights"), "each")}
-PAIRS = [(mechanism, name) for mechanism in MECHANISMS for name in [*TIMES][:None if mechanism == "dp-sgd" else 4]]
+         **dict.fromkeys(("parity_prices", "parity_penalty", "steer", "afl", "qffl", "term", "fair_weights"), "each")}
+PAIRS = [(mechanism, name) for mechanism in MECHANISMS for name in [*TIMES][:None if mechanism == "dp-sgd" else 5]]
 
 
 @cache

@@ -68,11 +68,11 @@ def each_clients_epsilon(done, releases, multipliers):
 
 @pytest.fixture
 def multipliers():
-    """Each client's noise in DP-SGD's steps, relative to the clipping norm of 1 times its largest sample weight."""
+    """Each client's noise in DP-SGD's steps, relative to the clipping norm times its largest sample weight."""
     found, train = {}, PrivateRound.train
 
     def recorded(self):
-        each = self.noise[:, 0] / (1 if self.table is None else self.table.amax(1))
+        each = self.noise[:, 0] / self.clip / (1 if self.table is None else self.table.amax(1))
         for client, z in zip(self.cohort.ids.tolist(), each.tolist(), strict=True):
             assert found.setdefault(client, round(z, 5)) == pytest.approx(z, rel=1e-4)
         return train(self)

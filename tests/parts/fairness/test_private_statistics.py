@@ -119,7 +119,7 @@ class MixesItsBatch(nn.Module):
 
 
 def test_a_sample_cannot_reach_other_terms_through_the_model():
-    world = planned(experiment("dp-sgd", "fair_batch", net=MixesItsBatch())).world
+    world = planned(experiment("dp-sgd", "parity_prices", net=MixesItsBatch())).world
     statistic, found = world.releases[0].statistic, []
     for value in (1e6, -1e6):
         x = world.shards.x.index_fill(0, torch.tensor(0), value)
@@ -273,14 +273,14 @@ def test_the_manuals_table_of_pairs_on_adult(tmp_path):
     many = {"partition": fl.ByGroup(clients=500), "aggregate": BOUNDED}
     settings = {"none": {}, "dp-sgd": {"local": fl.PrivateSGD()}, "central": many | {"privatise": fl.Gaussian()},
                 "distributed": many | {"privatise": fl.DiscreteGaussian(), "encode": fl.SecureSum()}}
-    names = [(), "reweigh", "fair_thresholds", "fair_batch", "parity_penalty", "steer", "afl", "qffl", "term"]
+    names = [(), "reweigh", "fair_thresholds", "fair_batch", "parity_prices", "steer", "afl", "qffl", "term"]
     accuracy, gap = {}, {}
     for setting, fields in settings.items():
         for name in names[:5 if "privatise" in fields else None]:
             key = setting, name
             accuracy[key], gap[key] = on_adult(tmp_path / setting, (1, 2, 3), fairness=name, **fields)
             print(*key, f"{100 * accuracy[key]:.1f} / {100 * gap[key]:.1f}")
-    for name in ("fair_thresholds", "parity_penalty"):
+    for name in ("fair_thresholds", "parity_prices"):
         assert accuracy["dp-sgd", name] >= 0.82 and gap["dp-sgd", name] <= 0.04
         assert gap["central", name] <= gap["central", ()] / 2
     assert gap["dp-sgd", "reweigh"] <= gap["dp-sgd", ()] * 2 / 3

@@ -22,9 +22,12 @@ POS_WEIGHT = nn.BCEWithLogitsLoss(pos_weight=torch.tensor([9.0]))
 BALANCING = 5 / 9, 5.0  # the cross-entropy's weights, with a mean of 1 if a tenth of the samples is positive
 
 
-class Closure(fl.Method):
-    def train(self, model, loader, client):
-        return self.sgd(model, loader, lambda x, y: client.loss(model, x, y))
+def closure():
+    class Closure(fl.Method):
+        def train(self, model, loader, client):
+            return self.sgd(model, loader, lambda x, y: client.loss(model, x, y))
+
+    return Closure()
 
 
 def mlp(outputs=2, bias=True):
@@ -44,7 +47,7 @@ PATHS = {
     "plain": {"executor": fl.OneByOne(plain=True)},
     "convolution": {"model": cnn},
     "untraced": {"model": normalised},
-    "closure": {"method": Closure()},
+    "closure": {"method": closure},
     "lazy": {"lazy": True},
     "equal weights": {"loss": nn.CrossEntropyLoss(torch.tensor([3.0, 3.0])), "factors": (1, 1)},
     "single logit": {"model": partial(mlp, 1), "loss": nn.BCEWithLogitsLoss(), "factors": (1, 1)},
@@ -72,7 +75,7 @@ def noisy_sum(path, x=X, y=Y, noise=0.0, revision=REVISION, **settings):
         task = fl.from_arrays(x, y, groups, test=(x[:8] + 1, y[:8], groups[:8]), **options)
     local = fl.PrivateSGD(lr=1, batch=100, steps=1, clip=CLIP, noise_multiplier=noise)
     e = fl.Experiment(task=task, net=model, local=local, partition=fl.IID(clients=1), rounds=1, precision="float64")
-    e = e.changed(method=path.get("method", fl.FedAvg())).changed(**settings)
+    e = e.changed(method=path.get("method", fl.FedAvg)()).changed(**settings)
     plan, executor = ready(e, path.get("executor"), "cpu", revision=revision)
     layout = plan.world.layout
     start = layout.flatten(plan.world.net, plan.world.dtype, plan.world.device)
@@ -101,6 +104,7 @@ def test_the_sum_its_sensitivity_and_its_noise(name):
     path, factors = PATHS[name], factors_of(PATHS[name])
     exact, sensitivity = noisy_sum(path), CLIP * factors.max().item()
     torch.testing.assert_close(exact, factors[Y] @ clipped(sample_gradients(path)))
+    torch.testing.assert_close(noisy_sum(path, **{"local.clip": 1e6}), factors[Y] @ sample_gradients(path))
     for sign in (1, -1):
         with_outlier = noisy_sum(path, torch.cat([X, sign * 500 * X[:1]]), F.pad(Y, (0, 1), value=1))
         assert (with_outlier - exact).norm() <= sensitivity * (1 + 1e-6)

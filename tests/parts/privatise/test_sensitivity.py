@@ -253,6 +253,7 @@ MECHANISMS = {   # name: experiment, noise step, neighbour, order of the norm
                       client_replaced, 1),
     "dp-sgd": (lambda: base(local=fl.PrivateSGD(clip=CLIP, steps=2, batch=64, noise_multiplier=1.0)), dp_sgd,
                sample_replaced, 2),
+    "dp-adam": (lambda: base(local=fl.AdamW(steps=2, batch=64).private(clip=CLIP, **UNIT)), dp_sgd, sample_replaced, 2),
     "label": (lambda: base(local=fl.BagSGD(bag=2, epsilon=1.0)), bags, label_replaced, 1),
     "synthetic": (lambda: synthetic("private-gsd"), central, sample_replaced, 2),
     "synthetic, adaptive": (lambda: synthetic("private-gsd-adaptive"), central, sample_replaced, 2),
@@ -266,7 +267,7 @@ MECHANISMS = {   # name: experiment, noise step, neighbour, order of the norm
         task=fl.LinearBandit(silos=CLIENTS, users=20, arms=3, dimension=2), rounds=ROUNDS,
         **{"local.batch": 4, "local.fresh": False, "local.privacy": "shuffle"}), bandit, sample_replaced, 2),
 }
-SLOW = ("distributed, nearest", "local laplace", "correlated", "adaptive clip", "label", "votes")
+SLOW = ("distributed, nearest", "local laplace", "correlated", "adaptive clip", "label", "votes", "dp-adam")
 EACH = [pytest.param(name, marks=[pytest.mark.slow] * (name in SLOW)) for name in MECHANISMS]
 SAMPLERS = {"full": {}, "fixed": {"sampler": fl.Fixed(m=6)}, "poisson": {"sampler": fl.Poisson(q=0.9)},
             "sparse": {"sampler": fl.Poisson(q=0.3)}, "capped": {"sampler": fl.Poisson(q=0.99, cap=6)},
@@ -357,7 +358,8 @@ def test_side_messages(mechanism):
     assert violations(mechanism, SIDE_MESSAGES) == {}
 
 
-FOR_CLIENTS = ("reweigh", "fair_thresholds", "fair_batch", "parity_penalty", "worst_group")
+FOR_CLIENTS = ("reweigh", "fair_thresholds", "fair_batch", "parity_penalty", "parity_prices", "worst_group",
+               fl.FairBatch(signal="rate"), fl.FairThresholds(gap="odds"))
 FOR_SAMPLES = (*FOR_CLIENTS, "steer", "afl", "qffl", "term", "fair_weights", fl.Reweigh(scope="local"),
                fl.FairThresholds(scope="both"), ("reweigh", "parity_penalty", "fair_thresholds"))
 

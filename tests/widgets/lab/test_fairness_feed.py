@@ -26,8 +26,12 @@ def until(condition):
 
 
 def said(lab):
-    """The sentence under the plots, and the label of its button."""
+    """The sentence under the plots, and the scope that it suggests."""
     return lab.board._status.get("advice", ["", ""])
+
+
+def offered(lab):
+    return lab.board._status["choices"]["offered"]
 
 
 def finished(lab):
@@ -45,6 +49,8 @@ def trained(tmp_path):
         lab.bar.speed.value = 0.0
         lab.start()
         finished(lab)
+        lab.board._handle_custom_msg({"op": "choices", "value": True}, [])
+        until(lambda: "choices" in lab.board._status)
         return lab
 
     yield train
@@ -61,9 +67,10 @@ def shown(run, name):
 def test_the_button_trains_with_the_advised_mitigation_and_the_switch_rejudges_both_runs(trained):
     lab = trained()
     before, board = lab.run, lab.board
+    assert offered(lab) == ["global", "local", "both"] and said(lab)[1] == "global"
     unique = next(atom for atom in before.predictions().reading.atoms if atom.name == "unique")
     assert [shown(board.runs()[0], f"unique_{end}") for end in ("from", "to")] == pytest.approx(unique.interval)
-    board._handle_custom_msg({"op": "advice"}, [])
+    board._handle_custom_msg({"op": "advice", "value": "global"}, [])
     after = finished(lab)
     assert after.experiment == E.changed(fairness=fl.FairThresholds())
     assert after.history.parity_gap.iloc[-1] < before.history.parity_gap.iloc[-1] / 3
@@ -85,8 +92,8 @@ def test_the_button_trains_with_the_advised_mitigation_and_the_switch_rejudges_b
 @pytest.mark.parametrize("how", [{"fixed": {"fairness": ()}}, {"show": ("partition",)}])
 def test_a_lab_that_fixes_the_mitigation_explains_without_a_button(trained, how):
     lab = trained(**how)
-    lab.board._handle_custom_msg({"op": "advice"}, [])
-    assert said(lab)[1] == "" and not lab.busy and lab.experiment.fairness == ()
+    lab.board._handle_custom_msg({"op": "advice", "value": "global"}, [])
+    assert not offered(lab) and not lab.busy and lab.experiment.fairness == ()
 
 
 @pytest.mark.long
@@ -94,8 +101,8 @@ def test_advice_for_other_settings_is_not_applied(trained):
     lab = trained()
     lab.form.show(E.changed(rounds=3))
     until(lambda: lab.board._status["old"])
-    lab.board._handle_custom_msg({"op": "advice"}, [])
-    assert said(lab)[1] == "" and lab.experiment == E.changed(rounds=3)
+    lab.board._handle_custom_msg({"op": "advice", "value": "global"}, [])
+    assert not offered(lab) and lab.experiment == E.changed(rounds=3)
 
 
 @pytest.mark.long
@@ -113,7 +120,7 @@ def test_a_run_that_fails_before_it_starts_clears_the_last_runs_panels(trained):
 @pytest.mark.long
 def test_there_is_no_button_where_thresholds_do_not_apply(tmp_path):
     found = fl.run(E, out=tmp_path / "run", progress=False).predictions()
-    assert advice(found, E).changes and advice(found.under("odds"), E).changes is None
+    assert advice(found, E).changes and advice(found.under("odds"), E).changes["fairness"][0].gap == "odds"
     ages = E.changed(task=fl.Adult(sensitive="age"), partition=fl.IID(clients=2), rounds=1)
     assert advice(fl.run(ages, out=tmp_path / "ages", progress=False).predictions(), ages).changes
     for e in (E.changed(fairness=fl.FairThresholds()), E.changed(privatise=fl.LocalNoise(epsilon=3.0)),

@@ -267,7 +267,7 @@ def test_any_two_choices_leave_the_screen_true(screen):
         assert a == b or second[a].value == first or first in ("", "mean") or "Also changed" in s.notice["text"], (x, y)
 
 
-def test_epochs_return_to_auto_and_epsilon_keeps_the_local_work_of_adam(screen):
+def test_epochs_return_to_auto_and_epsilon_keeps_adam(screen):
     s = screen(fl.Experiment(local=fl.Adam(epochs=3, batch=64)))
-    assert s.set(epsilon=2).local == fl.PrivateSGD(epsilon=2, epochs=3, batch=64)
+    assert s.set(epsilon=2).local == fl.Adam(epochs=3, batch=64).private(epsilon=2)
     assert s.set(epochs="").automatic["local.epochs"] == 1

@@ -55,22 +55,38 @@ function cards(st, env, model, criterion) {
           { epsilon: significant(at(env.view.now.epsilon, i)), guarantee: st.say.privacy }) : st.say.privacy] }];
 }
 
-// The switch between fairness criteria, and the sentence on what the decomposition means with its button.
+// What each scope of thresholds would give, with a button that trains with it.
+function choicesTable(model, { head, rows, offered }, suggested) {
+  const row = ([scope, name, cells]) => {
+    const label = translate("Train"), button = tag("button", { type: "button", "aria-label": `${label}: ${name}` }, label);
+    button.addEventListener("click", () => model.send({ op: "advice", value: scope }));
+    button.hidden = !offered.includes(scope);
+    return tag("tr", { "data-scope": scope }, tag("th", { scope: "row" }, scope === suggested ? translate("{name} (suggested)", { name }) : name),
+      ...cells.map((cell) => tag("td", {}, cell)), tag("td", {}, button));
+  };
+  const titles = tag("tr", {}, tag("td"), ...head.map((title) => tag("th", { scope: "col" }, title)), tag("td"));
+  return tag("table", {}, tag("thead", {}, titles), tag("tbody", {}, ...rows.map(row)));
+}
+
+// The switch between fairness criteria, and the sentence on what the decomposition means with its table.
 function makeFairness(model) {
   const name = translate("Fairness criterion"), criterion = tag("select", { class: "flb-criterion", "aria-label": name, title: name });
-  const text = tag("p"), button = tag("button", { type: "button" }), node = tag("div", { class: "flb-advice" }, text, button);
+  const text = tag("span"), caption = tag("small"), table = tag("div");
+  const node = tag("div", { class: "flb-advice" }, tag("p", {}, text, caption), table);
   criterion.addEventListener("change", () => model.send({ op: "criterion", value: criterion.value }));
-  button.addEventListener("click", () => model.send({ op: "advice" }));
-  let shown = "";
-  function draw({ run: { criteria = [], criterion: chosen }, say: { advice = ["", "", ""] } }, rewound) {
+  let shown = "", listed = "", inView = false;
+  function draw({ run: { criteria = [], criterion: chosen }, say: { advice = ["", ""], choices } }, rewound, expanded) {
+    if (inView !== (inView = expanded)) model.send({ op: "choices", value: expanded });
     if (shown !== (shown = JSON.stringify([criteria, chosen]))) {
       criterion.replaceChildren(...criteria.map(([value, label, gap]) => tag("optgroup", { label }, tag("option", { value }, gap))));
       criterion.value = chosen;
     }
     criterion.hidden = criteria.length < 2;
     put(text, advice[0]);
-    put(button, advice[1]);
-    Object.assign(button, { title: advice[2], hidden: !advice[1] });
+    put(caption, choices?.caption ?? "");
+    if (listed !== (listed = JSON.stringify([choices, advice[1]]))) {
+      table.replaceChildren(...(choices ? [choicesTable(model, choices, advice[1])] : []));
+    }
     node.hidden = !advice[0];
     node.style.visibility = rewound ? "hidden" : "";   // it is about the last round
   }
@@ -158,7 +174,7 @@ function render({ model, el }) {
     chips.draw();
     stage.draw();
     root.classList.toggle("flb-old", Boolean(st.say.old));
-    fairness.draw(st, env.cut !== null);
+    fairness.draw(st, env.cut !== null, env.expanded === "disparity");
     all.forEach((card) => card.draw());
     sentence.draw();
     tellOthers(root, env);

@@ -1,6 +1,6 @@
-"""The CPU time of a DP-SGD round with class weights, as a multiple of one without them.
+"""The CPU time of a DP-SGD round with class weights or parity prices, as a multiple of one without them.
 
-Run it with `python -m tests.speed.private_class_weights`. Each ratio should stay below 2.
+Run it with `python -m tests.speed.private_rounds`. Each ratio should stay below 2.
 """
 
 import numpy as np
@@ -12,7 +12,7 @@ from fedlab_widgets.cli.bench.private import round_times
 
 from ..panel.tables import with_positives
 
-REPEATS = 20
+REPEATS = 10
 
 
 def experiment(loss=None, outputs=2, dropout=False):
@@ -23,7 +23,10 @@ def experiment(loss=None, outputs=2, dropout=False):
 
 if __name__ == "__main__":
     weighted = nn.CrossEntropyLoss(torch.tensor([1.0, 19.0]))
+    adult = fl.Experiment(local=fl.PrivateSGD())
     pairs = {
+        "parity prices": [adult, adult.changed(fairness=fl.ParityPrices())],
+        "parity prices and class weights": [experiment(), experiment(weighted).changed(fairness=fl.ParityPrices())],
         "class weights": [experiment(), experiment(weighted)],
         "pos_weight": [experiment(), experiment(nn.BCEWithLogitsLoss(pos_weight=torch.tensor([19.0])), outputs=1)],
         "class weights, with dropout": [experiment(dropout=True), experiment(weighted, dropout=True)],

@@ -1,0 +1,95 @@
+"""The parity penalty that is the same with and without privacy."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+import torch
+from pydantic import Field
+from torch import Tensor
+
+from ...core.messages import Message
+from ...core.spec.part import part
+from ...core.spec.problem import Problem
+from ...core.types import Memory, Reply
+from ...core.world import World
+from ..no_effect import switched_off
+from ..shared_scenarios import group_fairness
+from . import noisy_counts
+from .base import Fairness, message_kinds
+from .linear_penalty import PRICES, bounded, linear_penalty, moved_prices, price_reply
+from .statistic import Statistic
+
+if TYPE_CHECKING:
+    from ...engine.plan import Plan
+    from ...experiments.experiment import Experiment
+
+
+@part
+class ParityPrices(Fairness):
+    """In-processing: charge each sample a price for its prediction, which moves its group towards demographic parity.
+
+    Before each round, clients report their counts by group and predicted class, [C, G K]. The server moves a price for
+    each group and class by `step` times the gradient of the squared global gap, and scales all prices down so that
+    none exceeds `bound`. A sample's loss gains its group's prices times its softmax output. The prices stop changing
+    once the gap is closed. If that would need a price above the bound, a part of the gap remains.
+
+    No sample's loss depends on its batch, so differential privacy changes only the noise on the counts.
+
+    Raises BadInput for fields out of range and, before the run, without groups. Source: original; dual ascent on a
+    Lagrangian with bounded multipliers.
+    """
+
+    label = "Parity prices"
+    needs_classes = True
+    when = "for demographic parity across all clients, if the group is unknown at prediction time"
+    scenario = group_fairness(
+        "The prices narrow the gap between women and men in predicted high incomes, and cost some accuracy.",
+        expect={"parity_gap": "lower", "accuracy": "lower"},
+    )
+
+    bound: float = Field(1.0, ge=0, le=100, description="largest price in nats: higher trades more accuracy for parity")
+    step: float = Field(0.5, gt=0, le=10, description="learning rate of the prices")
+
+    def problems_with_data(self, plan: Plan) -> Iterator[str]:
+        if len(plan.world.data.groups) < 2:
+            yield Problem(
+                f"fairness = {self.name} needs groups, but task = {plan.world.task.name} has none",
+                "remove it, or set a sensitive attribute in the task",
+                "task",
+            )
+
+    def declare_statistic(self, unit: str) -> Statistic:
+        return Statistic(noisy_counts.prediction_term, estimate=noisy_counts.counts)
+
+    def messages(self, e: Experiment) -> Iterator[Message]:
+        yield Message(message_kinds(self)[0], content="counts by group and prediction")
+
+    def asks(self, world: World) -> int:
+        return len(world.data.groups) * len(world.data.labels)
+
+    def tells(self, world: World) -> int:
+        return self.asks(world)
+
+    def init(self, world: World) -> Memory:
+        return Memory(shared={PRICES: torch.zeros(self.tells(world), dtype=torch.float64)})
+
+    def reply(self, world: World, answers: Tensor, shares: Tensor, mine: Memory) -> Reply:
+        prices = moved_prices(world, answers, mine, self.step)
+        return price_reply(bounded(prices, self.bound), answers)
+
+    def _replies_with_prices(self, world: World) -> bool:
+        return True
+
+    def penalty(self, world: World, outputs: Tensor, y: Tensor, group: Tensor, share: Tensor, told: Tensor) -> Tensor:
+        return linear_penalty(outputs, group, share, told)
+
+    def remarks(self, plan: Plan) -> Iterator[str]:
+        return switched_off(self, "bound")
+
+    def phrase(self) -> str:
+        return (
+            f"each sample's loss included a price of at most {self.bound:g} on its prediction, which the server "
+            f"adapted for each group, with step size {self.step:.2g}, to close the demographic parity difference"
+        )

@@ -1,0 +1,109 @@
+"""What group thresholds of each scope would do to a trained model."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import numpy as np
+import pandas as pd
+import torch
+from torch import Tensor
+
+from ...core.data.scores import Scores
+from ...core.errors import BadInput
+from ...core.evaluation.blocks import Batch
+from ...core.round_state import Round
+from ...core.threads import one_thread
+from ...core.types import State
+from ...disparity.criteria import comparable, criterion_key
+from ...disparity.group_gaps import group_rates, largest_gap
+from ...engine.evaluation import predict_alike, scored_clients
+from ...engine.plan import Plan, prepare
+from ...experiments.experiment import Experiment
+from ...parts.fairness.base import Fairness
+from ...parts.fairness.fair_thresholds import FairThresholds
+from ...parts.fairness.group_losses import good_label
+from ...parts.fairness.post_processing import final_reply
+from ...parts.fairness.releases import releases_of
+from ...parts.fairness.threshold_objective import Objective
+from ..export.held_out import held_out_batches
+from ..export.trained_model import restored
+from ..store.run_folder import RunFolder
+
+if TYPE_CHECKING:
+    from ..run import Run
+
+SCOPES = ("global", "local", "both")
+
+
+def with_scope(e: Experiment, scope: str, gap: str) -> tuple[Fairness, ...]:
+    """The experiment's mitigations with default thresholds of this scope in the place of its own, or with "none"."""
+    others = tuple(part for part in e.fairness if not part.decides)
+    return others if scope == "none" else (*others, FairThresholds.model_validate({"scope": scope, "gap": gap}))
+
+
+def threshold_choices(run: Run, gap: str) -> pd.DataFrame:
+    """See `Run.threshold_choices`. Call it inside `cpu_only`."""
+    e, gap = run.experiment, criterion_key(gap)
+    if e.task.at_sites:
+        raise BadInput("the samples of this run stay at the sites; compare the thresholds in a simulation")
+    with one_thread(), torch.no_grad():
+        plan, state = restored(RunFolder(run.path), e)
+        offsets: dict[str, Tensor | None] = {"none": None}
+        refusals = []
+        for scope in SCOPES:
+            try:
+                offsets[scope] = _offsets(plan, state, scope, gap)
+            except BadInput as refusal:
+                refusals.append(refusal)
+        if len(refusals) == len(SCOPES):
+            raise refusals[0]
+        batches = [*held_out_batches(plan, state, "validation", scored_clients(plan, state), predict_alike(plan, None))]
+        if not batches:
+            raise BadInput("local gaps need the clients' validation samples; create the task with validation=0.2")
+        counts = {scope: _counts(plan, batches, each) for scope, each in offsets.items()}
+    rows = {scope: _results(plan, table, gap) for scope, table in counts.items()}
+    frame = pd.DataFrame(rows).T.rename_axis("thresholds")
+    frame.attrs["samples"] = int(counts["none"].sum())
+    return frame
+
+
+def _offsets(plan: Plan, state: State, scope: str, gap: str) -> Tensor:
+    """The thresholds [K, groups, ...] that a run would choose for this model, with any privacy noise."""
+    e = plan.experiment.changed(fairness=with_scope(plan.experiment, scope, gap))
+    mitigated = prepare(e, replace(plan.world, fairness=e.fairness, releases=releases_of(e)))
+    transfers = Round(mitigated, state, plan.cohort_of(state, plan.panel)).transfers
+    told = final_reply(e.fairness[-1], mitigated, state, transfers).told
+    return told.reshape(len(told), len(plan.world.data.groups), -1).expand(len(plan.evaluation_clients), -1, -1)
+
+
+def _counts(plan: Plan, batches: list[tuple[int, Batch]], offsets: Tensor | None) -> np.ndarray:
+    """By client, group, label and prediction."""
+    data = plan.world.data
+    counts = np.zeros((len(plan.evaluation_clients), len(data.groups), 2, 2), dtype=np.int64)
+    for place, batch in batches:
+        added = None if offsets is None else offsets[place, batch.group]
+        targets, predictions, _ = Scores([], data).per_sample(batch.outputs, batch.y, added)
+        np.add.at(counts[place], (batch.group.numpy(), targets.long().numpy(), predictions.numpy()), 1)
+    return counts
+
+
+def _results(plan: Plan, counts: np.ndarray, gap: str) -> dict[str, float]:
+    confusion = counts.sum((0, 1))
+    found = {"accuracy": confusion.trace() / confusion.sum()}
+    objective = Objective.of(plan.world)
+    if objective and objective.metric:
+        found[objective.metric.name] = Scores.of_confusion(objective.metric, plan.world.data, confusion)
+    found["global_gap"] = _gap(plan, counts, gap)
+    local = np.array([_gap(plan, client[None], gap) for client in counts])
+    weights = counts.sum((1, 2, 3)) * np.isfinite(local)
+    found["local_gap"] = np.nansum(local * weights) / weights.sum() if weights.any() else math.nan
+    return found
+
+
+def _gap(plan: Plan, counts: np.ndarray, gap: str) -> float:
+    groups, favourable = plan.world.data.groups, good_label(plan.world)
+    subsets = comparable(counts, favourable, gap).values()
+    return max((largest_gap(group_rates(each.sum(0), groups, favourable)) for each in subsets), default=math.nan)

@@ -1,0 +1,163 @@
+"""`optimiser.private()` changes only the gradient, and a target epsilon is spent on the rounds that clients train."""
+
+from dataclasses import replace
+from unittest.mock import patch
+
+import dp_accounting
+import pytest
+import torch
+from torch import nn
+
+import fedlab_widgets as fl
+from fedlab_widgets.compat.revisions import Change
+from fedlab_widgets.contracts.toy import run
+from fedlab_widgets.core.events import RoundEnded
+from fedlab_widgets.engine.privacy_record import PrivacyRecord
+from fedlab_widgets.experiments.privacy_choice import without_dp_sgd
+from fedlab_widgets.parts.local.noise_level import accumulated_noise, excessive_noise
+from fedlab_widgets.parts.local.private_loop import PrivateRound
+from fedlab_widgets.runs.session import ready
+
+from .test_class_weights import CLIP, CROSS_ENTROPY, X, Y, closure, model_and_inputs, noisy_sum, sample_gradients
+
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+WORK = {"steps": 3, "batch": None, "weight_decay": 0.1}
+OPTIMISERS = [
+    fl.SGD(**WORK, schedule="cosine", stragglers=0.5),
+    fl.SGD(**WORK, momentum=0.9, correct=fl.Proximal()),
+    fl.SGD(**WORK, momentum=0.5, keep_momentum=True),
+    fl.Adam(**WORK, lr=0.05, beta1=0.5),
+    fl.AdamW(**WORK, lr=0.05, eps=1e-3),
+]
+
+
+class Scaled(nn.Linear):
+    """Its buffer must not decay."""
+
+    def __init__(self):
+        super().__init__(4, 2)
+        self.register_buffer("scale", torch.full((4,), 0.5))
+
+    def forward(self, x):
+        return super().forward(x * self.scale)
+
+
+def experiment(**settings):
+    task = fl.from_arrays(X, Y, X[:, 1] > 0, client=torch.arange(len(Y)) > 12, test=(X + 1, Y, Y > 0), validation=0)
+    return fl.Experiment(task=task, rounds=3, precision="float64").changed(**settings)
+
+
+def trained(e, executor=None):
+    plan, executor = ready(e, executor, "cpu")
+    return run(plan, e.rounds, executor=executor)[0].model
+
+
+@pytest.mark.parametrize("optimiser", OPTIMISERS, ids=repr)
+@pytest.mark.parametrize("path", ["stacked", "module", "closure"])
+def test_without_clipping_and_noise_it_takes_the_steps_of_torch(optimiser, path):
+    settings = {"stacked": {}, "module": {"net": Scaled}, "closure": {"method": closure()}}[path]
+    private = optimiser.private(noise_multiplier=0, clip=1e6)
+    assert without_dp_sgd(private) == optimiser
+    expected = trained(experiment(local=optimiser).changed(**settings), fl.OneByOne(plain=True))
+    torch.testing.assert_close(trained(experiment(local=private).changed(**settings)), expected)
+
+
+@pytest.mark.parametrize("plain", [fl.SGD(momentum=0.9, weight_decay=0.1), fl.Adam(), fl.AdamW()], ids=repr)
+@pytest.mark.parametrize("path", [{}, {"executor": fl.OneByOne(plain=True)}])
+def test_every_rule_gets_the_same_clipped_and_noisy_gradient(plain, path):
+    """`test_class_weights.py` checks the sensitivity and the noise of that gradient."""
+    private = plain.private(noise_multiplier=2.0, clip=CLIP, steps=1, batch=100)
+    start = nn.utils.parameters_to_vector(model_and_inputs(path, X)[0].parameters()).detach()
+    weights = start.clone().requires_grad_()
+    weights.grad = noisy_sum(path, noise=2.0) / len(Y)
+    plain._torch([weights], lr=plain.lr).step()
+    torch.testing.assert_close(noisy_sum(path, local=private) / len(Y), start - weights.detach())
+
+
+def test_a_client_that_has_finished_adds_nothing_to_its_momentum():
+    e = experiment(local=fl.SGD(epochs=1, batch=4, momentum=0.9, keep_momentum=True).private(noise_multiplier=1))
+    torch.testing.assert_close(trained(e), trained(e, fl.OneByOne(plain=True)))
+
+
+def test_settings_and_refusals():
+    class Own(fl.SGD):
+        pass
+
+    assert fl.SGD().private() == fl.PrivateSGD()
+    assert fl.SGD(clip=2).private(8) == fl.PrivateSGD(clip=2, epsilon=8)
+    assert fl.Adam().private(noise_multiplier=1).private(2) == fl.Adam().private(epsilon=2)
+    scaffold = fl.Adam(correct=fl.ControlVariate())
+    for refused in (Own().private, lambda: fl.SGD().private(-1), lambda: experiment(local=scaffold.private())):
+        with pytest.raises(fl.BadInput):
+            refused()
+
+
+def sampled(sampler, **settings):
+    task = fl.from_arrays(X, Y, Y, client=[0] * 8 + [1] * 8 + [2] * 12 + [3] * 12, test=(X + 1, Y, Y), validation=0)
+    local = fl.Adam(batch=4, steps=2).private(epsilon=3)
+    return fl.Experiment(task=task, local=local, schedule=fl.Lockstep(sampler=sampler), rounds=8).changed(**settings)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("sampler", [fl.InTurn(size=1), fl.Fixed(m=2), fl.Poisson(q=0.3), fl.BySize(m=1)], ids=repr)
+def test_sampled_clients_spend_the_target_by_the_noise_and_the_steps_that_they_took(sampler, tmp_path):
+    taken, finish = {}, PrivateRound.finish
+
+    def recorded(self):
+        for client, size, noise, steps in zip(self.cohort.ids, self.cohort.sizes, self.noise, self.total, strict=True):
+            step = dp_accounting.PoissonSampledDpEvent(4 / int(size), dp_accounting.GaussianDpEvent(float(noise) / 5))
+            taken.setdefault((int(client), step), {})[self.cohort.round] = int(steps)
+        return finish(self)
+
+    e = sampled(sampler)
+    with patch.object(PrivateRound, "finish", recorded):
+        done = fl.run(e, tmp_path / "run", workers=1)
+    table = fl.client_epsilons(done)
+    for (client, step), steps in taken.items():
+        accountant = dp_accounting.pld.PLDAccountant(value_discretization_interval=1e-3)
+        spent = accountant.compose(step, sum(steps.values())).get_epsilon(1e-5)
+        assert spent <= 3 and table.epsilon[client] == pytest.approx(spent, abs=0.03)
+    unlisted = [replace(event, cohort=None) if isinstance(event, RoundEnded) else event for event in done.events]
+    assert taken and table.rounds.max() < e.rounds
+    for events in ((), done.events, unlisted):
+        assert 2.99 <= PrivacyRecord(e, events).of_training().epsilon <= 3
+
+
+@pytest.mark.long
+def test_statistics_share_that_target_and_an_extension_keeps_the_noise(tmp_path):
+    done = fl.run(sampled(fl.InTurn(size=1), fairness=fl.ParityPrices()), tmp_path / "run")
+    before = fl.client_epsilons(done)
+    assert before.epsilon.between(2.99, 3).all()
+    after = fl.client_epsilons(done.resume(rounds=12))
+    assert after.noise_multiplier.equals(before.noise_multiplier) and (after.epsilon > 3.3).all()
+
+
+def test_earlier_runs_and_a_users_sampler_plan_for_all_rounds():
+    class Unrepeatable(fl.Fixed):
+        pass
+
+    def planned(sampler, **options):
+        return ready(sampled(sampler), None, "cpu", **options)[0].world.planned_rounds
+
+    assert planned(fl.InTurn(size=1)).tolist() == [2] * 4
+    assert planned(fl.InTurn(size=1), revision=Change.PLANNED_PARTICIPATION.previous_revision) is None
+    assert planned(Unrepeatable(m=1)) is None
+
+
+def test_the_warning_on_a_small_budget_knows_the_noise_in_the_weights():
+    e = experiment(net=fl.MLP(hidden=(300,)), local=fl.PrivateSGD(epsilon=0.1, steps=2))
+    plan = ready(e, None, "cpu")[0]
+    drawn = plan.world.layout.real.take(trained(e)).std().item()
+    assert accumulated_noise(e.local, plan) == pytest.approx(drawn, rel=0.1)
+    assert [*excessive_noise(e.local, plan)] and not [*excessive_noise(e.local.private(lr=0.005), plan)]
+
+
+@pytest.mark.long
+def test_the_figure_counts_the_gradients_that_exceed_the_clip(tmp_path):
+    groups = (X[:, 1] > 0).long()
+    task = fl.from_arrays(X, Y, groups, test=(X + 1, Y, groups), validation=0, loss=CROSS_ENTROPY)
+    norms = sample_gradients({}).norm(dim=1)
+    local = fl.PrivateSGD(lr=1e-12, steps=1, clip=norms.mean().item(), noise_multiplier=1)
+    e = fl.Experiment(task=task, net=model_and_inputs({}, X)[0], local=local, partition=fl.IID(clients=2), rounds=1)
+    expected = [(norms[2 * Y + groups == cell] > local.clip).double().mean().item() for cell in range(4)]
+    assert fl.run(e, tmp_path / "run").figure("clipping").data.clipped.tolist() == pytest.approx(expected)
