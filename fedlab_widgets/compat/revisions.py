@@ -81,8 +81,10 @@ class Change(Enum):
     PLANNED_PARTICIPATION = 9, "DP-SGD calibrated its noise as if every client were sampled in every round"
     BOUNDED_PRICES = 9, "under DP-SGD, the parity penalty's prices rose to 10, and penalties had no C kernel"
     FEDFB_SIGNAL = 9, "FedFB followed selection rates in a private run, and otherwise losses with their class weights"
-    MEASURED_LABELS = 9, "thresholds equalised true positive rates that noise had drowned, or a single group's"
+    MEASURED_LABELS = 9, "thresholds followed counts that noise had drowned, and moved a single group"
     LARGER_CLIP = 9, "DP-SGD's clip defaulted to 1"
+    QUICK_CALIBRATION = 9, "DP-SGD searched for its noise more slowly, with other rounding"
+    PRIVATE_POOLED_TRAINING = 9, "centralised training ignored DP-SGD, as local-only training does"
 
     def __init__(self, revision: int, before: str) -> None:
         self.revision = revision

@@ -132,6 +132,8 @@ class Plan:
         e = self.experiment
         if self.space.width or e.task.at_sites or e.local.holds_setting or side_messages(e):
             return e.local
+        if e.distribute.pools and self.world.has(Change.PRIVATE_POOLED_TRAINING):   # this model is meant for all
+            return e.local
         return unshared_training(e.local, self.world)
 
     @property

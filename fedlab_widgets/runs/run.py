@@ -508,15 +508,14 @@ class Run:
                 return held_out(self, on, client_id(self, client), self._checkpoint(best), thresholds)
             return predict(final_model(self, client, best, thresholds, plugged_in), x, group)
 
-    def threshold_choices(self, gap: Literal["parity", "opportunity", "odds"] = "parity",
-                          **objects: Any) -> pd.DataFrame:
-        """Compare the scopes of `fl.FairThresholds` on the last model, without training again.
+    def threshold_choices(self, gap: str = "parity", **objects: Any) -> pd.DataFrame:
+        """Compare the scopes of `fl.FairThresholds` on the model that the run reports, without training again.
 
         Thresholds are chosen on training samples, with any privacy noise. Every row is then scored on the validation
         samples of the evaluation clients. No epsilon covers the result.
 
         Args:
-            gap: The fairness criterion.
+            gap: The fairness criterion: "parity", "opportunity" or "odds".
             **objects: After a kernel restart, your own `net` and `task`.
 
         Returns:
@@ -532,7 +531,10 @@ class Run:
 
         self._holding(supplied(self._folder, self.experiment, objects, strict=True, used=("net",)))
         with cpu_only(self.events):
-            return threshold_choices(self, gap)
+            table = threshold_choices(self, gap, self._checkpoint(self.selected_round is not None))
+        for text in table.attrs["warnings"]:
+            warnings.warn(text, stacklevel=2)
+        return table
 
     def save_model(self, path: str | Path, client: int | str | None = None, *, best: bool = False,
                    thresholds: bool = True, plugged_in: bool = False) -> Path:

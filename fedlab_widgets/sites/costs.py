@@ -72,4 +72,4 @@ class Costs:
         e = self.experiment
         local: Any = e.local
         per_client = Change.PER_CLIENT_NOISE.applies_to(self.revision)
-        return local.account(self._sizes, e.rounds, demands_of(releases_of(e)), per_client)
+        return local.account(self._sizes, e.rounds, demands_of(releases_of(e)), per_client, revision=self.revision)

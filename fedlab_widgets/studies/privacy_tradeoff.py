@@ -41,7 +41,7 @@ def privacy_tradeoff(experiment: Experiment, epsilons: Iterable[float] | None = 
 
     Args:
         experiment: A classification experiment. Without a privacy mechanism it gets DP-SGD. Without a mitigation it
-            gets group thresholds, or where they cannot run, reweighing or else parity prices.
+            gets group thresholds, or where they cannot run, reweighing or else a penalty.
         epsilons: The target epsilons; `math.inf` clips without noise. By default that, the experiment's own epsilon
             (or 3), and about a third and a tenth of it.
         seeds: The number of runs of each combination. Confidence intervals need at least two.

@@ -23,6 +23,7 @@ from ..experiments.remedies import remedies, taken_out
 from ..parts.evaluate.accuracy import Accuracy
 from ..parts.evaluate.gaps import Gaps
 from ..parts.fairness.fair_thresholds import FairThresholds
+from ..parts.fairness.parity_penalty import ParityPenalty
 from ..parts.fairness.parity_prices import ParityPrices
 from ..parts.fairness.reweigh import Reweigh
 from ..parts.local.private_sgd import PrivateSGD
@@ -167,5 +168,5 @@ def _check_data(plan: Plan, criterion: str) -> None:
 def _usual_mitigation(e: Experiment, criterion: str) -> Part:
     """The first that can run. If none can, the sweep explains why thresholds cannot."""
     thresholds = FairThresholds.model_validate({"gap": criterion})
-    return next((part for part in (thresholds, Reweigh(), ParityPrices()) if not e.problems(fairness=part)),
-                thresholds)
+    candidates = thresholds, Reweigh(), ParityPrices(), ParityPenalty()
+    return next((part for part in candidates if not e.problems(fairness=part)), thresholds)

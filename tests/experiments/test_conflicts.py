@@ -25,7 +25,7 @@ def test_krum_and_central_dp_in_any_order_keep_the_budget(start, changes):
     (PRIVATE, {"fairness": ["qffl"]},
      ["Keep q-FFL, use DP-SGD", "Keep Central DP, remove q-FFL", "Keep q-FFL, remove Central DP"]),
     (PRIVATE.changed(local="adam"), {"aggregate": "krum"},
-     ["Keep Krum, use Local DP", "Keep Central DP, use Mean", "Keep Krum, remove Central DP"]),
+     ["Keep Krum, use DP-SGD", "Keep Central DP, use Mean", "Keep Krum, remove Central DP"]),
     (fl.Experiment(encode="secure_sum", attack="sign_flip"), {"aggregate": "median"},
      ["Keep Secure aggregation, use Mean", "Keep Median, use Uncompressed"]),
     (fl.Experiment(aggregate="krum", fairness=["steer"]), {"privatise": CENTRAL},

@@ -90,6 +90,8 @@ def with_former_default(e):
         e = e.changed(**{"local.epochs": 1})
     if e.local.corrections == (fl.ControlVariate(),):
         e = e.changed(**{"local.correct.0.weighted": False, "aggregate.weights": "uniform"})
+    if e.local.protected_unit and dict(e.local).get("clip") == fl.PrivateSGD().clip:
+        e = e.changed(**{"local.clip": 1})
     if e.personalise == fl.OwnModel():
         e = e.changed(**{"personalise.mu": 0.1})
     return e.changed(**{"evaluate.test_personalised": "always"}) if e.own_models else e

@@ -91,7 +91,7 @@ def test_without_a_run_before_there_is_no_arrow_and_without_a_remedy_no_figure(f
     run = fl.run(fl.open_run(folder / "remedy").experiment, out=tmp_path / "alone", progress=False)
     found = effect(run)
     assert found.before is None and found.corrected is None and found.sentences == []
-    refused(lambda: fl.open_run(folder / "plain").figure("remedy"), "no fairness mitigation", "parity_penalty")
+    refused(lambda: fl.open_run(folder / "plain").figure("remedy"), "no fairness mitigation", "parity_prices")
 
 
 def test_between_clients_the_worst_lies_over_the_mean(tmp_path):

@@ -54,7 +54,8 @@ def test_the_stored_rows_have_the_current_settings(problem):
     results = stored_results()
     assert not stale(problem, results) and [*results[problem]] == [*baselines(problem)], FIX
     assert sum(map(len, results.values())) >= 40
-    assert {(row.seeds, row.marks) for row in results[problem].values()} == {(10, "")}
+    for name, row in results[problem].items():
+        assert row.seeds == 10 and bool(row.marks) == name.startswith("Pooled data")
 
 
 @pytest.mark.long

@@ -117,8 +117,8 @@ def test_a_mitigation_between_clients_needs_no_groups(tmp_path):
 @pytest.mark.parametrize(("changes", "arguments", "named"), [
     ({"groups": ()}, {}, "no groups"), ({"evaluate.validation": 0}, {}, "evaluate.validation"),
     *(({}, {"epsilons": bad}, "epsilons") for bad in ([], 3, "13", [0], [math.nan], [None], [True], [1e9])),
-    ({}, {"gap": "wide"}, "gap"), ({}, {"seeds": 0}, "seeds"), ({"local.momentum": 0.9}, {}, "local.momentum"),
-    ({"local": fl.Adam()}, {}, "adam"), ({"fairness": fl.FairThresholds(epsilon=1)}, {}, "fairness.0"),
+    ({}, {"gap": "wide"}, "gap"), ({}, {"seeds": 0}, "seeds"),
+    ({"fairness": fl.FairThresholds(epsilon=1)}, {}, "fairness.0"),
     ({"partition": fl.Reuse(of=fl.IID(clients=2), clients=4)}, {}, "reuse"),
     ({"fairness": fl.FairThresholds(), "personalise": fl.FineTune()}, {}, WITH)])
 def test_bad_input_is_refused_before_any_training(tmp_path, changes, arguments, named):

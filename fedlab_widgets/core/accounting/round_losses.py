@@ -25,6 +25,7 @@ class RoundLoss(NamedTuple):
     steps: int
     multiplier: float
     cost: float
+    by_doubling: bool = False   # whether steps are composed like rounds, which is quicker but has a tail for each
 
 
 @lru_cache(maxsize=2**16)
@@ -35,6 +36,8 @@ def epsilon_after(round: RoundLoss, rounds: int, other_cost: float, delta: float
     ledger = Ledger(PoissonSampling(round.rate), round.multiplier, delta, other_cost + rounds * round.cost)
     if round.rate == 1 or delta < 1000 * TAIL * rounds:   # there is a formula, or the tails would matter
         return ledger.about(round.steps * rounds)
+    if delta < 1000 * TAIL * rounds * round.steps:
+        round = round._replace(by_doubling=False)
     width = _bins(ledger, round.rate / round.multiplier / 5, 25_000)
     with np.errstate(over="ignore"):
         epsilon = float(_with_gaussian(_composed(round, rounds, width), other_cost, width).get_epsilon_for_delta(delta))
@@ -43,11 +46,22 @@ def epsilon_after(round: RoundLoss, rounds: int, other_cost: float, delta: float
 
 @lru_cache(maxsize=512)   # typically 100 kB each
 def _composed(round: RoundLoss, rounds: int, width: float) -> Any:
+    if rounds == 1 and round.by_doubling:
+        step = _one_round(PoissonSampling(round.rate), round.multiplier, width)
+        return _with_gaussian(_repeated(step, round.steps), round.cost, width)
     if rounds == 1:
         steps = _one_round(PoissonSampling(round.rate), round.multiplier, width).self_compose(round.steps, TAIL)
         return _with_gaussian(steps, round.cost, width)
     part = min(rounds & -rounds, rounds // 2)   # a power of two, so that neighbouring rounds share their parts
     return _composed(round, rounds - part, width).compose(_composed(round, part, width), TAIL)
+
+
+def _repeated(loss: Any, times: int) -> Any:
+    if times == 1:
+        return loss
+    half = _repeated(loss, times // 2)
+    twice = half.compose(half, TAIL)
+    return twice.compose(loss, TAIL) if times % 2 else twice
 
 
 def _with_gaussian(loss: Any, cost: float, width: float) -> Any:

@@ -35,6 +35,7 @@ class SampleAccount:
     statistics: StatisticsNoise
     delta: float
     has_target: bool = False
+    is_quick: bool = False   # whether the run has `Change.QUICK_CALIBRATION`
 
     def epsilon(self, clients: Iterable[tuple[int, int]], finished: bool) -> float:
         """The largest epsilon of these clients, each given by its size and the rounds that it participated in."""
@@ -53,10 +54,11 @@ class SampleAccount:
 
         def bounded(sizes: list[int]) -> tuple[float, list[int]]:
             worst = RoundLoss(self.workloads[sizes[0]].rate, self.workloads[sizes[-1]].steps,
-                              self.multipliers[sizes[0]], each)
+                              self.multipliers[sizes[0]], each, self.is_quick)
             return -epsilon_after(worst, max(rounds[size] for size in sizes), other, self.delta), sizes
 
-        groups = sorted(bounded([*sizes]) for _, sizes in groupby(rounds, self.multipliers.get))
+        levels = [[*sizes] for _, sizes in groupby(rounds, self.multipliers.get)]
+        groups = sorted(bounded(self._undominated(sizes, rounds) if self.is_quick else sizes) for sizes in levels)
         while groups:
             bound, sizes = heapq.heappop(groups)
             if len(sizes) == 1:
@@ -64,6 +66,18 @@ class SampleAccount:
             heapq.heappush(groups, bounded(sizes[:len(sizes) // 2]))
             heapq.heappush(groups, bounded(sizes[len(sizes) // 2:]))
         return 0.0
+
+    def _undominated(self, sizes: list[int], rounds: Mapping[int, int]) -> list[int]:
+        """Of ascending sizes with the same noise, those with more rounds or more steps in all than every smaller one.
+
+        A smaller client samples at a higher rate, so otherwise it spends at least as much.
+        """
+        kept: dict[int, int] = {}
+        for size in sizes:
+            steps = self.workloads[size].steps * rounds[size]
+            if all(steps > its_steps or rounds[size] > rounds[smaller] for smaller, its_steps in kept.items()):
+                kept[size] = steps
+        return [*kept]
 
     def breakdown(self, clients: list[tuple[int, int]], finished: bool) -> dict[str, float]:
         """The largest epsilon that training and each statistic would have alone."""
@@ -87,11 +101,11 @@ def with_noise(workloads: tuple[Workload, ...], rounds: int, multiplier: float, 
 
 @lru_cache(maxsize=64)
 def with_target(workloads: tuple[Workload, ...], participations: tuple[int, ...], epsilon: float, delta: float,
-                demands: tuple[Demand, ...]) -> SampleAccount:
+                demands: tuple[Demand, ...], is_quick: bool) -> SampleAccount:
     """The account in which each workload spends epsilon in its `participations`. Raises ValueError for none."""
     once, rounds = single_release(epsilon, delta), dict(zip(workloads, participations, strict=True))
     statistics = StatisticsNoise.sharing(demands, once, once * math.sqrt(max(participations)))
-    account = SampleAccount({work.size: work for work in workloads}, {}, statistics, delta, has_target=True)
+    account = SampleAccount({work.size: work for work in workloads}, {}, statistics, delta, True, is_quick)
 
     def spent(level: list[Workload], z: float) -> float:
         trial = replace(account, multipliers={work.size: z for work in level})
@@ -99,8 +113,11 @@ def with_target(workloads: tuple[Workload, ...], participations: tuple[int, ...]
 
     left, multipliers, correction = once**-2 - statistics.cost(max(participations)), dict[int, float](), 1.0
     for level in _levels(workloads):
-        guess = max(_approximate(work.rate, work.steps * rounds[work], left) for work in level)
-        z = noise_for_target(partial(spent, level), epsilon, guess * correction)
+        guess, worst = max((_approximate(work.rate, work.steps * rounds[work], left), work) for work in level)
+        start = guess * correction
+        if is_quick:   # one size usually decides, so the search over all only has to confirm it
+            start = noise_for_target(partial(spent, [worst]), epsilon, start)
+        z = noise_for_target(partial(spent, level), epsilon, start)
         multipliers |= {work.size: z for work in level}
         correction = z / guess
     return replace(account, multipliers=multipliers)

@@ -14,11 +14,11 @@ from ...core.world import World
 from . import noisy_counts
 from .group_losses import good_label
 from .statistic import Sample, Sums, in_cell
-from .threshold_objective import label_weights
+from .threshold_objective import Objective, label_weights
 
 CLIENT_BINS = 6   # at most, under client-level DP, where each bin's noise is worth several clients
 SUBDIVISIONS = 8
-MEASURED = 4.0    # standard deviations of noise in a label's count, from which its rates err by about 12 points
+MEASURED = 4.0    # standard deviations of noise in a count, from which its rates err by about 12 points
 
 
 def subdivided(counts: Tensor) -> Tensor:
@@ -55,10 +55,8 @@ class ScoreHistogram:
     def estimate(self, world: World, sums: Sums) -> Tensor:
         """Histograms [R, G 2 bins]. Without labels, the predicted probabilities stand in for them."""
         counts = noisy_counts.by_group(world, sums)
-        if self.needs_labels and sums.deviation and world.has(Change.MEASURED_LABELS):
-            # One group's random rates would drag all others towards a constant prediction.
-            rarer = counts.unflatten(-1, (2, self.bins)).sum(-1).amin(-1, keepdim=True)
-            counts = counts * (rarer > MEASURED * sums.deviation * self.bins**0.5)
+        if self.by_label and sums.deviation and world.has(Change.MEASURED_LABELS):
+            counts = self._without_drowned(world, counts.unflatten(-1, (2, self.bins)), sums.deviation)
         if not self.by_label:
             p = self.probability((torch.arange(self.bins, dtype=torch.float64) + 0.5) / self.bins)
             weights = label_weights(world)
@@ -66,6 +64,26 @@ class ScoreHistogram:
                 p = (p.logit() - (weights[1] / weights[0]).log()).sigmoid()
             counts = torch.cat([counts * (1 - p), counts * p], -1)
         return counts.flatten(1)
+
+    def _without_drowned(self, world: World, counts: Tensor, deviation: float) -> Tensor:
+        """Histograms [R, G, 2, bins] without what is mostly noise, which would pull towards a constant prediction."""
+        in_label = deviation * self.bins**0.5   # the noise in a group's count of one label, or of one prediction
+        if self.needs_labels:
+            is_measured = counts.sum(-1).amin(-1) > MEASURED * in_label
+        else:
+            is_measured = counts.sum((-2, -1)) > MEASURED * in_label * 2**0.5
+        counts = counts * is_measured[..., None, None]
+        pooled, in_pooled = counts.sum((0, 1)), in_label * is_measured.sum().sqrt()
+        is_selected = torch.arange(self.bins) >= self.bins / 2
+        by_prediction = counts.sum(2, keepdim=True) * torch.stack([~is_selected, is_selected])
+        knows_labels = pooled.sum(1).min() > MEASURED * in_pooled
+        if knows_labels and Objective.of(world):
+            return counts
+        rarer_prediction = by_prediction.sum((0, 1, 3)).min()
+        if rarer_prediction <= MEASURED * in_pooled:   # the thresholds could remove it altogether
+            return torch.zeros_like(counts)
+        # With predictions in the place of the labels, the thresholds change as few decisions as possible.
+        return counts if knows_labels else by_prediction
 
     def probability(self, score: Tensor) -> Tensor:
         """The predicted probability at a position from 0 to 1 along the bins."""

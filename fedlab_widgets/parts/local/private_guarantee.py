@@ -68,4 +68,6 @@ def _in_words(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
     if task.at_sites:
         covers = "the updates that the server used; each site's ledger also counts late and unused ones, and other runs"
     trust = f"no server is trusted; {public} are public"
+    if record.experiment.distribute.pools:
+        covers, trust = "the trained model", f"whoever pools the samples is trusted; {public} are public"
     return Guarantee("DP-SGD", unit, private.slot, relation, covers, trust, private.delta)

@@ -50,8 +50,8 @@ class PrivateRound(FlatRound):
         world = self.world
         self.clip, self.batch = private.clip, private.expected_batch
         self.width = wide(self.batch, world.shards.largest)
-        self.rule: Any = without_noise(private)
-        self.is_bare = not (self.state or self.rule.weight_decay)   # whether a step is just w -= lr * gradient
+        self.rule = without_noise(private)
+        self.is_bare = not (self.state or private.weight_decay)   # whether a step is just w -= lr * gradient
         self.module = StackedModule(world) if world.stacking else None
         self.noise = upload(private._noise(world, self.cohort.sizes).to(world.dtype), world.device)[:, None]
         self.table = weight_table(world, self.told)

@@ -32,6 +32,11 @@ def with_noise(optimiser: Optimiser, privacy: dict[str, Any]) -> PrivateSGD:
     """See `Optimiser.private`."""
     from .private_sgd import PrivateSGD  # which imports this module
 
+    if "eps" in privacy:
+        raise BadInput(
+            f"eps = {privacy['eps']!r} is Adam's constant, not the privacy budget; use private(epsilon=...), or set "
+            "eps on the optimiser"
+        )
     settings = as_written(optimiser)
     rules = {type(plain): rule for rule, plain in RULES.items()}
     if type(optimiser) in rules:

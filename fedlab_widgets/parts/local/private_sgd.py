@@ -6,7 +6,7 @@ from pydantic import Field
 from torch import Tensor
 
 from ...compat.former_default import UNIT_NOISE
-from ...compat.revisions import Change
+from ...compat.revisions import REVISION, Change
 from ...core import mixed_precision
 from ...core.accounting.budget import Demand
 from ...core.accounting.sample_account import SampleAccount, Workload, with_noise, with_target
@@ -129,7 +129,7 @@ class PrivateSGD(Optimiser):
         return None if self.epsilon is None else self.budget_rounds or rounds
 
     def account(self, sizes: Tensor, rounds: int, demands: tuple[Demand, ...] = (), per_client: bool = True,
-                planned: Tensor | None = None) -> SampleAccount:
+                planned: Tensor | None = None, revision: int = REVISION) -> SampleAccount:
         """Return the noise and the accountant for clients of these sizes [N], who also release some statistics.
 
         They train in all rounds, or in at most `planned` [N] of them.
@@ -145,26 +145,27 @@ class PrivateSGD(Optimiser):
         if planned is not None:
             most = torch.ones_like(sizes).scatter_reduce(0, position, planned[has_samples], "amax")
         try:
-            return with_target(workloads, tuple(most.tolist()), self.epsilon, self.delta, demands)
+            return with_target(workloads, tuple(most.tolist()), self.epsilon, self.delta, demands,
+                               Change.QUICK_CALIBRATION.applies_to(revision))
         except ValueError as error:
             raise BadInput(f"local = private_sgd: {error}") from None
 
     def account_in(self, world: World) -> SampleAccount:
         """Return the account that a run trains with."""
-        per_client = world.has(Change.PER_CLIENT_NOISE)
-        return self._account(world.planned_rounds, world.shards.train, world.rounds, demands_of(world.releases),
-                             per_client)
+        demands = demands_of(world.releases)
+        return self._account(world.shards.train, world.rounds, demands, world.planned_rounds, world.revision)
 
     def account_of(self, record: Any, sizes: Iterable[int]) -> SampleAccount:
         """Return the same from a `PrivacyRecord` and the sizes of all clients."""
-        e = record.experiment
-        per_client = Change.PER_CLIENT_NOISE.applies_to(record.revision)
-        return self._account(record.planned_rounds, torch.tensor([*sizes]), e.rounds, record.demands, per_client)
+        rounds = record.experiment.rounds
+        return self._account(torch.tensor([*sizes]), rounds, record.demands, record.planned_rounds, record.revision)
 
-    def _account(self, planned: Tensor | None, *arguments: Any) -> SampleAccount:
-        if user_defines(self, "account"):   # it may not take `planned`
-            return self.account(*arguments)
-        return self.account(*arguments, planned=planned)
+    def _account(self, sizes: Tensor, rounds: int, demands: tuple[Demand, ...], planned: Tensor | None,
+                 revision: int) -> SampleAccount:
+        per_client = Change.PER_CLIENT_NOISE.applies_to(revision)
+        if user_defines(self, "account"):   # it may not take the last two arguments
+            return self.account(sizes, rounds, demands, per_client)
+        return self.account(sizes, rounds, demands, per_client, planned, revision)
 
     def calibrated(self, sizes: Tensor, rounds: int) -> Self:
         """Return a copy with one noise multiplier that meets the target for all clients of these sizes [N]."""

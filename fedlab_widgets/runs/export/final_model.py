@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
+from ...compat.revisions import Change, revision_of
 from ...core.errors import BadInput
 from ...core.events import Started
 from ...core.identifiers import match
@@ -85,6 +86,8 @@ def final_model(run: Run, client: int | str | None, best: bool, thresholds: bool
         task = task.model_copy(update={"target_mean": tuple(scale[0]), "target_std": tuple(scale[1])})
     has_local_layers = implements(e.distribute, "kept")
     unshared = has_local_layers or client is not None and (e.personalised or e.distribute.keeps_models)
+    if e.distribute.pools and e.local.protected_unit and not e.personalised:
+        unshared = not Change.PRIVATE_POOLED_TRAINING.applies_to(revision_of(start.settings))
     unshared |= offsets is not None and any(f.decides and f.stays for f in e.fairness)   # from exact histograms
     return FinalModel(net, task, start.kind, start.labels, start.groups, row_shape(e), _selector(e), folder.schema(),
                       offsets, description, round, runs_user_code(e.net), unshared)

@@ -69,6 +69,8 @@ def client_epsilons(run) -> pd.DataFrame:
     table = table[["train"]].rename(columns={"train": "rows"}).assign(
         rounds=len(ended) if whole else run.clients.trips)
     start = next(event for event in run.events if isinstance(event, Started))
+    if start.pooled:   # one client holds all samples
+        table = table.head(1).assign(client=0, rows=start.pooled, rounds=len(ended)).set_index("client")
     if kinds := privacy_guarantees(run)[0].caveat_kinds:
         table["caveats"] = ", ".join(kinds)
     if per_sample:

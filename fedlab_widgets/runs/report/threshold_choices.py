@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from ..run import Run
 
 SCOPES = ("global", "local", "both")
+WITHOUT_SELECTION = {"evaluate.patience": None, "evaluate.target": None, "evaluate.keep_best": False}
 
 
 def with_scope(e: Experiment, scope: str, gap: str) -> tuple[Fairness, ...]:
@@ -44,21 +45,22 @@ def with_scope(e: Experiment, scope: str, gap: str) -> tuple[Fairness, ...]:
     return others if scope == "none" else (*others, FairThresholds.model_validate({"scope": scope, "gap": gap}))
 
 
-def threshold_choices(run: Run, gap: str) -> pd.DataFrame:
+def threshold_choices(run: Run, gap: str, checkpoint: str) -> pd.DataFrame:
     """See `Run.threshold_choices`. Call it inside `cpu_only`."""
     e, gap = run.experiment, criterion_key(gap)
     if e.task.at_sites:
         raise BadInput("the samples of this run stay at the sites; compare the thresholds in a simulation")
     with one_thread(), torch.no_grad():
-        plan, state = restored(RunFolder(run.path), e)
+        plan, state = restored(RunFolder(run.path), e, checkpoint)
         offsets: dict[str, Tensor | None] = {"none": None}
-        refusals = []
-        for scope in SCOPES:
+        refusals, notes = [], {}
+        scopes = SCOPES[:1] if e.distribute.pools else SCOPES  # pooled samples have only one client
+        for scope in scopes:
             try:
-                offsets[scope] = _offsets(plan, state, scope, gap)
+                offsets[scope], notes[scope] = _offsets(plan, state, scope, gap)
             except BadInput as refusal:
                 refusals.append(refusal)
-        if len(refusals) == len(SCOPES):
+        if len(refusals) == len(scopes):
             raise refusals[0]
         batches = [*held_out_batches(plan, state, "validation", scored_clients(plan, state), predict_alike(plan, None))]
         if not batches:
@@ -67,16 +69,18 @@ def threshold_choices(run: Run, gap: str) -> pd.DataFrame:
     rows = {scope: _results(plan, table, gap) for scope, table in counts.items()}
     frame = pd.DataFrame(rows).T.rename_axis("thresholds")
     frame.attrs["samples"] = int(counts["none"].sum())
+    frame.attrs["warnings"] = [*dict.fromkeys(filter(None, notes.values()))]
     return frame
 
 
-def _offsets(plan: Plan, state: State, scope: str, gap: str) -> Tensor:
-    """The thresholds [K, groups, ...] that a run would choose for this model, with any privacy noise."""
-    e = plan.experiment.changed(fairness=with_scope(plan.experiment, scope, gap))
+def _offsets(plan: Plan, state: State, scope: str, gap: str) -> tuple[Tensor, str]:
+    """The thresholds [K, groups, ...] that a run would choose for this model, and its warning."""
+    e = plan.experiment.changed(fairness=with_scope(plan.experiment, scope, gap), **WITHOUT_SELECTION)
     mitigated = prepare(e, replace(plan.world, fairness=e.fairness, releases=releases_of(e)))
     transfers = Round(mitigated, state, plan.cohort_of(state, plan.panel)).transfers
-    told = final_reply(e.fairness[-1], mitigated, state, transfers).told
-    return told.reshape(len(told), len(plan.world.data.groups), -1).expand(len(plan.evaluation_clients), -1, -1)
+    reply = final_reply(e.fairness[-1], mitigated, state, transfers)
+    offsets = reply.told.reshape(len(reply.told), len(plan.world.data.groups), -1)
+    return offsets.expand(len(plan.evaluation_clients), -1, -1), reply.warning
 
 
 def _counts(plan: Plan, batches: list[tuple[int, Batch]], offsets: Tensor | None) -> np.ndarray:

@@ -55,6 +55,7 @@ def choices_of(path: Path, found: Predictions, e: Experiment) -> Choices:
         "includes their sampling error.",
         n=frame.attrs["samples"],
     )
+    caption = " ".join([caption, *(translate("Note: {text}.", text=text) for text in frame.attrs["warnings"])])
     return Choices(caption, head, rows, {scope: changes_for(found, e, scope) for scope in frame.index})
 
 

@@ -69,7 +69,7 @@ def test_every_argument_reaches_a_part_and_is_read_back(cls):
     for name in cls.model_fields.keys() - fl.Algorithm.model_fields.keys():
         value = getattr(cls(), name)
         other = {bool: lambda v: not v, int: lambda v: v + 1, float: lambda v: v / 2 or 0.5,
-                 tuple: lambda v: v[:-1] or ("1.*",), type(None): lambda v: True}
+                 tuple: lambda v: v[:-1] or ("1.*",), type(None): lambda v: True, str: {"loss": "rate"}.get}
         method = cls(**{name: other[type(value)](value)})
         found = BASE.changed(net=fl.MLP(hidden=(8, 8)), method=method)
         assert method != cls() and repr(found.method) == repr(method)

@@ -24,7 +24,7 @@ def ask(text, start=DEFAULT):
     "make the gap between women and men smaller": {"fairness": ["reweigh"]},
     "reduce the difference between the groups": {"fairness": ["reweigh"]},
     "narrow the racial gap": {"fairness": ["reweigh"], "task.sensitive": "race"},
-    "minimise the demographic parity gap": {"fairness": ["parity_penalty"]},
+    "minimise the demographic parity gap": {"fairness": ["parity_prices"]},
     "reduce the accuracy gap between clients": {"fairness": ["qffl"]},
     "DP-SGD with epsilon 2": {"local": fl.PrivateSGD(epsilon=2)},
     "sample-level DP, epsilon 2": {"local": fl.PrivateSGD(epsilon=2)},

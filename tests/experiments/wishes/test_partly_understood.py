@@ -40,8 +40,8 @@ def all_but(*ids, of=10):
     "clients 1 and 4 flip labels": {"attack": fl.LabelFlip(liars=(1, 4))},
     "clients 20, 2 lie": {"partition.clients": 20, "attack": fl.SignFlip(liars=0.1)},
     "add 5 clients": {"partition.clients": 15}, "evaluate on 5 clients": {"evaluate.clients": 5},
-    "enforce demographic parity": {"fairness": ["parity_penalty"]}, "show demographic parity": {},
-    "20 clients, statistical parity": {"fairness": ["parity_penalty"], "partition.clients": 20},
+    "enforce demographic parity": {"fairness": ["parity_prices"]}, "show demographic parity": {},
+    "20 clients, statistical parity": {"fairness": ["parity_prices"], "partition.clients": 20},
     "ensure equal opportunity": {"fairness": [fl.FairThresholds(gap="opportunity")]},
     "group thresholds for equality of opportunity": {"fairness": [fl.FairThresholds(gap="opportunity")]},
     "reweigh for demographic parity": {"fairness": ["reweigh"]},
@@ -99,9 +99,9 @@ def test_the_device(text, device):
 
 def test_a_criterion_and_a_device_in_one_request():
     found = ask("enforce demographic parity; train on the GPU")
-    assert (found.experiment.fairness, found.device, found.unknown) == ((fl.ParityPenalty(),), "cuda", ())
+    assert (found.experiment.fairness, found.device, found.unknown) == ((fl.ParityPrices(),), "cuda", ())
     assert ask("demographic parity", fl.recipe("fairfed")).experiment.fairness[0].gap == "parity"
-    assert "No mitigation enforces equalised odds" in ask("enforce equalized odds").notes[0]
+    assert ask("enforce equalized odds").experiment.fairness == (fl.FairThresholds(gap="odds"),)
 
 
 @pytest.mark.parametrize(("text", "start", "keeps"), [
@@ -128,7 +128,7 @@ def test_a_conflict_is_offered_as_a_choice(text, start, keeps):
     "epsilon 1, 3 and 8", "epsilon 3 per round", "lr between 0.01 and 0.5", "increase lr by 0.1", "krum or median",
     "fedprox vs scaffold", "compare fedprox and scaffold", "abolish krum, privacy and compression", "fedpac",
     "100 samples per client", "10 epochs on the server", "FedFoo, mu 0.1", "weird DP-SGD, delta 1e-6",
-    "enforce equalized odds", "2 GPUs for 20 clients"])
+    "2 GPUs for 20 clients"])
 def test_what_cannot_be_expressed_sets_nothing_and_says_so(text):
     found = ask(text)
     assert (found.experiment, found.device) == (DEFAULT, None) and found.unknown
@@ -182,7 +182,7 @@ CLAUSES = [
     lambda r: (f"{(n := r.choice([10, 30]))}% malicious clients", {"attack": fl.SignFlip(liars=n / 100)}),
     lambda r: (f"evaluate every {(n := r.randint(2, 9))} rounds", {"evaluate.every": n}),
     lambda r: (f"use the {(name := r.choice(['geometric median', 'trimmed mean']))}", {"aggregate": name}),
-    lambda r: ("enforce demographic parity", {"fairness": ["parity_penalty"]}),
+    lambda r: ("enforce demographic parity", {"fairness": ["parity_prices"]}),
     lambda r: (f"local DP with epsilon {(n := r.randint(1, 8))}", {"privatise": fl.LocalNoise(epsilon=n)}),
     lambda r: (f"{(n := r.choice([10, 30]))}% client dropout", {"schedule.dropout": n / 100}),
 ]

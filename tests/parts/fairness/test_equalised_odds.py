@@ -7,8 +7,11 @@ from fairlearn.metrics import demographic_parity_difference, equalized_odds_diff
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Warned
+from fedlab_widgets.engine.build_world import cpu_world
 from fedlab_widgets.parts.fairness.base import PARTIAL
 from fedlab_widgets.parts.fairness.equalised_odds import UNCHANGED, equalised
+from fedlab_widgets.parts.fairness.statistic import Sums
+from fedlab_widgets.parts.fairness.threshold_objective import Objective
 
 from ...panel.__main__ import pooled_thresholds
 
@@ -29,7 +32,8 @@ TEST = drawn(20_000, 1)
 
 def experiment(count=20_000, **options):
     task = fl.from_arrays(*drawn(count, 0), test=TEST, **options)
-    return fl.Experiment(task=task, net=fl.Logistic(), partition=fl.IID(clients=2), local=fl.SGD(steps=100), rounds=1)
+    e = fl.Experiment(task=task, net=fl.Logistic(), partition=fl.IID(clients=2), local=fl.SGD(steps=100), rounds=1)
+    return e.changed(**{"evaluate.readings": ["accuracy", "gaps"]})  # decomposing three groups takes seconds
 
 
 def correct(confusion):
@@ -105,3 +109,22 @@ def test_a_single_group_with_positives_has_no_opportunity_to_equalise(tmp_path):
     run = fl.run(e, tmp_path / "run")
     assert (run.predict().predictions == run.predict(thresholds=False).predictions).all()
     assert PARTIAL in [event.mark for event in run.events if isinstance(event, Warned)]
+
+
+@pytest.mark.long
+def test_the_choices_describe_the_selected_model(tmp_path):
+    run = fl.run(experiment(600).changed(rounds=6, **{"evaluate.patience": 2}), tmp_path / "run")
+    held = run.predict(on="validation")
+    assert run.threshold_choices().accuracy["none"] == (held.predictions == held.targets).mean()
+
+
+def test_noise_on_a_rare_label_does_not_make_predictions_constant():
+    part, world = fl.FairThresholds(), cpu_world(experiment(600, metrics=["balanced_accuracy"]))
+    counts = torch.zeros(1, 3, 2, 20, dtype=torch.float64)
+    counts[:, :, 0, 5:12], counts[:, :, 1, 9:13] = 100, 6
+    generator = torch.Generator().manual_seed(0)
+    for _ in range(20):
+        noisy = counts + 8 * torch.randn(counts.shape, generator=generator)
+        answers = part.declare_statistic("sample").estimate(world, Sums(noisy.flatten(1), 8.0, counts.sum()[None]))
+        cuts = 20 * part.cuts(answers.view_as(counts), Objective.of(world))
+        assert ((cuts > 8) & (cuts < 12)).all()

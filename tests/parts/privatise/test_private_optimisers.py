@@ -87,6 +87,8 @@ def test_settings_and_refusals():
     assert fl.SGD(clip=2).private(8) == fl.PrivateSGD(clip=2, epsilon=8)
     assert fl.Adam().private(noise_multiplier=1).private(2) == fl.Adam().private(epsilon=2)
     scaffold = fl.Adam(correct=fl.ControlVariate())
+    with pytest.raises(fl.BadInput):
+        fl.Adam().private(eps=1)
     for refused in (Own().private, lambda: fl.SGD().private(-1), lambda: experiment(local=scaffold.private())):
         with pytest.raises(fl.BadInput):
             refused()
@@ -161,3 +163,27 @@ def test_the_figure_counts_the_gradients_that_exceed_the_clip(tmp_path):
     e = fl.Experiment(task=task, net=model_and_inputs({}, X)[0], local=local, partition=fl.IID(clients=2), rounds=1)
     expected = [(norms[2 * Y + groups == cell] > local.clip).double().mean().item() for cell in range(4)]
     assert fl.run(e, tmp_path / "run").figure("clipping").data.clipped.tolist() == pytest.approx(expected)
+
+
+@pytest.mark.long
+def test_no_client_of_a_shared_noise_level_exceeds_the_target():
+    generator = torch.Generator().manual_seed(0)
+    sizes, rounds = torch.arange(400, 408), torch.randint(3, 7, (8,), generator=generator)
+    account = fl.PrivateSGD(batch=101).account(sizes, 30, planned=rounds)
+    clients, spent = [*zip(sizes.tolist(), rounds.tolist(), strict=True)], []
+    (noise,) = {*account.multipliers.values()}
+    for size, count in clients:
+        step = dp_accounting.PoissonSampledDpEvent(101 / size, dp_accounting.GaussianDpEvent(noise))
+        accountant = dp_accounting.pld.PLDAccountant(value_discretization_interval=1e-3)
+        spent.append(accountant.compose(step, -(-size // 101) * count).get_epsilon(1e-5))
+    assert 2.97 < max(spent) <= account.epsilon(clients, finished=True) <= 3
+
+
+@pytest.mark.long
+def test_centralised_training_draws_the_noise_that_its_epsilon_needs(tmp_path):
+    local = fl.PrivateSGD(lr=1, steps=1, batch=None, epsilon=0.1)
+    e = experiment(net=fl.MLP(hidden=(300,)), local=local, rounds=1).changed(method=fl.Centralised())
+    done = fl.run(e, tmp_path / "run")
+    drawn = nn.utils.parameters_to_vector(done.model().parameters()).std().item()
+    assert drawn * len(Y) / local.clip == pytest.approx(dp_accounting.get_sigma_gaussian(0.1, 1e-5), rel=0.06)
+    assert fl.client_epsilons(done).epsilon.tolist() == pytest.approx([0.1], rel=0.01)

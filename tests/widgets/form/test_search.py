@@ -74,7 +74,7 @@ def test_a_conflict_changes_nothing_until_a_choice_is_made(box, texts):
 
 
 @pytest.mark.parametrize(("text", "slot"), [("epsilon 2", "local"), ("epsilon 2, 100 clients", "privatise"),
-                                            ("central DP, epsilon 2", "privatise"), ("Adam, epsilon 2", "privatise")])
+                                            ("central DP, epsilon 2", "privatise"), ("Adam, epsilon 2", "local")])
 def test_privacy_suits_the_clients_unless_a_mechanism_is_named(box, text, slot):
     box.ask(f"{text}, lr 0.03")
     assert getattr(box.form.experiment, slot).epsilon == 2
