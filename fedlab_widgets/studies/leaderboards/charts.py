@@ -65,9 +65,10 @@ def frontier_chart(challenge: Challenge, rows: Mapping[str, Row], order: Sequenc
             continue
         by_seed = values_of(rows[name], cost.name) * cost.factor
         bars = [((x, values.min()), (x, values.max())), ((by_seed.min(), mean), (by_seed.max(), mean))]
+        side = 9 if number % 2 else -9   # neighbours often have consecutive numbers
         marks += [Segments(bars, colour=colour),
                   Points([x], [mean], "diamond" if name in own else "circle", 9, hollow=place != "yes", name=entry,
                          colour=colour, rank=number, tips=[f"{name}: {metric.format(mean)}"]),
-                  Label((x, mean), str(number), shift=(-7, 11) if place == "yes" else (9, -9))]
+                  Label((x, mean), str(number), shift=(-7, 11) if place == "yes" else (side, -9))]
     y_axis = Axis.around([value for _, values in shown.values() for value in values], metric.label, percent=True)
     return Chart(x_axis, y_axis, marks, 280, note=f"Filled points are on the frontier. {SPREAD}")

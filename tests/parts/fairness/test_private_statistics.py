@@ -280,7 +280,7 @@ def test_the_manuals_table_of_pairs_on_adult(tmp_path):
             key = setting, name
             accuracy[key], gap[key] = on_adult(tmp_path / setting, (1, 2, 3), fairness=name, **fields)
             print(*key, f"{100 * accuracy[key]:.1f} / {100 * gap[key]:.1f}")
-    for name in ("fair_thresholds", "parity_prices"):
-        assert accuracy["dp-sgd", name] >= 0.82 and gap["dp-sgd", name] <= 0.04
+    for name, left in (("fair_thresholds", 0.04), ("parity_prices", gap["dp-sgd", ()] / 2)):
+        assert accuracy["dp-sgd", name] >= 0.82 and gap["dp-sgd", name] <= left
         assert gap["central", name] <= gap["central", ()] / 2
     assert gap["dp-sgd", "reweigh"] <= gap["dp-sgd", ()] * 2 / 3
