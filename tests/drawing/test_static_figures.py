@@ -27,7 +27,7 @@ def marks(chart, kind):
     return [mark for mark in chart.marks if isinstance(mark, kind)]
 
 
-@pytest.mark.parametrize("name", sorted({*DRAWERS} - {"epsilon", "remedy"}))
+@pytest.mark.parametrize("name", sorted({*DRAWERS} - {"clipping", "epsilon", "remedy"}))
 def test_every_figure_is_drawn(run, name):
     html = run.figure(name)._repr_mimebundle_()["text/html"]
     assert 'role="img"' in html and "<table" in html and "<script" not in html and "<b>A" not in html

@@ -7,7 +7,6 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import numpy as np
-import pandas as pd
 import torch
 from torch import Tensor
 
@@ -33,6 +32,8 @@ from ..export.trained_model import restored
 from ..store.run_folder import RunFolder
 
 if TYPE_CHECKING:
+    import pandas as pd
+
     from ..run import Run
 
 SCOPES = ("global", "local", "both")
@@ -47,6 +48,8 @@ def with_scope(e: Experiment, scope: str, gap: str) -> tuple[Fairness, ...]:
 
 def threshold_choices(run: Run, gap: str, checkpoint: str) -> pd.DataFrame:
     """See `Run.threshold_choices`. Call it inside `cpu_only`."""
+    import pandas as pd  # slow to import, and the lab needs this module after every run
+
     e, gap = run.experiment, criterion_key(gap)
     if e.task.at_sites:
         raise BadInput("the samples of this run stay at the sites; compare the thresholds in a simulation")

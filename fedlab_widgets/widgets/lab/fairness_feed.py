@@ -102,10 +102,12 @@ class FairnessFeed:
 
 def advice(found: Predictions, e: Experiment) -> Advice:
     """What the decomposition means and, for two classes, the group thresholds that suit it."""
-    from .threshold_table import changes_for  # imports the engine
-
     text, scope = explain(found.reading)
-    changes = changes_for(found, e, scope) if scope and len(found.labels) == 2 else None
+    if not scope or len(found.labels) != 2:
+        return Advice(text)
+    from .threshold_table import changes_for  # imports the thresholds
+
+    changes = changes_for(found, e, scope)
     return Advice(text, scope if changes else "", changes)
 
 
