@@ -14,6 +14,7 @@ from ...experiments.editing import replace
 from ...experiments.experiment import Experiment
 from ...experiments.labels.setting_texts import setting_text
 from ...experiments.paths import differences, has_path, shown_at, value_at
+from ...experiments.privacy_choice import without_dp_sgd
 from ...experiments.remedies import remedies
 from ...experiments.supplied import hidden_fields, is_supplied
 from ...parts.partition.base import unpooled
@@ -96,7 +97,21 @@ def changes(former: Experiment, e: Experiment) -> list[Change]:
     if brought := _of_method(former, e, methods, paths):
         before, now = (translate_label(labels.method_label(name)) for name in methods)
         found.append(Change("method", f"{translate('Method')}: {before} → {now}", now))
-    return [*dict.fromkeys([*found, *(_change(former, e, path) for path in paths if path not in brought)])]
+    found += [_change(former, e, path) for path in paths if path not in brought]
+    if "local" in paths and not brought:
+        found += _beneath_dp_sgd(former, e, paths)
+    return [*dict.fromkeys(found)]
+
+
+def _beneath_dp_sgd(former: Experiment, e: Experiment, named: Sequence[str]) -> list[Change]:
+    """How else the optimisers differ, if only one of them is under DP-SGD."""
+    plain_before, plain_now = without_dp_sgd(former.local), without_dp_sgd(e.local)
+    if (plain_before is None) == (plain_now is None):
+        return []
+    former = former.model_copy(update={"local": plain_before or former.local})
+    e = e.model_copy(update={"local": plain_now or e.local})
+    known = {*named, "local.clip"} - {"local"}   # clipping belongs to DP-SGD
+    return [_change(former, e, path) for path in _paths(former, e, "local") if path not in known]
 
 
 def _paths(former: Experiment, e: Experiment, at: str) -> Iterator[str]:

@@ -17,6 +17,7 @@ from fedlab_widgets.experiments.privacy_choice import without_dp_sgd
 from fedlab_widgets.parts.local.noise_level import accumulated_noise, excessive_noise
 from fedlab_widgets.parts.local.private_loop import PrivateRound
 from fedlab_widgets.runs.session import ready
+from fedlab_widgets.widgets.lab.run_changes import relation
 
 from .test_class_weights import CLIP, CROSS_ENTROPY, X, Y, closure, model_and_inputs, noisy_sum, sample_gradients
 
@@ -187,3 +188,12 @@ def test_centralised_training_draws_the_noise_that_its_epsilon_needs(tmp_path):
     drawn = nn.utils.parameters_to_vector(done.model().parameters()).std().item()
     assert drawn * len(Y) / local.clip == pytest.approx(dp_accounting.get_sigma_gaussian(0.1, 1e-5), rel=0.06)
     assert fl.client_epsilons(done).epsilon.tolist() == pytest.approx([0.1], rel=0.01)
+
+
+@pytest.mark.parametrize(
+    "optimiser, others",
+    [(fl.SGD(), ()), (fl.SGD(momentum=0.9), ("local.momentum",)), (fl.Adam(lr=0.1), ("local",))],
+)
+def test_the_lab_names_what_changes_beside_privacy(optimiser, others):
+    plain, private = fl.Experiment(), fl.Experiment(local=optimiser.private())
+    assert relation(plain, private).keys == relation(private, plain).keys == ("privatise", *others)
