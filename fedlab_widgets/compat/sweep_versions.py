@@ -67,9 +67,9 @@ def _trained_differently(e: Experiment) -> bool:
     is_sampled = e.schedule != type(e).model_fields["schedule"].default
     if e.local.protected_unit and (has_objective or has_former_clip or is_sampled):
         return True
-    if (e.is_private or has_objective) and any(part.name in ("fair_batch", "parity_penalty") for part in e.fairness):
+    if e.fairness and (e.is_private or has_objective):
         return True
-    return any(part.decides for part in e.fairness) and bool(has_objective or dict(e.task).get("metrics"))
+    return any(part.decides for part in e.fairness) and bool(dict(e.task).get("metrics"))
 
 
 def _redefined(run: Run, task: dict[str, Any]) -> Iterator[str]:

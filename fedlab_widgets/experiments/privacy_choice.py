@@ -37,6 +37,20 @@ def without_dp_sgd(local: Local) -> Local | None:
     return _with_optimiser(local, without_noise(optimiser)) if type(optimiser) is PrivateSGD else None
 
 
+def private_call(local: Local) -> str:
+    """DP-SGD as one would write it with `private`; "" for any other local training.
+
+    >>> private_call(PrivateSGD(momentum=0.9, epsilon=8))
+    'SGD(momentum=0.9).private(epsilon=8.0)'
+    """
+    plain = without_dp_sgd(local)
+    if plain is None or local.holds_setting:
+        return ""
+    usual = dict(with_noise(plain.optimiser_in_force, {})) | {"epsilon": None}
+    arguments = [f"{name}={value!r}" for name, value in local if value != usual[name]]
+    return f"{plain!r}.private({', '.join(arguments)})"
+
+
 def _with_optimiser(local: Local, optimiser: Local) -> Local | None:
     if local.holds_setting:
         return type(local)(**dict(local) | {local.holds_setting: optimiser})

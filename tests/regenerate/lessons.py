@@ -64,7 +64,8 @@ def store_outputs(path: Path, notebook: Callable[..., Page]) -> None:
             continue
         outputs = page.outputs_of(source.source)
         cell = page.page.locator(".jp-Cell.jp-mod-active")
-        assert not [one for one in outputs if one["output_type"] == "error" or one.get("name") == "stderr"]
+        errors = [one for one in outputs if one["output_type"] == "error" or one.get("name") == "stderr"]
+        assert not errors, errors
         if "fl.Lab(" in source.source:
             continue
         if "stored" not in source.metadata.get("tags", ()):

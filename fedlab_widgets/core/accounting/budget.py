@@ -75,7 +75,8 @@ def epsilon_of_cost(cost: float, delta: float) -> float:
     return Ledger(Everyone(), cost**-0.5, delta).epsilon(1) if cost else 0.0
 
 
-def noise_for_target(spent: Callable[[float], float], target: float, guess: float) -> float:
+def noise_for_target(spent: Callable[[float], float], target: float, guess: float,
+                     tolerance: float = TOLERANCE) -> float:
     """The noise multiplier whose epsilon is just below the target. Raises ValueError if there is none.
 
     An evaluation takes up to a second. Epsilon is nearly a power of the noise, so secant steps on the logarithms need
@@ -86,9 +87,9 @@ def noise_for_target(spent: Callable[[float], float], target: float, guess: floa
     for _ in range(60):
         epsilon = spent(z)
         low, high = (z, high) if epsilon > target else (low, z)
-        if TOLERANCE * target <= epsilon <= target or high / low < 1.0001:
+        if tolerance * target <= epsilon <= target or high / low < 1.0001:
             break
-        error = math.log(min(max(epsilon, 1e-3 * target), HOPELESS) / (target * math.sqrt(TOLERANCE)))
+        error = math.log(min(max(epsilon, 1e-3 * target), HOPELESS) / (target * math.sqrt(tolerance)))
         if previous is not None:
             slope = min((error - previous[1]) / math.log(z / previous[0]), -0.1)
         previous = z, error

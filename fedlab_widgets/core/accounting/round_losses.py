@@ -14,6 +14,7 @@ import numpy as np
 
 from .accountant import HOPELESS, Ledger, PoissonSampling, _bins, _one_round
 from .budget import epsilon_of_cost
+from .sampled_gaussian import step_loss
 
 TAIL = 1e-13   # the probability that a composition may count as an infinite loss
 
@@ -47,7 +48,7 @@ def epsilon_after(round: RoundLoss, rounds: int, other_cost: float, delta: float
 @lru_cache(maxsize=512)   # typically 100 kB each
 def _composed(round: RoundLoss, rounds: int, width: float) -> Any:
     if rounds == 1 and round.by_doubling:
-        step = _one_round(PoissonSampling(round.rate), round.multiplier, width)
+        step = step_loss(round.rate, round.multiplier, width)
         return _with_gaussian(_repeated(step, round.steps), round.cost, width)
     if rounds == 1:
         steps = _one_round(PoissonSampling(round.rate), round.multiplier, width).self_compose(round.steps, TAIL)

@@ -10,12 +10,14 @@ from functools import lru_cache, partial
 from itertools import groupby
 from typing import NamedTuple
 
-from .budget import TRAINING, Demand, StatisticsNoise, epsilon_of_cost, noise_for_target, single_release
+from .budget import TOLERANCE, TRAINING, Demand, StatisticsNoise, epsilon_of_cost, noise_for_target, single_release
 from .round_losses import RoundLoss, epsilon_after
 from .worst_client import worst_epsilon
 
 LEVELS = 12     # different noise multipliers at most, since each needs its own accountant
 SIMILAR = 1.02  # clients whose sizes are within this ratio always share one
+# If clients train unequally often, most stay far below the target. All levels but the first then need only come close.
+UNEVEN_TOLERANCE = 0.95
 
 
 class Workload(NamedTuple):
@@ -115,9 +117,10 @@ def with_target(workloads: tuple[Workload, ...], participations: tuple[int, ...]
     for level in _levels(workloads):
         guess, worst = max((_approximate(work.rate, work.steps * rounds[work], left), work) for work in level)
         start = guess * correction
+        tolerance = UNEVEN_TOLERANCE if multipliers and min(participations) < max(participations) else TOLERANCE
         if is_quick:   # one size usually decides, so the search over all only has to confirm it
-            start = noise_for_target(partial(spent, [worst]), epsilon, start)
-        z = noise_for_target(partial(spent, level), epsilon, start)
+            start = noise_for_target(partial(spent, [worst]), epsilon, start, tolerance)
+        z = noise_for_target(partial(spent, level), epsilon, start, tolerance)
         multipliers |= {work.size: z for work in level}
         correction = z / guess
     return replace(account, multipliers=multipliers)

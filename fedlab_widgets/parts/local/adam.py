@@ -18,6 +18,7 @@ class Adam(AdamW):
     """
 
     in_setting = True
+    _private_fields = {"rule": "adam"}
     when = "where a model trains poorly with SGD, as recurrent and attention models often do"
     decoupled = False
 

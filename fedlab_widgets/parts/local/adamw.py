@@ -31,6 +31,7 @@ class AdamW(Adam):
     in_setting = True
     heeds_fairness = True
     label = "AdamW"
+    _private_fields = {"rule": "adamw"}
     when = "when workers synchronise rarely, and for transformers"
     alternatives = (("epochs", "steps"),)
 

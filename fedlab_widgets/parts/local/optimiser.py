@@ -31,6 +31,7 @@ class Optimiser(Corrected):
     """Base class of local training whose steps `step_loop.descend` takes. The defaults are those of plain SGD."""
 
     _for_users: ClassVar[tuple[str, ...]] = ("private",)
+    _private_fields: ClassVar[dict[str, str]]   # with which DP-SGD takes this class's steps, if it can
 
     if TYPE_CHECKING:
         epochs: int | None = None
@@ -52,7 +53,8 @@ class Optimiser(Corrected):
         """Return this optimiser under DP-SGD, with all its settings.
 
         Only the gradient changes: batches are Poisson-sampled, each sample's gradient is clipped, and noise is added.
-        If the optimiser has a `clip`, it now bounds each sample's gradient instead of the batch's.
+        If the optimiser has a `clip`, it now bounds each sample's gradient instead of the batch's. It then
+        belongs to the mechanism, so a baseline without privacy has no clip.
 
         Args:
             epsilon: The target that no client exceeds; 3 by default.

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from ...core.errors import BadInput
 from ...core.spec.guarantee import Guarantee
 from ..task.preprocessing import pooled_statistics
+from .unshared import NOTHING_SENT
 
 if TYPE_CHECKING:
     from ...engine.privacy_record import PrivacyRecord
@@ -32,6 +33,8 @@ def charged_rounds(private: PrivateSGD, record: PrivacyRecord, clients: Iterable
 def guarantee_of(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
     """The largest epsilon of any client."""
     e, start, guarantee = record.experiment, record.start, _in_words(private, record)
+    if NOTHING_SENT in record.caveats:
+        return replace(guarantee, spent=lambda round: math.inf, covers="the clients' own models")
     try:
         sizes = record.training_sizes()
     except BadInput:

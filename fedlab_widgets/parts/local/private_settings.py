@@ -37,14 +37,12 @@ def with_noise(optimiser: Optimiser, privacy: dict[str, Any]) -> PrivateSGD:
             f"eps = {privacy['eps']!r} is Adam's constant, not the privacy budget; use private(epsilon=...), or set "
             "eps on the optimiser"
         )
-    settings = as_written(optimiser)
-    rules = {type(plain): rule for rule, plain in RULES.items()}
-    if type(optimiser) in rules:
-        settings["rule"] = rules[type(optimiser)]
-    elif type(optimiser) is not PrivateSGD:
+    stated = vars(type(optimiser)).get("_private_fields")  # not inherited, since a subclass may step otherwise
+    if stated is None:
         raise BadInput(
             f"DP-SGD cannot take the steps of {type(optimiser).__name__}; call private() on fl.SGD, fl.Adam or fl.AdamW"
         )
+    settings = as_written(optimiser) | stated
     if settings["clip"] is None:
         del settings["clip"]
     for names in PrivateSGD.alternatives:

@@ -78,6 +78,7 @@ class PrivateSGD(Optimiser):
     heeds_fairness = True
     releases_statistics: ClassVar[bool] = True
     label = "DP-SGD"
+    _private_fields = {}
     when = "when every sample must be protected, including from the server"
     alternatives = (("epochs", "steps"), ("noise_multiplier", "epsilon"))
     former_default = UNIT_NOISE

@@ -42,6 +42,7 @@ class SGD(Optimiser):
 
     in_setting = True
     label = "SGD"
+    _private_fields = {"rule": "sgd"}
     when = "as the default"
     sums_gradients = True
     alternatives = (("epochs", "steps"),)

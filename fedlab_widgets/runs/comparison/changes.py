@@ -10,6 +10,7 @@ from ...experiments.editing import edit
 from ...experiments.experiment import Experiment
 from ...experiments.methods.algorithm import as_method
 from ...experiments.paths import paths_of, shown_at, value_at, within
+from ...experiments.privacy_choice import private_call
 from ...experiments.supplied import is_supplied
 from ...parts.task.base import Task
 from ..report.differences import differing, settings
@@ -53,7 +54,18 @@ def _changed_fields(first: Experiment, second: Experiment) -> dict[str, tuple[st
     if of_task and is_supplied(first.task) and is_supplied(second.task):
         found |= _changed_task(first.task, second.task)
         paths = [path for path in paths if path not in of_task]
+    if "local" in paths and (switched := _switched_dp_sgd(first, second)):
+        found |= switched
+        paths.remove("local")
     return found | {path: (_text(first, path), _text(second, path)) for path in paths}
+
+
+def _switched_dp_sgd(first: Experiment, second: Experiment) -> dict[str, tuple[str, str]]:
+    """If only one optimiser is under DP-SGD, that one as a call of `private`, so that both read alike."""
+    before, after = private_call(first.local), private_call(second.local)
+    if bool(before) == bool(after):
+        return {}
+    return {"local": (before or _text(first, "local"), after or _text(second, "local"))}
 
 
 def _changed_task(first: Task, second: Task) -> dict[str, tuple[str, str]]:

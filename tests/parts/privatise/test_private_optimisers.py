@@ -10,7 +10,9 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.compat.revisions import Change
+from fedlab_widgets.compat.sweep_versions import _trained_differently
 from fedlab_widgets.contracts.toy import run
+from fedlab_widgets.core.accounting.sampled_gaussian import step_loss
 from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.engine.privacy_record import PrivacyRecord
 from fedlab_widgets.experiments.privacy_choice import without_dp_sgd
@@ -197,3 +199,27 @@ def test_centralised_training_draws_the_noise_that_its_epsilon_needs(tmp_path):
 def test_the_lab_names_what_changes_beside_privacy(optimiser, others):
     plain, private = fl.Experiment(), fl.Experiment(local=optimiser.private())
     assert relation(plain, private).keys == relation(private, plain).keys == ("privatise", *others)
+
+
+@pytest.mark.parametrize("rate", [0.001, 0.1, 0.99])
+@pytest.mark.parametrize(("multiplier", "width"), [(0.03, 0.5), (0.6, 0.01), (20, 0.0002)])
+def test_the_quick_distribution_of_a_step_is_the_librarys(rate, multiplier, width):
+    theirs = dp_accounting.pld.privacy_loss_distribution.from_gaussian_mechanism(
+        multiplier, sampling_prob=rate, value_discretization_interval=width
+    )
+    ours, epsilons = step_loss(rate, multiplier, width), [-1, -0.01, 0, 0.001, 0.01, 0.1, 1, 5, 500]
+    assert ours.get_delta_for_epsilon(epsilons) == pytest.approx(theirs.get_delta_for_epsilon(epsilons), rel=1e-7)
+
+
+@pytest.mark.parametrize(
+    ("settings", "is_marked"),
+    [
+        ({"fairness": fl.FairThresholds()}, False),
+        ({"local": fl.PrivateSGD(clip=2)}, False),
+        ({"local": fl.PrivateSGD(clip=1)}, True),
+        ({"local": fl.PrivateSGD(clip=2), "fairness": fl.FairThresholds()}, True),
+        ({"local": fl.PrivateSGD(clip=2), "schedule": fl.Lockstep(sampler=fl.Fixed(m=2))}, True),
+    ],
+)
+def test_a_sweep_marks_the_earlier_runs_that_may_have_trained_differently(settings, is_marked):
+    assert _trained_differently(fl.Experiment(**settings)) is is_marked
