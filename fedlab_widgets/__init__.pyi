@@ -89,6 +89,7 @@ from .contrib.trees.boosted_trees import BoostedTrees as BoostedTrees
 from .contrib.trees.oblique_forest import ObliqueForest as ObliqueForest
 from .contrib.trees.online_forest import OnlineForest as OnlineForest
 from .contrib.trees.tree_ensemble import TreeEnsemble as TreeEnsemble
+from .core.accounting.accountant import Ledger as Ledger
 from .core.activity import track as track
 from .core.data.headline import Headline as Headline
 from .core.errors import BadInput as BadInput

@@ -13,7 +13,6 @@ from rich.text import Text
 from ..core.events import Started, Warned
 from ..core.spec.part import catalogue
 from ..core.text import size, span
-from ..engine.privacy_record import PrivacyRecord
 from ..experiments.labels import method_description, part_description
 from ..experiments.recipes import BOOK
 from ..experiments.supplied import is_supplied
@@ -141,13 +140,8 @@ def _reading(run: Run, last) -> list[str]:
     if not math.isnan(last.unique_hi):
         lines.append(f"Null range (95%): unique up to {last.unique_hi:.4f}, redundant up to {last.redundant_hi:.4f}, "
                      f"masked up to {last.masked_hi:.4f} bits.")
-    if not math.isnan(last.epsilon):
-        record = PrivacyRecord(run.experiment, run.events)
-        delta = (spent := guarantee(run)) and spent.delta
-        at = f" at delta {delta:.2g}" if delta else ""
-        lines.append(f"Privacy spent: epsilon {last.epsilon:.3g}{at}, for {record.scope()}; it "
-                     f"does not cover the metrics above{spent.qualification if spent else ''}. The noise is seeded, so "
-                     "this is a simulation.")
+    if not math.isnan(last.epsilon) and (spent := guarantee(run)):
+        lines.append(f"Privacy spent: {spent.terms} Epsilon does not cover the metrics above.")
     return lines
 
 

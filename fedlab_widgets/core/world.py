@@ -94,6 +94,8 @@ class World:
     weighted_passes: Weighted | None = None   # on the plain path: for optimisers that apply class weights
     pooled_panel: Tensor | None = None    # in centralised training: the evaluation clients among those that were pooled
     planned_rounds: Tensor | None = None   # [N]: how often each client is sampled, if its noise depends on that
+    protects_persons: bool = False        # whether DP-SGD treats the samples of an ID as one
+    asks_for_secrecy: bool = False        # see `has_secret_noise`
 
     def __post_init__(self) -> None:
         # Users' parts may change the model or loss by `replace`, without `with_net` or `with_task`.
@@ -108,6 +110,16 @@ class World:
     @property
     def clients(self) -> int:
         return self.shards.clients
+
+    @property
+    def protected_counts(self) -> Tensor:
+        """How many of the units that DP-SGD protects each client trains on, [N]: samples or persons."""
+        return self.shards.persons.counts if self.protects_persons else self.shards.train
+
+    @property
+    def has_secret_noise(self) -> bool:
+        """Whether DP-SGD draws from the operating system's generator, and not from the seed."""
+        return self.asks_for_secrecy or self.task.at_sites
 
     def has(self, change: Change) -> bool:
         """Whether a change of behaviour applies: always, unless the run began in a release before it."""

@@ -159,7 +159,7 @@ def _partitioned(task: Task, partition: Partition, seed: int, dtype: torch.dtype
         owner = owners_of(dividing, loaded, key)
         data = replace(dividing.seen(loaded, owner, key), unlabelled=None)
         data = replace(data, test_client=owners_of_test_set(dividing, loaded, data), test_index=None)
-    data = data if validation is None else replace(data, validation=validation)
+    data = data if validation is None else replace(data, validation=validation, held_out=None)
     if data.validation and data.is_validation is not None:
         field = "task.validation" if validation is None else "evaluate.validation"
         raise BadInput(Problem(f"{field} = {data.validation:g} would hold out training samples, but the task has its "
@@ -277,7 +277,8 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
                     sent=layout.columns((*patterns, *map(glob.escape, withheld)), outside=True),
                     rounds=e.rounds, fairness=e.fairness, eligible=e.participation(world.clients).eligible,
                     revision=revision, releases=releases_of(e, revision), privacy_unit=privacy_unit(e),
-                    planned_rounds=planned_rounds(e, world.shards.train, revision))
+                    planned_rounds=planned_rounds(e, world.shards.train, revision),
+                    protects_persons=e.local.protects_persons, asks_for_secrecy=e.local.draws_secret_noise)
     return for_gpu(for_class_weights(world, e), e)
 
 

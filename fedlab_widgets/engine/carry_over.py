@@ -39,6 +39,10 @@ def check_settings(old: Experiment, new: Experiment) -> None:
     """Raise CannotContinue for the changes that can be refused without loading the data."""
     if old.task.at_sites:
         raise CannotContinue("real sites keep their state only for the experiment that they approved", "task")
+    if old.local.draws_secret_noise or new.local.draws_secret_noise:
+        raise CannotContinue("a branch recomputes rounds, which secret noise rules out", "local")
+    if old.local.protects_persons != new.local.protects_persons:
+        raise CannotContinue("the trained model and its clients depend on {setting}", "local")
     for path in FIXED:
         if value_at(old, path) != value_at(new, path):
             raise CannotContinue("the trained model and its clients depend on {setting}", path)

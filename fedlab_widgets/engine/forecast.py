@@ -11,6 +11,7 @@ import torch
 from ..core import client_table
 from ..core.accounting.accountant import relation_text
 from ..core.errors import BadInput
+from ..core.spec.guarantee import SEEDED
 from ..core.spec.part import parts_in
 from ..core.stages import Point
 from ..core.text import listed, size, span
@@ -86,13 +87,13 @@ class Forecast:
     state_budget: int = client_table.HELD
     omitted: tuple[str, ...] = ()
     qualification: str = ""
-    noise_source: str = "seeded noise, for simulation only"
+    noise_source: str = SEEDED
 
     def __str__(self) -> str:
         about = "" if self.exact else "≈ "
         privacy = (self.own_account or "no privacy mechanism") if self.epsilon is None else (
             f"epsilon {self.epsilon:.3g} at delta {self.delta:.2g} for {self.covers} "
-            f"({relation_text(self.relation or '')}; {self.noise_source}){self.qualification}")
+            f"({relation_text(self.relation or '')}){self.qualification}. {self.noise_source.rstrip('.')}")
         rounds = f"{self.rounds} round{'s' if self.rounds > 1 else ''}"
         without = f" without {listed(self.omitted)}" if self.omitted else ""
         if self.stops_early:
@@ -145,7 +146,7 @@ def forecast(e: Experiment, device: str | None = None) -> Forecast:
                     tuple(kind for kind, m in plan.pipeline.messages.items()
                           if m.expected is None and kind not in plan.pipeline.standard),
                     spent.qualification if spent else "",
-                    "each site's secret noise" if e.task.at_sites else Forecast.noise_source)
+                    spent.randomness if spent else SEEDED)
 
 
 def _depends_on_user_code(plan: Plan) -> bool:

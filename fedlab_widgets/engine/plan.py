@@ -46,6 +46,7 @@ from ..parts.privacy_conflicts import privacy_conflicts
 from ..parts.schedule.base import Schedule
 from ..parts.schedule.lockstep import Lockstep
 from ..parts.schedule.participation import Participation
+from ..parts.task.noisy_evaluation import evaluates_once
 from . import buffers, gap_samples, transfers, wire
 from .pipeline import Pipeline
 from .scoring import Samples, score
@@ -245,6 +246,8 @@ class Plan:
     def read_after(self, round: int) -> bool:
         """Return whether the model is evaluated after this round."""
         evaluate = self.experiment.evaluate
+        if evaluates_once(self.experiment, self.world.revision):
+            return round == self.experiment.rounds
         return round >= evaluate.start and round % evaluate.every == 0 or round == self.experiment.rounds
 
     def lying(self, ids: Tensor) -> Tensor:

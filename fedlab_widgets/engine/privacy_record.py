@@ -12,9 +12,9 @@ from torch import Tensor, nn
 
 from ..compat.revisions import REVISION, Change, revision_of
 from ..core.data.client_data import Data
-from ..core.events import Branched, Event, RoundEnded, Started, Warned
+from ..core.events import Branched, Event, RoundEnded, Shown, Started, Warned
 from ..core.spec.data_fields import Shape, shown
-from ..core.spec.guarantee import FITTED, GIVEN, SHARED_NOISE, SIDE_CHANNEL, Caveat, Guarantee
+from ..core.spec.guarantee import FITTED, GIVEN, REPEATED, SHARED_NOISE, SIDE_CHANNEL, Caveat, Guarantee
 from ..core.spec.part import parts_in, paths_in
 from ..core.user_code.outside_state import ADVICE
 from ..experiments.experiment import Experiment
@@ -24,6 +24,7 @@ from ..parts.partition.natural import Natural
 from ..parts.schedule.planned_rounds import planned_rounds
 from ..parts.task.preprocessing import data_dependent_steps
 from .build_world import cpu_world, rows_of, trained_task, trains_privately
+from .unit_caveats import unit_caveats
 
 ORDER = ("privatise", "local", "encode", "fairness", "evaluate")   # differential privacy of the training first
 BRANCH = Caveat(SHARED_NOISE, "ε covers this branch with the rounds before it, but not its parent's later rounds; both "
@@ -78,6 +79,20 @@ class PrivacyRecord:
             return {client["client"]: client["train"] for client in self.start.clients}
         return dict(enumerate(cpu_world(self.experiment, self.events).shards.train.tolist()))
 
+    def protected_counts(self) -> dict[int, int]:
+        """The same, but in persons if DP-SGD protects those."""
+        if not self.experiment.local.protects_persons:
+            return self.training_sizes()
+        if self.start is not None and self.start.settings.get("persons"):
+            sizes = self.training_sizes()   # which the planned rounds need too
+            return dict(zip(sizes, self.start.settings["persons"], strict=True))
+        return dict(enumerate(cpu_world(self.experiment).protected_counts.tolist()))
+
+    @cached_property
+    def repeated_rounds(self) -> list[int]:
+        """The rounds that a resumed run trained again with other noise, each as often as that happened."""
+        return [event.round for event in self.events if isinstance(event, Warned) and event.caveat == REPEATED]
+
     @cached_property
     def planned_rounds(self) -> Tensor | None:
         """Like `World.planned_rounds`."""
@@ -107,6 +122,8 @@ class PrivacyRecord:
         """The recorded caveats. Those of a planned run, or of an earlier version's, are derived."""
         recorded = self.start and Change.RECORDED_CAVEATS.applies_to(self.revision)
         found = [] if recorded else [*planned_caveats(self.experiment, self.revision)]
+        if recorded and is_supplied(self.experiment.task) and not Change.UNIT_CAVEATS.applies_to(self.revision):
+            found += unit_caveats(self.experiment)
         for event in self.events:
             if isinstance(event, Warned) and (event.caveat or ADVICE in event.text):
                 found.append(Caveat(event.caveat or SIDE_CHANNEL, event.text))
@@ -134,10 +151,20 @@ class PrivacyRecord:
         return f"what a client's updates reveal about any one {guarantee.unit}" if guarantee else ""
 
 
+def repetitions(known: Sequence[Event], checkpoint: int) -> Iterator[Warned]:
+    """For a run with secret noise, the charge for each recorded round that its checkpoint lacks."""
+    last = max((event.round for event in known if isinstance(event, (RoundEnded, Shown))), default=0)
+    earlier = [event.round for event in known if isinstance(event, Warned) and event.caveat == REPEATED]
+    for round in range(checkpoint + 1, last + 1):
+        yield Warned(round, f"round {round} had no checkpoint, and is trained again with new noise; ε counts it "
+                            f"{2 + earlier.count(round)} times, and its first metrics are kept", caveat=REPEATED)
+
+
 def planned_caveats(e: Experiment, revision: int) -> Iterator[Caveat]:
     """What reaches private training without noise. The built-in datasets are published, and so are their statistics."""
     if not trains_privately(e):
         return
+    yield from unit_caveats(e)
     steps, fitted = dict(data_dependent_steps(e.task)) if is_supplied(e.task) else {}, list[str]()
     if "feature statistics" in steps and e.local.protected_unit != "label" and not e.net.undoes_feature_scaling:
         fix = "declare all scales" if e.task.at_sites else "prepare the data with public values and use fl.from_arrays"

@@ -78,7 +78,7 @@ def release_warnings(plan: Plan) -> Iterator[Problem]:
         if release.unit == "client":
             counted, slot, more = expected_weight(release, plan), "privatise", "more clients"
         else:
-            counted, slot, more = float(world.shards.train.double().mean()), "local", "larger clients"
+            counted, slot, more = float(world.protected_counts.double().mean()), "local", "larger clients"
             counted *= 1 if release.per_client else math.sqrt(_reporting(release, plan))
         noise = deviation(release, plan) / release.statistic.bound / max(counted, 1e-9)
         if noise > NOISY:

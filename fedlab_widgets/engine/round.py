@@ -51,7 +51,7 @@ from .hook_seeds import HookSeeds
 from .model_changes import ModelWatch
 from .personalised_tests import tests_after, tests_always
 from .plan import Plan
-from .privacy_record import planned_caveats
+from .privacy_record import planned_caveats, repetitions
 from .server_side import Aggregated, aggregate, commit, receive, step
 from .transfers import record_downloads, simulate_network
 from .update_recorder import UpdateRecorder, records
@@ -168,6 +168,8 @@ def _summary(round: Round, result: Aggregated | None, results: list[ClientResult
     for name, each in (item for r in results for item in r.metrics.items()):
         reported.setdefault(f"train_{name.removeprefix('train_')}", []).append(each)
     training = {name: torch.cat(chunks).cpu().double() for name, chunks in reported.items()}
+    if plan.experiment.local.draws_secret_noise:   # they would tell which samples were in the batches
+        losses, training = losses[:0], {}
     return RoundEnded(
         cohort.round, cohort.time, round.state.trips, seconds, sum(by_kind["up"].values()),
         sum(by_kind["down"].values()), bytes_by_kind=by_kind,
@@ -294,6 +296,10 @@ class Driver:
     def _measure(self, test_each: bool) -> Tables:
         if self.executor.remote:
             return self.executor.remote.measure(self.plan, self.state, self.stop)
+        if self.plan.experiment.task.has_noisy_counts:
+            from ..sites import preview  # most runs need nothing of real sites
+
+            return preview.measure(self.plan, self.state)
         return measure(self.plan, self.state, self.executor.crew.blocks if self.executor.crew else None, test_each)
 
     def _attempt(self, number: int, work: Callable[[], T]) -> T:
@@ -353,6 +359,8 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
     for text in plan.notes:
         subject = text.subject if isinstance(text, Note) else ""
         yield Warned(0, str(text), caveat=kinds.get(text, ""), note=subject), None
+    if e.local.draws_secret_noise and not executor.remote:   # a site repeats its stored replies
+        yield from ((charge, None) for charge in repetitions(known, state.round))
     marked = {event.topic for event in known if isinstance(event, Warned) and event.round <= state.round}
     # Reversed, because a round's slow metrics follow its others in a second event.
     history = {event.round: event.metrics for event in reversed(known) if isinstance(event, Evaluated)}
@@ -383,7 +391,7 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
                 yield Warned(state.round, f"{why}; the run continues in plain PyTorch, which may be slower"), None
                 yield replace(start, settings=start.settings | driver.executor.describe() | {"why": why}), None
             yield from _announced(driver, events, monitor, background, observe, history)
-            if executor.remote:   # the checkpoint must not wait for the next round
+            if plan.world.has_secret_noise:   # the checkpoint must not wait for the next round
                 yield from background.finish(state)
         yield from background.finish(state)
     yield Stopped(state.round, "finished", monitor.verdict), state
@@ -414,7 +422,7 @@ def _announced(driver: Driver, events: list[Event], monitor: Monitor, background
     if observe or e.evaluate.keeps_best:
         yield last, None
         last = Completed(state, ended, metrics, monitor.best_round == state.round, driver.uploads)
-    yield last, None if background.pending else state
+    yield last, None if background.pending and not e.local.draws_secret_noise else state
 
 
 @contextmanager

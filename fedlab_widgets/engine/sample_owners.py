@@ -12,7 +12,7 @@ from ..core.data.client_data import Data
 from ..core.random import seeds
 from ..parts.partition.base import Partition
 
-PER_SAMPLE = ("x", "y", "group", "client", "index", "origin")
+PER_SAMPLE = ("x", "y", "group", "client", "index", "origin", "ids")
 
 
 def owners_of(partition: Partition, data: Data, key: Tensor) -> Tensor:

@@ -85,9 +85,13 @@ def expected_weight(release: Release, plan: Plan) -> float:
 def _for_samples(release: Release, plan: Plan, cohort: Cohort, values: Tensor) -> Sums:
     """Every client adds all the noise that its samples need, so no server is trusted."""
     noise, sizes = deviation(release, plan), cohort.sizes.double()
+    if plan.world.protects_persons:
+        sizes = plan.world.protected_counts[cohort.ids].double()
     noisy = values
-    if not plan.world.task.at_sites:   # real sites answer with `secret_sums`
+    if not plan.world.has_secret_noise:
         noisy = values + noise * seeds.normals(_keys(release, plan, cohort, cohort.ids), values.shape[1], torch.float64)
+    elif len(cohort) and not plan.world.task.at_sites:   # real sites answer with `secret_sums`
+        noisy = values + noise * secret.normals(cohort.ids, values.shape[1], values)
     if release.per_client:
         return Sums(noisy, noise, sizes)
     return Sums(_total(release, plan, cohort, noisy), noise * math.sqrt(len(cohort)), sizes.sum()[None])

@@ -311,10 +311,11 @@ class Run:
     @property
     def notes(self) -> list[str]:
         """Facts that help to interpret the run, such as what epsilon covers. They need no action, so none warns."""
+        from .privacy.privacy_guarantees import guarantee_notes
         from .privacy.standing_notes import standing_notes  # which also finds those of earlier versions
 
         recorded = [event.text for event in self.events if isinstance(event, Warned) and event.note]
-        return [*dict.fromkeys([*recorded, *standing_notes(self.events)])]
+        return [*dict.fromkeys([*recorded, *standing_notes(self.events), *map(str, guarantee_notes(self))])]
 
     @cached_property
     def views(self) -> dict[str, list[tuple[int, View]]]:

@@ -142,16 +142,16 @@ def _record(folder: RunFolder, plan: Plan, state: State, executor: Executor, sto
                     try:
                         _same(event, before.fixed())
                     except Mismatch:
-                        if not (on_gpu or executor.remote):
+                        if not (on_gpu or plan.world.has_secret_noise):
                             raise
-                        if not diverged:
+                        if not diverged and (on_gpu or executor.remote):
                             folder.record(warning := Warned(event.round, NOT_REPEATED if on_gpu else OTHER_SITES))
                             yield warning
                         event, diverged = before, True
                 else:
                     folder.record(event)
                 state = now or state
-                if executor.remote and now is not None and not ended:   # a repeated round may meet other sites
+                if plan.world.has_secret_noise and now is not None and not ended:   # no round can be recomputed
                     folder.keep(now, plan.world.layout)
                     kept = time.monotonic()
                 if observe or not isinstance(event, Completed):
@@ -217,8 +217,13 @@ def _elsewhere(known: list[Event], used: Settings, kept: int) -> Iterator[str]:
 
 
 def _edited(experiment: Experiment, known: list[Event], kept: int) -> Iterator[str]:
-    for name in edited_parts(experiment, last_settings(known)):
-        yield f"the code of {name} was changed during this run; the new code was used from round {kept + 1}"
+    before = last_settings(known)
+    for name in edited_parts(experiment, before):
+        if (python := before.get("python", "")) and python.split(".")[:2] != [*platform.python_version_tuple()[:2]]:
+            yield (f"this run began under Python {python}, whose bytecode differs, so edits of {name} cannot be "
+                   f"detected; its current code was used from round {kept + 1}")
+        else:
+            yield f"the code of {name} was changed during this run; the new code was used from round {kept + 1}"
 
 
 def once(events: Iterable[Event], known: Iterable[Event] = ()) -> Iterator[Event]:
@@ -341,6 +346,8 @@ def settings(plan: Plan, executor: Executor) -> dict:
     """What a resume must repeat, and what a reader wants to know."""
     world, ledger = plan.world, plan.ledger
     privacy = {"delta": ledger.delta, "noise_multiplier": ledger.noise_multiplier} if ledger else {}
+    if world.protects_persons:
+        privacy["persons"] = world.protected_counts.tolist()
     tunes = world.data.kind == "language" or language_model(world.net) is not None
     whole = {"model_bytes": sum(p.numel() for p in world.net.parameters()) * world.dtype.itemsize} if tunes else {}
     return {**executor.describe(), "why": fitting(world, executor)[1], "threads": 1, "device": str(world.device),

@@ -10,6 +10,7 @@ import torch
 from torch import Tensor
 
 from ..core.client_table import Table
+from ..core.data.persons import Persons
 from ..core.types import Memory, State, never
 from ..engine.build_world import world_of
 from ..engine.client_side import train_chunk
@@ -23,6 +24,7 @@ from ..parts.private_release import deviation, secret_sums
 from ..readers.tables.declared_schema import SiteTable
 from .messages import Refusal, Step, Tensors, downloads, prefixed, task_of, thresholds, under
 from .questions import asked
+from .totals import evaluation
 
 
 class SiteClient:
@@ -40,6 +42,12 @@ class SiteClient:
         own = {name: values[order] for name, values in columns.items()}
         data = replace(world.data, **own, **{f"test_{name}": values[table.size:] for name, values in columns.items()})
         shards = replace(shards, **own, offsets=torch.zeros_like(shards.offsets), source=None)
+        self._test_ids = None
+        if table.persons is not None:
+            ids = torch.from_numpy(table.persons)
+            persons = Persons.of(ids[order], shards.offsets[self.ids], shards.train[self.ids])
+            persons = replace(persons, counts=task.site_sizes(in_persons=True)[0], first=shards.offsets)
+            shards, self._test_ids = replace(shards, ids=ids[order], site_persons=persons), ids[table.size:]
         self.plan = replace(plan, panel=self.ids, world=replace(world, data=data, shards=shards))
 
     def state(self, round: int, received: Tensors, own: Tensors) -> State:
@@ -54,6 +62,10 @@ class SiteClient:
         sent = {name: received[name] for name in expected}
         memory = {place: each | Memory(shared=under(place, sent)) for place, each in state.memory.items()}
         return replace(state, model=sent["model"], memory=memory, round=round)
+
+    def totals(self, state: State) -> Tensors:
+        """An evaluation, before any noise."""
+        return evaluation(self.plan, state, self.plan.logit_offsets(state), self._test_ids)
 
     def answer(self, step: Step, state: State) -> tuple[Tensors, Tensors]:
         """The reply to the fairness parts of a step, and the noisy statistics that stay at the site."""
@@ -106,7 +118,7 @@ class SiteClient:
             return part.answer(world, plan.start_models(state, self.ids), self.ids)
         # A site that missed the start of the run has measured nothing.
         values = kept.get(part.name, torch.zeros(1, width(release.statistic, world), dtype=torch.float64))
-        sums = Sums(values, deviation(release, plan), world.shards.train[self.ids].double())
+        sums = Sums(values, deviation(release, plan), world.protected_counts[self.ids].double())
         return release.statistic.answers(world, sums)
 
     def weights(self, state: State) -> Tensors:

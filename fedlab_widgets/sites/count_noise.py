@@ -7,7 +7,7 @@ import math
 import torch
 from torch import Tensor
 
-from ..core.random import secret
+from ..core.random import secret, seeds
 from ..parts.fairness.simplex import onto_simplex
 from .messages import Tensors
 from .totals import SPLITS
@@ -16,16 +16,26 @@ from .totals import SPLITS
 def noised(counts: Tensor, deviation: float) -> Tensor:
     """Whole numbers, which may be negative."""
     noise = secret.normals(torch.zeros(()), counts.numel(), counts.double()).view(counts.shape)
-    return counts + (deviation * noise).round().long()
+    return (counts + deviation * noise).round().long()
 
 
-def noisy_evaluation(totals: Tensors, multiplier: float) -> Tensors:
-    """An evaluation as one Gaussian mechanism. A loss has no bound, and is withheld."""
-    # A sample adds 1 to one count, and to one bin for each ranked class.
+def noisy_evaluation(totals: Tensors, multiplier: float, key: Tensor | None = None) -> Tensors:
+    """An evaluation as one Gaussian mechanism. A loss has no bound, and is withheld.
+
+    The noise is secret, unless a `key` is given.
+    """
+    # A sample or person adds at most 1 to the counts, and to the bins of each ranked class.
     sensitivity = math.sqrt(1 + totals["scores"].shape[1]) if "scores" in totals else 1.0
     found = {f"{split}loss": torch.tensor(math.nan, dtype=torch.float64) for split in SPLITS}
-    return found | {split + name: noised(totals[split + name], multiplier * sensitivity)
-                    for split in SPLITS for name in ("counts", "scores") if name in totals}
+    names = [split + name for split in SPLITS for name in ("counts", "scores") if name in totals]
+    for i, name in enumerate(names):
+        counts, deviation = totals[name], multiplier * sensitivity
+        found[name] = noised(counts, deviation) if key is None else _seeded(counts, deviation, seeds.fold(key, i))
+    return found
+
+
+def _seeded(counts: Tensor, deviation: float, key: Tensor) -> Tensor:
+    return (counts + deviation * seeds.normals(key, counts.numel(), torch.float64).view(counts.shape)).round().long()
 
 
 def nearest_counts(noisy: Tensor, total: int) -> Tensor:

@@ -17,6 +17,7 @@ from ..core.events import Event, RoundEnded, Warned
 from ..core.federation import Connection
 from ..core.round_state import Round, Write
 from ..core.spec.part import Spec
+from ..core.text import listed
 from ..core.types import Cohort, Payload, State, Stop, Tables
 from ..core.world import World
 from ..engine import wire
@@ -24,10 +25,11 @@ from ..engine.client_side import ClientResults
 from ..engine.executors import Absent, Executor, PlaceLost
 from ..engine.plan import SITE_UPDATES, Plan
 from ..parts.task.site_tables import AtSites
-from . import pooled
 from .messages import MAX_BYTES, Request, Step, Tensors, downloads, experiment_id, pack, thresholds, under
+from .noise_margins import with_margins
 from .questions import STEPS, asked, widths
 from .roster import Cause, Question, Roster, Transport
+from .server_parts import as_sent
 from .totals import reply_shapes
 
 
@@ -55,6 +57,9 @@ class OnSites(Executor):
         if not world.task.at_sites or cast(AtSites, world.task).of.sha256 != self._study:
             raise BadInput(f"task = {world.task.name} is not that of this study's sites; use task=study.task, or omit "
                            "the executor for a simulation")
+        if (absent := cast(AtSites, world.task).of.left_out) and not self._patience.minimum:
+            raise BadInput(f"the task lacks {listed(absent)}, whose counts have not arrived; take study.task again "
+                           f"once all sites are connected, or train with study.executor(minimum={world.clients})")
         if (self._patience.minimum or 0) > world.clients:
             raise BadInput(f"minimum = {self._patience.minimum} exceeds the {world.clients} sites; lower it")
         if 4 * world.layout.total * world.dtype.itemsize > MAX_BYTES:
@@ -115,7 +120,7 @@ class OnSites(Executor):
         extras = {i: thresholds(state, i) for i in steps} if state.round == e.rounds else {}
         replies = {i: self._replies[i, "evaluate"][1] for i in self._ask(plan, state, steps, extras, stop)}
         figures = {"site_epsilon": max(self._epsilons.values())} if e.is_private else {}
-        return pooled.tables(plan, state, replies, figures)
+        return with_margins(plan, state, replies, figures)
 
     def _of_cohort(self, round: Round, step: Step) -> list[tuple[int, Tensors]]:
         ids, told = round.cohort.ids.tolist(), round.cohort.told
@@ -128,7 +133,7 @@ class OnSites(Executor):
     def _ask(self, plan: Plan, state: State, steps: Mapping[int, tuple[Step, ...]], extras: Mapping[int, Tensors],
              stop: Stop) -> list[int]:
         if not self._accepted:   # a run that cannot start must cost no site anything
-            self._roster.experiment = experiment_id(plan.experiment)
+            self._roster.experiment = experiment_id(as_sent(plan.experiment))
             self._trip(plan, state, dict.fromkeys(range(plan.world.clients), ("consent",)), {}, stop)
             self._accepted, self._waited, self._notes = True, 0.0, {}
         return self._trip(plan, state, steps, extras, stop)
@@ -140,7 +145,8 @@ class OnSites(Executor):
         resting = set(names) - questions.keys() - self._roster.skipped   # not sampled, and not known to be absent
         needed = min((self._patience.minimum or len(names)) - len(resting), len(questions))
         try:
-            replied = self._roster.ask(questions, needed, self._patience.deadline, self._patience.approval, stop)
+            replied = self._roster.ask(questions, needed, self._patience.deadline, self._patience.approval, stop,
+                                       optional=() if self._accepted else names)
         except PlaceLost as lost:
             if not (self._accepted or state.round):
                 raise PlaceLost(f"{lost}. No site was asked to train, so this attempt cost no privacy") from None
@@ -153,7 +159,7 @@ class OnSites(Executor):
 
     def _question(self, plan: Plan, state: State, site: int, steps: tuple[Step, ...], extras: Tensors) -> Question:
         parent = int(state.memory[SITE_UPDATES[0]].own[SITE_UPDATES[1]].gather(torch.tensor([site])))
-        request = Request(steps=steps, experiment=plan.experiment.to_json(), round=state.round, parent=parent,
+        request = Request(steps=steps, experiment=as_sent(plan.experiment).to_json(), round=state.round, parent=parent,
                           revision=plan.world.revision)
         tensors = {} if "consent" in steps else downloads(state) | extras
         keys = {step: request.key(step, tensors) for step in steps}

@@ -13,7 +13,8 @@ from ..engine.plan import Plan
 from ..engine.scoring import positive_classes
 from ..readers.tables.declared_schema import SiteTable
 from ..runs.export.final_model import FinalModel
-from ..runs.export.save_model import write_model
+from ..runs.export.save_model import privacy_facts, write_model
+from ..runs.privacy.privacy_guarantees import privacy_guarantees
 from .messages import experiment_id, task_of
 
 
@@ -29,6 +30,8 @@ def export(plan: Plan, state: State, table: SiteTable, folder: Path) -> None:
     facts: dict[str, Any] = {"experiment": experiment_id(e)}
     if positives := positive_classes(task, data):
         facts["positive_class"] = positives
+    for planned in privacy_guarantees(e):   # of all rounds, so it also bounds an earlier round's
+        facts["privacy"] = privacy_facts(planned, e.own_models)
     draft = folder.with_name(".draft")
     shutil.rmtree(draft, ignore_errors=True)
     write_model(model, draft, facts)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shlex
+import shutil
 import subprocess
 import sys
 
@@ -25,12 +26,18 @@ def prepared_account() -> str | None:
         return None
 
 
+def _system_python() -> str:
+    """One that Flower supports. On Ubuntu 22.04 and RHEL 9, `python3` is older even after a newer one is installed."""
+    names = (f"python3.{minor}" for minor in range(11, 15))
+    return next(filter(None, (shutil.which(name, path="/usr/local/bin:/usr/bin") for name in names)), "python3")
+
+
 def commands(coordinator: bool) -> list[str]:
     """The shell commands, which may be repeated. A site's need root, and a Python that every account can read."""
     if os.name != "posix" or not (coordinator or sys.platform == "linux"):
         raise BadInput("this setup needs Linux or WSL; on macOS, create Flower's account in the system settings, and "
                        "pass it as --flower-user")
-    python, folder = (sys.executable, OWN_FLOWER) if coordinator else ("python3", SHARED_FLOWER)
+    python, folder = (sys.executable, OWN_FLOWER) if coordinator else (_system_python(), SHARED_FLOWER)
     install = [shlex.join([python, "-I", "-m", "venv", str(folder)]),
                shlex.join([str(folder / "bin" / "pip"), "install", "-q", f"flwr=={FLOWER_VERSION}.*"])]
     if coordinator:
@@ -49,5 +56,5 @@ def run(coordinator: bool) -> None:
     try:
         subprocess.run(shell if coordinator else ["sudo", *kept, *shell], check=True, cwd="/")
     except (OSError, subprocess.CalledProcessError):
-        raise BadInput("the setup failed; it needs Python 3.11 or later with venv (apt install python3-venv), and at a "
-                       "site sudo. An administrator can also run the commands above") from None
+        raise BadInput("the setup failed; it needs Python 3.11+ with venv (apt install python3.11-venv), and at "
+                       "a site sudo. An administrator can also run the commands above") from None

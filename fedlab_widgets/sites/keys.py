@@ -57,12 +57,12 @@ def is_signed(message: bytes, signature: str, public: bytes) -> bool:
     return True
 
 
-def public_key(given: str | Path) -> bytes:
-    """A site's public key, from its text or its file."""
+def public_key(given: str | Path) -> tuple[bytes, str]:
+    """A site's public key, from its text or its file, and the site's name. Earlier keys have none."""
     with suppress(OSError, ValueError, UnsupportedAlgorithm):
         text = str(given).strip()
         text = text if text.startswith("ecdsa-") else Path(text).expanduser().read_text("utf-8-sig").strip()
         if isinstance(key := forms.load_ssh_public_key(text.encode()), ec.EllipticCurvePublicKey):
-            return key.public_bytes(forms.Encoding.OpenSSH, forms.PublicFormat.OpenSSH)
+            return key.public_bytes(forms.Encoding.OpenSSH, forms.PublicFormat.OpenSSH), "".join(text.split()[2:3])
     raise BadInput(f"key = {str(given)!r:.60} is not a site's public key; pass the line that fedlab site join printed, "
                    "or its .pub file")

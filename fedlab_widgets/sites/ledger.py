@@ -10,7 +10,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Literal, NamedTuple
 
-from ..core.accounting.budget import epsilon_of_cost
+from ..core.accounting.budget import epsilon_of_cost, single_release
 from ..core.files import write_whole
 
 
@@ -37,6 +37,13 @@ class SiteLedger:
         """The loss of these steps without the earlier ones."""
         return max(_composed(_merged(entry for entry in entries if entry.samples != other), delta or self.delta)
                    for other in ("training", "held out"))
+
+    def remaining(self, budget: float) -> float:
+        """About the largest epsilon of a further run that a budget allows, rounded down."""
+        if not (spent := self.epsilon()):
+            return budget
+        cost = single_release(budget, self.delta)**-2 - single_release(spent, self.delta)**-2
+        return math.floor(98 * epsilon_of_cost(max(cost, 0.0), self.delta)) / 100
 
     def charge(self, *entries: Spending) -> None:
         self.write([*self.entries(), *entries])

@@ -62,7 +62,7 @@ class Link:
         stack.callback(self._closed.set)
 
     def _start(self) -> None:
-        folder, port = self._folder, self._port
+        folder, port, self._has_revoked = self._folder, self._port, False
         socket = self._programs.enter_context(closing(RelaySocket(self._listen)))
         self._superlink = self._programs.enter_context(closing(Program(
             [flower("flower-superlink"), "--host", LOOPBACK, "--port", port, "--enable-supernode-auth",
@@ -77,8 +77,9 @@ class Link:
 
     def _watch(self) -> None:
         while not self._closed.wait(1):
-            if self.trouble or self._relay is None or not self._superlink.running:
-                self._restart()
+            with self._managing:
+                if self.trouble or self._relay is None or not self._superlink.running:
+                    self._restart()
             for ticket, request in self._waiting.copy().items():
                 if time.monotonic() > request.sent + request.wait:
                     request.wait *= 2
@@ -102,13 +103,16 @@ class Link:
 
     def register(self, site: str, key: Path) -> None:
         with self._managing:
-            if site not in self._nodes:   # a restart may just have done it
+            if self._has_revoked:   # Flower refuses a key that it has seen before, until it starts anew
+                self._restart()
+            elif site not in self._nodes:   # a restart may just have done it
                 self._nodes[site] = int(self._flwr("supernode", "register", key)["node-id"])
 
     def unregister(self, site: str) -> None:
         with self._managing:
             if site in self._nodes:
                 self._flwr("supernode", "unregister", self._nodes.pop(site))
+                self._has_revoked = True
 
     def submit(self, site: str, message: bytes, seconds: float) -> Future[bytes]:
         if self._closed.is_set():

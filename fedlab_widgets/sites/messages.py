@@ -33,6 +33,7 @@ REFUSALS = {
     "data": "has other data than this task describes (open the study again, and start a new run on study.task)",
     "state": "no longer has its state or its data of this run",
     "budget": "allows only DP-SGD within its privacy budget (use local=fl.PrivateSGD() with a smaller epsilon)",
+    "unit": "has a budget per person (use private(unit='person'))",
     "exact": "reports only noisy counts (keep task.noisy_counts)",
     "error": "failed; its operator has the details"}
 

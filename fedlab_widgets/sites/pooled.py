@@ -23,7 +23,8 @@ from ..engine.gap_samples import gap_samples
 from ..engine.plan import Plan
 from ..engine.scoring import Scored, recorded_metrics, spread
 from .count_noise import nearest_counts
-from .messages import Tensors, task_of, under
+from .count_plan import CountPlan
+from .messages import Tensors, under
 from .totals import GLOBAL, SPLITS, needs_only_accuracy, reply_shapes, shapes
 
 
@@ -32,10 +33,10 @@ def tables(plan: Plan, state: State, replies: Mapping[int, Tensors], figures: di
     world, data, like = plan.world, plan.world.data, next(iter(replies.values()))
     total = {name: torch.stack([replies[i][name] if i in replies else torch.zeros_like(like[name])
                                 for i in range(world.clients)]) for name in reply_shapes(plan)}
-    task, held_out = task_of(plan.experiment), world.shards.rows - world.shards.train
-    tested = sum(sum(task.test_counts[i]) for i in replies)
+    counting = CountPlan.of(plan.experiment, world.revision)
+    held_out, tested = counting.validation, int(counting.test[[*replies]].sum())
     by_site = _client_tests(plan, total, replies) if tested else None
-    if task.noisy_counts:   # test counts are summed first, so that more of their noise cancels
+    if plan.experiment.task.has_noisy_counts:   # test counts are summed first, so that more of their noise cancels
         total["test_counts"] = nearest_counts(total["test_counts"].sum(0), tested)[None]
         for i in replies:
             total["counts"][i] = nearest_counts(total["counts"][i], int(held_out[i]))
@@ -46,7 +47,7 @@ def tables(plan: Plan, state: State, replies: Mapping[int, Tensors], figures: di
     if not needs_only_accuracy(world):
         shared = _scored(plan, under(GLOBAL, total)) if under(GLOBAL, total) else []
         found = score_fields(world, own, test, shared, test if on_test_set or not held_out.any() else own)
-        if shared and task.labels:
+        if shared and data.kind == "classification":
             total |= {"shared": correct(shared[0].counts), "shared_test": correct(shared[1].counts)}
     if "shared" in total:
         found |= {"shared": total["shared"], "shared_test": int(total["shared_test"].sum()) / (tested or math.nan)}
@@ -60,10 +61,10 @@ def tables(plan: Plan, state: State, replies: Mapping[int, Tensors], figures: di
 
 def _client_tests(plan: Plan, total: Tensors, replies: Mapping[int, Tensors]) -> dict[str, list[Any]]:
     """As `engine.client_tests`, from the totals of which the global test metrics are the sum."""
-    world, task = plan.world, task_of(plan.experiment)
-    sizes = [sum(counts) if i in replies else 0 for i, counts in enumerate(task.test_counts)]
+    e, world = plan.experiment, plan.world
+    sizes = [size if i in replies else 0 for i, size in enumerate(CountPlan.of(e, world.revision).test.tolist())]
     test = {name: total[f"test_{name}"].clone() for name in shapes(plan)}
-    for i in replies if task.noisy_counts else ():
+    for i in replies if e.task.has_noisy_counts else ():
         test["counts"][i] = nearest_counts(test["counts"][i], sizes[i])
     scored = _by_owner(world, test, [slice(i, i + 1) for i in range(world.clients)])
     return result_columns(world, sizes, scored.values[recorded_metrics(world)[0].name].tolist())
@@ -104,8 +105,8 @@ def _values(world: World, metrics: Sequence[Metric], rows: Tensors, loss: float)
     for row in rows.get("errors", ()):
         if row[0] > 0:
             scores.add_summary({"samples": row[0], "errors": (row[1:, None], int(row[0]))}, 0.0)
-    return scores.values() | {metric.name: metric.sign * auc(rows["scores"].sum(0))
-                              for metric in metrics if not metric.streams}
+    area = auc(rows["scores"].sum(0)) if "scores" in rows else math.nan
+    return scores.values() | {metric.name: metric.sign * area for metric in metrics if not metric.streams}
 
 
 def auc(histograms: Tensor) -> float:

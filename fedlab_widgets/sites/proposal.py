@@ -9,6 +9,7 @@ from typing import Any
 from ..core.spec.part import Spec
 from ..core.text import listed
 from ..core.version import __version__
+from ..engine.unit_caveats import ranked_split
 from ..experiments.experiment import Experiment
 from ..experiments.paths import differences
 from ..readers.tables.declared_schema import SiteTable
@@ -22,6 +23,7 @@ def proposal(site: Site, table: SiteTable, costs: Costs, done: int) -> str:
     """What a run costs after the `done` rounds, how it differs from the defaults, and what leaves."""
     e = costs.experiment
     settings = [f"  {path[1:]} = {_brief(value)}" for path, value in differences(Experiment(task=e.task), e, "")]
+    settings += [f"  {name!r:.200} is the coordinator's code, and runs only there" for name in task_of(e).server_parts]
     lines = [f"Experiment {experiment_id(e)}, at {listed(task_of(e).clients)}. Rounds: at most {e.rounds}.",
              f"The coordinator and all sites see this ID (FedLab Widgets {__version__}).", "",
              *_cost(site, costs, done), "",
@@ -38,9 +40,14 @@ def _cost(site: Site, costs: Costs, done: int) -> Iterator[str]:
     ledger, budget = site.ledger, site.member.epsilon
     remaining = costs.of(*(reply for reply in costs.replies if reply[1] > done))
     if (alone := ledger.alone(*remaining)) == math.inf:
+        if site.member.table.id and costs.experiment.is_private:
+            yield "This run protects single rows, and the site's epsilon is per person."
         yield f"Privacy: NO guarantee. This run raises the site's epsilon from {ledger.epsilon():.3g} to infinity."
         return
-    yield f"Privacy: this run costs epsilon {alone:.3g} at delta {ledger.delta:g}."
+    unit = "person" if site.member.table.id else "row"
+    yield f"Privacy: this run costs epsilon {alone:.3g} at delta {ledger.delta:g} per {unit}."
+    if site.member.split_key is None:
+        yield ranked_split([site.member.name]).sentence
     if ledger.epsilon() == math.inf:
         yield "The site's total is already infinite, because it has trained without noise."
         return

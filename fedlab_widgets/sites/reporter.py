@@ -9,6 +9,7 @@ from http.client import HTTPException
 from urllib import request
 from urllib.error import URLError
 
+from ..core.errors import BadInput
 from .keys import signature
 from .site import Site
 from .status import MAX_REPORT, ROUTE, SIGNATURE, Answer, Report, SiteState
@@ -24,7 +25,11 @@ class Unreachable(Exception):
 def web_proxy(address: str) -> str:
     """The URL of the proxy that HTTPS_PROXY or ALL_PROXY names, unless NO_PROXY exempts the address; else ""."""
     proxies = {} if request.proxy_bypass(address) else request.getproxies()
-    return proxies.get("https") or proxies.get("all", "")
+    proxy = proxies.get("https") or proxies.get("all", "")
+    if (scheme := proxy.rpartition("://")[0].lower()) not in ("", "http"):
+        raise BadInput(f"HTTPS_PROXY or ALL_PROXY names a {scheme:.20}:// proxy, which a site cannot use; name an "
+                       "http:// proxy, or list the study's host in NO_PROXY")
+    return proxy
 
 
 class Reporter:

@@ -15,6 +15,7 @@ from .messages import REFUSALS, Tensors, unpack
 
 POLL, RETRY = 0.02, 2.0   # seconds
 ASLEEP = 10.0   # seconds between two polls that show that this machine has slept
+GRACE = 30.0    # seconds for which the start of a run waits for an offline site that it can do without
 Cause = Callable[[str], str]   # why a site is not connected, or "" if it is
 TROUBLES = REFUSALS | {"silent": "did not reply in time", "malformed": "sent a malformed reply"}
 
@@ -40,6 +41,7 @@ class Roster:
         self.transport, self.cause, self.experiment = transport, cause, ""   # the ID that operators are shown
         self.trouble: dict[str, str] = {}   # by site, a key of TROUBLES
         self.skipped: set[str] = set()     # they are still asked, but awaited only once they have replied again
+        self._remaining: dict[str, float] = {}   # by site, the epsilon that its budget still allows
         self._flying: dict[str, tuple[Future[bytes], Question]] = {}
 
     def connection(self, site: str) -> Connection:
@@ -48,10 +50,13 @@ class Roster:
         return "unapproved" if self.trouble.get(site) in ("pending", "declined") else "connected"
 
     def ask(self, questions: Mapping[str, Question], needed: int, deadline: float, approval: float,
-            stop: Stop) -> list[str]:
-        """The sites that answered. Raises PlaceLost if they are fewer than `needed`."""
+            stop: Stop, optional: Collection[str] = ()) -> list[str]:
+        """The sites that answered. Raises PlaceLost if they are fewer than `needed`.
+
+        Once enough have, the `optional` ones are awaited only briefly while they are offline.
+        """
         try:
-            missing, refused = self._wait(questions, needed, deadline, approval, stop)
+            missing, refused = self._wait(questions, needed, deadline, approval, stop, optional)
         finally:
             awaiting({})
         if len(questions) - len(refused) < needed:   # the others were not waited for
@@ -63,7 +68,7 @@ class Roster:
         return [site for site in questions if site not in missing]
 
     def _wait(self, questions: Mapping[str, Question], needed: int, deadline: float, approval: float,
-              stop: Stop) -> tuple[set[str], set[str]]:
+              stop: Stop, optional: Collection[str]) -> tuple[set[str], set[str]]:
         """The sites that have not answered in the end, and those of them that refused."""
         now = began = time.monotonic()
         end, due, refused = began + deadline, dict.fromkeys(questions, began), set[str]()
@@ -84,6 +89,8 @@ class Roster:
             awaited = missing - refused
             if len(questions) - len(missing) >= needed:
                 awaited -= self.skipped
+                if now > began + GRACE:
+                    awaited -= {site for site in optional if self._offline(site)}
             if now > end or not awaited or len(questions) - len(refused) < needed:
                 return missing, refused
             awaiting({site: self._state(site, "is working") for site in sorted(awaited)})
@@ -101,6 +108,8 @@ class Roster:
             return cause
         if trouble == "pending":
             return f"{TROUBLES[trouble]} of experiment {self.experiment}"
+        if trouble == "budget" and site in self._remaining:
+            return f"{TROUBLES[trouble]}, which has room for a run with an epsilon of about {self._remaining[site]:g}"
         return silent if trouble == "silent" else TROUBLES[trouble]
 
     def _offline(self, site: str) -> str:
@@ -114,6 +123,8 @@ class Roster:
             header, tensors = unpack(future.result()) if future.result() else ({"refused": "silent"}, {})
             if header.get("refused") in TROUBLES:
                 self.trouble[site] = header["refused"]
+                if "remaining" in header:
+                    self._remaining[site] = float(header["remaining"])
             else:
                 question.receive(header, tensors)
                 self.trouble.pop(site, None)

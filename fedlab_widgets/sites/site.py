@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import math
+import secrets
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from pathlib import Path
@@ -14,12 +15,14 @@ from filelock import FileLock, Timeout
 from pydantic import Field, ValidationError, model_serializer
 
 from ..core.accounting.budget import single_release
+from ..core.data.persons import person_shares
 from ..core.errors import BadInput
 from ..core.files import write_whole
 from ..core.spec.part import Spec
 from ..parts.net.model_file import read_source
 from ..parts.task.site_tables import SITE_NAME
 from ..readers.tables.declared_schema import Schema, SiteTable
+from ..readers.tables.site_split import PUBLIC_KEY
 from .count_noise import nearest_counts, noised
 from .keys import node_keys
 from .ledger import SiteLedger, Spending
@@ -54,11 +57,13 @@ class Membership(Invitation):
     delta: float = Field(1e-5, gt=0, lt=1)
     far: tuple[str, ...] = ()   # the columns far from their declared scale that the operator agreed to name
     noisy_counts: dict[str, list[int]] | None = None   # the sample counts, if the site reports no exact counts
+    split_key: str | None = Field(None, max_length=64, repr=False)   # see `SiteTable`
 
     @model_serializer(mode="wrap")
     def _without_unused(self, inner: Any) -> dict[str, Any]:
-        """A site that uses neither has the `site.json` of earlier releases."""
-        return {name: value for name, value in inner(self).items() if value or name not in ("far", "noisy_counts")}
+        """A site that uses none of them has the `site.json` of earlier releases."""
+        return {name: value for name, value in inner(self).items()
+                if value not in (None, [], ()) or name not in ("far", "noisy_counts", "split_key")}
 
     @property
     def samples(self) -> tuple[str, Schema]:
@@ -128,10 +133,16 @@ class Site:
             raise BadInput(f"--folder {folder} holds other files; choose a new folder")
         if before and before.member.name != invited.name:
             raise BadInput(f"--folder {folder} belongs to the site {before.member.name}; choose a new folder")
-        table, sources = SiteTable(data, invited.table), {Path(file): read_source(file) for file in models}
+        if before and before.member.table.id != invited.table.id and before.ledger.entries():
+            raise BadInput(f"--folder {folder} has a ledger for id = {before.member.table.id!r}, which says nothing "
+                           f"about this study's id = {invited.table.id!r}; choose a new folder, which starts at 0")
+        sources = {Path(file): read_source(file) for file in models}
         kept = before.member.model_dump(include={"epsilon", "delta", "noisy_counts"}) if before else {}
         kept |= {field: value for field, value in (("epsilon", epsilon), ("delta", delta)) if value is not None}
+        earlier = before.member if before else None
+        key, table = _split_table(data, invited, earlier, bool(kept.get("epsilon")), noisy_counts)
         member = Membership(**dict(invited), data=str(data.expanduser().resolve()), data_sha256=table.sha256, **kept,
+                            split_key=key,
                             far=() if kept.get("epsilon") else (*table.far,))   # a budget would not cover them
         if member.epsilon and invited.table.unscaled:
             raise BadInput(f"--epsilon {member.epsilon:g} would not cover the exact mean and variance of column "
@@ -166,7 +177,7 @@ class Site:
     def table(self) -> SiteTable:
         for as_earlier in (False, True):
             with suppress(BadInput) if as_earlier else nullcontext():
-                table = SiteTable(self.member.data, self.member.table, as_earlier)
+                table = SiteTable(self.member.data, self.member.table, as_earlier, self.member.split_key)
                 if table.sha256 == self.member.data_sha256:
                     return table
         raise BadInput(f"{self.member.data} has changed since this site joined; restore it to continue a run, or run "
@@ -199,12 +210,25 @@ class Site:
         return True
 
 
+def _split_table(data: Path, invited: Invitation, before: Membership | None, has_budget: bool,
+                 noisy_counts: bool) -> tuple[str | None, SiteTable]:
+    """The key of the split, and the table. A site keeps its split as long as the study's runs could resume on it."""
+    if before:
+        table = SiteTable(data, invited.table, split_key=before.split_key)
+        is_same = (before.sha256, before.data_sha256) == (invited.sha256, table.sha256)
+        if before.split_key or is_same and (before.noisy_counts or not noisy_counts):
+            return before.split_key, table
+    key = secrets.token_hex(32) if has_budget else PUBLIC_KEY
+    return key, SiteTable(data, invited.table, split_key=key)
+
+
 def _create(folder: Path, name: str) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     folder.chmod(0o700)
     (folder / "approvals").mkdir()
     (folder / "models").mkdir()
-    for file, text in zip(("key", f"{name}.pub", "ledger.json"), (*node_keys(), "[]"), strict=True):
+    private, public = node_keys()
+    for file, text in zip(("key", f"{name}.pub", "ledger.json"), (private, f"{public} {name}", "[]"), strict=True):
         write_whole(folder / file, [text.encode()])
 
 
@@ -214,9 +238,12 @@ def _with_noisy_counts(member: Membership, table: SiteTable) -> tuple[Membership
         raise BadInput("--noisy-counts needs a budget; add one, such as --epsilon 8")
     if not member.table.labels:
         raise BadInput("--noisy-counts does not cover the summed errors of a regression; leave it out")
-    deviation, exact = single_release(member.epsilon, member.delta) / math.sqrt(COUNTS_SHARE), table.summary()
-    counts = {name: nearest_counts(noised(torch.tensor(exact[name]), deviation), sum(exact[name])).tolist()
-              for name in ("counts", "test_counts")}
+    deviation, counts = single_release(member.epsilon, member.delta) / math.sqrt(COUNTS_SHARE), {}
+    shares = None if table.persons is None else person_shares(torch.from_numpy(table.persons)).numpy()
+    for name, exact in table.counts(shares).items():
+        samples = int(table.counts()[name].sum())
+        per_unit = samples / max(round(exact.sum()), 1)
+        counts[name] = nearest_counts(per_unit * noised(torch.from_numpy(exact), deviation), samples).tolist()
     return member.model_copy(update={"noisy_counts": counts}), [Spending(1.0, deviation, 1, "all")]
 
 
@@ -234,11 +261,15 @@ def _on_joining(member: Membership, table: SiteTable, epsilon: float) -> Iterato
         cells = [f"{cell}, label {label!r}" for cell in cells for label in schema.labels]
     for cell, own, test in zip(cells, summary["counts"], summary["test_counts"], strict=True):
         yield f"  {cell}: {own} training and validation samples, {test} test samples"
+    if table.validation is not None:
+        yield f"  in all, exactly {table.validation} validation samples"
+    if "persons" in summary:
+        yield "  exactly {} persons for training, {} for validation and {} for testing".format(*summary["persons"])
     for name, (count, mean, variance) in table.moments.items():
         yield f"  column {name!r}: {count} values, mean {mean:.6g}, variance {variance:.6g}"
     yield from (f"  that column {name!r} is far from its declared scale" for name in member.far)
     yield "Only their totals are exact." if member.noisy_counts else "Small counts can identify people."
-    yield "Apart from the state of the connection, nothing else leaves until you approve an experiment."
+    yield "Apart from the connection's state and any remaining budget, no more leaves until you approve an experiment."
     yield from (f"WARNING: {sentence}." for sentence in table.far.values())
 
 

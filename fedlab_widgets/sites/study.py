@@ -12,22 +12,24 @@ import sys
 import tempfile
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, closing
-from functools import cached_property, partial
+from functools import partial
 from pathlib import Path
 from typing import Any, Self
 
 from ..core.errors import BadInput
 from ..core.files import write_whole
 from ..engine.executors import Executor
+from ..parts.task.arrays import earlier_read_as
 from ..parts.task.base import Task
 from ..parts.task.site_tables import SITE_NAME
 from ..readers.tables.declared_schema import Schema, SiteTable
+from ..readers.tables.site_split import PUBLIC_KEY
 from . import keys, tasks
 from .executor import OnSites, Patience
 from .keys import LOOPBACK
 from .link import CERTIFICATE, KEY, Link
 from .programs import Program, flower, free_port, listens, require_flower
-from .proxy import caddy_configuration
+from .proxy import Proxy, caddy_configuration
 from .site import ADDRESS, Invitation, Site, Study, read, write
 from .status import StatusServer
 
@@ -51,6 +53,9 @@ class Sites:
         self.folder, self._study = folder, read(Study, folder / "study.json", "make a study with fl.Sites.create")
         host, port = _address(self._study.address)
         listen = listen or (LOOPBACK if host in (LOOPBACK, "localhost") else "0.0.0.0")
+        self._proxy: Proxy | None = None
+        self._task: Task | None = None
+        self._absent: list[str] = []   # when that task was made
         caddy = shutil.which("caddy")
         if proxy and not caddy:
             raise BadInput("a study needs the proxy Caddy, which hides Flower's unprotected control routes; install it "
@@ -70,8 +75,8 @@ class Sites:
                 settings = caddy_configuration(f"{listen}:{port}", inner, self._reports.port, folder / CERTIFICATE,
                                                folder / KEY)
                 write_whole(folder / "caddy.json", [json.dumps(settings, indent=2).encode()])
-                program = Program([caddy, "run", "--config", folder / "caddy.json"], {}, folder / "caddy.log")
-                stack.enter_context(closing(program)).wait_until(partial(listens, listen, port))
+                self._proxy = stack.enter_context(closing(Proxy(str(caddy), folder)))
+                self._proxy.watch(partial(listens, listen, port))
             self._stack = stack.pop_all()
         _OPEN[folder] = self
         atexit.register(self.close)
@@ -152,7 +157,7 @@ class Sites:
             for name, file in files.items():
                 invitation = write(Invitation(**dict(facts), name=name), home / f"{name}.invitation.json")
                 site = Site.join(invitation, Path(file), home / "sites" / name, str, models=[model] if model else [])
-                shutil.copy(site.public_key, home)
+                write_whole(home / f"{name}.pub", [keys.public_key(site.public_key)[0]])
             study = cls(home, LOOPBACK, proxy=bool(shutil.which("caddy")))
             stack.push(study._stack)
             serve = [sys.executable, "-m", "fedlab_widgets", "site", "serve", "--approve-all", "--flower-user=",
@@ -172,12 +177,16 @@ class Sites:
         """Make the task that simulates a study in this process, with the same splits and scales. It needs no Flower.
 
         Args:
-            files: As in `local`, like `schema`.
+            files: As in `local`, like `schema`. A site's folder in place of its file gives that site's own split, which
+                is secret if the site has a privacy budget.
 
         Returns:
-            A task with one client per site.
+            A task with one client per site. Set its `noisy_counts` to preview the noise on evaluations.
         """
-        return tasks.simulated(_tables(files, schema), schema)
+        task = tasks.simulated(_tables(files, schema), schema)
+        if schema.id is None:
+            earlier_read_as(task, lambda: tasks.simulated(_tables(files, schema, split_key=None), schema).sha256)
+        return task
 
     def invite(self, name: str) -> Path:
         """Write the file with which a site joins: the address, certificate and schema. It holds no secret.
@@ -197,9 +206,11 @@ class Sites:
             name: The name under which it was invited.
             key: The public key that `fedlab site join` printed, or its file.
         """
-        file, text = self.folder / f"{_checked(name)}.pub", keys.public_key(key)
+        file, (text, owner) = self.folder / f"{_checked(name)}.pub", keys.public_key(key)
         if not (self.folder / f"{name}.invitation.json").exists():
             raise BadInput(f"name = {name!r} was not invited; use the name that was given to study.invite")
+        if owner not in ("", name):
+            raise BadInput(f"the key is that of the site {owner!r:.50}, not of {name!r}; check the name and the key")
         holder = next((other.stem for other in self.folder.glob("*.pub") if other.read_bytes() == text), None)
         if holder == name:
             return
@@ -207,8 +218,12 @@ class Sites:
             raise BadInput(f"the site {holder or name} already has this {'key' if holder else 'name'}; check the key, "
                            f"or call study.remove({holder or name!r}) first")
         write_whole(file, [text])
-        self._link.register(name, file)
-        vars(self).pop("task", None)
+        try:
+            self._link.register(name, file)
+        except RuntimeError:
+            file.unlink()   # or a second call would seem to work
+            raise
+        self._task = None
 
     def remove(self, name: str) -> None:
         """Revoke a site's key.
@@ -219,8 +234,9 @@ class Sites:
         if name not in self.connected:
             raise BadInput(f"name = {name!r} is not an admitted site; choose one of {[*self.connected]}")
         (self.folder / f"{name}.pub").unlink()
+        tasks.summary_file(self.folder, name).unlink(missing_ok=True)
         self._link.unregister(name)
-        vars(self).pop("task", None)
+        self._task = None
 
     @property
     def connected(self) -> dict[str, bool]:
@@ -230,20 +246,30 @@ class Sites:
     @property
     def status(self) -> dict[str, str]:
         """The state of each admitted site in words, with the cause if it is not connected. `print(study)` shows it."""
-        return {name: self._reports.cause(name) or "is connected" for name in self.connected}
+        return {name: self._cause(name) or "is connected" for name in self.connected}
 
     def _is_connected(self, name: str) -> bool:
-        return not self._reports.cause(name)
+        return not self._cause(name)
 
-    @cached_property
+    def _cause(self, name: str) -> str:
+        if self._proxy and self._proxy.trouble:
+            return f"cannot connect, as {self._proxy.trouble}"
+        return self._reports.cause(name)
+
+    @property
     def task(self) -> Task:
         """The task for an `Experiment`. On first use, it waits up to two minutes for each admitted site's counts.
 
-        It warns of a column that is far from its declared scale, or from that of the other sites.
+        For an absent site, it uses the counts that the study last received. Without any, it leaves the site out, until
+        that connects. It warns of a column that is far from its declared scale, or from that of the other sites.
         """
         if not self.connected:
             raise BadInput("the study has no sites; call study.invite and study.admit first")
-        return tasks.described(self._link, [*self.connected], self._study, self.folder.name, self._reports.cause)
+        if self._task is None or any(map(self._is_connected, self._absent)):
+            self._task = tasks.described(self._link, [*self.connected], self._study, self.folder.name, self._cause,
+                                         self.folder)
+            self._absent = [name for name in self.connected if name not in self._link.online]
+        return self._task
 
     def executor(self, deadline: float = 600, minimum: int | None = None, approval: float = 600) -> Executor:
         """Make the `executor` for `fl.run`, `Run.resume` and `fl.Lab`.
@@ -258,7 +284,7 @@ class Sites:
             An executor for experiments on `task`.
         """
         patience = Patience(deadline=deadline, minimum=minimum, approval=approval)
-        return OnSites(self._link, self._study.sha256, patience, self._reports.cause)
+        return OnSites(self._link, self._study.sha256, patience, self._cause)
 
     def close(self) -> None:
         """Stop every process that the study started."""
@@ -317,14 +343,18 @@ def _write_study(folder: Path, address: str, schema: Schema) -> Study:
     return study
 
 
-def _tables(files: Files, schema: Schema) -> dict[str, SiteTable]:
+def _tables(files: Files, schema: Schema, split_key: str | None = PUBLIC_KEY) -> dict[str, SiteTable]:
     _require_schema(schema)
     if not (isinstance(files, Mapping) and files and all(isinstance(f, (str, Path)) for f in files.values())):
         raise BadInput(f"files = {files!r:.60} must map each site's name to its file, as in {{'north': 'north.csv'}}")
     tables = {}
     for name in sorted(map(_checked, files)):
         try:
-            tables[name] = SiteTable(files[name], schema)
+            if Path(files[name], "site.json").is_file():
+                member = Site(Path(files[name])).member
+                tables[name] = SiteTable(member.data, schema, split_key=member.split_key)
+            else:
+                tables[name] = SiteTable(files[name], schema, split_key=split_key)
         except BadInput as error:
             raise BadInput(f"site {name}: {error}") from None
     return tables

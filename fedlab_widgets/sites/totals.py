@@ -8,15 +8,16 @@ import torch
 from torch import Tensor
 
 from ..core.data.metrics import positive_class
+from ..core.data.persons import person_shares
 from ..core.data.scores import Scores
 from ..core.types import State
 from ..core.world import World
 from ..engine.evaluation import correct, scored_clients
 from ..engine.plan import Plan
 from ..engine.scoring import Samples, Series, batches_of, in_threads, recorded_metrics
-from .messages import Tensors, prefixed, task_of
+from .count_plan import BINS, NOISY_BINS, CountPlan
+from .messages import Tensors, prefixed
 
-BINS, NOISY_BINS = 1000, 16   # of a histogram of scores; every bin gets noise of its own
 TEMPERATURE = 4.0             # bins are equal in sigmoid(logit / TEMPERATURE), which keeps rare outcomes' scores apart
 SPLITS = ("", "test_")        # the prefixes of the validation and the test samples' totals
 GLOBAL = "global"             # the prefix of the global model's totals, beside those of a personalised one
@@ -34,12 +35,13 @@ def shapes(plan: Plan) -> dict[str, tuple[int, ...]]:
     `counts` are by group, label and prediction. `scores` are histograms by group, ranked class, and whether a sample
     is of that class. `errors` holds each group's count, absolute and squared error, mean outcome and its variance.
     """
-    task, groups = task_of(plan.experiment), len(plan.world.data.groups)
-    if not task.labels:
+    e, data = plan.experiment, plan.world.data
+    groups, labels = len(data.groups), len(data.labels)
+    if data.kind != "classification":
         return {"loss": (), "errors": (groups, 5)}
-    found: dict[str, tuple[int, ...]] = {"loss": (), "counts": (groups, len(task.labels), len(task.labels))}
-    if task.table and task.table.ranks:
-        found["scores"] = (groups, len(ranked_classes(plan.world)), 2, NOISY_BINS if task.noisy_counts else BINS)
+    found: dict[str, tuple[int, ...]] = {"loss": (), "counts": (groups, labels, labels)}
+    if CountPlan.of(e, plan.world.revision).has_scores:
+        found["scores"] = (groups, len(ranked_classes(plan.world)), 2, NOISY_BINS if e.task.has_noisy_counts else BINS)
     return found
 
 
@@ -59,19 +61,23 @@ def needs_only_accuracy(world: World) -> bool:
 
 def _compares_with_global(plan: Plan) -> bool:
     e = plan.experiment
-    return e.local.has_global_model and e.personalised and not task_of(e).noisy_counts
+    return e.local.has_global_model and e.personalised and not e.task.has_noisy_counts
 
 
 @torch.no_grad()
-def evaluation(plan: Plan, state: State) -> Tensors:
-    """The exact totals of the one site in `plan.panel`."""
+def evaluation(plan: Plan, state: State, offsets: Tensor | None, test_ids: Tensor | None) -> Tensors:
+    """The exact totals of the one site in `plan.panel`, given its logit `offsets` and any IDs of its test samples."""
     splits = Samples.held_out(plan.world, plan.panel, scored_clients(plan, state)), Samples.test_set(plan.world)
+    weights = [torch.ones(len(samples.rows), dtype=torch.int64) for samples in splits]
+    if plan.experiment.task.has_noisy_counts and plan.world.protects_persons:
+        assert plan.world.shards.ids is not None and test_ids is not None
+        weights = [person_shares(plan.world.shards.ids[splits[0].rows]), person_shares(test_ids)]
 
     def of_model(world: World, model: Tensor, offsets: Tensor | None) -> Tensors:
-        return {split + name: values for split, samples in zip(SPLITS, splits, strict=True)
-                for name, values in _totals(plan, world, model, samples, state.round, offsets).items()}
+        return {split + name: values for split, samples, its in zip(SPLITS, splits, weights, strict=True)
+                for name, values in _totals(plan, world, model, samples, its, state.round, offsets).items()}
 
-    found = of_model(*plan.predictors(state, plan.panel), plan.logit_offsets(state))
+    found = of_model(*plan.predictors(state, plan.panel), offsets)
     if not _compares_with_global(plan):
         return found
     shared = of_model(plan.world, state.model[None], None)
@@ -80,11 +86,12 @@ def evaluation(plan: Plan, state: State) -> Tensors:
     return found | prefixed(GLOBAL, shared)
 
 
-def _totals(plan: Plan, world: World, model: Tensor, samples: Samples, round: int, offsets: Tensor | None) -> Tensors:
-    found = {name: torch.zeros(shape, dtype=torch.float64 if name in ("loss", "errors") else torch.int64)
+def _totals(plan: Plan, world: World, model: Tensor, samples: Samples, weights: Tensor, round: int,
+            offsets: Tensor | None) -> Tensors:
+    found = {name: torch.zeros(shape, dtype=torch.float64 if name in ("loss", "errors") else weights.dtype)
              for name, shape in shapes(plan).items()}
     # Noise hides one sample only if that cannot change the predictions for the others in its batch.
-    if alone := task_of(plan.experiment).noisy_counts and not world.separates_samples:
+    if alone := plan.experiment.task.has_noisy_counts and not world.separates_samples:
         samples = samples._replace(owner=torch.arange(len(samples.rows)))
     batches = [*batches_of(world, model, samples, recorded_metrics(world), round, in_threads, Series(alone))]
     if not batches:
@@ -96,12 +103,12 @@ def _totals(plan: Plan, world: World, model: Tensor, samples: Samples, round: in
         for g in group.unique():
             found["errors"][g] = _errors(predicted[group == g], y[group == g])
         return found
-    found["counts"].index_put_((group, y, predicted), torch.tensor(1), accumulate=True)
+    found["counts"].index_put_((group, y, predicted), weights, accumulate=True)
     for i, label in enumerate(ranked_classes(world) if "scores" in found else ()):
         bins = found["scores"].shape[-1]
         position = (scores[:, label].logit() / TEMPERATURE).sigmoid().nan_to_num(0.5)
         cell = group, (y == label).long(), (position * bins).long().clamp(max=bins - 1)
-        found["scores"][:, i].index_put_(cell, torch.tensor(1), accumulate=True)
+        found["scores"][:, i].index_put_(cell, weights, accumulate=True)
     return found
 
 

@@ -6,12 +6,14 @@ import json
 import traceback
 from collections.abc import Callable
 from datetime import datetime
+from itertools import zip_longest
 from pathlib import Path
 from typing import Any
 
 from safetensors.torch import save
 
 from ..compat.revisions import Change
+from ..core.errors import BadInput
 from ..core.files import write_whole
 from ..core.spec.auto import AUTO
 from ..core.spec.part import parts_in
@@ -23,7 +25,7 @@ from ..core.version import __version__
 from ..engine.build_world import trains_privately
 from ..engine.plan import Plan
 from ..experiments.experiment import Experiment
-from ..parts.net.model_file import ModelFile
+from ..parts.net.model_file import ModelFile, read_source
 from ..parts.task.site_parts import ALLOWED
 from .client import SiteClient
 from .costs import Costs, Reply
@@ -45,7 +47,6 @@ from .messages import (
 from .proposal import proposal
 from .replies import Replies
 from .site import Site, printable, summary_digest
-from .totals import evaluation
 
 
 def parsed(text: str) -> Experiment:
@@ -63,6 +64,14 @@ def parsed(text: str) -> Experiment:
         raise ValueError("the experiment is not written out in full")
     refuse(task_of(e).noise_problems(e))
     return e
+
+
+def _is_installed(file: Path) -> bool:
+    """Whether a model's file has the hash that it is named after."""
+    try:
+        return read_source(file)[1] == file.stem
+    except BadInput:
+        return False
 
 
 class Worker:
@@ -85,6 +94,8 @@ class Worker:
                 reason, details = "error", traceback.format_exc()
             if details != self._last:
                 self.log(details)
+            if reason == "budget" and (budget := self.site.member.epsilon):
+                return pack({"refused": reason, "remaining": self.site.ledger.remaining(budget)})
             return pack({"refused": reason})
 
     def export(self) -> None:
@@ -146,7 +157,9 @@ class Worker:
         site, costs, name = self.site, self._costs, self._approval(self._costs)
         if site.member.epsilon and not trains_privately(e):
             raise Refusal("budget", "the experiment does not use DP-SGD")
-        if missing := [file.stem for file in self._model_files(e) if not file.exists()]:
+        if site.member.epsilon and not costs.has_ledgers_unit:
+            raise Refusal("unit", "the experiment protects samples, and the budget is per person")
+        if missing := [file.stem for file in self._model_files(e) if not _is_installed(file)]:
             raise Refusal("model", f"no file with the SHA-256 {missing[0]} is installed (fedlab site join --model)")
         if site.approval(name, "declined").exists():
             raise Refusal("declined", f"experiment {experiment_id(e)}")
@@ -166,9 +179,12 @@ class Worker:
     def _require_own_data(self, e: Experiment) -> None:
         member, task, summary = self.site.member, task_of(e), self.site.member.summary(self.table)
         # Named twice, the site could be given another's size, and so evaluate the samples that it trains on.
-        own = [[*counts] for name, counts in zip(task.clients, task.counts, strict=True) if name == member.name]
+        reported = zip_longest(task.clients, task.counts, task.validation_sizes, task.persons)
+        own = [([*counts], validation, persons and [*persons])
+               for name, counts, validation, persons in reported if name == member.name]
         if (task.table is None or (task.sha256, task.table.agreed) != (member.sha256, member.table.agreed)
-                or own != [summary["counts"]] or summary_digest(summary) not in task.summaries):
+                or own != [(summary["counts"], summary.get("validation"), summary.get("persons"))]
+                or summary_digest(summary) not in task.summaries):
             raise Refusal("data", "the experiment describes another study, schema or file")
         if member.noisy_counts and not task.noisy_counts:
             raise Refusal("exact", "the experiment asks for exact counts")
@@ -196,7 +212,7 @@ class Worker:
                 self._require_budget(costs, costs.replies[costs.replies.index((step, number)):])
                 self.site.ledger.charge(*cost)
             if step == "evaluate":
-                reply, own = evaluation(client.plan, state), Tensors()
+                reply, own = client.totals(state), Tensors()
                 if task_of(e).noisy_counts:
                     reply = noisy_evaluation(reply, costs.count_noise(number))
             elif step == "train":

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import math
+import warnings
 from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Never
@@ -15,6 +16,7 @@ from ..core.errors import BadInput
 from ..core.spec.keywords import refuse_unknown
 from ..engine.executors import Executor
 from ..experiments.experiment import Experiment
+from ..parts.privatise.clipping import NO_NOISE
 from ..runs.report.predictions import group_counts, last_of_groups
 from ..runs.report.primary_metric import PrimaryMetric
 from ..runs.run import Run
@@ -66,8 +68,11 @@ def privacy_tradeoff(experiment: Experiment, epsilons: Iterable[float] | None = 
     """
     refuse_unknown(privacy_tradeoff, unknown)
     design = Design.of(experiment, epsilons, gap, device)
-    return PrivacyTradeoff(design, sweep(design.experiment, design.axes, seeds, out, executor, device,
-                                         progress=progress, workers=workers))
+    with warnings.catch_warnings():
+        warnings.filterwarnings("ignore", f".*{NO_NOISE}")   # the runs that only clip are meant to have none
+        results = sweep(design.experiment, design.axes, seeds, out, executor, device, progress=progress,
+                        workers=workers)
+    return PrivacyTradeoff(design, results)
 
 
 def _counts(run: Run, of_clients: bool) -> np.ndarray | None:

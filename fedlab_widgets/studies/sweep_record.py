@@ -19,6 +19,7 @@ from ..core.events import Warned
 from ..core.notes import Note
 from ..core.spec.guarantee import Caveat, Guarantee
 from ..drawing.chart import last_of
+from ..runs.privacy.privacy_guarantees import guarantee_notes
 from ..runs.report.run_metrics import NO_METRICS, TOTALS, Metric, _curves, curve, final_values, guarantee
 from ..runs.run import Run
 from ..runs.store.folder_lock import write_shared
@@ -93,7 +94,8 @@ def _reported(run: Run) -> dict[str, Any]:
 
 
 def _warnings(run: Run) -> list[str]:
-    return [Note(event.text) if event.note else event.text for event in run.events if isinstance(event, Warned)]
+    said = [Note(event.text) if event.note else event.text for event in run.events if isinstance(event, Warned)]
+    return [*said, *guarantee_notes(run)]
 
 
 def topic(warning: str) -> str:

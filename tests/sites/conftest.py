@@ -3,6 +3,7 @@
 import tarfile
 from concurrent.futures import Future
 from pathlib import Path
+from types import SimpleNamespace
 
 import numpy as np
 import pandas as pd
@@ -92,6 +93,7 @@ def direct(tmp_path, files, schema, monkeypatch):
         return Direct(tmp_path, files, schema, **options)
 
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("fedlab_widgets.sites.site.secrets", SimpleNamespace(token_hex=lambda _: "secret"))
     monkeypatch.setattr(roster, "RETRY", 0.05)
     return make
 

@@ -20,8 +20,9 @@ from .test_worker import ask, small
 pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.long]
 # Several tests use full batches, whose epsilon has a formula and is quick.
 LOCAL = fl.Reweigh(scope="local")
-MITIGATIONS = slow_except([*sorted(ALLOWED["fairness"] - {"prop_fair"}), LOCAL],   # which DP-SGD always refuses
-                          ["reweigh", "fair_thresholds", "qffl", LOCAL])
+ODDS = fl.FairThresholds(gap="odds")
+MITIGATIONS = slow_except([*sorted(ALLOWED["fairness"] - {"prop_fair"}), LOCAL, ODDS],   # which DP-SGD refuses
+                          ["reweigh", "fair_thresholds", "qffl", LOCAL, ODDS])
 
 
 def constant_noise(monkeypatch, value):
@@ -72,7 +73,8 @@ def test_mitigations_under_dp_sgd_equal_the_simulation_given_its_noise(fairness,
     sites = direct(schema=declared, epsilon=8)
     real = sites.run(local=fl.PrivateSGD(epsilon=8, batch=1000, steps=2, lr=1), fairness=fairness, net=fl.Logistic())
     assert real.status == "finished", sites.said[-1]
-    simulated = fl.run(real.experiment.changed(task=fl.Sites.simulated(files, declared)), progress=False)
+    folders = {name: site.folder for name, site in sites.sites.items()}   # with their secret splits
+    simulated = fl.run(real.experiment.changed(task=fl.Sites.simulated(folders, declared)), progress=False)
     torch.testing.assert_close(real.tensor("model"), simulated.tensor("model"))
     assert (real.counts() == simulated.counts()).all() and real.history.bytes_up.equals(simulated.history.bytes_up)
     assert [site.ledger.epsilon() for site in sites.sites.values()] == pytest.approx([8] * 3, rel=0.005)
@@ -86,7 +88,7 @@ def test_a_statistic_has_secret_noise_of_the_size_that_is_charged(direct, monkey
     e = small(sites, local=fl.PrivateSGD(), fairness="reweigh")
     assert answers("a").equal(answers("a")) and not answers("a").equal(answers("b"))
     constant_noise(monkeypatch, 1.0)
-    assert float(answers("c").sum() - 128) / 4 == pytest.approx(sites.sites["va"].ledger.entries()[0].noise_multiplier)
+    assert float(answers("c").sum() - 120) / 4 == pytest.approx(sites.sites["va"].ledger.entries()[0].noise_multiplier)
     assert sites.sites["va"].ledger.entries()[0].steps == 3 and not answers("a", fairness=LOCAL).any()
     for step, round in (("answer", 0), ("final", 2), ("initial", 1)):
         assert ask(sites, e, steps=(step,), round=round) == ({"refused": "unsupported"}, {})
@@ -110,7 +112,7 @@ def test_the_noise_on_counts_adds_up_to_the_runs_epsilon(metrics, direct, declar
 
 def test_a_site_with_noisy_counts_sends_no_exact_ones(direct, files, declared, refused):
     refused(lambda: direct(schema=declared, noisy_counts=True), "--epsilon")
-    exact, sites = direct(schema=declared).task, direct(schema=declared, epsilon=3, noisy_counts=True)
+    exact, sites = direct(schema=declared, epsilon=3).task, direct(schema=declared, noisy_counts=True)
     assert sites.task.counts != exact.counts and [*map(sum, sites.task.counts)] == [*map(sum, exact.counts)]
     assert direct(schema=declared).task == sites.task and len(sites.sites["va"].ledger.entries()) == 1   # drawn once
     private = fl.PrivateSGD(epsilon=2.9, epochs=1, batch=1000)
@@ -118,7 +120,7 @@ def test_a_site_with_noisy_counts_sends_no_exact_ones(direct, files, declared, r
     refused(sites.run, "PrivateSGD")
     run = sites.run(local=private)
     assert run.status == "finished" and 2.9 < run.history.site_epsilon.iloc[-1] <= 3
-    assert run.counts().min() >= 0 and run.counts().sum((1, 2, 3)).tolist() == [48, 47, 32]
+    assert run.counts().min() >= 0 and run.counts().sum((1, 2, 3)).tolist() == [*exact.validation_sizes]
     assert run.privacy_report()["evaluation"].covered == "yes" and math.isnan(run.history.loss.iloc[-1])
     refused(lambda: direct(schema=declared.model_copy(update={"test": 0.3})), "--epsilon")   # the samples would mix
 

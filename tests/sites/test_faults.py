@@ -144,9 +144,9 @@ def test_an_absent_site_is_reported_and_decides_no_best_round(direct):
     sites.fault = lambda site, ask: b"" if site == "va" and ask["round"] > 1 else None
     e = stateful(sites, **{"evaluate.patience": 1, "evaluate.monitor": "test"})
     run = fl.run(e, executor=sites.executor(3, 2), progress=False)
-    assert run.best_round == 1 and len(run.rows) == 5 and run.history.samples_tested.tolist() == [158, *[118] * 4]
+    assert run.best_round == 1 and len(run.rows) == 5 and run.history.samples_tested.tolist() == [170, *[128] * 4]
     assert [event.round for event in run.events if "va " in getattr(event, "text", "")] == [2, 3, 4, 5]
-    assert "118 test samples" in run.methods_text()
+    assert "128 test samples" in run.methods_text()
 
 
 @pytest.mark.parametrize("size", [1, 2])

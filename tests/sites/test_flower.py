@@ -21,7 +21,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.cli import _status
 from fedlab_widgets.sites import link
 from fedlab_widgets.sites.keys import LOOPBACK, certificate, node_keys
-from fedlab_widgets.sites.programs import Program, RelaySocket, as_user, flower, flower_environment, free_port
+from fedlab_widgets.sites.programs import Program, RelaySocket, as_user, flower, flower_environment, free_port, listens
 from fedlab_widgets.sites.serve import isolation
 from fedlab_widgets.sites.site import Site
 
@@ -121,7 +121,7 @@ def test_a_stored_study_trains_across_a_lost_message_and_a_lost_relay(stored_pil
             patch.setattr(link.Link, "_send", lambda *_: patch.undo())
             e = fl.Experiment(task=study.task, method=fl.Scaffold(), rounds=2)
         run = fl.run(e, executor=study.executor(), progress=False, on_round=lose_the_relay)
-    simulated = e.changed(task=fl.Sites.simulated({"hungarian": "hungarian.csv"}, e.task.table))
+    simulated = e.changed(task=fl.Sites.simulated({"hungarian": "hungarian"}, e.task.table))
     assert killed and run.tensor("model").equal(fl.run(simulated, executor=fl.Stacked(chunk=1)).tensor("model"))
     assert [*Path("hungarian").glob("exports/*/model.pt2")]
 
@@ -189,3 +189,17 @@ def test_the_local_socket_needs_its_secret():
         with pytest.raises(AuthenticationError):
             Client((LOOPBACK, int(port)), authkey=b"wrong")
         assert Client((LOOPBACK, int(port)), authkey=secret.encode()).recv_bytes() == b"hello"
+
+
+def test_a_removed_site_is_admitted_again_and_caddy_is_restarted(files, schema, tmp_path, refused):
+    port = free_port()
+    with fl.Sites.create(tmp_path / "study", f"{LOOPBACK}:{port}", schema, invite="other") as study:
+        key = Site.join(study.invite("va"), files["va"], tmp_path / "va", str).public_key
+        refused(lambda: study.admit("other", key), "'va'")
+        study.admit("va", key)
+        study.remove("va")
+        study.admit("va", key)
+        assert [*study._link._nodes] == ["va"]
+        (caddy,) = (child for child in psutil.Process(study._proxy._program.process.pid).children())
+        caddy.kill()
+        until(lambda: not alive([caddy]) and listens(LOOPBACK, port))

@@ -87,7 +87,7 @@ def test_the_operator_saw_every_message_of_a_run(method, direct):
 
 def test_local_statistics_and_error_details_stay(direct, monkeypatch):
     sites = direct()
-    for scope, total in (("local", 0), ("global", 128)):
+    for scope, total in (("local", 0), ("global", 120)):
         _, reply = ask(sites, small(sites, fairness=fl.Reweigh(scope=scope)), steps=("answer",))
         assert reply["answer/answers"].sum() == total
     monkeypatch.setattr(SiteClient, "train", lambda *_: float("Mrs \x1b[2JMiller"))
@@ -108,7 +108,7 @@ def test_dp_sgd_has_noise_and_batches_that_the_seed_does_not_give(direct):
     private = fl.PrivateSGD(steps=1, batch=128, noise_multiplier=3, clip=2)
     noisy = small(sites, net=fl.MLP(hidden=(1000,)), local=private)
     first, again, second = (ask(sites, noisy, zeros(noisy), run=run) for run in "aab")
-    assert float((update(first) - update(second)).std()) == pytest.approx(2**0.5 * 0.1 * 3 * 2 / 128, rel=0.05)
+    assert float((update(first) - update(second)).std()) == pytest.approx(2**0.5 * 0.1 * 3 * 2 / 120, rel=0.05)
     assert torch.equal(update(first), update(again)) and first[0] == again[0] != second[0]   # nothing to average
     assert first[1]["train/loss"].isnan().all()
     sampled = small(sites, local=fl.PrivateSGD(steps=1, noise_multiplier=0))

@@ -1,27 +1,40 @@
 """Epsilon from below: the formula, that an attack finds missing noise and else stays below, and what is refused."""
 
-import json
 import math
-from pathlib import Path
+from dataclasses import replace
 
 import numpy as np
 import pandas as pd
 import pytest
+from dp_accounting import get_epsilon_gaussian
 
 import fedlab_widgets as fl
 from fedlab_widgets.experiments.recipes import BOOK
-from fedlab_widgets.studies.audit_privacy import epsilon_lower_bound
+from fedlab_widgets.studies.audit.evidence import Evidence
 
-ORACLE = json.loads((Path(__file__).parents[1] / "oracles" / "privacy.json").read_text())["one_run_audit_table"]
 PRIVATE = [name for name, entry in BOOK.items() if entry.experiment.privatise and entry.experiment.privatise.central
            and "values" in entry.experiment.privatise.takes]   # counts cannot be audited
 
 
-class Forgetful(fl.Gaussian):
-    """Promises noise and adds none."""
+def weakened(kind, factor):
+    """A mechanism that adds only a fraction of the noise that it accounts for."""
+    class Central(fl.Gaussian):
+        def noise(self, total, ledger, sensitivity, key, mine):
+            return super().noise(total, ledger, sensitivity * factor, key, mine)
 
-    def noise(self, total, ledger, sensitivity, key, mine):
-        return total, mine
+    class OnClients(fl.LocalNoise):
+        def client(self, rows, keys, ledger):
+            return super().client(rows, keys, replace(ledger, noise_multiplier=ledger.noise_multiplier * factor))
+
+    class InSteps(fl.PrivateSGD):
+        def _noise(self, world, sizes):
+            return super()._noise(world, sizes) * factor
+
+    if kind in ("sample", "person"):
+        x = np.random.default_rng(0).normal(size=(600, 2))
+        return {"task": fl.from_arrays(x, x[:, 0] > 0, split_by_id=np.arange(600) // 2), "privatise": None,
+                "partition": fl.IID(clients=1), "local": InSteps(epsilon=3, unit=kind, epochs=1)}
+    return {"privatise": Central(epsilon=3) if kind == "central" else OnClients(epsilon=3, mechanism=kind)}
 
 
 @pytest.fixture(scope="module")
@@ -31,37 +44,39 @@ def private():
                          aggregate=fl.Mean(weights="uniform", denominator="expected"))
 
 
-@pytest.mark.parametrize("row", ORACLE["rows"], ids=lambda row: f"{row['correct']} of {row['guesses']}")
-def test_the_bound_is_that_of_another_program(row):
-    found = epsilon_lower_bound(row["canaries"], row["guesses"], row["correct"], row["delta"])
-    assert found == pytest.approx(row["epsilon_lower"], abs=1e-6)
+@pytest.mark.parametrize("noise", ["normal", "laplace"])
+def test_the_bound_stays_below_the_true_epsilon_and_the_estimate_near_it(noise):
+    draw = getattr(np.random.default_rng(0), noise)
+    true = get_epsilon_gaussian(1, 1e-5) if noise == "normal" else 1.0
+    found = [Evidence(draw(1, size=1500), draw(0, size=10_000), 1e-5) for _ in range(20)]
+    assert all(true / 4 < each.best_attack().epsilon < true for each in found)
+    assert np.mean([each.estimate() for each in found]) == pytest.approx(true, rel=0.05)
 
 
-def test_no_right_guess_refutes_nothing():
-    assert epsilon_lower_bound(canaries=400, guesses=200, correct=0, delta=1e-5) == 0
+@pytest.mark.long
+@pytest.mark.cases("all")
+@pytest.mark.parametrize("seeds", [1, pytest.param(10, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("kind", ["central", "gaussian", "laplace", "sample", "person"])
+def test_a_quarter_of_the_noise_is_caught_and_all_of_it_passes(private, kind, seeds):
+    for factor, verdict in ((1, "consistent"), (0.25, "contradicted")):
+        for seed in range(seeds):
+            found = fl.audit_privacy(private.changed(**weakened(kind, factor), seed=seed))
+            assert found.verdict == verdict and found.epsilon == pytest.approx(3, rel=0.01)
+            assert found.epsilon_lower <= found.epsilon_estimate
 
 
-def test_the_bound_is_below_what_is_reported_and_above_it_where_noise_is_missing(private):
-    kept = fl.audit_privacy(private)
-    assert 0 < kept.epsilon_lower < kept.epsilon < 2 and kept == fl.audit_privacy(private)
-    broken = fl.audit_privacy(private.changed(privatise=Forgetful(noise_multiplier=4.0)))
-    assert broken.epsilon_lower > broken.epsilon == kept.epsilon
-
-
-@pytest.mark.parametrize("without", [{"privatise": None}, {"privatise.noise_multiplier": 0}], ids=str)
-def test_without_noise_the_bound_exceeds_1_and_epsilon_is_infinite(private, without):
-    found = fl.audit_privacy(private.changed(**without))
-    assert found.epsilon_lower > 1 and found.epsilon == math.inf and found.correct == found.guesses == 200
-    assert str(found) in found._repr_html_() and "infinite, because no noise is added" in str(found)
+@pytest.mark.long
+def test_an_audit_knows_when_it_is_too_weak(private):
+    assert fl.audit_privacy(private.changed(**weakened("central", 0))).verdict == "contradicted"
+    for change in (weakened("central", 0.7), {"privatise.epsilon": 30}):
+        assert fl.audit_privacy(private.changed(**change)).verdict == "inconclusive"
+    found = fl.audit_privacy(private.changed(privatise=None))
+    assert found.epsilon_lower > 5 and found.epsilon == math.inf and found.correct == found.guesses
 
 
 @pytest.mark.parametrize(("change", "words"), [
-    ({"partition.clients": 199}, ("partition = iid", "199", "200", "partition.clients")),
-    ({"net": fl.MLP(hidden=(1,)), "schedule.clients": (3, 4)}, ("2 eligible clients",)),
-    ({"net": fl.MLP(hidden=(1,))}, ("net = mlp", "85 transmitted", "larger model")),
-    ({"privatise": fl.LocalNoise()}, ("privatise = local_noise", "'gaussian'")),
-    ({"privatise": None, "local": fl.PrivateSGD()}, ("local = private_sgd", "'sgd'")),
-    ({"privatise": None, "evaluate.readings": fl.Decomposition(epsilon=1.0)}, ("epsilon = 1", "tables", "'gaussian'")),
+    ({"local": fl.PrivateSGD()}, ("local = private_sgd", "privatise = gaussian")),
+    ({"privatise": None, "evaluate.readings": fl.Decomposition(epsilon=1.0)}, ("epsilon", "tables", "'gaussian'")),
 ], ids=lambda value: next(iter(value)) if isinstance(value, dict) else "")
 def test_what_canaries_say_nothing_of_is_refused(private, refused, change, words):
     refused(lambda: fl.audit_privacy(private.changed(**change)), *words)

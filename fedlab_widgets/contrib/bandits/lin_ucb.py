@@ -251,8 +251,7 @@ class LinUCB(ServerStep):
             "Counting the noise of one silo (our interpretation of the earlier analysis that the paper corrects) "
             f"gives {self.ridge(world, 1):.4g}")
         yield PrivacyNote(
-            f"rewards are clipped to {self.bound:g} and features to norm 1, which the guarantee requires. The noise "
-            "is reproducible from the seed, so it demonstrates the mechanism and gives no real protection")
+            f"rewards are clipped to {self.bound:g} and features to norm 1, which the guarantee requires")
         if self.fresh:
             yield PrivacyNote(
                 "a user's influence on later choices in the same batch and silo is not accounted for, as in the "

@@ -8,7 +8,6 @@ from torch import Tensor
 
 from ...core.layout import Columns
 from ...core.messages import Message, Protection
-from ...core.notes import PrivacyNote
 from ...core.random import seeds
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import OMIT_DEFAULT, part, slot
@@ -272,11 +271,6 @@ class PrefixExtension(ServerStep):
         if self.k > width:
             yield Problem(f"local.k = {self.k} exceeds the list size, net.width = {width}",
                           f"set net.width to {self.k} or more", "local.k net.width")
-
-    def remarks(self, plan):
-        yield PrivacyNote(
-            "the users' reports are randomised with the run's seed, and anyone who knows it can recover their "
-            "items: this demonstrates the mechanism and gives no real protection")
 
     def figures(self, plan, state):
         return tree_views.figures(self, plan, state)

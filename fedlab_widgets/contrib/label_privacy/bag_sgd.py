@@ -138,11 +138,7 @@ class BagSGD(Local):
             yield (f"local.rho = 0 leaves the model underdetermined: the bags give {shares:,} label proportions for "
                    f"{weights:,} parameters; set local.rho above 0, or choose a smaller bag or model")
         if self.epsilon is not None:
-            yield PrivacyNote(
-                f"epsilon = {self.epsilon:g} protects any one sample's label (replace-one) from the server and "
-                "anyone who sees the model; features and the assignment of samples to clients are treated as "
-                "public. Per-client metrics use the true labels and are not covered. The noise is derived from the "
-                "seed, so it demonstrates the mechanism but gives no real protection")
+            yield PrivacyNote("per-client metrics use the true labels, and epsilon does not cover them")
 
     def figures(self, plan: Any, state: State) -> dict[str, float]:
         """Return the bag loss on validation bags, which can be used to tune rho without individual labels."""

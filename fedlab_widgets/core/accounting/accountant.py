@@ -91,8 +91,17 @@ class Everyone:
 class Ledger:
     """The privacy account of a run: a pure function of its fields, so a resumed run reports the same.
 
-    ``noise_multiplier`` is noise std / clip length; ``delta`` the chance that the epsilon bound may fail.
-    ``other_cost`` is the sum of 1 / z^2 over further Gaussian mechanisms without sampling (see `budget`).
+    It accounts for a Gaussian mechanism in every round. Your own mechanism returns one from `ledger`.
+
+    Args:
+        sampling: How the clients are sampled, as `ledger` receives it.
+        noise_multiplier: The standard deviation of the noise, divided by the clipping norm.
+        delta: The delta of the guarantee.
+        other_cost: The sum of 1 / z^2 over further Gaussian mechanisms without sampling (see `budget`).
+
+    Example:
+        >>> round(Ledger(Everyone(), noise_multiplier=4.0, delta=1e-5).epsilon(rounds=1), 2)
+        0.93
     """
     sampling: PoissonSampling | FixedSampling | InTurnSampling | Everyone
     noise_multiplier: float

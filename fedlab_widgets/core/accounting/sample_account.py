@@ -38,6 +38,7 @@ class SampleAccount:
     delta: float
     has_target: bool = False
     is_quick: bool = False   # whether the run has `Change.QUICK_CALIBRATION`
+    attempts: int = 1        # how often the statistics before the first round and after the last may have been drawn
 
     def epsilon(self, clients: Iterable[tuple[int, int]], finished: bool) -> float:
         """The largest epsilon of these clients, each given by its size and the rounds that it participated in."""
@@ -52,7 +53,8 @@ class SampleAccount:
 
     def _largest(self, rounds: Mapping[int, int], finished: bool) -> float:
         """Halve the group of sizes with the highest bound, until that bound is a client's own epsilon."""
-        each, other = self.statistics.cost(1, first=False, last=False), self.statistics.cost(0, last=finished)
+        each = self.statistics.cost(1, first=False, last=False)
+        other = self.attempts * self.statistics.cost(0, last=finished)
 
         def bounded(sizes: list[int]) -> tuple[float, list[int]]:
             worst = RoundLoss(self.workloads[sizes[0]].rate, self.workloads[sizes[-1]].steps,

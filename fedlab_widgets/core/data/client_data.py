@@ -14,6 +14,7 @@ from ..errors import BadInput
 from ..random import seeds
 from .activation import Activation
 from .lazy_inputs import LazyInputs
+from .persons import NO_IDS, Persons
 from .stratify import stratified
 from .targets import IGNORE, KINDS, infer_kind
 
@@ -84,6 +85,7 @@ class Data:
     is_validation: Tensor | None = None   # bool [N]: the user's own validation set, whose client and index may be -1
     test_client: Tensor | None = None     # like `client`, -1 for none; in a world, the clients are the partition's
     test_index: Tensor | None = None      # like `index`, if the test set was split off the user's dataset
+    held_out: Tensor | None = None        # bool [N]: the samples that `validation` stands for, if no seed draws them
 
     def __post_init__(self) -> None:
         if self.kind not in ("", *KINDS):
@@ -131,6 +133,8 @@ class Shards:
     # value of `holder` that marks each client's samples [N]. It is the client's ID unless clients shared their samples.
     holder: Tensor | None = None
     holder_by_client: Tensor | None = None
+    ids: Tensor | None = None   # [rows] on the CPU, as in `Data`
+    site_persons: Persons | None = None   # at a real site, which knows only the number of the other sites' persons
 
     @classmethod
     def of(cls, data: Data, owner: Tensor, clients: int, seed: int, holdings: int | None = None,
@@ -151,7 +155,7 @@ class Shards:
         order = draw.argsort(stable=True)
         order = order[held[order]]
         keys = {name: getattr(data, name)[order] for name in ("times", "ids") if getattr(data, name) is not None}
-        given = data.is_validation
+        given = data.held_out if data.is_validation is None else data.is_validation
         if keys or given is not None:
             out = held_out_together(owner[order], held_out, seed, **keys) if given is None else given[order]
             train, order = owner[order[~out]].bincount(minlength=len(count)), torch.cat([order[~out], order[out]])
@@ -162,7 +166,8 @@ class Shards:
         order = order[owner[order].argsort(stable=True)]
         offsets = count.cumsum(0) - count
         x, y, group = (selected(values, order, device, dtype) for values in (data.x, data.y, data.group))
-        return cls(x, y, group, offsets[which], count[which], train[which], order.cpu())
+        return cls(x, y, group, offsets[which], count[which], train[which], order.cpu(),
+                   ids=None if data.ids is None else data.ids[order].cpu())
 
     @property
     def clients(self) -> int:
@@ -171,6 +176,13 @@ class Shards:
     @cached_property   # looked up in every chunk, and O(N)
     def largest(self) -> int:
         return int(self.train.max())
+
+    @cached_property
+    def persons(self) -> Persons:
+        """The training samples by ID."""
+        if self.ids is None:
+            raise BadInput("; ".join(NO_IDS))
+        return self.site_persons or Persons.of(self.ids, self.offsets, self.train)
 
     def owners(self) -> tuple[Tensor, Tensor]:
         """For each sample [rows], on the CPU: the first client that holds it, and whether it is a training sample."""
@@ -185,7 +197,7 @@ class Shards:
 
     def samples(self, positions: Tensor) -> dict[str, Any]:
         """The fields that hold a value for each sample, at these positions."""
-        names = ("x", "y", "group", "source", "true_y", "holder")
+        names = ("x", "y", "group", "source", "true_y", "holder", "ids")
         return {name: selected(value, positions, None, None) for name in names
                 if (value := getattr(self, name)) is not None}
 

@@ -15,6 +15,7 @@ from .sklearn_metrics import default_of, is_scorer, unpacked
 if TYPE_CHECKING:
     from .client_data import Data
 
+NOISE_MARGIN = "_noise_margin"   # after a metric's name: half of its 95% interval for the noise on counts
 ALIASES = {"auc": "roc_auc", "auroc": "roc_auc", "dice": "f1", "iou": "jaccard", "rmse": "root_mean_squared_error",
            "mse": "mean_squared_error", "mae": "mean_absolute_error", "mcc": "matthews_corrcoef"}
 FROM_COUNTS = ("accuracy", "balanced_accuracy", *(

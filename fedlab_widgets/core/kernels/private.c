@@ -5,6 +5,9 @@ enum { PASS = 64 };   // samples that go through the model at once
 
 typedef struct { long L; const Dense *layers; const real *x; const long *y; real clip, *room; } Model;
 
+// For each sample of x, how many samples its person has, and room for one person's gradient [P].
+typedef struct { const long *sizes; long P; real *gradient; } Persons;
+
 // Indices into x and y. Optional for each: a share of the loss, further errors [K] of the outputs and prices [classes]
 // of their softmax, which all apply before clipping, and a weight that applies after it.
 typedef struct { const long *rows; const real *share, *extra, *weights, *prices; } Samples;
@@ -97,6 +100,35 @@ static real add_clipped(Model m, Samples s, long first, long count, real *w, rea
     return loss;
 }
 
+// Like `add_clipped`, but as in `person_loop.py`. The samples of a person follow each other.
+static real add_persons(Model m, Persons p, Samples s, long first, long count, real *w, real *g) {
+    real loss = 0, clip = m.clip;
+    m.clip = INFINITY;
+    for (long at = first, size; at < first + count; at += size) {
+        size = p.sizes[s.rows[at]];
+        memset(p.gradient, 0, p.P * sizeof(real));
+        loss += add_clipped(m, s, at, size, w, p.gradient) / size;
+        double weight = 0;
+        FOR(b, size) weight += s.weights ? s.weights[at + b] : 1;
+        real norm = sqrt(squared_norm(p.P, p.gradient)), bound = clip * weight;
+        mix(p.P, 1, g, (norm <= bound ? 1 : bound / norm) / size, p.gradient);
+    }
+    return loss;
+}
+
+// `PrivateKernel.person_sums`: w, total [C, P]; rows, weights [C, B]; prices [C, B, classes]; count, loss [C].
+int person_sums(long L, const Dense *layers, const real *x, const long *y, double clip, long C, long B,
+                const long *rows, const long *count, const real *weights, const real *prices, const long *sizes,
+                long P, real *w, real *total, real *loss) {
+    Model m = {L, layers, x, y, clip, room_for(L, layers)};
+    Persons p = {sizes, P, zeros(P * sizeof(real))};
+    if (!m.room || !p.gradient) return free(m.room), free(p.gradient), 1;
+    Samples samples = {rows, 0, 0, weights, prices};
+    FOR(i, C) loss[i] = add_persons(m, p, samples, i * B, count[i], w + i * P, total + i * P);
+    free(m.room), free(p.gradient);
+    return 0;
+}
+
 // `PrivateKernel.clipped_sum`: w, total [C, P]; rows, share, weights [C, B]; extra [C, B, K]; loss [C].
 int clipped_sum(long L, const Dense *layers, const real *x, const long *y, double clip, long C, long B,
                 const long *rows, const real *share, const real *extra, const real *weights, long P, real *w,
@@ -117,14 +149,17 @@ int clipped_sum(long L, const Dense *layers, const real *x, const long *y, doubl
 int steps(long L, const Dense *layers, const real *x, const long *y, double clip, long S, long B, const long *client,
           const long *rows, const long *count, const real *weights, const real *prices, const real *normals, long R,
           const long (*ranges)[2], long P, real *w, const real *deviation, const real *size, double lr, double pull,
-          const real *push, real *loss) {
+          const real *push, real *loss, const long *person_sizes) {
     Model m = {L, layers, x, y, clip, room_for(L, layers)};
-    real *g = zeros(P * sizeof(real));
+    real *g = zeros(2 * whole(P) * sizeof(real));
     if (!m.room || !g) return free(m.room), free(g), 1;
+    Persons p = {person_sizes, P, g + whole(P)};
+    Samples samples = {rows, 0, 0, weights, prices};
     FOR(s, S) {
         long i = client[s];
         memset(g, 0, P * sizeof(real));
-        loss[i] += add_clipped(m, (Samples){rows, 0, 0, weights, prices}, s * B, count[s], w + i * P, g) / size[i];
+        if (person_sizes) loss[i] += add_persons(m, p, samples, s * B, count[s], w + i * P, g) / size[i];
+        else loss[i] += add_clipped(m, samples, s * B, count[s], w + i * P, g) / size[i];
         FOR(r, R) {
             long n = ranges[r][1] - ranges[r][0];
             mix(n, 1, g + ranges[r][0], deviation[i], normals);

@@ -15,6 +15,10 @@ UNSTATED = "as the part states"
 SIDE_CHANNEL, SHARED_NOISE = "side channel", "noise shared with a branch"
 FITTED, GIVEN = "preprocessing fitted on the data", "given values treated as public"
 WRONG, UNCHECKED = "the recorded ε is wrong", "run of an earlier version"
+NOT_PERSONS, SEVERAL_CLIENTS = "a person has several samples", "a person is at several clients"
+RANKED_SPLIT, REPEATED = "split of an earlier version", "round repeated with new noise"
+SEEDED = "Noise and keys follow from the run's seed: this simulates the mechanism and protects no real data."
+SECRET = "Batches and noise are secret: they come from the operating system's cryptographic generator."
 
 
 class Caveat(NamedTuple):
@@ -22,6 +26,10 @@ class Caveat(NamedTuple):
 
     kind: str
     text: str
+
+    @property
+    def sentence(self) -> str:
+        return f"Caveat ({self.kind}): {self.text.rstrip('.')}."
 
 
 @dataclass(frozen=True)
@@ -31,8 +39,8 @@ class Guarantee:
     Attributes:
         mechanism: "central DP", "local DP", "distributed DP", "DP-SGD", "label DP", "silo-level DP", "secure
             aggregation", "private thresholds" or "private evaluation"; the name of a custom part.
-        unit: What is protected: "client", "sample", "user", "label" or "update". Where a task's sample is not a
-            record of the data, DP-SGD names it: "window of a text" or "node after propagation".
+        unit: What is protected: "client", "person", "sample", "user", "label" or "update". Where a task's sample is
+            not a record of the data, DP-SGD names it: "window of a text" or "node after propagation".
         slot: The experiment's field that provides the guarantee; filled in when the guarantees are collected.
         relation: How neighbouring datasets differ.
         covers: The outputs that the guarantee applies to.
@@ -43,6 +51,7 @@ class Guarantee:
         warning: Why the epsilon that a run recorded is wrong or may be, or "".
         caveats: What qualifies the guarantee in this experiment or run; filled in likewise.
         spent_on: If epsilon covers several releases, a function from a round to their `breakdown`.
+        seeded: Whether the noise follows from the run's seed, so that whoever guesses that can remove it.
 
     Example:
         >>> print(Guarantee("randomised response", "label", delta=0.0, spent=lambda round: 0.5 * round, rounds=4))
@@ -61,6 +70,7 @@ class Guarantee:
     warning: str = ""
     caveats: tuple[Caveat, ...] = field(default=(), compare=False)
     spent_on: Callable[[int], dict[str, float]] | None = field(default=None, repr=False, compare=False)
+    seeded: bool = True
 
     def epsilon_after(self, round: int) -> float | None:
         """Epsilon after a round, from 0 to `rounds`: an upper bound, infinite without noise."""
@@ -95,6 +105,27 @@ class Guarantee:
     def qualification(self) -> str:
         """What follows epsilon wherever it is shown, such as "; caveat: side channel"; "" without a caveat."""
         return f"; caveat: {', '.join(self.caveat_kinds)}" if self.caveats else ""
+
+    @property
+    def randomness(self) -> str:
+        """Where the noise comes from, and what follows from that, as a sentence."""
+        return SEEDED if self.seeded else SECRET
+
+    @property
+    def terms(self) -> str:
+        """Epsilon with its unit, what it covers, who is trusted and where the noise comes from, as sentences."""
+        return f"{self}. {self.conditions}"
+
+    @property
+    def conditions(self) -> str:
+        """The `terms` without epsilon, which the runs of a sweep may share."""
+        scope = f"Neighbouring datasets: {self.relation}. Covers: {self.covers}. Assumes: {self.assumes}."
+        return f"{scope} {self.randomness}"
+
+    @property
+    def statement(self) -> str:
+        """The `terms` and the text of each caveat: all that a reader of epsilon must know."""
+        return " ".join([self.terms, *(caveat.sentence for caveat in self.caveats)])
 
     def __str__(self) -> str:
         if self.epsilon is None:

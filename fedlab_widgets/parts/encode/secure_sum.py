@@ -144,7 +144,8 @@ class SecureSum(Encode):
         masked = {release.demand.name for release in plan.world.releases if release.masked}
         also = [f"{m.content or m.kind} ({m.declared_by})" for m in side_messages(plan.experiment)
                 if m.kind not in masked]
-        learns = ("the server learns only the sum of the updates" if not also else
+        sums = f"sums of the updates and of the {listed(sorted(masked))}" if masked else "sum of the updates"
+        learns = (f"the server learns only the {sums}" if not also else
                   f"secure aggregation hides the updates, but each client also reveals to the server {listed(also)}")
         text = f"{learns}; per-client metrics are known to the simulation, not to the server"
         yield text if also else PrivacyNote(text)   # other messages may defeat the masks' purpose

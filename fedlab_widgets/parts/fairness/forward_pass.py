@@ -14,13 +14,14 @@ ROWS = 256   # rows of a client that go through its net at once
 
 class Look(NamedTuple):
     """Some rows of clients at places `who` [a] among those asked: outputs [a, B, K], labels, groups, and 1.0 where
-    there is a row, 0.0 where there is none, [a, B]."""
+    there is a row, 0.0 where there is none, and the rows' indices, [a, B]."""
 
     who: Tensor
     outputs: Tensor
     y: Tensor
     group: Tensor
     there: Tensor
+    indices: Tensor
 
 
 @torch.no_grad()
@@ -37,7 +38,7 @@ def looks(world: World, start: Tensor, ids: Tensor) -> Iterator[Look]:
             for rows in torch.arange(first, first + size, device=world.device)[None].split(width, 1) if size else ():
                 x, y = shards.gather(rows)
                 yield Look(rows.new_full((1,), i), world.forward(start[i:i + 1], x), y, shards.group[rows],
-                           start.new_ones(rows.shape))
+                           start.new_ones(rows.shape), rows)
         return
     order = sizes.argsort(descending=True, stable=True)
     sizes, base, lane = sizes[order], shards.offsets[ids][order], torch.arange(width)
@@ -47,7 +48,7 @@ def looks(world: World, start: Tensor, ids: Tensor) -> Iterator[Look]:
         rows = ((base[:a, None] + at + lane) * there).to(world.device)   # row 0 where there is none
         who = order[:a].to(world.device)
         x, y = shards.gather(rows)
-        yield Look(who, world.forward(start[who], x), y, shards.group[rows], there.to(world.device, world.dtype))
+        yield Look(who, world.forward(start[who], x), y, shards.group[rows], there.to(world.device, world.dtype), rows)
 
 
 def by_group(look: Look, values: Tensor, groups: int) -> Tensor:

@@ -1,4 +1,4 @@
-"""Each client's sum of a statistic's terms, with the influence of any one sample bounded."""
+"""Each client's sum of a statistic's terms, with the influence of any one sample or person bounded."""
 
 from __future__ import annotations
 
@@ -19,19 +19,21 @@ from .forward_pass import ROWS, looks
 from .statistic import Sample, Statistic
 
 INPUT_VALUES = 2**18   # that explicit passes score at once
-Piece = tuple[Tensor, Sample]   # the positions [n] of the samples' clients among those asked, and the samples [n, ...]
+Piece = tuple[Tensor, Tensor, Sample]   # for n samples: their clients' positions among those asked, indices, values
 
 
 @torch.no_grad()
 def sample_sums(statistic: Statistic, world: World, start: Tensor, ids: Tensor, clip: bool = True) -> Tensor:
     """The sums [C, A], float64 on the CPU, of the clients `ids` [C] with the weights `start` [C, P]."""
     total = None
-    for who, samples in _pieces(statistic, world, start, ids):
+    for who, indices, samples in _pieces(statistic, world, start, ids):
         # Under vmap a term cannot depend on another sample, or branch on its own.
         terms = torch.vmap(partial(statistic.term, world))(samples).cpu().double().reshape(len(who), -1)
         if clip:
             terms = terms.nan_to_num(0.0, 0.0, 0.0)
             terms = terms * (statistic.bound / terms.norm(dim=1, keepdim=True)).clamp(max=1)
+        if clip and world.protects_persons:   # the mean of a person's terms has their bound
+            terms = terms / world.shards.persons.sizes[indices.cpu(), None]
         if total is None:
             total = terms.new_zeros(len(ids), terms.shape[1])
         total.index_add_(0, who.cpu(), terms)
@@ -43,7 +45,7 @@ def width(statistic: Statistic, world: World) -> int:
     """A, the number of values in a term."""
     model = world.layout.flatten(world.net, world.dtype, world.device)[None]
     with world.seeded("trial", 0, 0):
-        _, samples = next(_pieces(statistic, world.for_trial(), model, world.shards.train.argmax()[None], most=1))
+        *_, samples = next(_pieces(statistic, world.for_trial(), model, world.shards.train.argmax()[None], most=1))
     return torch.vmap(partial(statistic.term, world))(samples)[0].numel()
 
 
@@ -56,7 +58,7 @@ def _pieces(statistic: Statistic, world: World, start: Tensor, ids: Tensor, most
         for look in looks(world, start, ids):
             there = look.there.cpu().nonzero(as_tuple=True)
             fields = look.y, look.group, look.outputs, world.losses(look.outputs, look.y)
-            yield look.who.cpu()[there[0]], Sample(*(field[there] for field in fields))
+            yield look.who.cpu()[there[0]], look.indices[there], Sample(*(field[there] for field in fields))
         return
     scored = _scored_alone
     if separates_weighted_samples(world) and world.has(Change.WEIGHTS_AFTER_CLIPPING):
@@ -64,7 +66,7 @@ def _pieces(statistic: Statistic, world: World, start: Tensor, ids: Tensor, most
     for i, (first, size) in enumerate(zip(shards.offsets[ids].tolist(), shards.train[ids].tolist(), strict=True)):
         for at in range(first, first + size, most):
             indices = torch.arange(at, min(at + most, first + size), device=world.device)
-            yield torch.full((len(indices),), i), scored(world, start[i], indices)
+            yield torch.full((len(indices),), i), indices, scored(world, start[i], indices)
 
 
 def _without_model(world: World, start: Tensor, ids: Tensor, most: int) -> Iterator[Piece]:
@@ -76,7 +78,7 @@ def _without_model(world: World, start: Tensor, ids: Tensor, most: int) -> Itera
     for at in range(0, len(owners), most):
         indices = every[at:at + most]
         nothing = start.new_zeros(len(indices), 0)
-        yield owners[at:at + most], Sample(shards.y[indices], shards.group[indices], nothing, nothing)
+        yield owners[at:at + most], indices, Sample(shards.y[indices], shards.group[indices], nothing, nothing)
 
 
 def _scored_together(world: World, w: Tensor, indices: Tensor) -> Sample:

@@ -117,6 +117,16 @@ class Local(LegacyLocal):
         """Return the rounds, of a run with so many, over which each client spends a target epsilon; None if none."""
         return None
 
+    @property
+    def protects_persons(self) -> bool:
+        """Whether its sample-level guarantee treats all samples of an ID as one."""
+        return self.optimiser_in_force is not self and self.optimiser_in_force.protects_persons
+
+    @property
+    def draws_secret_noise(self) -> bool:
+        """Whether no seed reproduces its training, so that a round cannot be recomputed."""
+        return self.optimiser_in_force is not self and self.optimiser_in_force.draws_secret_noise
+
     def guarantees(self, record: Any) -> Iterator[Guarantee]:
         if self.own_account:   # a promise in words only
             yield Guarantee(self.name, "sample", covers=self.own_account)

@@ -22,7 +22,7 @@ def accumulated_noise(private: PrivateSGD, plan: Plan) -> float:
     """The standard deviation of all the noise in a weight of the global model, under SGD and FedAvg."""
     world = plan.world
     account = private.account_in(world)
-    sizes, clients = world.shards.train[world.shards.train > 0].unique(return_counts=True)
+    sizes, clients = world.protected_counts[world.protected_counts > 0].unique(return_counts=True)
     total, variance = int(sizes @ clients), 0.0
     for size, count in zip(sizes.tolist(), clients.tolist(), strict=True):
         in_step = account.multipliers[size] / min(private.expected_batch, size)

@@ -1,4 +1,4 @@
-"""Poisson sampling for DP-SGD: in each step, every sample of a client is included independently of the others."""
+"""Poisson sampling for DP-SGD: in each step, every sample or person is included independently of the others."""
 
 from __future__ import annotations
 
@@ -61,8 +61,8 @@ def by_gaps(sizes: Tensor, keys: Tensor, batch: int) -> Tensor:
 
 
 def draws_gaps(world: World) -> bool:
-    """Whether batches come from `by_gaps`. Real sites keep their secret coins, which need no floating point."""
-    return world.has(Change.BATCHES_BY_GAPS) and not world.task.at_sites
+    """Whether batches come from `by_gaps`. Secret ones come from coins, which need no floating point."""
+    return world.has(Change.BATCHES_BY_GAPS) and not world.has_secret_noise
 
 
 def draw_batches(world: World, ids: Tensor, steps: Tensor, batch: int, width: int = 1) -> tuple[Tensor, Tensor]:
@@ -73,16 +73,21 @@ def draw_batches(world: World, ids: Tensor, steps: Tensor, batch: int, width: in
         so that a GPU is not waited for.
     """
     shards, keys = world.shards, seeds.fold(steps, 0)
-    sizes = shards.train[ids]
+    sizes = world.protected_counts[ids]
     if draws_gaps(world):
         positions = by_gaps(sizes, keys, batch)
     else:
-        positions = by_coins(sizes, keys, batch, secret.bits if world.task.at_sites else seeds.bits)
+        positions = by_coins(sizes, keys, batch, secret.bits if world.has_secret_noise else seeds.bits)
+    # Padding repeats the client's first sample, so that it never reads another's data.
+    first = shards.offsets[ids].clamp(max=len(shards.y) - 1)[:, None]
+    if world.protects_persons:
+        samples, counts = shards.persons.batches(ids, positions)
+        there = torch.arange(_padded(counts, width)) < counts[:, None]
+        return first.repeat(1, there.shape[1]).masked_scatter_(there, samples), counts
     there = positions < sizes[:, None]
     counts = there.sum(1)
-    # Padding repeats the client's first sample, so that it never reads another's data.
     positions = torch.nn.functional.pad(positions * there, (0, _padded(counts, width) - positions.shape[1]))
-    return positions + shards.offsets[ids].clamp(max=len(shards.y) - 1)[:, None], counts
+    return positions + first, counts
 
 
 def _padded(counts: Tensor, width: int) -> int:
@@ -141,10 +146,17 @@ def poisson_steps(run: Training, batch: int, total: Tensor) -> Iterator[Batch]:
                 x, y = tamper(x, y, who[:len(some)])
             yield some, x, y, here.to(world.dtype)
 
-    drawn = _each_step(run, batch, total, per_pass)
+    for drawn in drawn_steps(run, batch, total, per_pass):
+        step, rows, counts = drawn.source
+        yield Batch(None, None, clients=drawn.clients, alive=drawn.alive, source=(step, passes(rows, counts)))
+
+
+def drawn_steps(run: Training, batch: int, total: Tensor, width: int) -> Iterator[Batch]:
+    """Like `poisson_steps`, but a step's `source` holds its keys and the results of `draw_batches`."""
+    world, drawn = run.world, _each_step(run, batch, total, width)
     for t in track(range(int(total.max())), "training"):
         if t % POLL == 0 and run.stop():
             raise Interrupted
         step, rows, counts = next(drawn)
         alive = upload((total[:len(step)] > t).to(world.dtype), world.device)
-        yield Batch(None, None, clients=slice(len(step)), alive=alive, source=(step, passes(rows, counts)))
+        yield Batch(None, None, clients=slice(len(step)), alive=alive, source=(step, rows, counts))

@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ...core.errors import BadInput
-from ...core.spec.guarantee import Guarantee
+from ...core.spec.guarantee import SEVERAL_CLIENTS, Guarantee
 from ..task.preprocessing import pooled_statistics
 from .unshared import NOTHING_SENT
 
@@ -20,6 +20,11 @@ if TYPE_CHECKING:
 
 def charged_rounds(private: PrivateSGD, record: PrivacyRecord, clients: Iterable[int], round: int) -> list[int]:
     """The rounds up to this one in which each client trained; an upper bound where cohorts are not recorded."""
+    repeats = sum(repeated <= round for repeated in record.repeated_rounds)
+    return [rounds + repeats for rounds in _recorded_rounds(private, record, clients, round)]
+
+
+def _recorded_rounds(private: PrivateSGD, record: PrivacyRecord, clients: Iterable[int], round: int) -> list[int]:
     cohorts = [record.ended[r].cohort for r in range(1, round + 1) if r in record.ended]
     listed = Counter(client for cohort in cohorts for client in cohort or ())
     unlisted = round - sum(cohort is not None for cohort in cohorts)
@@ -36,15 +41,18 @@ def guarantee_of(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
     if NOTHING_SENT in record.caveats:
         return replace(guarantee, spent=lambda round: math.inf, covers="the clients' own models")
     try:
-        sizes = record.training_sizes()
+        sizes = record.protected_counts()
     except BadInput:
         if start is None:
             raise
+        unknown = replace(guarantee, spent=lambda round: math.inf, covers="unknown without the data")
+        if record.repeated_rounds:
+            return unknown
         if (target := private.epsilon) is not None:
             planned = private.budget_rounds or e.rounds
             return replace(guarantee, spent=lambda round: target if round <= planned else math.inf)
-        if record.demands:  # their noise depends on the clients that are unknown
-            return replace(guarantee, spent=lambda round: math.inf, covers="unknown without the data")
+        if record.demands or private.protects_persons:  # this needs the clients that are unknown
+            return unknown
         sizes = {client["client"]: client["train"] for client in start.clients}
         covers = "the updates of the evaluation clients; the others' epsilon is unknown without the data"
         guarantee = replace(guarantee, covers=covers)
@@ -62,10 +70,18 @@ def guarantee_of(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
 
 
 def _in_words(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
+    """The guarantee without its epsilon."""
     task = record.experiment.task
-    (unit, limit), pooled = task.privacy_unit(record.data), pooled_statistics(task)
+    unit, limit = task.privacy_unit(record.data)
     relation = f"add or remove one {unit}" + (f"; {limit}" if limit else "")
-    public = "the clients' sample counts" + (f" and {pooled}" if pooled else "")
+    public = task.public_sizes
+    if private.protects_persons:
+        is_spread = any(kind == SEVERAL_CLIENTS for kind, _ in record.caveats)
+        unit = "person at one client" if is_spread else "person"
+        relation = "add or remove all samples of one ID at one client; a person at m clients has up to m times ε and δ"
+        public = f"the numbers of persons, {public}"
+    if pooled := pooled_statistics(task):
+        public += f", and {pooled}"
     sent = "update and fairness statistic" if record.demands else "update"
     covers = f"every {sent} that a client sends"
     if task.at_sites:
@@ -73,4 +89,5 @@ def _in_words(private: PrivateSGD, record: PrivacyRecord) -> Guarantee:
     trust = f"no server is trusted; {public} are public"
     if record.experiment.distribute.pools:
         covers, trust = "the trained model", f"whoever pools the samples is trusted; {public} are public"
-    return Guarantee("DP-SGD", unit, private.slot, relation, covers, trust, private.delta)
+    is_secret = private.secret_noise or task.at_sites
+    return Guarantee("DP-SGD", unit, private.slot, relation, covers, trust, private.delta, seeded=not is_secret)

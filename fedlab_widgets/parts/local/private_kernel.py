@@ -28,6 +28,7 @@ class PrivateKernel:
     layers: Tensor
     x: Tensor
     y: Tensor
+    person_sizes: Tensor | None   # `Persons.sizes`, under person-level DP
 
     @classmethod
     def of(cls, world: World, w: Tensor, x: Tensor, y: Tensor, width: int) -> PrivateKernel | None:
@@ -40,7 +41,8 @@ class PrivateKernel:
         if not (kernel_reads(layers, x, y) and all(layer.moves and layer.mask < 0 for layer in layers)):
             return None
         compiled = kernel("private", w, x)
-        return None if compiled is None else cls(compiled, torch.tensor(layers), x, y)
+        sizes = world.shards.persons.sizes if world.protects_persons else None
+        return None if compiled is None else cls(compiled, torch.tensor(layers), x, y, sizes)
 
     def clipped_sum(self, w: Tensor, share: Tensor, clip: float, weights: Tensor | None,
                     extra: Tensor | None) -> tuple[Tensor, Tensor]:
@@ -48,6 +50,14 @@ class PrivateKernel:
         total, losses = w.new_zeros(w.shape), w.new_empty(len(w))
         self._call("clipped_sum", clip, *share.shape, torch.arange(len(self.y)), self._real(share), self._real(extra),
                    self._real(weights), w.shape[1], w.contiguous(), total, losses)
+        return total, losses
+
+    def person_sums(self, w: Tensor, clip: float, rows: Tensor, counts: Tensor, weights: Tensor | None,
+                    prices: Tensor | None) -> tuple[Tensor, Tensor]:
+        """The summed clipped gradients [C, P] and losses [C] of persons. The other arguments are as in `steps`."""
+        total, losses = w.new_zeros(w.shape), w.new_empty(len(w))
+        self._call("person_sums", clip, *rows.shape, rows.contiguous(), counts.contiguous(), self._real(weights),
+                   self._real(prices), self.person_sizes, w.shape[1], w.contiguous(), total, losses)
         return total, losses
 
     def steps(self, run: PrivateRound, clients: Tensor, rows: Tensor, counts: Tensor, weights: Tensor | None,
@@ -67,7 +77,7 @@ class PrivateKernel:
         self._call("steps", run.clip, *rows.shape, clients.contiguous(), rows.contiguous(), counts.contiguous(),
                    self._real(weights), self._real(prices), self._real(normals), len(ranges), torch.tensor(ranges),
                    w.shape[1], w, self._real(run.noise.expand(len(w), 1)), run.size, float(run.lr),
-                   float(run.corrections.pull), run.push, run.loss)
+                   float(run.corrections.pull), run.push, run.loss, self.person_sizes)
 
     def _call(self, function: str, clip: float, *arguments: Tensor | int | float | None) -> None:
         self.compiled(function, len(self.layers), self.layers, self.x, self.y, float(clip), *arguments)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
-from contextlib import nullcontext
+from contextlib import AbstractContextManager, nullcontext
 from functools import cached_property
 from typing import Any
 
@@ -35,6 +35,16 @@ from .weighted_loop import WeightedRound
 NOISE_AT_ONCE = 2**18   # values: few enough to stay in the cache until the kernel reads them
 
 
+def step_noise(world: World, keys: Tensor, count: int, like: Tensor) -> Tensor:
+    """Standard normal numbers [S, count] for the keys [S], which secret noise ignores."""
+    return (secret.normals if world.has_secret_noise else normals)(keys, count, like)
+
+
+def model_randomness(world: World) -> AbstractContextManager[Any]:
+    """With secret noise, a context in which what the model and the dataset draw is secret too."""
+    return rng.seeded(secret.seed(), world.device, world.shared_random) if world.has_secret_noise else nullcontext()
+
+
 class PrivateRound(FlatRound):
     """DP-SGD on flat weights. The gradient is the noisy sum, which `update` divides by the expected batch size.
 
@@ -53,20 +63,22 @@ class PrivateRound(FlatRound):
         self.rule = without_noise(private)
         self.is_bare = not (self.state or private.weight_decay)   # whether a step is just w -= lr * gradient
         self.module = StackedModule(world) if world.stacking else None
-        self.noise = upload(private._noise(world, self.cohort.sizes).to(world.dtype), world.device)[:, None]
+        sizes = private._units(world, self.cohort)
+        self.noise = upload(private._noise(world, sizes).to(world.dtype), world.device)[:, None]
         self.table = weight_table(world, self.told)
         if self.table is not None:
             self.noise = self.noise * self.table.amax(1, keepdim=True)
         self.classes = private_class_weights(world)
         if self.classes is not None:
             self.noise = self.noise * self.classes.per_sample.max()
-        self.size = upload(self.cohort.sizes.clamp(min=1, max=self.batch).to(world.dtype), world.device)
+        self.size = upload(sizes.clamp(min=1, max=self.batch).to(world.dtype), world.device)
 
     def train(self) -> Trained:
         """Take all steps of the round, in C unless something has to run in Python during a step."""
         compiled = self._kernel()
         if compiled is None:
-            return super().train()
+            with model_randomness(self.world):
+                return super().train()
         most = max(1, min(POLL * len(self.w), NOISE_AT_ONCE // self.w.shape[1], ROOM // self.width))
         pieces = steps_by_client(self, self.batch, self.total, most)
         for clients, steps, rows, counts in track(pieces, "training", math.ceil(int(self.total.sum()) / most)):
@@ -103,10 +115,15 @@ class PrivateRound(FlatRound):
 
     def _kernel(self) -> PrivateKernel | None:
         """The C kernel, if it can take whole steps. The choice does not depend on the chunk."""
-        world, corrections = self.world, self.corrections
-        changes_loss = self.tamper is not None or not has_only_prices(world) or (self.weighted and self.table is None)
+        corrections = self.corrections
         affine = self.is_bare and not corrections.general and not isinstance(corrections.pull, Tensor)
-        if changes_loss or not affine or self.module is not None or world.task.at_sites:
+        return self._gradient_kernel() if affine else None
+
+    def _gradient_kernel(self) -> PrivateKernel | None:
+        """The C kernel, if it can compute the clipped gradients from the samples' indices."""
+        world = self.world
+        changes_loss = self.tamper is not None or not has_only_prices(world) or (self.weighted and self.table is None)
+        if changes_loss or self.module is not None or world.task.at_sites:
             return None
         return PrivateKernel.of(world, self.w, world.shards.x, world.shards.y, self.width)
 
@@ -118,8 +135,7 @@ class PrivateRound(FlatRound):
 
     def _normals(self, steps: Tensor) -> Tensor:
         """The unscaled noise [S, parameters] of the steps with these keys [S]."""
-        draw = secret.normals if self.world.task.at_sites else normals
-        return draw(seeds.fold(steps, 1), self.world.layout.real.width, self.w)
+        return step_noise(self.world, seeds.fold(steps, 1), self.world.layout.real.width, self.w)
 
     def batches(self) -> Iterator[Batch]:
         return poisson_steps(self, self.batch, self.total)
@@ -127,7 +143,10 @@ class PrivateRound(FlatRound):
     def gradient(self, batch: Batch) -> tuple[Tensor, Tensor]:
         world, w, (step, passes) = self.world, self.w[batch.clients], batch.source
         g = world.layout.real.put(self._normals(step)).mul_(self.noise[batch.clients])
-        generators = [] if self.module is None else mask_generators(seeds.fold(step, 2), world.device)
+        generators = []
+        if self.module is not None:
+            keys = secret.bits(step, 1)[:, 0] if world.has_secret_noise else seeds.fold(step, 2)
+            generators = mask_generators(keys, world.device)
         keeps_weights = world.has(Change.PRIVATE_CLASS_WEIGHTS) and world.plain and not world.traced
         for indices, x, y, there in passes:
             weights = self._weights(batch.clients, indices, y)
@@ -151,7 +170,7 @@ class PrivateRound(FlatRound):
         told = self._unweighted(self.told[:len(w), None].expand(*indices.shape, -1), indices)
         if stack is None or world.task.at_sites or not world.has(Change.FAST_DP_SGD):
             labelled = Inputs((y, indices, told))
-            with rng.seeded(secret.seed(), shared=world.shared_random) if world.task.at_sites else nullcontext():
+            with model_randomness(world):
                 return sample_by_sample(self._fair_gradient, TOGETHER, w, x, labelled, there, clip, weights)
         share = self._shares(upload(there, w.device), indices, told[:, 0])
 
@@ -167,13 +186,13 @@ class PrivateRound(FlatRound):
         return self.world.sample_weights(there, indices, told) if self.table is None else there
 
     def _fair_gradient(self, w: Tensor, x: Any, labelled: Inputs, there: Tensor) -> tuple[Tensor, Tensor]:
-        """The gradients of single samples, each with its own weight and penalty."""
+        """The gradients of single samples, or of persons, each with its own weights and penalty."""
         world, (y, indices, told) = self.world, labelled.value
         beside = Beside(world.shards.group[indices], told[:, 0]) if self.penalised else None
         g, losses = world.gradient(w, x, y, self._shares(there, indices, told[:, 0]), beside)
         if world.task.at_sites:   # a server could craft weights for which one sample overflows, and so escapes clipping
             g.nan_to_num_(0.0, 0.0, 0.0)
-        return g.masked_fill_(there == 0, 0), losses
+        return g.masked_fill_((there == 0).all(1, keepdim=True), 0), losses
 
     def correct(self, g: Tensor, w: Tensor, batch: Batch) -> Tensor:
         size = self.size[batch.clients, None]

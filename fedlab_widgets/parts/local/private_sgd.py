@@ -1,4 +1,5 @@
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from typing import Any, ClassVar, Literal, Self
 
 import torch
@@ -7,40 +8,39 @@ from torch import Tensor
 
 from ...compat.former_default import UNIT_NOISE
 from ...compat.revisions import REVISION, Change
-from ...core import mixed_precision
 from ...core.accounting.budget import Demand
 from ...core.accounting.sample_account import SampleAccount, Workload, with_noise, with_target
 from ...core.accounting.worst_client import noise_for_worst
 from ...core.data.lazy_inputs import LazyInputs
+from ...core.data.persons import NO_IDS
 from ...core.errors import BadInput
 from ...core.notes import Note, PrivacyNote
-from ...core.random import seeds
-from ...core.random.noise import normals
 from ...core.spec.auto import auto_field
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import OMIT_DEFAULT, part, slots
 from ...core.spec.problem import Problem, refuse
 from ...core.spec.scenario import Scenario
+from ...core.types import Cohort
 from ...core.user_code.user_objects import user_defines
 from ...core.world import World
 from ..correct.base import Correct
 from ..fairness.base import Fairness, couples_samples, declares_dp_sgd, sends_statistics
 from ..fairness.releases import accounts_for_statistics, demands_of
-from ..privatise.clipping import OUTSIDE
+from ..privatise.clipping import NO_NOISE, OUTSIDE
 from ..shared_scenarios import DIGITS
 from .base import POLL
-from .class_weights import KeepClassWeights
 from .client_batches import ClientLoader
 from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
 from .noise_level import excessive_noise
 from .optimiser import Loss, Optimiser
-from .plain_loop import Backward, ClientRound, client_by_client, packed, unpacked
+from .person_loop import PersonRound, WeightedPersonRound
+from .plain_loop import Backward, ClientRound, client_by_client
 from .poisson_batches import loads_alone, poisson_steps
+from .private_closure import NoisyBackward
 from .private_guarantee import guarantee_of
 from .private_loop import PrivateRound, WeightedPrivateRound
 from .private_settings import field_of, without_noise
-from .private_weights import labels_of, private_class_weights
-from .step_loop import Batch, clipped
+from .step_loop import Batch
 from .unshared import NOTHING_SENT
 
 ALL_SAMPLES = 2**30   # more than any client has
@@ -66,6 +66,9 @@ class PrivateSGD(Optimiser):
     the largest epsilon holds for all. Client sampling gives no amplification against the server. A target `epsilon`
     sets each client's noise multiplier for the rounds in which it is sampled; clients of similar size share one.
     The target also covers the statistics of fairness mitigations, whose sample weights multiply the clipped gradients.
+
+    With `unit="person"`, persons take the place of samples throughout: n_k and `batch` count the IDs of `split_by_id`,
+    and the mean gradient of a person's samples is clipped. A person at m clients has up to m times epsilon and delta.
 
     Raises BadInput if the model uses BatchNorm, a sample is used more than once, the partition transforms samples with
     each other's statistics, a correction reads samples, or a fairness method sends undeclared statistics or lets one
@@ -120,6 +123,25 @@ class PrivateSGD(Optimiser):
     beta2: float = field_of("adam", "beta2")
     eps: float = field_of("adam", "eps")
     keep: bool = field_of("adam", "keep")
+    unit: Literal["sample", "person"] = Field("sample", json_schema_extra=OMIT_DEFAULT, description=(
+        "what epsilon protects: one sample, or all samples of an ID; the batch size then counts persons"))
+    secret_noise: bool = Field(False, json_schema_extra=OMIT_DEFAULT, description=(
+        "draw batches and noise from the operating system instead of the seed; the run cannot be reproduced"))
+
+    @property
+    def protects_persons(self) -> bool:
+        return self.unit == "person"
+
+    @property
+    def draws_secret_noise(self) -> bool:
+        return self.secret_noise
+
+    def _units(self, world: World, cohort: Cohort) -> Tensor:
+        """The number of samples, or of persons, that each of these clients trains on."""
+        return world.protected_counts[cohort.ids] if self.protects_persons else cohort.sizes
+
+    def _steps_taken(self, world: World, cohort: Cohort, sizes: Tensor) -> Tensor:
+        return super()._steps_taken(world, cohort, self._units(world, cohort) if self.protects_persons else sizes)
 
     @property
     def expected_batch(self) -> int:
@@ -154,12 +176,14 @@ class PrivateSGD(Optimiser):
     def account_in(self, world: World) -> SampleAccount:
         """Return the account that a run trains with."""
         demands = demands_of(world.releases)
-        return self._account(world.shards.train, world.rounds, demands, world.planned_rounds, world.revision)
+        return self._account(world.protected_counts, world.rounds, demands, world.planned_rounds, world.revision)
 
     def account_of(self, record: Any, sizes: Iterable[int]) -> SampleAccount:
         """Return the same from a `PrivacyRecord` and the sizes of all clients."""
         rounds = record.experiment.rounds
-        return self._account(torch.tensor([*sizes]), rounds, record.demands, record.planned_rounds, record.revision)
+        account = self._account(torch.tensor([*sizes]), rounds, record.demands, record.planned_rounds, record.revision)
+        repeats = max(map(record.repeated_rounds.count, (1, rounds)))
+        return replace(account, attempts=1 + repeats) if repeats else account
 
     def _account(self, sizes: Tensor, rounds: int, demands: tuple[Demand, ...], planned: Tensor | None,
                  revision: int) -> SampleAccount:
@@ -217,6 +241,12 @@ class PrivateSGD(Optimiser):
     def misfits(self, e):
         yield from without_noise(self).misfits(e)
         yield from self._unprotected(() if accounts_for_statistics(self) else e.fairness)   # see `fairness_conflicts`
+        if self.protects_persons and e.partition.changes_over_rounds:
+            yield Problem(f"local.unit = 'person' needs fixed data, but partition = {e.partition.name} changes them "
+                          "over the rounds", "choose another partition, or unit='sample'", "local.unit partition")
+        if (self.protects_persons or self.secret_noise) and user_defines(self, "train"):
+            yield Problem(f"local = {self.name} defines its own `train`, which may ignore unit and secret_noise",
+                          "leave both at their defaults, or use fl.PrivateSGD", "local")
 
     def _unprotected(self, fairness: Iterable[Fairness]) -> Iterator[Problem]:
         """The corrections and fairness parts with which epsilon would not hold."""
@@ -240,6 +270,9 @@ class PrivateSGD(Optimiser):
         noised = [release.part for release in world.releases if release.unit == "sample"]
         # Again, since a subclass may have replaced `misfits`.
         refuse(self._unprotected(f for f in world.fairness if f not in noised))
+        if self.protects_persons != world.protects_persons or self.secret_noise > world.has_secret_noise:
+            raise BadInput(f"unit = {self.unit!r} and secret_noise = {self.secret_noise} differ from those of the "
+                           "experiment's optimiser; set them there, with local=")
         multipliers = self.account_in(world).multipliers
         most = max(multipliers.values())   # for an empty client, or a trial on a part of one
         return torch.tensor([multipliers.get(size, most) * self.clip for size in sizes.tolist()], dtype=torch.float64)
@@ -251,13 +284,18 @@ class PrivateSGD(Optimiser):
                           "replace BatchNorm with GroupNorm, as fl.replace_batch_norm(model) does, and let the model, "
                           "the loss and collate_fn accept a batch of one")
         shards = plan.world.shards
+        if self.protects_persons and (limit := plan.world.task.privacy_unit(lambda: plan.world.data)[1]):
+            yield Problem(f"local.unit = 'person' would not hold for these data: {limit}", "use unit='sample'",
+                          "local.unit")
+        if self.protects_persons and shards.ids is None:
+            yield Problem(*NO_IDS, "local.unit", [{"local.unit": "sample"}])
         first = shards.offsets[shards.rows > 0]
         if len(first.unique()) < len(first):
             yield Problem("local = private_sgd accounts for privacy per client, but with partition = "
                           f"{plan.experiment.partition.name} a sample belongs to several clients",
                           "choose a partition that assigns every sample to one client", "partition")
 
-    own_account = "each client has its own sample-level epsilon (client_epsilons); there is no client-level guarantee"
+    own_account = "each client has its own epsilon (client_epsilons); there is no client-level guarantee"
 
     def guarantees(self, record: Any) -> Iterator[Guarantee]:
         yield guarantee_of(self, record)
@@ -265,7 +303,7 @@ class PrivateSGD(Optimiser):
     def remarks(self, plan):
         yield from super().remarks(plan)
         """Report the calibrated noise, weak settings and the scope of the guarantee."""
-        sizes = plan.world.shards.train
+        sizes = plan.world.protected_counts
         if self.epsilon is not None:
             used = self.account_in(plan.world).multipliers.values()
             span = " to ".join(dict.fromkeys(f"{z:.4g}" for z in (min(used), max(used))))
@@ -275,28 +313,18 @@ class PrivateSGD(Optimiser):
                        "further rounds spend more than that; clear local.budget_rounds in a new run")
         few = int(((sizes > 0) & (self.delta * sizes >= 1)).sum())
         if self.noise_multiplier == 0:
-            yield "local.noise_multiplier = 0 adds no noise: there is no privacy, and epsilon is infinite for all"
+            yield f"local.{NO_NOISE} for all"
         if few:
-            yield (f"local.delta = {self.delta:.3g} is not below 1 / (number of samples) for {few} clients, so a "
-                   "mechanism that publishes a sample could satisfy it; choose a delta below "
+            yield (f"local.delta = {self.delta:.3g} is not below 1 / (number of {self.unit}s) for {few} clients, so "
+                   f"a mechanism that publishes a {self.unit} could satisfy it; choose a delta below "
                    f"{1 / int(sizes.max()):.2g}")
         if plan.local_training is not plan.experiment.local:
             yield NOTHING_SENT.text
         elif self.epsilon is not None:
             yield from excessive_noise(self, plan)
-        source = "derived from the seed, so it demonstrates the mechanism but gives no real protection"
-        if plan.world.task.at_sites:
-            source = "each site's secret, and site_epsilon is the largest total that their ledgers last reported"
-        yield PrivacyNote(
-            "each client has its own epsilon, which bounds what the server learns about any one of its samples (see "
-            "client_epsilons); there is no client-level guarantee. Client sizes are treated as public. The noise is "
-            f"{source}")
-        if not plan.world.task.at_sites or not plan.experiment.task.noisy_counts:
+        if not (plan.world.task.at_sites and plan.experiment.task.has_noisy_counts):
             yield OUTSIDE
         world = plan.world
-        unit, limit = world.task.privacy_unit(lambda: world.data)
-        if limit:
-            yield PrivacyNote(f"epsilon protects one {unit}: {limit}")
         isolated = world.has(Change.ISOLATED_SAMPLES)
         if isolated and (isinstance(world.data.x, LazyInputs) or world.task.needs_whole_batch):
             yield Note(
@@ -306,12 +334,13 @@ class PrivateSGD(Optimiser):
     def train(self, world, start, cohort, mine, keys, tamper, stop):
         if loads_alone(world) and len(cohort) > 1:
             return client_by_client(self.train, world, start, cohort, mine, keys, tamper, stop)
-        return PrivateRound(self, world, start, cohort, mine, keys, tamper, stop).train()
+        training = PersonRound if self.protects_persons else PrivateRound
+        return training(self, world, start, cohort, mine, keys, tamper, stop).train()
 
     train_stacked = train
 
     def _weighted_round(self) -> type[WeightedPrivateRound]:
-        return WeightedPrivateRound
+        return WeightedPersonRound if self.protects_persons else WeightedPrivateRound
 
     def _closure_steps(self, loader: Iterable[Any], loss: Loss, epochs: int | None,
                        context: ClientRound | None) -> tuple[Iterable[Batch], Backward, None]:
@@ -319,40 +348,22 @@ class PrivateSGD(Optimiser):
         if context is None or context.spent or not accounted:
             raise BadInput("local = private_sgd accounts for its own steps on a client's loader, once per round, so "
                            "epsilon would not hold; call self.sgd once in `train`, with the loader and without epochs")
-        world, sizes, context.spent = context.world, context.cohort.sizes, True
-        noise, size = float(self._noise(world, sizes)), min(self.expected_batch, int(sizes))
-        if classes := private_class_weights(world):
-            noise *= float(classes.per_sample.max())
-
-        def backward(batch: Batch, weights: list[Tensor]) -> Tensor:
-            (step, passes), weights = batch.source, [weight for weight in weights if weight.requires_grad]
-            g = normals(seeds.fold(step, 1), sum(weight.numel() for weight in weights), context.start)[0].mul_(noise)
-            summed = g.new_zeros(())
-            samples = ((indices[0, i:i + 1], x[0, i:i + 1], y[0, i:i + 1])
-                       for indices, x, y, on in passes for i in range(int(on.sum())))
-            for index, x, y in samples:
-                with KeepClassWeights(classes):
-                    value = loss(x, y)
-                factor: Any = 1.0
-                if classes:
-                    factor = classes.per_sample[labels_of(context, index, y)[0]]
-                    value = value / factor
-                # Not by `backward`, which would leave gradients without noise on the tensors that are not trained.
-                g += factor * clipped(packed(mixed_precision.gradients(world, value, weights)), self.clip)
-                summed += value.detach().sum()
-            for weight, grad in zip(weights, unpacked(g / size, weights), strict=True):
-                weight.grad = grad
-            return summed / size
-
+        world, context.spent = context.world, True
+        sizes = self._units(world, context.cohort)
+        size = min(self.expected_batch, int(sizes))
+        backward = NoisyBackward(context, loss, self.clip, float(self._noise(world, sizes)), size)
         steps = self._steps_taken(world, context.cohort, sizes)
         return poisson_steps(context, self.expected_batch, steps), backward, None
 
     def phrase(self):
         count, unit = (self.epochs, "epoch") if self.epochs else (self.steps, "step")
         batches = f"Poisson-sampled batches of expected size {self.batch:,}" if self.batch else "full batches"
+        gradients = "per-sample gradients"
+        if self.protects_persons:
+            batches, gradients = f"{batches}, made of whole persons", "each person's mean gradient"
         span = f" over the first {self.budget_rounds:,} rounds" if self.budget_rounds else ""
         noise = (f"a noise multiplier of {self.noise_multiplier:g}" if self.epsilon is None else
                  f"noise calibrated to an epsilon of at most {self.epsilon:g} for every client{span}")
         return (f"{count} {unit}{'s' * (count != 1)} of DP-SGD (Abadi et al., 2016) on {batches}, with a learning rate "
-                f"of {self.lr:g}{self._schedule_phrase()}, per-sample gradients clipped to norm {self.clip:g}, and "
+                f"of {self.lr:g}{self._schedule_phrase()}, {gradients} clipped to norm {self.clip:g}, and "
                 f"{noise}" + "".join(f", with {clause}" for clause in without_noise(self)._step_phrases()))

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import hashlib
+import inspect
+import re
 import sys
 from collections.abc import Callable
 from functools import lru_cache
@@ -17,12 +19,14 @@ from torch import nn
 
 from ...core.errors import BadInput
 from ...core.random.rng import seeded
-from ...core.spec.part import part
+from ...core.spec.part import OMIT_DEFAULT, part
 from ...core.spec.spec_text import Call
 from ...core.user_code.module_copy import own_copy
 from ...core.user_code.signatures import accepts
 from ...core.user_code.user_objects import UserObject
 from .base import Net
+
+OUTPUTS = re.compile(r"(n_?|num_)?(out(puts?)?|classes|labels)(_(features|dim|size))?")   # names of that parameter
 
 
 @part
@@ -30,9 +34,10 @@ class ModelFile(UserObject, Net):
     """Your own model for real sites: a Python file, of which an experiment holds only the name and the SHA-256.
 
     Make it with `fl.ModelFile.of("net.py")`. Each operator installs the same file with `fedlab site join --model`, so
-    no code travels. The file defines a function `build`, or else exactly one `nn.Module` class. Either takes the
-    numbers of features and of outputs, or nothing. The module maps batches [B, features] to predictions [B, outputs],
-    and trains as any other `nn.Module` does. The hash does not cover what the file imports or reads.
+    no code travels. The file defines a function `build`, or else exactly one `nn.Module` class. Its parameters
+    `features` and `outputs` (or `num_classes` and the like) get these numbers, as do other required ones, in that
+    order. The rest keep their defaults. The module maps batches [B, features] to predictions [B, outputs], and trains
+    as any other `nn.Module` does. The hash does not cover what the file imports or reads.
 
     Raises BadInput for a file that defines no such model. Source: the user.
     """
@@ -40,6 +45,8 @@ class ModelFile(UserObject, Net):
     label = "Your model file"
 
     sha256: str = Field("", pattern="^[0-9a-f]{0,64}$", description="SHA-256 of the file, with Unix line endings")
+    keeps_defaults: bool = Field(False, title="keeps defaults", json_schema_extra=OMIT_DEFAULT, description=(
+        "whether optional parameters of the model keep their defaults; earlier versions filled them by position"))
 
     def _as_call(self) -> Call:
         return Call(f"{type(self).__name__}.of", [repr(self.title)])
@@ -58,8 +65,10 @@ class ModelFile(UserObject, Net):
             `fl.Experiment(task=study.task, net=fl.ModelFile.of("net.py"))`
         """
         source, sha256 = read_source(path)
-        _builder(source, Path(path).name)
-        return cls.holding(source, title=Path(path).name, sha256=sha256, code_sha256=sha256)
+        make = _builder(source, Path(path).name)
+        arguments = _arguments(make, 1, 2)
+        differs = bool(arguments.kwargs) or arguments.args != _earlier_arguments(make, 1, 2)
+        return cls.holding(source, title=Path(path).name, sha256=sha256, code_sha256=sha256, keeps_defaults=differs)
 
     def refreshed(self) -> Self:
         self.require()
@@ -70,7 +79,11 @@ class ModelFile(UserObject, Net):
 
     def build(self, inputs: torch.Size, outputs: int) -> nn.Module:
         make = _builder(self.value, self.title)
-        model = make() if accepts(make, 0) else make(inputs.numel(), outputs)
+        if self.keeps_defaults:
+            arguments = _arguments(make, inputs.numel(), outputs)
+            model = make(*arguments.args, **arguments.kwargs)
+        else:
+            model = make(*_earlier_arguments(make, inputs.numel(), outputs))
         if not isinstance(model, nn.Module):
             raise BadInput(f"net = {self.title} built a {type(model).__name__}; return a torch.nn.Module")
         return own_copy(model)
@@ -90,6 +103,26 @@ def read_source(path: str | Path) -> tuple[str, str]:
     return source, hashlib.sha256(source.encode()).hexdigest()
 
 
+def _earlier_arguments(make: Any, features: int, outputs: int) -> tuple[int, ...]:
+    return () if accepts(make, 0) else (features, outputs)
+
+
+def _arguments(make: Any, features: int, outputs: int) -> inspect.BoundArguments:
+    """Raises TypeError if `make` needs more than these numbers."""
+    signature = inspect.signature(make)
+    numbers = {"features": features, next(filter(OUTPUTS.fullmatch, signature.parameters), "outputs"): outputs}
+    given = {name: number for name, number in numbers.items() if name in signature.parameters}
+    required = [name for name, each in signature.parameters.items()
+                if each.default is each.empty and each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD)]
+    spare = [number for name, number in numbers.items() if name not in given]
+    given |= zip([name for name in required if name not in given], spare, strict=False)
+    if not given.keys() >= {*required}:
+        raise TypeError(required)
+    arguments = signature.bind_partial()
+    arguments.arguments.update(given)
+    return arguments
+
+
 @lru_cache(maxsize=16)
 def _builder(source: str, title: str) -> Callable[..., Any]:
     module = ModuleType(f"model_{hashlib.sha256(source.encode()).hexdigest()[:12]}")
@@ -101,8 +134,10 @@ def _builder(source: str, title: str) -> Callable[..., Any]:
         del sys.modules[module.__name__]   # so that worker processes get its classes by value
     classes = {value for value in vars(module).values()
                if isinstance(value, type) and issubclass(value, nn.Module) and value.__module__ == module.__name__}
-    make = vars(module).get("build", classes.pop() if len(classes) == 1 else None)
-    if not (callable(make) and (accepts(make, 0) or accepts(make, 2))):
+    make: Any = vars(module).get("build", classes.pop() if len(classes) == 1 else None)
+    try:
+        _arguments(make, 1, 1)
+    except (TypeError, ValueError):
         raise BadInput(f"model = {title!r} does not say how to build its model; define a function build(features, "
-                       "outputs) that returns the nn.Module")
+                       "outputs) that returns the nn.Module") from None
     return make

@@ -9,6 +9,7 @@ from ...core.accounting.accountant import Ledger, noise_multiplier_for, suggeste
 from ...core.errors import BadInput
 from ...core.notes import PrivacyNote
 
+NO_NOISE = "noise_multiplier = 0 adds no noise: there is no privacy, and epsilon is infinite"
 OUTSIDE = PrivacyNote(
     "the losses, accuracies, per-client metrics and lists of participants that the lab records have no noise: "
     "epsilon does not cover them")
@@ -47,7 +48,7 @@ def weak_settings(ledger: Any, clients: int) -> Iterator[str]:
         yield (f"privatise.delta = {ledger.delta:.3g} is not below 1 / {clients} clients: a mechanism that publishes "
                f"one client's entire data could satisfy it; choose a delta below {1 / clients:.2g}")
     if ledger.noise_multiplier == 0:
-        yield "privatise.noise_multiplier = 0 adds no noise: there is no privacy, and epsilon is infinite"
+        yield f"privatise.{NO_NOISE}"
 
 
 def central_notes(ledger, clients: int, width: int, expected: float, draw: float = 1.0):

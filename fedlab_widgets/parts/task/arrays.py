@@ -21,7 +21,7 @@ from ...core.data.client_data import Data, Unlabelled, held_out_together
 from ...core.errors import BadInput
 from ...core.identifiers import alike
 from ...core.spec.keywords import keyword_hints
-from ...core.spec.part import part
+from ...core.spec.part import OMIT_DEFAULT, part
 from ...core.spec.spec_text import Call
 from ...readers import splits
 from ...readers.client_names import CLIENT_NAMES, names_as_arrays, names_for_spec, names_in_arrays
@@ -29,10 +29,11 @@ from ...readers.dependent_samples import has_copies, has_windows, leak_note, spl
 from ...readers.held_out_clients import TEST_CLIENT, client_codes
 from ...readers.report import REPORTS, Report
 from ...readers.unlabelled import is_unlabelled, links, marker_notes
-from . import array_fields
+from . import array_fields, simulated_sites
 from .array_fields import encoded, per_sample
 from .base import NODE, epochs_for_table
 from .held_out_arrays import HeldOutArrays, separate_set, validation_rows, with_validation_samples
+from .noisy_evaluation import noise_notes
 from .objective import Options
 from .supervised import NO_TARGETS, Supervised
 
@@ -50,6 +51,7 @@ _ROWS: WeakValueDictionary[str, Rows] = WeakValueDictionary()
 _LAST: deque[Rows] = deque(maxlen=3)   # whoever makes a task anew in a later cell has them still
 SCHEMAS: dict[str, dict] = {}   # of the tasks that were made from tables, by fingerprint; see `table_schema`
 MOST_EARLIER = 7   # each holds on to its input, and a task may be made many times
+SPLIT_KEYS = ("times", "ids", "held_out")
 UNTITLED = "my data"
 FAR = 100.0        # numbers of a feature beyond which steps are too long for the others
 
@@ -89,6 +91,8 @@ class Arrays(Supervised):
     integer_inputs: bool = Field(False, description="whether the features were given as integers")
     keep_rows: bool = Field(True, description="save a copy of the data in run folders if it is under 50 MB")
     made_by: str = Field("fl.from_arrays with the same arrays", description="the call that recreates the task")
+    noisy_counts: bool = Field(False, title="noisy counts", json_schema_extra=OMIT_DEFAULT,
+                               description="for simulated sites: whether each evaluation gets the noise of real ones")
 
     _own: _Own = PrivateAttr(_Own())
 
@@ -135,7 +139,7 @@ class Arrays(Supervised):
         y = y.float() if y.is_floating_point() else y
         client = torch.from_numpy(rows["client"])[~test] if "client" in rows else None
         given = splits.unpacked(self.used) if self.used else np.ones(len(y) - self.appended, dtype=bool)
-        of_given = {"index": given.nonzero()[0]} | {name: rows[name] for name in ("times", "ids") if name in rows}
+        of_given = {"index": given.nonzero()[0]} | {name: rows[name] for name in SPLIT_KEYS if name in rows}
         trained = {name: torch.from_numpy(values)[~test[:len(values)]] for name, values in of_given.items()}
         unlabelled = None
         if "unlabelled_x" in rows:
@@ -155,6 +159,24 @@ class Arrays(Supervised):
 
     def table_schema(self):
         return schema_of(self)
+
+    @property
+    def has_noisy_counts(self) -> bool:
+        return self.noisy_counts
+
+    def site_sizes(self, in_persons: bool = False) -> torch.Tensor:
+        """For simulated sites, as `SiteTables.site_sizes`."""
+        return simulated_sites.site_sizes(rows_of(self), in_persons)
+
+    def problems_with_data(self, plan):
+        yield from super().problems_with_data(plan)
+        if self.noisy_counts:
+            yield from simulated_sites.preview_problems(plan)
+
+    def remarks(self, plan):
+        yield from super().remarks(plan)
+        if self.noisy_counts:
+            yield from noise_notes(plan)
 
     def privacy_unit(self, load):
         if not self.made_by.startswith("fl.from_graph"):

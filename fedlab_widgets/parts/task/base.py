@@ -149,6 +149,21 @@ class Task(LegacyTask):
     def problems_with_data(self, plan: Any) -> Iterable[str]:
         return incompatibilities(plan.experiment, plan.world.data.kind)
 
+    @property
+    def public_sizes(self) -> str:
+        """What a guarantee of DP-SGD treats as public about who holds which samples."""
+        return "the clients' sample counts, the partition and the choice of held-out samples"
+
+    @property
+    def sites_split_by_rank(self) -> tuple[str, ...]:
+        """The real sites at which one row can move others between the training and the held-out samples."""
+        return ()
+
+    @property
+    def has_noisy_counts(self) -> bool:
+        """Whether evaluations see only counts with noise, as real sites can report them."""
+        return False
+
     def privacy_unit(self, load: Callable[[], Data]) -> tuple[str, str]:
         """What one training sample is, and thus what a sample-level epsilon protects.
 

@@ -159,4 +159,6 @@ def with_validation_samples(data: Data, samples: Mapping[str, torch.Tensor]) -> 
     """The data with the samples of `validation_rows` after the training samples."""
     joined: dict[str, Any] = {name: torch.cat([vars(data)[name], values]) for name, values in samples.items()}
     is_validation = torch.arange(len(joined["y"])) >= len(data.y)
-    return replace(data, **joined, is_validation=is_validation, times=None, ids=None)
+    if data.ids is not None:  # only those of training samples are used
+        joined["ids"] = torch.nn.functional.pad(data.ids, (0, int(is_validation.sum())))
+    return replace(data, **joined, is_validation=is_validation, times=None)

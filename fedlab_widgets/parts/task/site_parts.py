@@ -11,7 +11,8 @@ from typing import Any
 
 from ...core.spec.part import built_in_name, paths_in
 from ...core.spec.problem import Problem
-from ...core.user_code.user_objects import is_custom_class, runs_user_code
+from ...core.stages import Point, RoundPart
+from ...core.user_code.user_objects import UserObject, is_custom_class, runs_user_code, user_defines
 
 ALLOWED = {slot: frozenset(names.split()) for slot, names in {
     "task": "site_tables", "partition": "natural", "net": "logistic mlp branches model_file", "network": "instant",
@@ -29,6 +30,7 @@ ALLOWED = {slot: frozenset(names.split()) for slot, names in {
         geometric_median krum majority_sign mean_around_median nearest_neighbour_mixing norm_clipping pcb_merging
         reputation trimmed_mean""",
     "server": "apply adaptive extrapolation momentum", "evaluate": "accuracy decomposition gaps"}.items()}
+SERVER_SLOTS = ("aggregate", "server", "sampler", "evaluate")
 SEEDED = "its noise or keys follow from the run's seed, which the server knows, so they would protect nothing"
 SIMULATED = "it exists only to be simulated"
 REASONS = {"partition": "each site is one client, with the samples that it has",
@@ -36,9 +38,22 @@ REASONS = {"partition": "each site is one client, with the samples that it has",
            **dict.fromkeys(("attack", "probe", "network", "sampler"), SIMULATED)}
 
 
+def stays_on_server(part: Any, e: Any) -> bool:
+    """Whether a part is the user's own, and changes nothing that a site computes."""
+    is_own = is_custom_class(part) or isinstance(part, UserObject)
+    if not is_own or part.slot not in SERVER_SLOTS or part.protected_unit:
+        return False
+    if user_defines(part, "weigh") and e.local.corrections:   # some scale what they send by the client's weight
+        return False
+    stages = part.stages(e) if isinstance(part, RoundPart) else ()
+    return not any(stage.point.on_client or stage.point is Point.PREDICT for stage in stages)
+
+
 def unsupported(e: Any) -> Iterator[Problem]:
     """Why an experiment cannot run on sites."""
     for path, part in paths_in(e):
+        if stays_on_server(part, e):
+            continue
         allowed = ALLOWED.get(part.slot, frozenset())
         fix = f"choose one of {', '.join(sorted(allowed))}" if allowed else "remove it"
         private = part.slot == "privatise" or part.protected_unit and (path, part.name) != ("local", "private_sgd")

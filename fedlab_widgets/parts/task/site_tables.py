@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import replace
+from itertools import zip_longest
 from typing import Annotated, Any
 
 import torch
@@ -11,6 +12,7 @@ from pydantic import Field, NonNegativeInt
 
 from ...core.data.client_data import Data, Shards
 from ...core.data.metrics import Metric
+from ...core.data.persons import NO_IDS
 from ...core.data.withheld import Withheld
 from ...core.errors import BadInput
 from ...core.notes import Note
@@ -21,6 +23,7 @@ from ...core.text import listed
 from ...core.world import World
 from ...readers.tables.declared_schema import Scale, Schema
 from .base import Classification, epochs_for_table
+from .noisy_evaluation import noise_notes, noise_problems
 from .site_parts import unsupported
 from .supervised import Supervised
 
@@ -56,6 +59,39 @@ class SiteTables(Classification):
                                description="whether sites add noise to the counts of each evaluation; needs DP-SGD")
     noisy_sites: tuple[str, ...] = Field((), title="noisy sites", json_schema_extra=OMIT_DEFAULT,
                                          description="the sites that have added noise to their sample counts too")
+    validation_sizes: tuple[NonNegativeInt | None, ...] = Field(
+        (), title="validation sizes", json_schema_extra=OMIT_DEFAULT,
+        description="each site's number of validation samples; none for a site with an earlier version's split")
+    persons: Counts = Field((), title="persons", json_schema_extra=OMIT_DEFAULT,
+                            description="each site's numbers of IDs for training, validation and testing")
+    left_out: tuple[Annotated[str, Field(pattern=SITE_NAME)], ...] = Field(
+        (), title="absent sites", json_schema_extra=OMIT_DEFAULT, description="admitted sites that never replied")
+    server_parts: tuple[str, ...] = Field((), title="server parts", json_schema_extra=OMIT_DEFAULT,
+                                          description="for the sites, the names of custom parts that the server runs")
+
+    @property
+    def has_noisy_counts(self) -> bool:
+        return self.noisy_counts
+
+    @property
+    def public_sizes(self) -> str:
+        return "the sizes of each site's training, validation and test sets, and the format of its file"
+
+    @property
+    def sites_split_by_rank(self) -> tuple[str, ...]:
+        return tuple(name for name, size in zip_longest(self.clients, self.validation_sizes) if size is None)
+
+    def site_sizes(self, in_persons: bool = False) -> torch.Tensor:
+        """The numbers [3, sites] of training, validation and test samples, or persons."""
+        if in_persons:
+            if not self.persons:
+                raise BadInput("; ".join(NO_IDS))
+            return torch.tensor(self.persons).T
+        assert self.table is not None
+        own, test = (torch.tensor(each).sum(1) for each in (self.counts, self.test_counts))
+        validation = torch.tensor([validation_size(size, stated, self.table)
+                                   for size, stated in zip_longest(own.tolist(), self.validation_sizes)])
+        return torch.stack([own - validation, validation, test])
 
     @property
     def labels(self) -> tuple[str, ...]:
@@ -107,8 +143,13 @@ class SiteTables(Classification):
             y = cells % labels if schema.labels else torch.zeros(len(cells))
             return Withheld(torch.Size((len(cells), len(schema.features)))), y, cells // labels % groups
 
-        return Data(*samples(own), *samples(test), features=schema.features, client=own // (labels * groups),
-                    times=torch.arange(len(own)), **self.stand_in().data_fields())
+        client = own // (labels * groups)
+        first = torch.searchsorted(client, client)
+        position = torch.arange(len(own)) - first
+        # Like the labels, these IDs are right only in their number.
+        ids = first + position % self.site_sizes(in_persons=True)[0, client] if self.persons else None
+        return Data(*samples(own), *samples(test), features=schema.features, client=client, ids=ids,
+                    held_out=position >= self.site_sizes()[0, client], **self.stand_in().data_fields())
 
     def shards(self, seed: int) -> Shards:
         """The sites' training and validation samples, without features. The seed decides only their order."""
@@ -137,13 +178,7 @@ class SiteTables(Classification):
         yield from self.noise_problems(plan.experiment)
 
     def noise_problems(self, e: Any) -> Iterable[Problem]:
-        """Why the counts cannot be noised. These are no `misfits`, so that an experiment can be built in steps."""
-        if self.noisy_counts and not (e.local.protected_unit and e.local.noise_multiplier != 0):
-            yield Problem(f"task.noisy_counts takes its epsilon from DP-SGD, and local = {e.local.name} adds no noise",
-                          "use local=fl.PrivateSGD()", "local task")
-        if self.noisy_counts and not self.labels:
-            yield Problem("task.noisy_counts does not cover the summed errors of a regression", "set it to False",
-                          "task")
+        return noise_problems(e, bool(self.labels), bool(self.persons))
 
     def remarks(self, plan: Any) -> Iterable[str]:
         if plan.experiment.own_models:
@@ -151,11 +186,17 @@ class SiteTables(Classification):
                 "each personalised model is tested on its own site's test samples, not on all as in a simulation; "
                 "compare the two by mean_client")
         if self.noisy_counts:
-            yield Note("the sites add noise to their counts, least in the last round, and report no loss. Confidence "
-                       "intervals and null ranges leave that noise out; a larger evaluate.every lessens it")
+            yield from noise_notes(plan)
+        if self.left_out:
+            yield f"this run leaves out {listed(self.left_out)}, whose counts the study has never received"
 
     def phrase(self) -> str:
         return f"separate tables at the sites {listed(self.clients) if self.clients else 'of a study'}"
+
+
+def validation_size(samples: int, stated: int | None, schema: Schema) -> int:
+    """The number of a site's validation samples. Sites that split by rank state none, and round as `Shards.of` does."""
+    return int(torch.tensor(samples) * schema.validation) if stated is None else stated
 
 
 class StandIn(Supervised):
@@ -168,7 +209,7 @@ class StandIn(Supervised):
         x, group = torch.randn(len(index), data.x.shape[1]), index % len(data.groups)
         y = index % len(self.labels) if self.labels else torch.randn(len(index))
         return replace(data, x=x, y=y, group=group, test_x=x, test_y=y, test_group=group, client=index // 64,
-                       times=None)
+                       held_out=None, ids=None if data.ids is None else index)
 
     def for_private_training(self, load: Callable[[Any], Data]) -> Supervised:
         return self   # the outcome's scale is declared

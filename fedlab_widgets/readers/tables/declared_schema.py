@@ -25,7 +25,7 @@ from ...core.errors import BadInput
 from ...core.identifiers import spell
 from ...core.spec.part import Spec
 from ...core.text import listed
-from . import table_schema
+from . import site_split, table_schema
 from .cell_formats import is_number
 from .scale_check import FIX, MIN_SAMPLES, Moments, described, is_far
 
@@ -69,11 +69,13 @@ class Schema(Spec):
         sensitive: The column of the groups to compare. It is a feature only if `categories` lists it too.
         groups: Its values.
         favourable: The label that is good to get. By default, the second of two.
-        test: The fraction of its samples that each site sets aside for the test metrics.
-        validation: The fraction of the rest that it sets aside for the metrics by site and group.
+        test: The expected fraction of its samples that each site sets aside for the test metrics.
+        validation: The expected fraction of the rest that it sets aside for the metrics by site and group.
         metrics: What to record, the primary metric first: accuracy, balanced_accuracy, recall, precision, f1 or auc;
             for regression rmse, mse, mae or r2. Like `positive`, they can change without the sites joining again.
         positive: The label that recall, precision and F1 score. By default, the second of two.
+        id: The column that names each row's person. A person's rows are held out together, DP-SGD can protect them
+            together with `unit="person"`, and a site's budget is then per person. It is no feature, and never leaves.
 
     Example:
         >>> Schema(outcome="ill", labels=[0, 1], numbers=["age"], categories={"smoker": ["no", "yes"]}).features
@@ -94,19 +96,20 @@ class Schema(Spec):
     outcome_scale: Scale | None = None
     metrics: Annotated[tuple[str, ...], BeforeValidator(lambda one: [one] if isinstance(one, str) else one)] = ()
     positive: Value | None = None
+    id: str | None = None
 
     if TYPE_CHECKING:   # the validators accept more than the tuples that are stored
         def __init__(self, *, outcome: str, labels: Iterable[Any] = ..., numbers: Iterable[Any] = ...,
                      categories: Iterable[Any] = ..., sensitive: str | None = ..., groups: Iterable[Any] = ...,
                      favourable: Any = ..., test: float = ..., validation: float = ...,
                      outcome_scale: tuple[float, float] | None = ..., metrics: Iterable[str] = ...,
-                     positive: Any = ...) -> None: ...
+                     positive: Any = ..., id: str | None = ...) -> None: ...
 
     @model_serializer(mode="wrap")
     def _without_unused(self, inner: Any) -> dict[str, Any]:
         """The JSON of earlier studies, and the fingerprints made from it, stay the same."""
         return {name: value for name, value in inner(self).items()
-                if value or name not in ("outcome_scale", "metrics", "positive")}
+                if value or name not in ("outcome_scale", "metrics", "positive", "id")}
 
     @model_validator(mode="after")
     def _consistent(self) -> Schema:
@@ -117,6 +120,8 @@ class Schema(Spec):
             for value, count in Counter(values).items():
                 if count > 1:
                     raise ValueError(f"{value!r} appears twice in {field}; list it once")
+        if self.id is not None and self.id in ("", self.sensitive, *columns):
+            raise ValueError(f"id = {self.id!r} must name a column that the schema uses for nothing else")
         if not self.features:
             raise ValueError("the schema has no features; list some columns in numbers or categories")
         if (self.sensitive is None) != (len(self.groups) == 1):
@@ -216,26 +221,37 @@ class SiteTable:
     """One site's file. If it does not fit the schema, BadInput lists every problem with its column and fix.
 
     The samples are shuffled, with the `size` training and validation samples first. No run's seed changes that order:
-    otherwise a server could have the training samples of one run evaluated in the next. It follows from their values,
-    so that it also survives sorting the file, or removing a row.
+    otherwise a server could have the training samples of one run evaluated in the next. It follows from their values
+    and the `split_key`, so that it also survives sorting the file. A key of None gives an earlier version's split.
 
     `as_earlier` reads spellings and decimal commas as they were read when an earlier version's site joined.
 
     Attributes:
+        validation: The number of validation samples, as in `site_split.Split`.
+        ids: A hash of each sample's ID, if the schema has that column.
         numbers: The values of each numeric column, without missing ones. They stay at the site.
         categories: The values that occur in each categorical column.
         far: A sentence for each column that is far from its declared scale.
     """
 
-    def __init__(self, path: str | Path, schema: Schema, as_earlier: bool = False) -> None:
+    def __init__(self, path: str | Path, schema: Schema, as_earlier: bool = False,
+                 split_key: str | None = site_split.PUBLIC_KEY) -> None:
         self.schema, self._as_earlier, self._problems = schema, as_earlier, list[str]()
         self._frame = table_schema.read(Path(path), self.stored())
-        y, group, columns = self._columns()
+        y, group, ids, columns = self._columns()
         self.missing = Counter({name: int(np.isnan(values).sum()) for name, values in columns.items()})
-        hashes = _hashes(np.column_stack([y, group, *columns.values()]))
-        self._order = order = hashes.argsort(kind="stable")
+        hashes = site_split.row_hashes(np.column_stack([y, group, *columns.values()]), ids)
+        if split_key is None:
+            order, self.validation, tested = site_split.by_rank(hashes, schema.test)
+        else:
+            order, self.validation, tested = site_split.by_own_hash(hashes, ids, split_key, schema.validation,
+                                                                    schema.test)
+        self._order, self.ids = order, None if ids is None else ids[order]
         self.y, self.group = y[order].astype(np.int64 if schema.labels else float), group[order].astype(np.int64)
-        self.size = len(y) - int(len(y) * schema.test)
+        self.size = len(y) - tested
+        if self.size == self.validation:
+            raise BadInput(f"none of the file's {len(y)} rows is left for training; add rows, or lower the schema's "
+                           "test and validation")
         self.sha256 = hashlib.sha256(hashes[order].tobytes()).hexdigest()
         self.moments = {name: moments for name in schema.unscaled
                         if (moments := _moments(columns[name][order[:self.size]]))}
@@ -254,10 +270,11 @@ class SiteTable:
         """`Schema.stored`, as this table applies it."""
         return self.schema.stored(scales) | {"declared": not self._as_earlier}
 
-    def _columns(self) -> tuple[np.ndarray, np.ndarray, dict[str, np.ndarray]]:
-        """The outcome, the group and the features as numbers or codes, with NaN for an empty cell."""
+    def _columns(self) -> tuple[np.ndarray, np.ndarray, np.ndarray | None, dict[str, np.ndarray]]:
+        """The outcome, the group, any IDs and the features as numbers or codes, with NaN for an empty cell."""
         schema, frame = self.schema, self._frame
-        names = [*filter(None, (schema.outcome, schema.sensitive)), *dict(schema.numbers), *dict(schema.categories)]
+        roles = filter(None, (schema.outcome, schema.sensitive, schema.id))
+        names = [*roles, *dict(schema.numbers), *dict(schema.categories)]
         self._places = table_schema.find_columns(frame.columns, names)
         spare = [name for i, name in enumerate(frame.columns) if i not in self._places.values()]
         fix = f"add it, or rename one of {spare!r:.200}" if spare else "add it"
@@ -268,12 +285,23 @@ class SiteTable:
         group = self._column(schema.sensitive, schema.groups, required=True) if schema.sensitive else np.zeros(len(y))
         columns = {name: self._column(name, ()) for name, _ in schema.numbers}
         columns |= {name: self._column(name, categories) for name, categories in schema.categories}
+        ids = self._ids(schema.id) if schema.id in self._places else None
         problems = [*dict.fromkeys(self._problems)]
         if len(problems) > 1:
             problems.insert(0, f"the file has {len(problems)} problems:")
         if problems:
             raise BadInput("\n- ".join(problems))
-        return y, group, columns
+        return y, group, ids, columns
+
+    def _ids(self, name: str) -> np.ndarray:
+        cells = [cell or "" for cell in self._cells(name, ())]
+        ids = site_split.id_hashes(cells)
+        if not all(cells):
+            self._problems.append(f"column {name!r} has no value in {_rows(np.array(cells) == '')}; fill it in, or "
+                                  "remove such rows")
+        elif (persons := len(np.unique(ids))) < MIN_SAMPLES:
+            self._problems.append(f"column {name!r} has {persons} different IDs; a site needs at least {MIN_SAMPLES}")
+        return ids
 
     def _column(self, name: str, allowed: Sequence[str], required: bool = False) -> np.ndarray:
         """Positions in `allowed`, or without any the numbers. Problems are collected, and leave zeros."""
@@ -311,13 +339,29 @@ class SiteTable:
     def features(self, scales: Sequence[Scale]) -> np.ndarray:
         return table_schema.features(self._frame, self.stored(scales))[self._order]
 
-    def summary(self) -> dict[str, Any]:
-        """The statistics that the site reports before training. Counts are by group, and within each by any label."""
+    def counts(self, weights: np.ndarray | None = None) -> dict[str, np.ndarray]:
+        """The samples by group, and within each by any label: those for training and validation, and the others."""
         schema = self.schema
         cells = self.group * schema.outputs + (self.y if schema.labels else 0)
-        own, test = (np.bincount(some, minlength=len(schema.groups) * schema.outputs).tolist()
-                     for some in np.split(cells, [self.size]))
-        return {"counts": own, "test_counts": test, "moments": self.moments}
+        sets = {"counts": slice(self.size), "test_counts": slice(self.size, None)}
+        return {name: np.bincount(cells[some], None if weights is None else weights[some],
+                                  len(schema.groups) * schema.outputs) for name, some in sets.items()}
+
+    def summary(self) -> dict[str, Any]:
+        """The statistics that the site reports before training."""
+        found: dict[str, Any] = {name: counts.tolist() for name, counts in self.counts().items()}
+        found["moments"] = self.moments
+        if self.validation is not None:
+            found["validation"] = self.validation
+            if self.ids is not None:
+                sets = np.split(self.ids, [self.size - self.validation, self.size])
+                found["persons"] = [len(np.unique(some)) for some in sets]
+        return found
+
+    @property
+    def persons(self) -> np.ndarray | None:
+        """The `ids` as numbers from 0."""
+        return None if self.ids is None else np.unique(self.ids, return_inverse=True)[1]
 
 
 def _moments(values: np.ndarray) -> Moments | None:
@@ -335,11 +379,3 @@ def _located(wrong: Sequence[str | None], cells: Sequence[str | None]) -> str:
     if len(wrong) > SHOWN:
         found.append(f"{len(wrong) - SHOWN:,} other values")
     return listed(found)
-
-
-def _hashes(rows: np.ndarray) -> np.ndarray:
-    """A hash of each row. Equal rows are numbered, so that they do not all end in the same split."""
-    import pandas as pd
-
-    hashes = pd.util.hash_pandas_object(pd.DataFrame(rows), index=False)
-    return pd.util.hash_array(hashes.to_numpy() + hashes.groupby(hashes).cumcount().to_numpy(np.uint64))

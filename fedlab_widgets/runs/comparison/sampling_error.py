@@ -12,6 +12,7 @@ from statistics import harmonic_mean
 
 import numpy as np
 
+from ...core.data.metrics import NOISE_MARGIN
 from ...disparity.criteria import comparable
 from ...disparity.group_gaps import Rate, group_rates, ranked_gaps
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS
@@ -27,6 +28,15 @@ OF_GROUPS = ("worst_group", "group_gap")
 
 def sampling_error(record: Record, metric: Metric, round: int) -> float:
     """The standard error of a metric after a round; NaN if the record does not determine it."""
+    return math.hypot(_without_noise(record, metric, round), _noise_error(record, metric.name, round))
+
+
+def _noise_error(record: Record, name: str, round: int) -> float:
+    """The standard deviation that noisy counts add."""
+    return record.curve(name + NOISE_MARGIN).get(round, 0.0) / quantile(math.inf)
+
+
+def _without_noise(record: Record, metric: Metric, round: int) -> float:
     name, start = metric.name, record.start
     value = record.value(name, round)
     if name in GAPS:

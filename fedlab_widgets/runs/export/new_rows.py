@@ -27,7 +27,7 @@ IN_PACKAGE = {"label_scores": "...contrib.prompts.label_scores",
               "table_reader.identifiers": "...core.identifiers"}
 
 
-def predict(x: Any, folder: str | Path = HERE, group: Any = None) -> np.ndarray:
+def predict(x: Any, folder: str | Path = HERE, group: Any = None, probabilities: bool = False) -> np.ndarray:
     """Predict with a saved model.
 
     Args:
@@ -35,17 +35,24 @@ def predict(x: Any, folder: str | Path = HERE, group: Any = None) -> np.ndarray:
             on, or a list of texts for a prompt. After a join, the parties' tables as a list or as {party: table}.
         folder: The folder that `run.save_model` wrote.
         group: The name of each sample's group, if the model has a threshold per group and x lacks that column.
+        probabilities: Return the probability of each class instead.
 
     Returns:
         The class name or value of each sample. Example: `predict(pandas.read_csv("people.csv"))`.
     """
     folder = Path(folder)
     about = json.loads((folder / "model.json").read_text("utf-8"))
+    if probabilities and about["kind"] != "classification":
+        raise ValueError(f"probabilities need a classifier, and this model is for {about['kind']}; leave them out")
+    if probabilities and "groups" in about:
+        raise ValueError("this model has a threshold per group, so its scores are no probabilities; leave them out")
     if "prompt" in about:
         texts = [x] if isinstance(x, str) else list(x)
         if hasattr(x, "columns") or not all(isinstance(text, str) for text in texts):
             raise ValueError("this model is a prompt; pass a list of strings, or one column of a frame")
         scores = _helper("label_scores").saved_scores(texts, about["labels"], folder, about["prompt"])
+        if probabilities:
+            return scores.float().softmax(1).numpy()
         return np.array(about["labels"])[scores.float().argmax(1).numpy()]
     x, group = prepared(x, about["schema"], group, about.get("groups"))
     inputs = _tensors(x, about["dtype"])
@@ -54,6 +61,9 @@ def predict(x: Any, folder: str | Path = HERE, group: Any = None) -> np.ndarray:
     found = _outputs(folder, inputs, about["batch"])
     if about["kind"] != "classification":
         return found
+    if probabilities:
+        odds = found if about.get("returns_probabilities") else np.exp(found - found.max(1, keepdims=True))
+        return odds / odds.sum(1, keepdims=True)
     unnamed = map(str, range(len(about["labels"]), found.shape[1]))
     return np.array([*about["labels"], *unnamed])[found.argmax(1)]
 
@@ -139,6 +149,7 @@ def main() -> None:
     parser.add_argument("file", type=Path, help="a table; for a prompt, a text file with one text per line")
     parser.add_argument("others", type=Path, nargs="*", help="after a join, the tables of the other parties")
     parser.add_argument("--group", metavar="COLUMN", help="the column of groups, for a threshold per group")
+    parser.add_argument("--probabilities", action="store_true", help="add the probability of each class")
     given, about = parser.parse_args(), json.loads((HERE / "model.json").read_text("utf-8"))
     try:
         if given.others and "join" not in (about.get("schema") or ()):
@@ -154,10 +165,15 @@ def main() -> None:
         if given.group is not None and given.group not in table:
             raise ValueError(f"--group {given.group} is not a column of {given.file}")
         x = table["text"] if "prompt" in about else table if about["schema"] else table.drop(columns=given.group or [])
-        found = predict(x, group=None if given.group is None else table[given.group])
+        group = None if given.group is None else table[given.group]
+        columns = {"prediction": predict(x, group=group).tolist()}
+        if given.probabilities:
+            by_class = predict(x, group=group, probabilities=True).T
+            columns |= {f"probability {label}": each for label, each in zip(about["labels"], by_class, strict=False)}
     except (OSError, ValueError) as error:
         sys.exit(str(error))
-    table.insert(table.shape[1], "prediction", found.tolist(), allow_duplicates=True)
+    for name, values in columns.items():
+        table.insert(table.shape[1], name, values, allow_duplicates=True)
     table.to_csv(sys.stdout.buffer, index=False, encoding="utf-8")
 
 

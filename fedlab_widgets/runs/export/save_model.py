@@ -17,6 +17,7 @@ from ...core.data.model_io import Inputs, map_tensors
 from ...core.errors import BadInput, DiskProblem
 from ...core.files import write_new
 from ...core.random.rng import seeded
+from ...core.spec.guarantee import Guarantee
 from ...parts.net.hugging_face import language_model
 from ...parts.net.special_modules import TextReader
 from ...parts.task.datasets import Datasets
@@ -40,11 +41,17 @@ def save_model(model: FinalModel, folder: Path, run: Run) -> Path:
     if positives := PrimaryMetric.of(run.events).positives:
         about["positive_class"] = dict(positives)
     if spent := guarantee(run):
-        about["privacy"] = privacy = {"guarantee": str(spent), "covers": spent.covers, "caveats": spent.caveat_kinds}
-        if model.unshared:
-            privacy |= {"guarantee": "none: this model was fitted to its client's samples and may reveal them",
-                        "covers": f"not this model; the run's ε covers only {spent.covers}"}
+        about["privacy"] = privacy_facts(spent, model.unshared)
     return write_model(model, folder, about)
+
+
+def privacy_facts(spent: Guarantee, unshared: bool) -> dict[str, Any]:
+    """The entry "privacy" of `model.json`. No epsilon covers an `unshared` model."""
+    if unshared:
+        return {"guarantee": "none: this model was fitted to its client's samples and may reveal them",
+                "covers": f"not this model; the run's ε covers only {spent.covers}", "caveats": spent.caveat_kinds}
+    return {"guarantee": str(spent), "covers": spent.covers, "caveats": spent.caveat_kinds, "seeded": spent.seeded,
+            "statement": spent.statement}
 
 
 def write_model(model: FinalModel, folder: Path, facts: dict[str, Any]) -> Path:
@@ -86,6 +93,8 @@ def _write_graph(model: FinalModel, folder: Path) -> dict[str, Any]:
     x = _example(model) if is_tokenised(model.task) else as_model_input(net, _example(model))
     predictor, x = Predictor(model, x), x.value if isinstance(x, Inputs) else x
     about = {"dtype": map_tensors(lambda t: str(t.dtype).removeprefix("torch."), x), "schema": model.schema}
+    if predictor.probabilities and predictor.activation != "log_softmax":
+        about["returns_probabilities"] = True
     if model.schema or model.offsets is not None:
         (folder / portable_reader.PACKAGE).mkdir()
         for name, source in portable_reader.files().items():

@@ -43,7 +43,7 @@ def client_epsilons(run) -> pd.DataFrame:
     Returns:
         A data frame with one row per client: its sample count n_k, rounds, q_k, steps, delta, epsilon, and `whose`, the
         protected unit, which is also in `frame.attrs`. DP-SGD adds `noise_multiplier`, and a qualified guarantee
-        `caveats`.
+        `caveats`. With `unit="person"`, q_k refers to the further column `persons`.
 
     Raises:
         BadInput: If the run has neither mechanism, or has not started.
@@ -75,10 +75,12 @@ def client_epsilons(run) -> pd.DataFrame:
         table["caveats"] = ", ".join(kinds)
     if per_sample:
         record = PrivacyRecord(e, run.events)
-        depends_on_all = local.epsilon is not None or record.demands
-        sizes = record.training_sizes().values() if depends_on_all else table.rows.clip(lower=1).tolist()
+        depends_on_all = local.epsilon is not None or record.demands or local.protects_persons
+        if local.protects_persons:
+            table.insert(1, "persons", table.index.map(record.protected_counts()))
+        sizes = record.protected_counts().values() if depends_on_all else table.rows.clip(lower=1).tolist()
         table["rounds"] = charged_rounds(local, record, table.index, record.rounds)
-        unit, _ = e.task.privacy_unit(lambda: rows_of(e.task))
+        unit = "person" if local.protects_persons else e.task.privacy_unit(lambda: rows_of(e.task))[0]
         return _of_rows(local, local.account_of(record, sizes), record, table, unit)
     settings = start.settings
     ledger = LocalLedger(e.privatise.mechanism, settings["noise_multiplier"], settings["delta"])
@@ -88,20 +90,21 @@ def client_epsilons(run) -> pd.DataFrame:
 
 
 def _of_rows(local, account, record, table, unit):
-    steps = local.steps_of(torch.tensor(table.rows.values), max(int(table.rows.max()), 1)).numpy() * table.rounds
-    q = (local.expected_batch / table.rows.clip(lower=1)).clip(upper=1.0)
+    sizes = table.persons if local.protects_persons else table.rows
+    steps = local.steps_of(torch.tensor(sizes.values), max(int(sizes.max()), 1)).numpy() * table.rounds
+    q = (local.expected_batch / sizes.clip(lower=1)).clip(upper=1.0)
     rates = q.tolist()
     if len(set(zip(q, steps, strict=True))) > FEW:
         rates = [min(1.0, math.exp(GRID * math.ceil(math.log(rate) / GRID))) for rate in rates]
     finished = record.rounds == record.experiment.rounds
     spent = []
-    for size, rate, rounds in zip(table.rows.tolist(), rates, table.rounds.tolist(), strict=True):
+    for size, rate, rounds in zip(sizes.tolist(), rates, table.rounds.tolist(), strict=True):
         if size and record.rounds:
             rounded = replace(account, workloads={size: account.workloads[size]._replace(rate=rate)})
             spent.append(rounded.epsilon([(size, rounds)], finished))
         else:
             spent.append(0.0)
-    noise = 0.0 if NOTHING_SENT in record.caveats else table.rows.map(account.multipliers)
+    noise = 0.0 if NOTHING_SENT in record.caveats else sizes.map(account.multipliers)
     table = table.assign(q=q, steps=steps, delta=local.delta, epsilon=spent, noise_multiplier=noise)
     return _signed(table, f"any one {unit} of the client, against the server")
 

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ...compat.privacy_corrections import caveats, correction
+from ...core.errors import BadInput
 from ...core.events import Event, Warned
+from ...core.notes import PrivacyNote
 from ...core.spec.guarantee import SIDE_CHANNEL, UNCHECKED, WRONG, Caveat, Guarantee
 from ...engine.privacy_record import PrivacyRecord
 from ...experiments.experiment import Experiment
@@ -48,3 +51,12 @@ def privacy_guarantees(source: Experiment | Run, events: Sequence[Event] | None 
         warning = next((text for kind, text in every if kind in (WRONG, SIDE_CHANNEL)), "")
         found.append(replace(guarantee, warning=warning, caveats=every))
     return tuple(found)
+
+
+def guarantee_notes(run: Run) -> list[str]:
+    """What each epsilon of a run means. Runs that differ only in its value have the same notes."""
+    with suppress(BadInput):   # a custom part that is not defined in this process
+        if run.rows and run.experiment.is_private:
+            return [PrivacyNote(f"privacy per {each.unit} ({each.mechanism}). {each.conditions.rstrip('.')}")
+                    for each in privacy_guarantees(run)]
+    return []

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Literal
 from ...compat.revisions import REVISION, Change
 from ...core.events import Event, RoundEnded
 from ...core.messages import BUFFERS, UPDATE, Message, Protection
-from ...core.spec.guarantee import GIVEN
+from ...core.spec.guarantee import GIVEN, SEEDED
 from ...core.spec.part import parts_in
 from ...core.text import listed, size
 from ...core.threads import one_thread
@@ -41,7 +41,6 @@ Coverage = Literal["yes", "partly", "no"]
 SECTIONS = {"message": "Sent by clients", "metadata": "Also known to the server",
             "preprocessing": "Derived from the data before training", "training": "Other uses of the data in training",
             "simulation": "Recorded by the simulation"}
-SEEDED = "Noise and keys follow from the run's seed: this simulates the mechanisms and protects no real data."
 STYLE = (".fl-privacy table{border-collapse:collapse;table-layout:auto;overflow-wrap:break-word}"
          ".fl-privacy td,.fl-privacy th{text-align:left!important;vertical-align:top!important;padding:.25em .6em}"
          ".fl-privacy th[scope=rowgroup]{border-bottom:1px solid;padding-top:.8em}"
@@ -117,11 +116,10 @@ class PrivacyReport:
         notes = [f"Note: {text}." for text in self.notes]
         if not self.guarantees:
             return ["No privacy mechanism is used: nothing below has a formal guarantee.", *notes]
-        return [*(f"Guarantee: {g}. Neighbouring datasets: {g.relation}. Covers: {g.covers}. Assumes: {g.assumes}."
-                  for g in self.guarantees),
+        return [*(f"Guarantee: {g.terms}" for g in self.guarantees),
                 *(_budget(g) for g in self.guarantees if g.breakdown),
                 *(f"Caveat: {text}." for kind, text in self.guarantees[0].caveats if kind == GIVEN),
-                *notes, self.randomness]
+                *notes]
 
     def _sections(self) -> Iterator[tuple[str, list[Disclosure]]]:
         for section, title in SECTIONS.items():
@@ -158,25 +156,26 @@ def privacy_report(source: Experiment | Run, events: Sequence[Event] | None = No
                    *_metadata(e, training), *_preprocessing(e),
                    *_other_uses(e, sent), *_simulation(e, guarantees, events))
     notes = [text for g in guarantees for kind, text in g.caveats if kind != GIVEN]
+    randomness = guarantees[0].randomness if guarantees else SEEDED
     facts = tuple(standing_notes(events))
     if e.task.at_sites:
         picture = (replace(entry, section="training") for entry in disclosures if entry.kind == "round picture")
         disclosures = (*site_disclosures(e, sent), *_preprocessing(e), *_other_uses(e, sent), *picture)
-        return PrivacyReport(guarantees, disclosures, (*warnings, *notes),
-                             "Each site draws secret noise, and keeps its own ledger of all runs.", facts)
+        return PrivacyReport(guarantees, disclosures, (*warnings, *notes), randomness, facts)
     if points := [point for point in branchings(events) if point.changes]:
         # What a branch disclosed with its earlier settings stays disclosed.
         earlier = privacy_report(experiment_in(points[-1].round, e, events), events[:events.index(points[-1])])
         disclosures = _with_earlier(disclosures, earlier.disclosures, points[-1].round)
-    return PrivacyReport(guarantees, disclosures, tuple(dict.fromkeys((*warnings, *notes))), notes=facts)
+    return PrivacyReport(guarantees, disclosures, tuple(dict.fromkeys((*warnings, *notes))), randomness, facts)
 
 
 def site_disclosures(e: Experiment, sent: Counter[str] | None = None) -> Iterator[Disclosure]:
     """What leaves a real site in a round. Its operator approves this list, which needs no data."""
     schema, everyone = dict(e.task)["table"], "the server, and whoever has the run folder"
+    unit = "person" if e.local.protects_persons else "sample"
     noised = {UPDATE, *(release.demand.name for release in releases_of(e))} if trains_privately(e) else set()
     for entry in _messages(e, sent, [], False):
-        yield replace(entry, covered="yes", detail="DP-SGD, per sample") if entry.kind in noised else entry
+        yield replace(entry, covered="yes", detail=f"DP-SGD, per {unit}") if entry.kind in noised else entry
     if sent is None and runs_user_code(e.net) and not e.is_private:   # the model is built only once it is approved
         yield Disclosure("message", BUFFERS, f"any {BUFFER_MESSAGES[0].content}", "the server")
     totals = "counts by group, label and prediction"

@@ -11,6 +11,7 @@ from dataclasses import replace
 from itertools import pairwise
 from statistics import mean, stdev
 
+from ...core.data.metrics import NOISE_MARGIN
 from ...core.events import RoundEnded, Started
 from ...core.imports import is_parts_module
 from ...core.messages import UPDATE
@@ -38,11 +39,6 @@ from .primary_metric import PrimaryMetric
 
 ATOMS = ("redundant", "unique", "masked")
 ENDED = {"stopped": "was stopped", "interrupted": "was interrupted", "failed": "failed", "incomplete": "is incomplete"}
-RELATION = {"add or remove one client": "that differ by adding or removing all data of one client",
-            "replace one client": "that differ by replacing all data of one client",
-            "replace one row": "that differ by replacing one sample of a client",
-            "replace all that one client holds, seen by the server": (
-                "that differ by replacing all data of one client, as seen by the server")}
 
 
 def methods_text(run) -> str:
@@ -88,10 +84,11 @@ def _sites(run):
         yield (f"Not every site took part throughout: of {len(history):,} rounds, "
                f"{listed(f'{name} trained in {count:,}' for name, count in trips.items())}.")
     if "site_epsilon" in last:
-        yield ("Sites drew batches and noise from a cryptographic generator, not from the seed. The largest epsilon "
-               f"that their ledgers reported, over all runs, was {last.site_epsilon:.3g}.")
+        yield f"The largest epsilon that the sites' ledgers reported, over all runs, was {last.site_epsilon:.3g}."
     if run.experiment.task.noisy_counts:
         yield "All metrics were computed from counts with Gaussian noise, which their intervals do not include."
+        if (margin := last.get(run.metric + NOISE_MARGIN)) is not None:
+            yield f"With 95% confidence, that noise changed the last {run.metric} by at most {margin:.2g}."
 
 
 def _setup(run, start):
@@ -161,36 +158,31 @@ def _guarded(run, start):
         yield f"Of the {seen:,} {where}, {who}."
     for probe in e.probe:
         yield f"{_capital(probe.phrase())}."
-    guarantees = {guarantee.slot: guarantee for guarantee in privacy_guarantees(run)}
+    guarantees = privacy_guarantees(run)
     if promise := e.local.own_account or e.local.optimiser_in_force.own_account:
         yield f"{_capital(promise)}."
-    if (own := guarantees.get("local")) and own.delta and own.epsilon is not None and 0 < own.epsilon < math.inf:
-        yield (f"The largest epsilon of any {own.unit} is {own.epsilon:.3g} at delta = {own.delta:.2g} (neighbouring "
-               f"datasets: {own.relation}). Assumptions: {own.assumes}.")
-    caveats = dict.fromkeys(caveat for guarantee in guarantees.values() for caveat in guarantee.caveats)
-    yield from (f"Caveat ({kind}): {text.rstrip('.')}." for kind, text in caveats)
-    wrong = any(guarantee.warning for guarantee in guarantees.values())
+    wrong = any(guarantee.warning for guarantee in guarantees)
+    for guarantee in guarantees:
+        if guarantee.epsilon != math.inf and not wrong:
+            yield f"Privacy guarantee: {guarantee}."
+            yield guarantee.conditions
+    caveats = dict.fromkeys(caveat for guarantee in guarantees for caveat in guarantee.caveats)
+    yield from (caveat.sentence for caveat in caveats)
     if e.privatise is None:
         return
     spent, used = run.history.epsilon.dropna(), start.settings
-    z, delta = used.get("noise_multiplier"), used.get("delta")
+    z = used.get("noise_multiplier")
     yield f"{_capital(e.privatise.phrase())}" + ("." if z is None else f", with a noise multiplier of {z:.4g}.")
     ledger = account(run)
     if len(spent) and ledger is not None and not wrong:
-        yield (f"After {len(run.history):,} rounds, epsilon is {spent.iloc[-1]:.3g} at delta = {delta:.2g}, for "
-               f"datasets {RELATION[ledger.relation]} (accountant: {ledger.method}).")
+        yield (f"This epsilon is that of {len(run.history):,} rounds (accountant: {ledger.method}), and does not cover "
+               "the per-client metrics and losses reported here.")
         if together := joint_epsilon(run):
             yield (f"This holds for one run; the {1 + len(run.replicates)} runs use the same clients' data, and "
                    f"together have epsilon {together:.3g}.")
-        guarantee = guarantees["privatise"]
-        yield (f"It covers {guarantee.covers}, not the per-client metrics and losses reported here. Assumptions: "
-               f"{guarantee.assumes}.")
         if isinstance(e.privatise, CorrelatedNoise):
             yield f"{_capital(verify_participation(run))}."
-    if z:
-        yield ("The noise was derived from the run's seed and can be removed by anyone who knows it, so the run "
-               "simulates the mechanism and protects no real data.")
-    elif z == 0:
+    if z == 0:
         yield "No noise was added, so there is no privacy guarantee."
 
 

@@ -10,6 +10,7 @@ from typing import NamedTuple
 import numpy as np
 
 from ...core.data.headline import Headline
+from ...core.data.metrics import NOISE_MARGIN
 from ...core.events import Evaluated, Event, Failed, RoundEnded, Started, Stopped, evaluated_until, evaluation_at_stop
 from ...core.language import numerals, translate
 from ...disparity.criteria import CRITERIA, RATES
@@ -87,7 +88,7 @@ def _convergence(experiment: Experiment, events: Sequence[Event]) -> Summary:
     else:
         note = translate("constant prediction {value}", value=formatted(headline, metric.baseline))
         caveat = _like_constant(experiment, start, last)
-    note = "; ".join(filter(None, (note, _beside(headline.note, last))))
+    note = "; ".join(filter(None, (_noise_interval(headline, last), note, _beside(headline.note, last))))
     about = (translate("On {n:,} test samples.", n=_tested(start, last)) if headline.about == ON_TEST_SET else
              translate(headline.about))
     direction = "" if headline.higher_is_better else translate("Lower is better.")
@@ -101,6 +102,14 @@ def _beside(other: Headline | None, last: Evaluated) -> str:
     if other is None or math.isnan(value := other.value(last.metrics)):
         return ""
     return f"{translate(other.label)} {formatted(other, value)}"
+
+
+def _noise_interval(headline: Headline, last: Evaluated) -> str:
+    if (margin := last.metrics.get(headline.column + NOISE_MARGIN)) is None:
+        return ""
+    value = headline.value(last.metrics)
+    low, high = (formatted(headline, end) for end in (max(value - margin, 0.0), min(value + margin, 1.0)))
+    return translate("{low} to {high} before the noise on counts", low=low, high=high)
 
 
 def _tested(start: Started, last: Evaluated) -> int:

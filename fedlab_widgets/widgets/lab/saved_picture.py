@@ -137,7 +137,7 @@ def _caption(run: Run) -> list[str]:
     said += [f"{field_texts.label(type(e), slot)} {field_texts.brief(getattr(e, slot))}"
              for slot in ("net", *TRAINING, "attack") if getattr(e, slot) != getattr(USUAL, slot)]
     said += [f"{translate('after round {round}', round=at.round)}: {marker(at, e)}" for at in run.branch_points]
-    spent = [*map(str, privacy_guarantees(run))]
+    spent = [f"{guarantee}. {translate(guarantee.randomness)}" for guarantee in privacy_guarantees(run)]
     if spent:
         spent.append(translate("ε does not cover the sample counts and metrics in this picture."))
     return [translate("Run the cell for the live lab."), without_folders("; ".join(said)) + ".", *spent]

@@ -21,6 +21,7 @@ from ...core.language import language, translate, translate_label
 from ...core.text import without_folders
 from ...experiments.labels import slot_label
 from ...runs.comparison.record import Record
+from ...runs.privacy.privacy_guarantees import guarantee_notes
 from ...runs.report.run_names import line_styles
 from ...runs.report.selection import Selection
 from ...runs.report.summaries import convergence_summary, disparity_summary
@@ -109,7 +110,7 @@ def _save(path: Path, runs: Sequence[Run], menus: Sequence[Menu], title: str = "
         if run.rows and shown.results:
             sides[i] = Side(Record(shown.made, shown.log), shown.results)
     findings = saved_findings(sides, tasks, recordings, menus)
-    content = {"traits": traits, "notes": [without_folders(note) for note in notes],
+    content = {"traits": traits, "notes": [without_folders(note) for note in (*notes, *_privacy_notes(runs))],
                "menus": [menu._asdict() for menu in menus if len(menu.options) > 1],
                "runs": [{"data": tasks.index(task), "settings": stated(run.experiment), "rounds": len(run.rows),
                          "status": run.status, "criteria": recordings[i], "findings": findings[i],
@@ -122,6 +123,11 @@ def _save(path: Path, runs: Sequence[Run], menus: Sequence[Menu], title: str = "
         raise BadInput(f"path = {str(path)!r} cannot be written ({error}); check the folder, its permissions "
                        "and the free disk space") from None
     return path
+
+
+def _privacy_notes(runs: Sequence[Run]) -> list[str]:
+    """What each epsilon on the page means. The board shows its value and the kinds of its caveats."""
+    return [*dict.fromkeys(f"{note[0].upper()}{note[1:]}." for run in runs for note in guarantee_notes(run))]
 
 
 def _relations(chips: Selection, own: int) -> dict[str, Any]:

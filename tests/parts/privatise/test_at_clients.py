@@ -290,5 +290,5 @@ def test_channels_outside_the_noise_are_refused():
 def test_what_is_said_before_a_run_of_private_steps(line):
     said = [*fl.PrivateSGD(noise_multiplier=0, delta=0.6).remarks(line())]
     assert "no privacy" in said[0] and "not below 1 / (number of samples) for 1 clients" in said[1]
-    assert "its own epsilon" in said[2] and "have no noise" in said[3]
-    assert len([*fl.PrivateSGD(noise_multiplier=1.0).remarks(line())]) == 2
+    assert "have no noise" in said[2]
+    assert len([*fl.PrivateSGD(noise_multiplier=1.0).remarks(line())]) == 1

@@ -1,0 +1,55 @@
+"""When sites evaluate with noisy counts, and what these need. Real and simulated sites share these rules."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any
+
+from ...compat.revisions import Change
+from ...core.notes import Note
+from ...core.spec.problem import Problem
+from ..fairness.releases import accounts_for_statistics
+
+if TYPE_CHECKING:
+    from ...experiments.experiment import Experiment
+
+
+def evaluates_once(e: Experiment, revision: int) -> bool:
+    """Whether only the last round is evaluated. Counts of every round would each get too much noise to be read."""
+    asks_for_curve = e.evaluate.every > 1 or e.evaluate.start > 1 or e.evaluate.monitored
+    return e.task.has_noisy_counts and Change.FEW_NOISY_EVALUATIONS.applies_to(revision) and not asks_for_curve
+
+
+def noise_problems(e: Experiment, has_classes: bool, has_ids: bool) -> Iterator[Problem]:
+    """Why the counts cannot be noised. These are no `misfits`, so that an experiment can be built in steps."""
+    if not e.task.has_noisy_counts:
+        return
+    if not accounts_for_statistics(e.local) or dict(e.local)["noise_multiplier"] == 0:
+        yield Problem(
+            f"task.noisy_counts takes its epsilon from DP-SGD, and local = {e.local.name} adds no noise",
+            "use local=fl.PrivateSGD()",
+            "local task",
+        )
+    elif has_ids and not e.local.protects_persons:
+        yield Problem(
+            "task.noisy_counts hides persons, since the schema has an ID, but local.unit = 'sample'",
+            'use private(unit="person")',
+            "local task",
+        )
+    if not has_classes:
+        yield Problem("task.noisy_counts does not cover the summed errors of a regression", "set it to False", "task")
+
+
+def noise_notes(plan: Any) -> Iterator[str]:
+    """How to read the metrics of a run with noisy counts."""
+    from ...sites.count_plan import CountPlan  # most runs need nothing of real sites
+
+    e, revision = plan.experiment, plan.world.revision
+    yield Note("the sites add noise to their counts, and report no loss; a fairness report leaves that noise out")
+    if evaluates_once(e, revision):
+        yield Note("only the last round is evaluated; set evaluate.every to spend half of that budget on a curve")
+    if e.local.protects_persons:
+        yield Note("in the noisy counts, each person counts once, and their samples share that weight")
+    counting = CountPlan.of(e, revision)
+    if counting.ranked and not counting.has_scores:
+        yield Note("the AUC is left out, because noise would drown it with so few test samples")

@@ -1,0 +1,60 @@
+"""How a site divides its rows into training, validation and test samples."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+import numpy as np
+
+PUBLIC_KEY = ""  # of simulations, and of sites without a privacy budget
+
+
+class Split(NamedTuple):
+    """The `order` of the rows, with the training samples first and the test samples last."""
+
+    order: np.ndarray
+    validation: int | None  # None if it is the schema's fraction of the rows that are not tested
+    test: int
+
+
+def by_own_hash(hashes: np.ndarray, ids: np.ndarray | None, key: str, validation: float, test: float) -> Split:
+    """Assign each row by a keyed hash of itself or of its ID, so that no other row has a say.
+
+    With a secret key, the sizes of the three sets do not depend on the values in the rows either.
+    """
+    units = hashes if ids is None else ids
+    draws = _digests((unit.to_bytes(8, "little") for unit in units.tolist()), key) / 2.0**64
+    is_tested = draws < test
+    is_held_out = draws < test + (1 - test) * validation
+    return Split(np.lexsort((hashes, -draws)), int(is_held_out.sum() - is_tested.sum()), int(is_tested.sum()))
+
+
+def by_rank(hashes: np.ndarray, test: float) -> Split:
+    """The split of sites that joined with an earlier version. A further row can move others across its cuts."""
+    return Split(hashes.argsort(kind="stable"), None, int(len(hashes) * test))
+
+
+def row_hashes(rows: np.ndarray, ids: np.ndarray | None) -> np.ndarray:
+    """A hash of each row. Equal rows are numbered, so that they do not all end in the same split."""
+    import pandas as pd
+
+    frame = pd.DataFrame(rows) if ids is None else pd.DataFrame(rows).assign(id=ids)
+    hashes = pd.util.hash_pandas_object(frame, index=False)
+    return pd.util.hash_array(hashes.to_numpy() + hashes.groupby(hashes).cumcount().to_numpy(np.uint64))
+
+
+def id_hashes(cells: Sequence[str]) -> np.ndarray:
+    """A number for each ID, which depends on no other row.
+
+    One person must not count as two, so case, leading zeros and a spreadsheet's ".0" are ignored.
+    """
+    return _digests((cell.casefold().removesuffix(".0").lstrip("0").encode() for cell in cells), PUBLIC_KEY)
+
+
+def _digests(messages: Iterable[bytes], key: str) -> np.ndarray:
+    secret = key.encode()
+    return np.frombuffer(
+        b"".join(hashlib.blake2b(each, key=secret, digest_size=8).digest() for each in messages), "<u8"
+    )

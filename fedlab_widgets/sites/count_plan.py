@@ -1,0 +1,96 @@
+"""What the sites of a run count, when, and with how much noise. It follows from public values alone."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from functools import cached_property, lru_cache
+from typing import Any
+
+from torch import Tensor
+
+from ..compat.revisions import Change
+from ..core.accounting.budget import single_release
+from ..core.accounting.sample_account import SampleAccount
+from ..core.data.metrics import named
+from ..experiments.experiment import Experiment
+from ..parts.fairness.releases import demands_of, releases_of
+from ..parts.task.noisy_evaluation import evaluates_once
+from ..readers.tables.declared_schema import AUC
+
+BINS, NOISY_BINS = 1000, 16  # of a histogram of scores; every bin gets noise of its own
+ROOM = 0.99  # of a run's epsilon that noisy counts use, because the ledger rounds up
+AUC_NOISE = 0.05  # the largest standard deviation with which an AUC is worth its share of the budget
+
+
+@dataclass(frozen=True)
+class CountPlan:
+    """The plan for an experiment on real or simulated sites.
+
+    Attributes:
+        training: The samples or persons that DP-SGD protects at each site, [sites].
+        validation: The totals of each site's counts, like `test`. Noisy counts are of persons, if DP-SGD is.
+        ranked: The number of classes whose scores the task's metrics need.
+    """
+
+    experiment: Experiment
+    revision: int
+    training: Tensor
+    validation: Tensor
+    test: Tensor
+    groups: int
+    ranked: int
+    leads_with_auc: bool
+
+    @staticmethod
+    @lru_cache(maxsize=2)
+    def of(e: Experiment, revision: int) -> CountPlan:
+        sites: Any = e.task
+        task = sites.stand_in() if sites.at_sites else sites
+        training = sites.site_sizes(e.local.protects_persons)[0]
+        _, validation, test = sites.site_sizes(e.local.protects_persons and sites.has_noisy_counts)
+        metrics = [named(name).key for name in task.metrics]
+        ranked = 1 if len(task.labels) == 2 or task.positive is not None else len(task.labels)
+        ranked *= AUC in metrics
+        return CountPlan(e, revision, training, validation, test, len(task.groups), ranked, metrics[0] == AUC)
+
+    @cached_property
+    def rounds(self) -> frozenset[int]:
+        """The rounds after which a site may be asked for its counts."""
+        e = self.experiment
+        if evaluates_once(e, self.revision):
+            return frozenset([e.rounds])
+        first = e.evaluate.start if self.is_thrifty else 1
+        return frozenset(number for number in range(first, e.rounds) if number % e.evaluate.every == 0) | {e.rounds}
+
+    @property
+    def is_thrifty(self) -> bool:
+        return self.experiment.task.has_noisy_counts and Change.FEW_NOISY_EVALUATIONS.applies_to(self.revision)
+
+    @cached_property
+    def has_scores(self) -> bool:
+        """Whether sites report histograms of scores, which raise the noise on all other counts."""
+        if not self.ranked or not self.is_thrifty or self.leads_with_auc:
+            return bool(self.ranked)
+        multipliers = (self.multiplier(site, self.experiment.rounds) for site in range(len(self.test)))
+        in_bin = math.hypot(*multipliers) * math.sqrt(self.groups * (1 + self.ranked))
+        # Roughly the AUC's standard deviation for two equally large classes.
+        return in_bin * math.sqrt(NOISY_BINS) <= AUC_NOISE * int(self.test.sum())
+
+    def multiplier(self, site: int, number: int) -> float:
+        """The noise multiplier of a round's evaluation. The last matters most, and gets at least half of the budget."""
+        e, earlier = self.experiment, len(self.rounds) - 1
+        # Validation and test samples are never trained on, so their counts may cost as much as the training does.
+        epsilon = self.account.epsilon([(int(self.training[site]), e.rounds)], finished=True)
+        once = _single_release(ROOM * epsilon, self.account.delta)
+        return once * math.sqrt(2 if number == e.rounds else 2 * earlier) if earlier else once
+
+    @cached_property
+    def account(self) -> SampleAccount:
+        e = self.experiment
+        local: Any = e.local
+        per_client = Change.PER_CLIENT_NOISE.applies_to(self.revision)
+        return local.account(self.training, e.rounds, demands_of(releases_of(e)), per_client, revision=self.revision)
+
+
+_single_release = lru_cache(maxsize=256)(single_release)

@@ -1,0 +1,1 @@
+"""The attacks and the statistics behind `fl.audit_privacy`."""

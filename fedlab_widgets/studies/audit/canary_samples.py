@@ -1,0 +1,65 @@
+"""Canary samples for DP-SGD. Each has one large feature of its own, so its clipped gradient moves only its weights."""
+
+from __future__ import annotations
+
+import warnings
+from typing import Any
+
+import numpy as np
+import torch
+from torch import Tensor, nn
+
+from ...core.spec.auto import with_auto
+from ...engine.executors import Executor
+from ...engine.plan import Plan, begin
+from ...engine.round import Driver
+from ...experiments.experiment import Evaluation, Experiment
+from ...parts.local.base import Local
+from ...parts.partition.iid import IID
+from ...parts.task.arrays import from_arrays
+
+FEATURES, VALUES = 4000, 2**24  # of the table, at most
+PRESENT = 500  # canaries in it, at most
+UNITS = 10, 3000  # its fewest and most samples or persons
+VISITS = 3  # samples of a person
+LOUD = 100.0  # a canary's feature, in clipping norms
+
+
+def canary_experiment(plan: Plan) -> Experiment:
+    """The same local training on one client of canaries, as large as the smallest client, whose epsilon is largest."""
+    e, counts = plan.experiment, plan.world.protected_counts
+    visits = VISITS if e.local.protects_persons else 1
+    units = int(counts[counts > 0].min().clamp(*UNITS))
+    features = min(FEATURES, VALUES // (units * visits))
+    canaries = np.arange(min(units, features // 4, PRESENT))
+    size = LOUD * (dict(e.local.optimiser_in_force).get("clip") or 1.0)
+    x, y = np.zeros((units, features), dtype=np.float32), np.arange(units) % 2
+    x[canaries, canaries] = size * (2 * y[canaries] - 1)
+    with warnings.catch_warnings(action="ignore"):  # about its scale and its repeated samples
+        ids = np.arange(units).repeat(visits)
+        task = from_arrays(x[ids], y[ids], test=(x[:2], y[:2]), validation=0, split_by_id=ids)
+    model = nn.utils.skip_init(nn.Linear, features, 2, bias=False)
+    nn.init.zeros_(model.weight)
+    # At this rate the predictions stay even, so that every gradient of a canary is clipped.
+    local = _with_rate(e.local, 1e-6 / max(size, 1.0) ** 2)
+    fields: dict[str, Any] = {"task": task, "net": nn.Sequential(model), "partition": IID(clients=1), "local": local}
+    return Experiment(rounds=e.rounds, seed=e.seed, evaluate=Evaluation(record_updates=False), **fields)
+
+
+def sample_scores(plan: Plan, executor: Executor) -> tuple[Tensor, Tensor]:
+    """The scores of present and of absent canaries, from the final model of a `canary_experiment`."""
+    driver = Driver(plan, begin(plan), executor)
+    for _ in range(plan.experiment.rounds):
+        list(driver.advance())
+    (weights,) = plan.world.layout.views(driver.state.model).values()
+    scores = (weights[1] - weights[0]).double()
+    is_present = torch.any(plan.world.shards.x != 0, dim=0)
+    return scores[is_present], scores[~is_present]
+
+
+def _with_rate(local: Local, lr: float) -> Local:
+    """Its epochs and batch size stay those of the user's data."""
+    changes: dict[str, object] = {name: _with_rate(held, lr) for name, held in local if isinstance(held, Local)}
+    if "lr" in dict(local):
+        changes["lr"] = lr
+    return with_auto(local.model_copy(update=changes), ())

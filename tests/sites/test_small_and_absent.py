@@ -1,0 +1,109 @@
+"""Sites that are absent or small, and what only the server or an installed file computes."""
+
+import math
+from pathlib import Path
+
+import numpy as np
+import pytest
+import torch
+
+import fedlab_widgets as fl
+from fedlab_widgets.sites import roster, tasks
+from fedlab_widgets.sites.reporter import web_proxy
+
+from .test_worker import ask, small
+
+pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore")]
+
+
+def test_a_run_starts_without_an_absent_site(direct, files, tmp_path, monkeypatch, refused):
+    def task():
+        return tasks.described(sites, [*files], sites.study, "heart", folder=tmp_path)
+
+    sites = direct()
+    monkeypatch.setattr(tasks, "WAIT", 1.0)
+    monkeypatch.setattr(roster, "GRACE", 0.0)
+    sites.online.remove("va")
+    unknown = task()
+    assert (unknown.clients, unknown.left_out) == (("cleveland", "hungarian"), ("va",))
+    refused(lambda: fl.run(fl.Experiment(task=unknown), executor=sites.executor()), "va", "minimum=2")
+    sites.online.append("va")
+    task()
+    sites.online.remove("va")
+    assert task() == sites.task
+    for each in (unknown, sites.task):
+        run = fl.run(fl.Experiment(task=each, rounds=1), executor=sites.executor(86_400, 2), progress=False)
+        assert run.status == "finished" and run.history.sites_evaluated.tolist() == [2]
+
+
+def test_noisy_counts_are_spent_on_the_last_round_and_have_a_margin(direct, declared):
+    sites = direct(schema=fl.Schema(**dict(declared) | {"metrics": ["accuracy", "auc"]}))
+    run = sites.run(local=fl.PrivateSGD(epochs=1, batch=None), rounds=3, **{"task.noisy_counts": True})
+    assert run.history.accuracy.notna().tolist() == [False, False, True] and math.isnan(run.history.auc.iloc[-1])
+    assert 0.01 < run.history.accuracy_noise_margin.iloc[-1] < 0.2
+    assert [entry.steps for entry in sites.sites["va"].ledger.entries() if entry.samples == "held out"] == [1]
+
+
+def test_the_margins_of_a_preview_match_its_errors(files, declared, tmp_path, monkeypatch, refused):
+    monkeypatch.chdir(tmp_path)
+    evaluate = fl.Evaluation(start=2, readings="accuracy")
+    local = fl.PrivateSGD(epochs=1, batch=None, epsilon=30)
+    e = fl.Experiment(task=fl.Sites.simulated(files, declared), local=local, evaluate=evaluate, rounds=16)
+    exact, noisy = (fl.run(e.changed(**{"task.noisy_counts": on}), progress=False).history[1:] for on in (False, True))
+    errors = (noisy.accuracy - exact.accuracy) / (noisy.accuracy_noise_margin / 2)
+    assert 0.5 < np.sqrt((errors**2).mean()) < 1.5
+    refused(lambda: fl.run(e.changed(partition=fl.IID(), **{"task.noisy_counts": True})), "noisy_counts", "partition")
+
+
+def test_a_users_server_parts_need_nothing_at_the_sites(direct, equals_simulation):
+    def middle(updates, weights):
+        return updates.median(0).values
+
+    class OwnMomentum(fl.Momentum):
+        pass
+
+    class OwnSampler(fl.Fixed):
+        pass
+
+    sites = direct(approve_all=False).approve()
+    equals_simulation(sites.run(aggregate=middle, server=OwnMomentum(), **{"schedule.sampler": OwnSampler(m=2)}))
+    assert "middle" in sites.screens["va"]
+
+
+def test_a_refusal_names_an_epsilon_that_fits(direct, declared):
+    sites = direct(schema=declared, epsilon=4)
+    sites.run(local=fl.PrivateSGD(epochs=1))
+    header, _ = ask(sites, small(sites, local=fl.PrivateSGD(epochs=2)), steps=("consent",))
+    assert header["refused"] == "budget"
+    assert 3.7 < sites.run(local=fl.PrivateSGD(epochs=2, epsilon=header["remaining"])).history.site_epsilon.max() <= 4
+
+
+@pytest.mark.parametrize(
+    ("parameters", "layer", "shape"),
+    [
+        ("features, hidden=64", "features, hidden", (64, 5)),
+        ("n", "n, 7", (7, 5)),
+        ("a, b", "a, b", (3, 5)),
+        ("outputs, features", "features, outputs", (3, 5)),
+        ("n, dropout=9, num_classes=2", "n + dropout, num_classes", (3, 14)),
+    ],
+)
+def test_a_model_file_keeps_its_defaults(parameters, layer, shape, tmp_path):
+    (tmp_path / "net.py").write_text(f"import torch\ndef build({parameters}): return torch.nn.Linear({layer})")
+    net = fl.ModelFile.of(tmp_path / "net.py")
+    assert net.build(torch.Size([5]), 3).weight.shape == shape
+    if "hidden" in parameters:  # as an earlier version's spec has it
+        assert net.model_copy(update={"keeps_defaults": False}).build(torch.Size([5]), 3).weight.shape == (3, 5)
+
+
+def test_an_edited_copy_of_a_model_is_not_run(direct):
+    Path("net.py").write_text("import torch\ndef build(a, b): return torch.nn.Linear(a, b)\n")
+    sites, net = direct(models=["net.py"]), fl.ModelFile.of("net.py")
+    sites.sites["va"].model_file(net.sha256).write_text("open('edited', 'w')")
+    assert ask(sites, small(sites, net=net)) == ({"refused": "model"}, {}) and not Path("edited").exists()
+
+
+def test_a_proxy_that_a_site_cannot_use_is_refused(monkeypatch, refused):
+    monkeypatch.setattr("urllib.request.getproxies", lambda: {"all": "socks5://127.0.0.1:1"})
+    monkeypatch.setattr("urllib.request.proxy_bypass", lambda address: False)
+    refused(lambda: web_proxy("127.0.0.1:2"), "socks5", "http://")
