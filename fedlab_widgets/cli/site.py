@@ -92,5 +92,6 @@ def approve(folder: Folder = FOLDER,
 
     site = Site(folder)
     for request in site.requests() + (site.requests("approved") + site.requests("declined") if again else []):
-        site.decide(request, typer.confirm(f"{request.read_text('utf-8')}\nApprove?", None))
+        with suppress(FileNotFoundError):   # another run has changed the total meanwhile
+            site.decide(request, typer.confirm(f"{request.read_text('utf-8')}\nApprove?", None))
     typer.echo(f"No experiment is waiting. Epsilon so far: {site.ledger.epsilon():.3g}.")

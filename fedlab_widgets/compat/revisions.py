@@ -86,7 +86,7 @@ class Change(Enum):
     QUICK_CALIBRATION = 9, "DP-SGD searched for its noise more slowly, with other rounding"
     PRIVATE_POOLED_TRAINING = 9, "centralised training ignored DP-SGD, as local-only training does"
     UNIT_CAVEATS = 9, "no caveat was recorded for persons with several samples, or for sites that split by rank"
-    FEW_NOISY_EVALUATIONS = 9, "noisy counts were spent on every round and on any AUC, and had no intervals"
+    FEW_NOISY_EVALUATIONS = 9, "noisy counts were spent on every round and on any AUC"
 
     def __init__(self, revision: int, before: str) -> None:
         self.revision = revision

@@ -133,6 +133,8 @@ def variants(part: Part) -> list[Part]:
     for name, field in cls.model_fields.items():
         if isinstance(field.json_schema_extra, dict) and field.json_schema_extra.get("only_nested"):
             continue   # its other values work only inside another part
+        if name in getattr(cls, "_outside_contracts", ()):
+            continue
         origin = typing.get_origin(field.annotation)
         choices = (typing.get_args(field.annotation) if origin is Literal else
                    (False, True) if field.annotation is bool else ())

@@ -171,7 +171,7 @@ def _is_traced(world: World) -> bool:
 
 def _traces_alike(world: World) -> bool:
     with world.seeded("trial", 0, 0):
-        layers = trace(world.net, world.layout, world.shards.x[:1], single_logit=bool(world.logit_shape))
+        layers = trace(world.net, world.layout, world.for_trial().shards.x[:1], single_logit=bool(world.logit_shape))
     if layers is None:
         return False
     known = world.weighted_passes.traced.layers if world.weighted_passes else world.layers

@@ -35,7 +35,7 @@ def unit_caveats(e: Experiment) -> Iterator[Caveat]:
         yield ranked_split(sites)
     with suppress(BadInput):  # the data are missing
         if not e.local.protects_persons:
-            if rows_of(e.task).ids is not None:
+            if rows_of(e.task).ids is not None and not e.task.has_ids_of_copies:
                 yield SAMPLES_ONLY
         elif (most := cpu_world(e).shards.persons.most_clients) > 1:
             yield Caveat(

@@ -1003,7 +1003,10 @@ def run(experiment: Experiment, out: str | Path | None = None, executor: Executo
             del plan   # a GPU holds one seed's data at a time
             run_seeds(folders, each, executor, device, workers, chunk, stop, progress, on_round)
     except KeyboardInterrupt as interrupt:
-        interrupt.add_note(f"completed rounds are saved; continue with fedlab resume {base}")
+        way = f"fedlab resume {base}"
+        if settled.remote:
+            way = f"fl.open_run({str(base)!r}).resume(executor=study.executor())"
+        interrupt.add_note(f"completed rounds are saved; continue with {way}")
         raise
     others = [Run(folder.path)._holding(e) for folder, e in zip(folders[1:], each[1:], strict=True)]
     return Run(folders[0].path, others)._holding(experiment)

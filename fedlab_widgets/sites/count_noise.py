@@ -12,6 +12,8 @@ from ..parts.fairness.simplex import onto_simplex
 from .messages import Tensors
 from .totals import SPLITS
 
+FITTING_STEPS = 30
+
 
 def noised(counts: Tensor, deviation: float) -> Tensor:
     """Whole numbers, which may be negative."""
@@ -47,3 +49,22 @@ def nearest_counts(noisy: Tensor, total: int) -> Tensor:
     nearest = onto_simplex(noisy.flatten().double(), total)
     ends = (nearest.cumsum(0) + 0.5).long()   # rounding the running sum keeps the total
     return ends.diff(prepend=ends.new_zeros(1)).view(noisy.shape)
+
+
+def consistent_counts(noisy: Tensor, totals: Tensor) -> Tensor:
+    """Counts [sites, ...] near noisy ones, with each site's known total, whose sum is as exact as the noisy sum.
+
+    Cutting off the negative counts of each small site would even out the cells, and so hide gaps between groups.
+
+    >>> consistent_counts(torch.tensor([[9, -5], [-1, 5]]), torch.tensor([4, 4])).tolist()
+    [[4, 0], [4, 0]]
+    """
+    pooled = nearest_counts(noisy.sum(0), int(totals.sum())).flatten()
+    fitted = noisy.flatten(1).double().clamp(min=0.1)
+    for _ in range(FITTING_STEPS):   # iterative proportional fitting
+        fitted *= pooled / fitted.sum(0).clamp(min=1e-12)
+        fitted *= (totals / fitted.sum(1).clamp(min=1e-12))[:, None]
+    counts = torch.zeros_like(fitted, dtype=torch.int64)
+    for site, due in enumerate(fitted.cumsum(0)):   # each site makes up for the rounding of those before it
+        counts[site] = nearest_counts(due - counts.sum(0), int(totals[site]))
+    return counts.view(noisy.shape)

@@ -22,7 +22,6 @@ from ..engine.evaluation import correct, score_fields
 from ..engine.gap_samples import gap_samples
 from ..engine.plan import Plan
 from ..engine.scoring import Scored, recorded_metrics, spread
-from .count_noise import nearest_counts
 from .count_plan import CountPlan
 from .messages import Tensors, under
 from .totals import GLOBAL, SPLITS, needs_only_accuracy, reply_shapes, shapes
@@ -36,10 +35,6 @@ def tables(plan: Plan, state: State, replies: Mapping[int, Tensors], figures: di
     counting = CountPlan.of(plan.experiment, world.revision)
     held_out, tested = counting.validation, int(counting.test[[*replies]].sum())
     by_site = _client_tests(plan, total, replies) if tested else None
-    if plan.experiment.task.has_noisy_counts:   # test counts are summed first, so that more of their noise cancels
-        total["test_counts"] = nearest_counts(total["test_counts"].sum(0), tested)[None]
-        for i in replies:
-            total["counts"][i] = nearest_counts(total["counts"][i], int(held_out[i]))
     own, test = _scored(plan, total)
     source = gap_samples(plan, plan.logit_offsets(state)).source
     on_test_set = source == GapSource.TEST
@@ -63,9 +58,7 @@ def _client_tests(plan: Plan, total: Tensors, replies: Mapping[int, Tensors]) ->
     """As `engine.client_tests`, from the totals of which the global test metrics are the sum."""
     e, world = plan.experiment, plan.world
     sizes = [size if i in replies else 0 for i, size in enumerate(CountPlan.of(e, world.revision).test.tolist())]
-    test = {name: total[f"test_{name}"].clone() for name in shapes(plan)}
-    for i in replies if e.task.has_noisy_counts else ():
-        test["counts"][i] = nearest_counts(test["counts"][i], sizes[i])
+    test = {name: total[f"test_{name}"] for name in shapes(plan)}
     scored = _by_owner(world, test, [slice(i, i + 1) for i in range(world.clients)])
     return result_columns(world, sizes, scored.values[recorded_metrics(world)[0].name].tolist())
 

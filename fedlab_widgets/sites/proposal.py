@@ -64,5 +64,5 @@ def _brief(value: Any) -> str:
     if not isinstance(value, Spec):
         return repr(value)
     given = {name: getattr(value, name) for name, field in type(value).model_fields.items()
-             if getattr(value, name) != field.default and name != "code_sha256"}
+             if getattr(value, name) != field.default and name not in ("code_sha256", "keeps_defaults")}
     return f"{type(value).__name__}({', '.join(f'{name}={_brief(each)}' for name, each in given.items())})"

@@ -53,7 +53,7 @@ class Roster:
             stop: Stop, optional: Collection[str] = ()) -> list[str]:
         """The sites that answered. Raises PlaceLost if they are fewer than `needed`.
 
-        Once enough have, the `optional` ones are awaited only briefly while they are offline.
+        Once enough have, or one has refused, the `optional` ones are awaited only briefly while they are offline.
         """
         try:
             missing, refused = self._wait(questions, needed, deadline, approval, stop, optional)
@@ -87,10 +87,10 @@ class Roster:
                     self._flying[site] = self.transport.submit(site, question.message, deadline), question
             missing = {site for site, question in questions.items() if not question.answered()}
             awaited = missing - refused
-            if len(questions) - len(missing) >= needed:
+            if has_enough := len(questions) - len(missing) >= needed:
                 awaited -= self.skipped
-                if now > began + GRACE:
-                    awaited -= {site for site in optional if self._offline(site)}
+            if (has_enough or refused) and now > began + GRACE:
+                awaited -= {site for site in optional if self._offline(site)}
             if now > end or not awaited or len(questions) - len(refused) < needed:
                 return missing, refused
             awaiting({site: self._state(site, "is working") for site in sorted(awaited)})
@@ -109,7 +109,7 @@ class Roster:
         if trouble == "pending":
             return f"{TROUBLES[trouble]} of experiment {self.experiment}"
         if trouble == "budget" and site in self._remaining:
-            return f"{TROUBLES[trouble]}, which has room for a run with an epsilon of about {self._remaining[site]:g}"
+            return f"has a privacy budget that allows only DP-SGD with an epsilon of up to {self._remaining[site]:g}"
         return silent if trouble == "silent" else TROUBLES[trouble]
 
     def _offline(self, site: str) -> str:

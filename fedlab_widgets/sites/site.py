@@ -252,6 +252,9 @@ def _on_joining(member: Membership, table: SiteTable, epsilon: float) -> Iterato
     yield f"Join the study at {member.address} as {member.name}."
     yield f"Its fingerprint is {member.sha256}; confirm it with the coordinator."
     yield f"Outcome: {schema.outcome!r}. Sensitive column: {schema.sensitive!r}."
+    if member.epsilon:
+        yield (f"Budget: epsilon {member.epsilon:g} at delta {member.delta:g} per {'person' if schema.id else 'row'}. "
+               "Costs add up roughly as squares.")
     yield f"\nCheck how your {len(table.y):,} rows were read. This stays here:"
     yield from _ranges(table)
     kind = f"noisy counts, which cost epsilon {epsilon:.2g}," if member.noisy_counts else "exact values"
@@ -276,6 +279,9 @@ def _on_joining(member: Membership, table: SiteTable, epsilon: float) -> Iterato
 def _ranges(table: SiteTable) -> Iterator[str]:
     found = {name: f"{values.min():g} to {values.max():g}, mean {values.mean():g}" if len(values) else "no values"
              for name, values in table.numbers.items()}
+    if table.schema.id and table.persons is not None:
+        sizes = torch.from_numpy(table.persons).bincount()
+        found[table.schema.id] = f"{len(sizes):,} persons, each with {int(sizes.min()):,} to {int(sizes.max()):,} rows"
     found |= {name: f"{values!r:.100}" for name, values in table.categories.items()}
     for name, text in found.items():
         missing = f"; {table.missing[name]:,} missing" if table.missing[name] else ""

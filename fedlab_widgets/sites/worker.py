@@ -211,6 +211,8 @@ class Worker:
             if cost := costs.of((step, number)):   # paid in advance, and only if the rest of the run is affordable
                 self._require_budget(costs, costs.replies[costs.replies.index((step, number)):])
                 self.site.ledger.charge(*cost)
+                for waiting in self.site.requests():   # they show the former total; a run that waits asks again
+                    waiting.unlink(missing_ok=True)
             if step == "evaluate":
                 reply, own = client.totals(state), Tensors()
                 if task_of(e).noisy_counts:

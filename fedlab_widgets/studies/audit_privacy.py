@@ -50,6 +50,7 @@ class PrivacyAudit:
         verdict: "contradicted" if the lower bound exceeds the claim; "consistent" if the estimate agrees with the claim
             and a quarter of the noise would have been caught; otherwise "inconclusive".
         reason: The grounds for the verdict.
+        unit: What a canary is, and what the claim protects.
     """
 
     epsilon_lower: float
@@ -62,11 +63,12 @@ class PrivacyAudit:
     epsilon_estimate: float = math.nan
     verdict: Verdict = "inconclusive"
     reason: str = ""
+    unit: str = "client"
 
     def __str__(self) -> str:
         lines = (
             f"{self.verdict.capitalize()}: {self.reason}.",
-            f"Claimed ε:   {_amount(self.epsilon)} at δ = {self.delta:.2g}{self.qualification}",
+            f"Claimed ε:   {_amount(self.epsilon)} at δ = {self.delta:.2g} per {self.unit}{self.qualification}",
             f"Lower bound: {math.floor(100 * self.epsilon_lower) / 100:g} (95% confidence, {self.canaries:,} canaries)",
             f"Estimate:    {_amount(self.epsilon_estimate)} (not a bound)",
         )
@@ -113,16 +115,17 @@ def audit_privacy(experiment: Experiment) -> PrivacyAudit:
         plan, executor = ready(canary_experiment(plan), None, "cpu", workers=1)
         scores, claim = partial(sample_scores, executor=executor), PrivacyRecord(plan.experiment).of_training()
     epsilon, delta = (claim.epsilon or 0.0, claim.delta or 0.0) if claim else (math.inf, USUAL_DELTA)
-    evidence = _collected(plan, scores, epsilon, delta)
-    lower, hits, mistakes = evidence.best_attack()
+    evidence, *others = _collected(plan, scores, epsilon, delta)
+    lower, hits, mistakes = max(each.best_attack() for each in (evidence, *others))
     canaries = len(evidence.present) + len(evidence.absent)
     found = PrivacyAudit(lower, epsilon, delta, canaries, hits + mistakes, hits, stated.qualification if stated else "")
-    verdict, reason = _verdict(evidence, epsilon)
-    return replace(found, epsilon_estimate=max(evidence.estimate(), lower), verdict=verdict, reason=reason)
+    verdict, reason = _verdict(evidence, lower, epsilon)
+    estimate, unit = max(evidence.estimate(), lower), stated.unit if stated else "client"
+    return replace(found, epsilon_estimate=estimate, verdict=verdict, reason=reason, unit=unit)
 
 
-def _collected(plan: Plan, scores: Scores, claim: float, delta: float) -> Evidence:
-    needed = max(ABSENT, 10 * math.exp(min(claim, LARGEST_CLAIM)))  # to show a false positive rate below e^-claim
+def _collected(plan: Plan, scores: Scores, claim: float, delta: float) -> list[Evidence]:
+    needed = max(ABSENT, 12 * math.exp(min(claim, LARGEST_CLAIM)))  # to show a false positive rate below e^-claim
     present, absent = torch.empty(0), torch.empty(0)
     for run in range(MOST_RUNS):
         seed = seed_of(plan.world.keys("audit", 0, run))
@@ -134,15 +137,16 @@ def _collected(plan: Plan, scores: Scores, claim: float, delta: float) -> Eviden
             break
     if not (present.isfinite().all() and absent.isfinite().all()):
         raise BadInput("the mechanism gave NaN or infinite values for the canaries; let it clip huge updates")
-    return Evidence(present.numpy(), absent.numpy(), delta)
+    attacks = present.shape[1]
+    return [Evidence(present[:, i].numpy(), absent[:, i].numpy(), delta, attacks) for i in range(attacks)]
 
 
-def _verdict(evidence: Evidence, claim: float) -> tuple[Verdict, str]:
+def _verdict(evidence: Evidence, lower: float, claim: float) -> tuple[Verdict, str]:
     if claim == math.inf:
         return "inconclusive", "there is no claim to test, because no noise is added"
-    if evidence.best_attack().epsilon > claim:
+    if lower > claim:
         return "contradicted", "the lower bound exceeds the claim, so check the clipping and the noise"
-    if evidence.estimate(standard_errors=4) > claim:
+    if evidence.estimate(standard_errors=3) > claim:
         return "inconclusive", "the estimate clearly exceeds the claim, but the audit is too weak to prove it"
     if evidence.with_noise_divided(4).best_attack().epsilon <= claim:
         return "inconclusive", "the audit is too weak to catch a quarter of the noise; try ε = 3, or more clients"
@@ -159,7 +163,7 @@ def _incompatibilities(plan: Plan) -> Iterator[str]:
     if e.local.protected_unit and e.privatise is not None:
         yield f"local = {e.local.name} and privatise = {e.privatise.name} each have an epsilon; audit one at a time"
     if e.local.protected_unit not in ("", "sample") or plan.local_training is not e.local:
-        yield f"local = {e.local.name} sends no updates that hide samples or clients; audit local=fl.SGD().private()"
+        yield f"local = {e.local.name} sends no updates that hide samples or clients; audit FedAvg with DP-SGD"
     for reading in () if e.privatise or e.local.protected_unit else e.evaluate.readings:
         if reading.protected_unit:
             yield (

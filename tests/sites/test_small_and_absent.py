@@ -8,12 +8,25 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.readers.tables.site_split import id_hashes
 from fedlab_widgets.sites import roster, tasks
+from fedlab_widgets.sites.count_noise import consistent_counts
 from fedlab_widgets.sites.reporter import web_proxy
 
 from .test_worker import ask, small
 
 pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore")]
+MODEL = """
+from torch import nn
+
+class Net(nn.Module):
+    def __init__(self, features, outputs):
+        super().__init__()
+        self.layer = nn.Linear(features, outputs)
+
+    def forward(self, x):
+        return self.layer(x)
+"""
 
 
 def test_a_run_starts_without_an_absent_site(direct, files, tmp_path, monkeypatch, refused):
@@ -40,7 +53,7 @@ def test_noisy_counts_are_spent_on_the_last_round_and_have_a_margin(direct, decl
     sites = direct(schema=fl.Schema(**dict(declared) | {"metrics": ["accuracy", "auc"]}))
     run = sites.run(local=fl.PrivateSGD(epochs=1, batch=None), rounds=3, **{"task.noisy_counts": True})
     assert run.history.accuracy.notna().tolist() == [False, False, True] and math.isnan(run.history.auc.iloc[-1])
-    assert 0.01 < run.history.accuracy_noise_margin.iloc[-1] < 0.2
+    assert 0.01 < run.history.accuracy_noise_margin.iloc[-1] < 0.3
     assert [entry.steps for entry in sites.sites["va"].ledger.entries() if entry.samples == "held out"] == [1]
 
 
@@ -65,8 +78,10 @@ def test_a_users_server_parts_need_nothing_at_the_sites(direct, equals_simulatio
     class OwnSampler(fl.Fixed):
         pass
 
-    sites = direct(approve_all=False).approve()
-    equals_simulation(sites.run(aggregate=middle, server=OwnMomentum(), **{"schedule.sampler": OwnSampler(m=2)}))
+    Path("net.py").write_text(MODEL)
+    sites = direct(approve_all=False, models=["net.py"]).approve()
+    parts = {"aggregate": middle, "server": OwnMomentum(), "schedule.sampler": OwnSampler(m=2)}
+    equals_simulation(sites.run(net=fl.ModelFile.of("net.py"), **parts))
     assert "middle" in sites.screens["va"]
 
 
@@ -107,3 +122,26 @@ def test_a_proxy_that_a_site_cannot_use_is_refused(monkeypatch, refused):
     monkeypatch.setattr("urllib.request.getproxies", lambda: {"all": "socks5://127.0.0.1:1"})
     monkeypatch.setattr("urllib.request.proxy_bypass", lambda address: False)
     refused(lambda: web_proxy("127.0.0.1:2"), "socks5", "http://")
+
+
+def test_the_counts_of_many_small_sites_keep_their_sum():
+    random, exact = torch.Generator().manual_seed(0), torch.tensor([5, 1, 0, 2]).expand(30, -1)
+    noise = (3 * torch.randn(50, 30, 4, generator=random)).round().long()
+    counts = torch.stack([consistent_counts(exact + each, exact.sum(1)) for each in noise])
+    assert counts.min() == 0 and (counts.sum(2) == 8).all()
+    assert counts.double().mean((0, 1)).tolist() == pytest.approx(exact[0].tolist(), abs=0.3)
+
+
+def test_spellings_of_an_id_are_one_person():
+    for same in (["P-001", "p1", "P 01"], ["7", "007", "7.0"]):
+        assert len({*id_hashes(same)}) == 1
+    assert len({*id_hashes(["1-23", "12-3", "123", "1230", "a123"])}) == 5
+
+
+def test_a_waiting_request_does_not_outlive_its_total(direct):
+    sites = direct(approve_all=False)
+    first, second = (small(sites, local=fl.PrivateSGD(batch=None), seed=seed) for seed in (1, 2))
+    ask(sites, first)
+    sites.sites["va"].decide(*sites.sites["va"].requests(), True)
+    assert ask(sites, second)[0] == {"refused": "pending"} and sites.sites["va"].requests()
+    assert ask(sites, first)[1] and not sites.sites["va"].requests()

@@ -107,3 +107,20 @@ def test_the_reported_epsilon_comes_with_its_caveats(private):
     own = private.changed(task=fl.from_frame(frame, "y"), net=fl.MLP(), **{"partition.clients": 200})
     (guarantee,), found = fl.privacy_guarantees(own), fl.audit_privacy(own)
     assert guarantee.caveats and guarantee.qualification in str(found)
+
+
+@pytest.mark.long
+def test_noise_that_skips_coordinates_or_repeats_is_caught(private):
+    class Half(fl.Gaussian):
+        def noise(self, total, ledger, sensitivity, key, mine):
+            noisy, mine = super().noise(total, ledger, sensitivity, key, mine)
+            noisy[::2] = total[::2]
+            return noisy, mine
+
+    class Repeated(fl.Gaussian):
+        def noise(self, total, ledger, sensitivity, key, mine):
+            return super().noise(total, ledger, sensitivity, 0 * key, mine)
+
+    sampled = private.changed(rounds=10, **{"schedule.sampler": fl.Poisson(q=0.2)})
+    for e, mechanism in ((private, Half), (sampled, Half), (sampled, Repeated)):
+        assert fl.audit_privacy(e.changed(privatise=mechanism(epsilon=3))).verdict == "contradicted"

@@ -9,7 +9,7 @@ from torch import Tensor
 
 NO_IDS = (
     "local.unit = 'person' needs the ID of each sample's person, and the data have none",
-    "read them with split_by_id=, name the column in a study's fl.Schema(id=...), or use unit='sample'",
+    "name the ID column in split_by_id= or in a study's fl.Schema(id=...), or use unit='sample'",
 )
 
 

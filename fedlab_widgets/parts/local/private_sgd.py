@@ -82,6 +82,7 @@ class PrivateSGD(Optimiser):
     releases_statistics: ClassVar[bool] = True
     label = "DP-SGD"
     _private_fields = {}
+    _outside_contracts: ClassVar[tuple[str, ...]] = ("unit", "secret_noise")   # they need IDs, or do not repeat
     when = "when every sample must be protected, including from the server"
     alternatives = (("epochs", "steps"), ("noise_multiplier", "epsilon"))
     former_default = UNIT_NOISE
@@ -287,7 +288,7 @@ class PrivateSGD(Optimiser):
         if self.protects_persons and (limit := plan.world.task.privacy_unit(lambda: plan.world.data)[1]):
             yield Problem(f"local.unit = 'person' would not hold for these data: {limit}", "use unit='sample'",
                           "local.unit")
-        if self.protects_persons and shards.ids is None:
+        if self.protects_persons and (shards.ids is None or plan.experiment.task.has_ids_of_copies):
             yield Problem(*NO_IDS, "local.unit", [{"local.unit": "sample"}])
         first = shards.offsets[shards.rows > 0]
         if len(first.unique()) < len(first):
@@ -310,7 +311,8 @@ class PrivateSGD(Optimiser):
             yield PrivacyNote(f"local.epsilon = {self.epsilon:g} needs a noise multiplier of {span}")
             if self.budget_rounds and self.budget_rounds < plan.world.rounds:
                 yield (f"local.epsilon = {self.epsilon:g} is the budget for {self.budget_rounds} rounds, so the "
-                       "further rounds spend more than that; clear local.budget_rounds in a new run")
+                       "further rounds spend more than that; for the same budget, start a longer run from the "
+                       "original experiment, which has no local.budget_rounds")
         few = int(((sizes > 0) & (self.delta * sizes >= 1)).sum())
         if self.noise_multiplier == 0:
             yield f"local.{NO_NOISE} for all"
@@ -322,7 +324,10 @@ class PrivateSGD(Optimiser):
             yield NOTHING_SENT.text
         elif self.epsilon is not None:
             yield from excessive_noise(self, plan)
-        if not (plan.world.task.at_sites and plan.experiment.task.has_noisy_counts):
+        if self.protects_persons and self.epochs and self.batch:
+            yield Note("local.batch counts persons, so an epoch has fewer steps than with samples; to compare the two, "
+                       "set local.steps")
+        if not plan.experiment.task.has_noisy_counts:
             yield OUTSIDE
         world = plan.world
         isolated = world.has(Change.ISOLATED_SAMPLES)

@@ -42,6 +42,7 @@ class Rows(dict):
     """The rows behind a task, by field name: they go with the last task that needs them, but for the last few."""
 
     title: str = ""
+    has_ids_of_copies: bool = False   # as they were last read; the fingerprint cannot tell
     # Each registers the rows that an earlier version made of the same input, and returns their fingerprint.
     read_as_earlier: tuple[Callable[[], str], ...] = ()
     earlier: dict[str, Rows] | None = None
@@ -163,6 +164,10 @@ class Arrays(Supervised):
     @property
     def has_noisy_counts(self) -> bool:
         return self.noisy_counts
+
+    @property
+    def has_ids_of_copies(self) -> bool:
+        return has_rows(self) and _ROWS[self.sha256].has_ids_of_copies
 
     def site_sizes(self, in_persons: bool = False) -> torch.Tensor:
         """For simulated sites, as `SiteTables.site_sizes`."""
@@ -363,6 +368,7 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
         task = with_unlabelled(task, every["x"][spare], links(used, spare, every, rows))
     if validation_set:
         task = with_validation(task, validation_set, names)
+    _ROWS[task.sha256].has_ids_of_copies = split_by_id is True
     if task.kind == "regression" and (loss is None if scale_targets is None else scale_targets):
         return task.with_scaled_targets().model_copy(update={"scaling_follows_model": scale_targets is None})
     return task
@@ -393,6 +399,7 @@ def _extended(task: Arrays, more: dict[str, np.ndarray], names: dict[str, tuple[
     if _LAST and _LAST[-1] is rows:   # one call of a reader takes one place
         _LAST.pop()
     _keep(fingerprint, rows | more).title = task.title
+    _ROWS[fingerprint].has_ids_of_copies = task.has_ids_of_copies
     return task.model_copy(update={"sha256": fingerprint})
 
 

@@ -160,6 +160,11 @@ class Task(LegacyTask):
         return ()
 
     @property
+    def has_ids_of_copies(self) -> bool:
+        """Whether its IDs mark only equal samples, as `split_by_id=True` does, and not persons."""
+        return False
+
+    @property
     def has_noisy_counts(self) -> bool:
         """Whether evaluations see only counts with noise, as real sites can report them."""
         return False

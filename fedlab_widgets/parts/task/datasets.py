@@ -64,6 +64,10 @@ class Datasets(UserObject, Supervised):
     def _client_names(self) -> tuple[str, ...]:
         return self.clients or meaningful_names(self.value.client_names)
 
+    @property
+    def has_ids_of_copies(self) -> bool:
+        return self.available and self.value.request.split_by_id is True
+
     def load(self) -> Data:
         contents: Contents = self.value
         masks = contents.split(self.test_share, self.disjoint_test, self.stratified)

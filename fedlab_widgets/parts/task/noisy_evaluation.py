@@ -45,11 +45,13 @@ def noise_notes(plan: Any) -> Iterator[str]:
     from ...sites.count_plan import CountPlan  # most runs need nothing of real sites
 
     e, revision = plan.experiment, plan.world.revision
-    yield Note("the sites add noise to their counts, and report no loss; a fairness report leaves that noise out")
+    yield Note("the metrics come from counts with noise, which a fairness report and the null ranges leave out")
+    if e.evaluate.monitored:
+        yield "with task.noisy_counts, noise may decide which round seems best; train a fixed number of rounds instead"
     if evaluates_once(e, revision):
         yield Note("only the last round is evaluated; set evaluate.every to spend half of that budget on a curve")
     if e.local.protects_persons:
-        yield Note("in the noisy counts, each person counts once, and their samples share that weight")
+        yield Note("in the metrics, a validation or test sample stands for one person, whose rows share that weight")
     counting = CountPlan.of(e, revision)
     if counting.ranked and not counting.has_scores:
         yield Note("the AUC is left out, because noise would drown it with so few test samples")

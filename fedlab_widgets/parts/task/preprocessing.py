@@ -33,7 +33,10 @@ def data_dependent_steps(task: Task) -> Iterator[tuple[str, str]]:
         counts = "each site's numbers of samples, and of test samples, by group and label"
         if noisy := dict(task)["noisy_sites"]:
             counts += f" (at {listed(noisy)}, only the totals are exact)"
-        yield "sample counts", counts
+        if noisy == dict(task)["clients"]:
+            yield "set sizes", "each site's numbers of training, validation and test samples, and of any persons"
+        else:
+            yield "sample counts", counts
         if dict(task)["scales"]:
             yield "feature statistics", ("each site's count, mean and variance of the columns without a declared "
                                          "scale; the other sites see them combined")

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import hashlib
+import re
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 import numpy as np
 
+ID_PIECE = re.compile(r"\d+|[^\d\s_./-]+")  # a number, or a run of other characters than separators
 PUBLIC_KEY = ""  # of simulations, and of sites without a privacy budget
 
 
@@ -48,9 +50,10 @@ def row_hashes(rows: np.ndarray, ids: np.ndarray | None) -> np.ndarray:
 def id_hashes(cells: Sequence[str]) -> np.ndarray:
     """A number for each ID, which depends on no other row.
 
-    One person must not count as two, so case, leading zeros and a spreadsheet's ".0" are ignored.
+    One person must not count as two, so case, the kind of separator, leading zeros and a final ".0" are ignored.
     """
-    return _digests((cell.casefold().removesuffix(".0").lstrip("0").encode() for cell in cells), PUBLIC_KEY)
+    pieces = (ID_PIECE.findall(cell.casefold().removesuffix(".0")) for cell in cells)
+    return _digests((" ".join(piece.lstrip("0") for piece in each).encode() for each in pieces), PUBLIC_KEY)
 
 
 def _digests(messages: Iterable[bytes], key: str) -> np.ndarray:

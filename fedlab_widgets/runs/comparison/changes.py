@@ -54,6 +54,9 @@ def _changed_fields(first: Experiment, second: Experiment) -> dict[str, tuple[st
     if of_task and is_supplied(first.task) and is_supplied(second.task):
         found |= _changed_task(first.task, second.task)
         paths = [path for path in paths if path not in of_task]
+    if first.local.protects_persons != second.local.protects_persons:  # it changes the steps of an epoch too
+        before, after = ("persons" if e.local.protects_persons else "samples" for e in (first, second))
+        found["what local.batch counts"] = before, after
     if "local" in paths and (switched := _switched_dp_sgd(first, second)):
         found |= switched
         paths.remove("local")
@@ -76,6 +79,8 @@ def _changed_task(first: Task, second: Task) -> dict[str, tuple[str, str]]:
         for name in before | after
         if before.get(name) != after.get(name)
     }
+    if first.has_noisy_counts != second.has_noisy_counts:
+        found["task.noisy_counts"] = str(first.has_noisy_counts), str(second.has_noisy_counts)
     if repr(first) != repr(second):
         found["task"] = _short(first), _short(second)
     return found or {"task": (_short(first), "other samples, loss or metrics")}

@@ -44,7 +44,7 @@ def against_chance(record: Record, round: int) -> Effect | None:
         return None
     value, metric = record.value(name, round), describe(name)
     margin = quantile(math.inf) * sampling_error(record, metric, round)
-    return Effect(metric, 1 / len(record.recalls(name, round)), value, margin)
+    return None if math.isnan(margin) else Effect(metric, 1 / len(record.recalls(name, round)), value, margin)
 
 
 def shortfall(record: Record, round: int) -> Effect | None:

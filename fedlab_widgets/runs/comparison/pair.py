@@ -8,6 +8,7 @@ from functools import cached_property
 
 import numpy as np
 
+from ...core.data.metrics import NOISE_MARGIN
 from ...core.events import Evaluated
 from ...disparity.gap_sources import GapSource
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS
@@ -114,7 +115,7 @@ class Pair:
 
         The clients share one error rate, since among many of them some always move.
         """
-        if not self.has_same_clients or self.before.metric.label != self.after.metric.label:
+        if not self.has_same_clients or self._has_noisy_counts or self.before.metric.label != self.after.metric.label:
             return {}
         metric = describe(self.after.metric.name, self.after.metric)
         first, second = client_scores(self.before, self.rounds[0]), client_scores(self.after, self.rounds[1])
@@ -149,8 +150,12 @@ class Pair:
         first, second = (values[-RECENT:] for values in self._series("loss"))
         return len(first) == len(second) > 0 and bool(np.allclose(first, second, rtol=ROUNDING, atol=0))
 
+    @property
+    def _has_noisy_counts(self) -> bool:
+        return any(record.curve(record.metric.name + NOISE_MARGIN) for record in (self.before, self.after))
+
     def _is_correlated(self, name: str) -> bool:
-        if not same_features(self.before, self.after):
+        if not same_features(self.before, self.after) or self._has_noisy_counts:
             return False
         if name in ("worst_client", "best_client"):  # in the other run, it may be another client
             return False

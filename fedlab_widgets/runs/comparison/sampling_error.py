@@ -32,8 +32,9 @@ def sampling_error(record: Record, metric: Metric, round: int) -> float:
 
 
 def _noise_error(record: Record, name: str, round: int) -> float:
-    """The standard deviation that noisy counts add."""
-    return record.curve(name + NOISE_MARGIN).get(round, 0.0) / quantile(math.inf)
+    """The standard deviation that noisy counts add; NaN for a metric of such counts that has no margin."""
+    has_noise = round in record.curve(record.metric.name + NOISE_MARGIN)
+    return record.curve(name + NOISE_MARGIN).get(round, math.nan if has_noise else 0.0) / quantile(math.inf)
 
 
 def _without_noise(record: Record, metric: Metric, round: int) -> float:

@@ -43,9 +43,9 @@ def predict(x: Any, folder: str | Path = HERE, group: Any = None, probabilities:
     folder = Path(folder)
     about = json.loads((folder / "model.json").read_text("utf-8"))
     if probabilities and about["kind"] != "classification":
-        raise ValueError(f"probabilities need a classifier, and this model is for {about['kind']}; leave them out")
+        raise ValueError(f"probabilities need a classifier, and this model is for {about['kind']}; omit that option")
     if probabilities and "groups" in about:
-        raise ValueError("this model has a threshold per group, so its scores are no probabilities; leave them out")
+        raise ValueError("this model has a threshold per group, so its scores are not probabilities; omit that option")
     if "prompt" in about:
         texts = [x] if isinstance(x, str) else list(x)
         if hasattr(x, "columns") or not all(isinstance(text, str) for text in texts):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 import os
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -41,6 +42,8 @@ def save_model(model: FinalModel, folder: Path, run: Run) -> Path:
     if positives := PrimaryMetric.of(run.events).positives:
         about["positive_class"] = dict(positives)
     if spent := guarantee(run):
+        if run.experiment.evaluate.monitored and not run.experiment.task.has_noisy_counts:
+            spent = replace(spent, covers=f"{spent.covers}, but not the choice of the round, which used exact metrics")
         about["privacy"] = privacy_facts(spent, model.unshared)
     return write_model(model, folder, about)
 

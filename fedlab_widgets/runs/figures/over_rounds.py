@@ -10,6 +10,7 @@ from functools import wraps
 from itertools import accumulate
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ...core.data.metrics import NOISE_MARGIN
 from ...core.errors import BadInput
 from ...core.events import RoundEnded, Started
 from ...drawing.chart import DASHES, Axis, Band, Chart, Label, Line, Mark, Points, Segments, last_of, style
@@ -117,7 +118,9 @@ def convergence(run: Run, x: str = "rounds", clients: bool = True) -> Plot:
         at = positions(run, x)[selected - 1]
         marks.append(Segments([((at, up.limits[0]), (at, up.limits[1]))], 1.5, (2, 3), colour="green", rank=5,
                               name=f"selected: round {selected}"))
-    return Plot(Chart(rounds.axis, up, marks), columns)
+    margin = max((row.get(metric.name + NOISE_MARGIN) or 0.0 for row in rounds.rows), default=0.0)
+    note = f"Noisy counts: the test {metric.label} is uncertain by up to {metric.format(margin)}." if margin else ""
+    return Plot(Chart(rounds.axis, up, marks, note=note), columns)
 
 
 def _clients(run: Run, rounds: _Rounds, metric: PrimaryMetric, columns: dict[str, list[float]]) -> list[Mark]:

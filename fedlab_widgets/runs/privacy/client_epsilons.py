@@ -104,7 +104,9 @@ def _of_rows(local, account, record, table, unit):
             spent.append(rounded.epsilon([(size, rounds)], finished))
         else:
             spent.append(0.0)
-    noise = 0.0 if NOTHING_SENT in record.caveats else sizes.map(account.multipliers)
+    noise = sizes.map(account.multipliers)
+    if NOTHING_SENT in record.caveats:
+        noise, spent = 0.0, math.inf
     table = table.assign(q=q, steps=steps, delta=local.delta, epsilon=spent, noise_multiplier=noise)
     return _signed(table, f"any one {unit} of the client, against the server")
 

@@ -182,7 +182,7 @@ def site_disclosures(e: Experiment, sent: Counter[str] | None = None) -> Iterato
     if not schema.labels:
         totals = "count, summed errors, mean outcome and its variance by group"
     if schema.ranks:
-        totals += ", and histograms of the scores by group and label"
+        totals += ", and any histograms of the scores by group and label"
     if e.personalised:
         totals += ", also for the global model"
     if dict(e.task)["noisy_counts"]:

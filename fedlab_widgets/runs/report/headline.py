@@ -17,7 +17,7 @@ from .headline_metric import headline_of
 from .predictions import last_of_groups
 from .primary_metric import PrimaryMetric, group_values
 from .run_metrics import guarantee
-from .summaries import convergence_summary, gap_samples
+from .summaries import convergence_summary, disparity_summary, gap_samples
 from .upload_share import against_full_tuning
 
 if TYPE_CHECKING:
@@ -38,12 +38,12 @@ def early_stop(events: Sequence[Event]) -> str:
     return (last.detail or "").rstrip(".") if isinstance(last, Stopped) else ""
 
 
-def by_group(run: Run) -> str:
+def by_group(run: Run, with_samples: bool = True) -> str:
     """The primary metric of each group as a sentence, or an empty string."""
     metric, values = PrimaryMetric.of(run.events), group_values(run.events)
     each = ", ".join(f"{metric.format(value)} for “{name}”" for name, value in values.items())
     last = last_of_groups(run.events)
-    samples = gap_samples(last) if last else ""
+    samples = gap_samples(last) if last and with_samples else ""
     return f"{metric.title} by group: {each}. {samples}".rstrip() if len(values) > 1 else ""
 
 
@@ -91,15 +91,14 @@ def html(run: Run) -> str:
     said = [f"{run.experiment.name} {_ended(run)}: {len(history):,} of {run.experiment.rounds:,} rounds."]
     if changes := described(run.events):
         said.append(f"It is a branch: {changes}.")
-    if (spent := guarantee(run)) and spent.caveats:
+    if spent := guarantee(run):
         said.append(f"Privacy: {spent}.")
     drawn = ""
     if len(read):
         said += [*made(run), result(reported, read.iloc[-1]), against_full_tuning(run.events)]
         if headline_of(run.experiment, run.events).predicts:
             said += [by_group(reported), f"{told}." if (told := seeds(run)) else ""]
-            with suppress(BadInput):   # no groups, or nobody is favoured
-                said.append(reading.headline(reading.read(reported.predictions(), draws=0)))
+            said.append(_disparity(reported))
         drawn = accuracy_picture(run)
     drawn = page({name: run.views.get(name, []) for name in run.experiment.net.makes}) or drawn
     if "writing" in run.views:
@@ -107,6 +106,15 @@ def html(run: Run) -> str:
     drawn += "".join(f"<p><small>Note: {escape(note)}.</small></p>" for note in run.notes)
     place = f"{escape(automatic_values(run.experiment))} Run folder: <code>{escape(str(run.path))}</code>"
     return f'<div style="max-width:46rem"><p>{escape(" ".join(filter(None, said)))}</p>{drawn}<p>{place}</p></div>'
+
+
+def _disparity(run: Run) -> str:
+    if run.experiment.task.has_noisy_counts:   # a fairness report would take them as exact
+        gap = disparity_summary(run.experiment, run.events)
+        return f"{gap.label}: {gap.value} ({gap.note})." if gap.note else ""
+    with suppress(BadInput):   # no groups, or nobody is favoured
+        return reading.headline(reading.read(run.predictions(), draws=0))
+    return ""
 
 
 def _ended(run: Run) -> str:

@@ -12,7 +12,7 @@ from itertools import pairwise
 from statistics import mean, stdev
 
 from ...core.data.metrics import NOISE_MARGIN
-from ...core.events import RoundEnded, Started
+from ...core.events import RoundEnded, Started, Warned
 from ...core.imports import is_parts_module
 from ...core.messages import UPDATE
 from ...core.spec.bibliography import cited
@@ -23,6 +23,7 @@ from ...disparity.predictions import Predictions
 from ...disparity.reading import Rate, other_pairs, read, signed, wilson
 from ...engine.forecast import size
 from ...engine.privacy_record import PrivacyRecord
+from ...parts.fairness.noisy_counts import HIDDEN
 from ...parts.fairness.releases import fairness_phrase
 from ...parts.local.private_settings import without_noise
 from ...parts.local.unshared import NOTHING_SENT
@@ -36,6 +37,7 @@ from ..store.placement import moved
 from .headline import by_group, early_stop
 from .predictions import favourable_of, group_counts, last_of_groups, private_of
 from .primary_metric import PrimaryMetric
+from .summaries import with_count_noise
 
 ATOMS = ("redundant", "unique", "masked")
 ENDED = {"stopped": "was stopped", "interrupted": "was interrupted", "failed": "failed", "incomplete": "is incomplete"}
@@ -86,7 +88,7 @@ def _sites(run):
     if "site_epsilon" in last:
         yield f"The largest epsilon that the sites' ledgers reported, over all runs, was {last.site_epsilon:.3g}."
     if run.experiment.task.noisy_counts:
-        yield "All metrics were computed from counts with Gaussian noise, which their intervals do not include."
+        yield "All metrics were computed from counts with Gaussian noise, which only the gap's interval includes."
         if (margin := last.get(run.metric + NOISE_MARGIN)) is not None:
             yield f"With 95% confidence, that noise changed the last {run.metric} by at most {margin:.2g}."
 
@@ -114,6 +116,8 @@ def _setup(run, start):
     for whom, why in {"groups": "For group fairness,", "clients": "For fairness among clients,"}.items():
         if said := [fairness_phrase(f, e) for f in e.fairness if f.fair_between == whom]:
             yield f"{why} {listed(said)}."
+    for text in dict.fromkeys(event.text for event in run.events if isinstance(event, Warned) and HIDDEN in event.text):
+        yield f"However, {text[text.index(HIDDEN):].rpartition(';')[0]}."
     nets = sorted({(c["net"], c["weights"]) for c in start.clients if "net" in c})
     weights = listed(f"model {k} has {n:,}" for k, n in nets) if nets else f"it has {start.parameters:,}"
     yield f"The model was {e.net.phrase()}; {weights} {'trainable ' * e.net.needs_rows}parameters."
@@ -159,7 +163,8 @@ def _guarded(run, start):
     for probe in e.probe:
         yield f"{_capital(probe.phrase())}."
     guarantees = privacy_guarantees(run)
-    if promise := e.local.own_account or e.local.optimiser_in_force.own_account:
+    promise = e.local.own_account or e.local.optimiser_in_force.own_account
+    if promise and not any(NOTHING_SENT in guarantee.caveats for guarantee in guarantees):
         yield f"{_capital(promise)}."
     wrong = any(guarantee.warning for guarantee in guarantees)
     for guarantee in guarantees:
@@ -234,7 +239,7 @@ def _results(runs, start):
     if _known(last, "worst_client") and clients > 1:
         yield (f"The mean over clients was {_over(ends, 'mean_client', metric)}; the worst client reached "
                f"{_over(ends, 'worst_client', metric)} and the best {_over(ends, 'best_client', metric)}.")
-    if groups := by_group(run):
+    if groups := by_group(run, with_samples=not _known(last, "parity_gap")):   # the gap's sentence names them
         yield groups
     if len(ends) > 1:
         yield (f"Values with ± are the mean and standard deviation over {len(ends)} seeds; all others are for seed "
@@ -262,9 +267,10 @@ def _disparity(run, start, last, private):
         samples = DESCRIPTIONS[event.gap_source].format(n=counts.sum())
         a, b = told.gap.first, told.gap.second
         method = told.gap.method + (" and a Bonferroni correction" if told.gap.comparisons > 1 else "")
+        gap = with_count_noise(told.gap, event)
         yield (f"On {samples}, “{told.favourable}” was predicted for {100 * a.rate:.1f}% of {a.group} (n "
                f"= {a.n:,}) and {100 * b.rate:.1f}% of {b.group} (n = {b.n:,}): a demographic parity difference "
-               f"of {told.gap.points:.1f} percentage points (95% CI {signed(told.gap.low)} to {signed(told.gap.high)}, "
+               f"of {told.gap.points:.1f} percentage points (95% CI {signed(gap.low)} to {signed(gap.high)}, "
                f"{method}); the difference in the true labels is {told.data_gap.points:.1f}.")
         yield from other_pairs(told)
     if _known(last, "unique"):
@@ -303,7 +309,8 @@ def _clients(run, start) -> int | None:
     """How many clients there are, where spec or record say so."""
     few = len(start.clients) < run.experiment.evaluate.clients   # then the panel is everybody
     few = few and not run.experiment.partition.splits_columns
-    return run.experiment.stated_clients or (len(start.clients) if few else None)
+    recorded = None if start.pooled else (start.federation or {}).get("count")
+    return run.experiment.stated_clients or (len(start.clients) if few else recorded)
 
 
 def _left_out(schedule, clients) -> str:

@@ -88,7 +88,9 @@ def _convergence(experiment: Experiment, events: Sequence[Event]) -> Summary:
     else:
         note = translate("constant prediction {value}", value=formatted(headline, metric.baseline))
         caveat = _like_constant(experiment, start, last)
-    note = "; ".join(filter(None, (_noise_interval(headline, last), note, _beside(headline.note, last))))
+    if interval := _noise_interval(headline, last):
+        caveat = ""   # it would take the counts as exact
+    note = "; ".join(filter(None, (interval, note, _beside(headline.note, last))))
     about = (translate("On {n:,} test samples.", n=_tested(start, last)) if headline.about == ON_TEST_SET else
              translate(headline.about))
     direction = "" if headline.higher_is_better else translate("Lower is better.")
@@ -179,9 +181,17 @@ def _unjudged(groups: Sequence[str]) -> str:
                      groups=", ".join([*groups[:5], "…"] if groups[5:] else groups))
 
 
+def with_count_noise(gap: Gap, last: Evaluated, criterion: str = "parity") -> Gap:
+    """The gap with an interval that also allows for any noise on the counts."""
+    if not (margin := 100 * (last.metrics.get(f"{criterion}_gap{NOISE_MARGIN}") or 0)):
+        return gap
+    return replace(gap, low=max(gap.points - math.hypot(gap.points - gap.low, margin), -100.0),
+                   high=min(gap.points + math.hypot(gap.high - gap.points, margin), 100.0))
+
+
 def _group_gap(gaps: Sequence[Gap], start: Started, last: Evaluated, favourable: int | None, criterion: str,
                subset: str) -> Summary:
-    gap = gaps[0]
+    gap = with_count_noise(gaps[0], last, criterion)
     present = {rate.group: rate for each in gaps for rate in (each.first, each.second)}
     small = too_small(gaps) + [group for group in start.groups if group not in present]
     points, low, high = (numerals(signed(value)) for value in (gap.points, gap.low, gap.high))
@@ -218,7 +228,7 @@ def _clients(start: Started, last: Evaluated, metric: PrimaryMetric) -> Summary:
         return Summary(label, _shown(metric, next(iter(values.values()), math.nan)),
                        text=translate("Fewer than two clients have validation samples to compare."))
     summary, table = _spread(label, values, metric), _counts(last)
-    if table is None or not metric.is_class_accuracy:
+    if table is None or not metric.is_class_accuracy or metric.name + NOISE_MARGIN in last.metrics:
         return summary
     samples, correct = table.sum((1, 2, 3)), np.einsum("kgll->k", table)
     if (found := lagging_client(samples, correct)) is None:

@@ -25,19 +25,31 @@ LOCAL_WIDTH = 8  # coordinates of the updates that test a mechanism on the clien
 
 
 def central_scores(plan: Plan) -> tuple[Tensor, Tensor]:
-    """The scores of present and of absent canaries in one run. Each has a coordinate of the noisy means to itself."""
+    """The scores of present and of absent canaries in one run, as [canaries, attacks].
+
+    Each has a coordinate of the noisy means to itself. The first attack is the best one against Gaussian noise.
+    """
     eligible, width, key = plan.world.eligible, plan.space.blocks[0].width, plan.world.keys("canaries", 0, 0)
     count = min(len(eligible), math.ceil(width / 4), PRESENT)
     ids = torch.tensor([eligible[i] for i in seeds.subset(key, len(eligible), count).tolist()])
     columns = seeds.permutations(seeds.fold(key, 1), width)[:ALL]
-    means, turns = _releases(plan, ids, columns)
+    released, turns = _releases(plan, ids, columns)
+    means = normalize(released)  # the clip may move
     if not isinstance(plan.participation.sampling, (Everyone, InTurnSampling)):
         turns = torch.ones_like(turns)  # who was sampled is a secret that the accountant relies on
     # Correlated noise is also in the rounds before and after, and what all coordinates have in common says how much of
     # it. The diagonal makes up for few coordinates.
     common = means @ means.T + torch.eye(len(means)) * len(means) / len(columns)
     scores = (turns[:, torch.arange(len(columns)) % count] * torch.linalg.solve(common, means)).sum(0)
+    scores = torch.column_stack([scores, *_against_own_variation(released)])
     return scores[:count], scores[count:]
+
+
+def _against_own_variation(released: Tensor) -> tuple[Tensor, Tensor]:
+    """Each coordinate's level and peak. They stand out where it has no noise, or the same in every round."""
+    level = released.median(0).values
+    variation = (released - level).abs().median(0).values + 1e-9 * released.abs().mean() + 1e-30
+    return level / variation, (released.amax(0) - level) / variation
 
 
 def local_scores(plan: Plan) -> tuple[Tensor, Tensor]:
@@ -55,7 +67,7 @@ def local_scores(plan: Plan) -> tuple[Tensor, Tensor]:
         for stage in stages:
             sent = stage.function(sent, RoundContext(round, stage, slice(None)))
         scores += sent[:, 0]
-    return scores[:PRESENT], scores[PRESENT:]
+    return scores[:PRESENT, None], scores[PRESENT:, None]
 
 
 def _releases(plan: Plan, ids: Tensor, columns: Tensor) -> tuple[Tensor, Tensor]:
@@ -72,7 +84,7 @@ def _releases(plan: Plan, ids: Tensor, columns: Tensor) -> tuple[Tensor, Tensor]
         released.append(torch.zeros(len(columns)) if combined is None else combined.value[columns])
         memory = state.memory | {"schedule": clock, "privatise": private}
         state = replace(state, round=cohort.round, time=cohort.time, memory=memory)
-    return normalize(torch.stack(released).double()), torch.stack(sampled).double()  # the clip may move
+    return torch.stack(released).double(), torch.stack(sampled).double()
 
 
 def _updates(plan: Plan, columns: Tensor) -> Iterator[Tensor]:

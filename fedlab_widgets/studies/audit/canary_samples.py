@@ -52,7 +52,7 @@ def sample_scores(plan: Plan, executor: Executor) -> tuple[Tensor, Tensor]:
     for _ in range(plan.experiment.rounds):
         list(driver.advance())
     (weights,) = plan.world.layout.views(driver.state.model).values()
-    scores = (weights[1] - weights[0]).double()
+    scores = (weights[1] - weights[0]).double()[:, None]
     is_present = torch.any(plan.world.shards.x != 0, dim=0)
     return scores[is_present], scores[~is_present]
 

@@ -31,6 +31,7 @@ class Evidence:
     present: np.ndarray
     absent: np.ndarray
     delta: float
+    attacks: int = 1  # that were tried, and share the error rate
 
     def best_attack(self) -> Attack:
         """Under DP, the true positive rate is at most e^epsilon times the false positive rate, plus delta.
@@ -40,7 +41,7 @@ class Evidence:
         ranks = 2 ** np.arange(int(math.log2(len(self.absent))))
         thresholds = np.sort(self.absent)[-ranks]
         hits, mistakes = ((scores[:, None] > thresholds).sum(0) for scores in (self.present, self.absent))
-        error_rate = (1 - CONFIDENCE) / (2 * len(ranks))
+        error_rate = (1 - CONFIDENCE) / (2 * len(ranks) * self.attacks)
         least_hits = np.nan_to_num(beta.ppf(error_rate, hits, len(self.present) - hits + 1))
         most_mistakes = beta.isf(error_rate, ranks, len(self.absent) - ranks + 1)
         ratios = (least_hits - self.delta) / most_mistakes
@@ -66,7 +67,7 @@ class Evidence:
 
     def with_noise_divided(self, factor: float) -> Evidence:
         """The scores that less noise would give."""
-        return Evidence(self.present + (factor - 1) * self._shift, self.absent, self.delta)
+        return Evidence(self.present + (factor - 1) * self._shift, self.absent, self.delta, self.attacks)
 
     @property
     def _shift(self) -> float:

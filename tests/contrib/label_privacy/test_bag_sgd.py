@@ -97,7 +97,7 @@ def test_labels_are_told_once():
 def test_what_is_said_of_epsilon():
     local = BagSGD(bag=2, epsilon=2.0)
     plan = plan_of(np.zeros((40, 1)), np.arange(40) % 2, local=local)
-    assert "epsilon = 2," in local.own_account and any("2 protects any one sample's label" in n for n in plan.notes)
+    assert "epsilon = 2," in local.own_account and fl.privacy_guarantees(plan.experiment)[0].unit == "label"
     assert BagSGD().own_account == "" and "Laplace" in local.phrase() and "Laplace" not in BagSGD().phrase()
 
 

@@ -251,6 +251,7 @@ def test_a_run_that_took_no_noisy_step_says_so(tmp_path):
     assert NOTHING_SENT in fl.privacy_guarantees(done)[0].caveats
     assert done.experiment.local.phrase() not in done.methods_text()
     assert (fl.client_epsilons(done).noise_multiplier == 0).all()
+    assert fl.client_epsilons(done).epsilon.min() == fl.privacy_guarantees(done)[0].epsilon == float("inf")
 
 
 def on_adult(folder, seeds, **fields):

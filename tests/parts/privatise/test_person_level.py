@@ -159,5 +159,7 @@ def test_what_protects_less_than_a_person_says_so(refused, tmp_path):
             (guarantee,) = fl.privacy_guarantees(source)
             assert guarantee.caveat_kinds == (kind,) and guarantee.unit != "person"
     refused(lambda: fl.run(e.changed(task=fl.from_arrays(X, Y)), tmp_path / "run"), "local.unit", "split_by_id")
+    copies = e.changed(task=fl.from_arrays(X, Y, split_by_id=True))
+    refused(lambda: fl.run(copies, tmp_path / "run"), "local.unit", "split_by_id")
     validated = fl.from_arrays(X, Y, split_by_id=IDS.numpy(), test=(X + 1, Y), validation=(X + 2, Y))
     assert cpu_world(e.changed(task=validated, partition=fl.IID(clients=1))).protected_counts.tolist() == [PERSONS]
