@@ -26,7 +26,8 @@ from .audit.canary_clients import central_scores, local_scores
 from .audit.canary_samples import canary_experiment, sample_scores
 from .audit.evidence import Evidence
 
-PRESENT, ABSENT = 1500, 10_000  # canaries that are collected at least, if MOST_RUNS runs have as many
+PRESENT, ABSENT = 700, 10_000  # canaries that are collected at least, if MOST_RUNS runs have as many
+ABSENT_CLIENTS = 70_000  # they need no training, and client sampling hides much of a leak
 LARGEST_CLAIM = 8.0  # for which further absent canaries are collected
 MOST_RUNS = 30
 USUAL_DELTA = 1e-5  # without a mechanism
@@ -103,7 +104,7 @@ def audit_privacy(experiment: Experiment) -> PrivacyAudit:
 
     Example:
         >>> import fedlab_widgets as fl
-        >>> audit_privacy(fl.recipe("dp-fedavg").changed(rounds=5)).verdict
+        >>> audit_privacy(fl.recipe("dp-fedavg")).verdict
         'consistent'
     """
     plan, _ = ready(e := cut(experiment), None, "cpu")
@@ -125,7 +126,8 @@ def audit_privacy(experiment: Experiment) -> PrivacyAudit:
 
 
 def _collected(plan: Plan, scores: Scores, claim: float, delta: float) -> list[Evidence]:
-    needed = max(ABSENT, 12 * math.exp(min(claim, LARGEST_CLAIM)))  # to show a false positive rate below e^-claim
+    least = ABSENT if plan.experiment.local.protected_unit else ABSENT_CLIENTS
+    needed = max(least, 12 * math.exp(min(claim, LARGEST_CLAIM)))  # to show a false positive rate below e^-claim
     present, absent = torch.empty(0), torch.empty(0)
     for run in range(MOST_RUNS):
         seed = seed_of(plan.world.keys("audit", 0, run))

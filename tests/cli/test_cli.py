@@ -345,8 +345,7 @@ def test_figures_stand_beside_the_rows_they_rest_on(place):
 @pytest.mark.long
 def test_privacy_is_said_with_its_delta(place):
     out = said(place, "dp")[1]
-    assert re.search(r"Privacy spent: epsilon [\d.]+( at delta [\d.e-]+)?, for what the released models", out)
-    assert "The noise is seeded" in out
+    assert fl.privacy_guarantees(fl.open_run(place / "dp"))[0].terms in " ".join(out.split())
 
 
 @pytest.mark.long

@@ -74,8 +74,8 @@ def test_privacy_is_told_with_its_assumptions(tmp_path):
     e = former_recipe("dp-fedavg").changed(rounds=3, **{"privatise.noise_multiplier": 1.0})
     run = fl.run(e, out=tmp_path / "run", progress=False)
     text = run.methods_text()
-    assert f"epsilon is {run.history.epsilon.iloc[-1]:.3g} at delta = 1e-05" in text
-    assert "adding or removing all data" in text and "trusted server" in text and "noise multiplier of 1" in text
+    assert f"ε = {run.history.epsilon.iloc[-1]:.3g}, δ = 1e-05" in text
+    assert "add or remove one client" in text and "trusted server" in text and "noise multiplier of 1" in text
     assert "1,000 clients" in text and "evaluation subset of 100" in text and "clipped to norm 0.5" in text
 
 

@@ -21,8 +21,9 @@ PRIVATE = [
 @pytest.mark.parametrize("changes", PRIVATE)
 def test_correct_private_run_is_quiet_and_reports_its_notes(changes, tmp_path):
     run = fl.open_run(fl.run(SETTING.changed(**changes), tmp_path / "run").path)
-    assert run.notes
-    for note in run.notes:
+    conditions = fl.privacy_guarantees(run)[0].conditions
+    assert conditions in run.notes[-1] + "."
+    for note in (*run.notes[:-1], conditions):
         assert note in str(run.privacy_report())
         assert escape(note) in run._repr_html_()
 

@@ -28,13 +28,15 @@ def noise_problems(e: Experiment, has_classes: bool, has_ids: bool) -> Iterator[
         yield Problem(
             f"task.noisy_counts takes its epsilon from DP-SGD, and local = {e.local.name} adds no noise",
             "use local=fl.PrivateSGD()",
-            "local task",
+            "local task.noisy_counts",
+            [] if dict(e.task).get("noisy_sites") else [{"task.noisy_counts": False}],
         )
     elif has_ids and not e.local.protects_persons:
         yield Problem(
             "task.noisy_counts hides persons, since the schema has an ID, but local.unit = 'sample'",
             'use private(unit="person")',
-            "local task",
+            "local.unit task.noisy_counts",
+            [{"local.unit": "person"}],
         )
     if not has_classes:
         yield Problem("task.noisy_counts does not cover the summed errors of a regression", "set it to False", "task")

@@ -20,6 +20,7 @@ from ...engine.plan import Plan, begin
 from ...engine.server_side import combine
 
 PRESENT, ALL = 1000, 20_000  # canaries in one run, at most
+PRESENT_IN_SUM = 80  # under secure aggregation, where each draws a share of the noise, which is slow
 LOUD = 1e9  # longer than any clip, so that the mechanism has to cut it
 LOCAL_WIDTH = 8  # coordinates of the updates that test a mechanism on the clients
 
@@ -30,7 +31,7 @@ def central_scores(plan: Plan) -> tuple[Tensor, Tensor]:
     Each has a coordinate of the noisy means to itself. The first attack is the best one against Gaussian noise.
     """
     eligible, width, key = plan.world.eligible, plan.space.blocks[0].width, plan.world.keys("canaries", 0, 0)
-    count = min(len(eligible), math.ceil(width / 4), PRESENT)
+    count = min(len(eligible), math.ceil(width / 4), PRESENT_IN_SUM if plan.experiment.encode.sums else PRESENT)
     ids = torch.tensor([eligible[i] for i in seeds.subset(key, len(eligible), count).tolist()])
     columns = seeds.permutations(seeds.fold(key, 1), width)[:ALL]
     released, turns = _releases(plan, ids, columns)
@@ -76,6 +77,8 @@ def _releases(plan: Plan, ids: Tensor, columns: Tensor) -> tuple[Tensor, Tensor]
     released, sampled = [], []
     for _ in range(e.rounds):
         cohort, clock = e.schedule.next(plan.world, state)
+        if _claims_every_round(plan):
+            cohort = replace(plan.cohort_of(state, ids), round=cohort.round, time=cohort.time)
         sampled.append(torch.isin(ids, cohort.ids))
         cohort = cohort[torch.isin(cohort.ids, ids)]
         updates = _updates(plan, columns[torch.searchsorted(ids, cohort.ids)])
@@ -85,6 +88,12 @@ def _releases(plan: Plan, ids: Tensor, columns: Tensor) -> tuple[Tensor, Tensor]
         memory = state.memory | {"schedule": clock, "privatise": private}
         state = replace(state, round=cohort.round, time=cohort.time, memory=memory)
     return torch.stack(released).double(), torch.stack(sampled).double()
+
+
+def _claims_every_round(plan: Plan) -> bool:
+    """Whether epsilon is that of a client who always takes part, as in distributed DP, whose server sees who does."""
+    mechanism = plan.experiment.privatise
+    return mechanism is not None and mechanism.noise_added_by == "clients" and not hasattr(plan.ledger, "sampling")
 
 
 def _updates(plan: Plan, columns: Tensor) -> Iterator[Tensor]:

@@ -269,4 +269,5 @@ def value_text(key: str, control: Control) -> str:
         return control.text
     if key == "clients":
         return translate("{n:,} client", n=1) if control.value == 1 else translate("{n:,} clients", n=control.value)
-    return f"{control.label or translate(CONTROLS[key][0])} {numerals(f'{control.value:g}')}{control.unit}"
+    unit = f" ({AUTO})" if control.unit == AUTO else control.unit
+    return f"{control.label or translate(CONTROLS[key][0])} {numerals(f'{control.value:g}')}{unit}"

@@ -71,7 +71,7 @@ def test_dp_sgd_reports_the_worst_client(tmp_path):
     done = run(DIGITS.changed(partition=fl.Quantity(clients=6), local=fl.PrivateSGD(batch=64, noise_multiplier=2),
                               schedule=fl.Lockstep(sampler=fl.Fixed(m=3))), tmp_path)
     assert privacy_guarantees(done)[0].epsilon == pytest.approx(fl.client_epsilons(done).epsilon.max())
-    assert "The largest epsilon of any sample is" in done.methods_text()
+    assert privacy_guarantees(done)[0].terms in done.methods_text()
 
 
 def test_private_thresholds_spend_after_the_last_round():
