@@ -38,8 +38,10 @@ def clipping(run: Run, _: str) -> tuple[Chart, dict[str, Any]]:
     if e.local.protected_unit != "sample" or clip is None:
         raise BadInput(f"figure = 'clipping' needs DP-SGD, but local = {e.local.name}; use local=fl.SGD().private()")
     if e.local.protects_persons:
-        raise BadInput("figure = 'clipping' shows samples' gradients, but local.unit = 'person' clips their mean; "
-                       "draw it for a run with unit='sample'")
+        raise BadInput(
+            "figure = 'clipping' shows samples' gradients, but local.unit = 'person' clips their mean; "
+            "draw it for a run with unit='sample'"
+        )
     if e.task.at_sites:
         raise BadInput("the gradients of this run stay at the sites; draw figure = 'clipping' for a simulation")
     with cpu_only(run.events), one_thread():

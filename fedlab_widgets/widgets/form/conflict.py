@@ -127,6 +127,8 @@ def _label(wanted: Experiment, new: Experiment) -> str:
             removed.append(then[menus[0]].text)
         elif menus or keys and type(value) is type(getattr(wanted, slot)):
             used.append(value_text((menus or keys)[0], now[(menus or keys)[0]]))
+        elif slot == "task" and wanted.task.has_noisy_counts and not value.has_noisy_counts:
+            removed.append(translate("noisy counts"))
         else:
             used.append(slots_text(new, [slot]))
     if len(used) > MOST_NAMED:
