@@ -138,6 +138,7 @@ _MOVED = {
     ("runs.export", "contrib.recommendation"): "recommend",
     ("studies", "contrib.capacity"): "search_space",
     ("studies", "contrib.clustering"): "client_explorer",
+    ("sites", "engine.site_counts"): "count_noise pooled totals",
     ("core", "compat"): "old_paths",
     ("core.spec", "compat"): "former_default",
     ("experiments", "compat"): "moved_recipes",

@@ -347,6 +347,10 @@ def checked(plan: Plan, stored: bool) -> Plan:
     notes += tuple(evaluation_warnings(e))
     Pipeline.of(e)   # refuses stages and messages that cannot work
     notes += tuple(remark for path, part in plan.parts() for remark in warnings_of(part, path, plan))
+    if e.task.has_noisy_counts:
+        from .site_counts.count_plan import CountPlan  # most runs need nothing of real sites
+
+        notes += CountPlan.of(e, world.revision).notes
     return replace(plan, notes=(*notes, *(caveat.text for caveat in planned_caveats(e, world.revision))))
 
 

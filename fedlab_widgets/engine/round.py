@@ -297,7 +297,7 @@ class Driver:
         if self.executor.remote:
             return self.executor.remote.measure(self.plan, self.state, self.stop)
         if self.plan.experiment.task.has_noisy_counts:
-            from ..sites import preview  # most runs need nothing of real sites
+            from .site_counts import preview  # most runs need nothing of real sites
 
             return preview.measure(self.plan, self.state)
         return measure(self.plan, self.state, self.executor.crew.blocks if self.executor.crew else None, test_each)

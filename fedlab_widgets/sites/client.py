@@ -15,6 +15,8 @@ from ..core.types import Memory, State, never
 from ..engine.build_world import world_of
 from ..engine.client_side import train_chunk
 from ..engine.plan import SITE_UPDATES, begin, prepare
+from ..engine.site_counts.named_tensors import Tensors, prefixed, under
+from ..engine.site_counts.totals import evaluation
 from ..experiments.experiment import Experiment
 from ..parts.fairness.base import Fairness
 from ..parts.fairness.releases import release_for
@@ -22,9 +24,8 @@ from ..parts.fairness.sample_sums import width
 from ..parts.fairness.statistic import Sums
 from ..parts.private_release import deviation, secret_sums
 from ..readers.tables.declared_schema import SiteTable
-from .messages import Refusal, Step, Tensors, downloads, prefixed, task_of, thresholds, under
+from .messages import Refusal, Step, downloads, task_of, thresholds
 from .questions import asked
-from .totals import evaluation
 
 
 class SiteClient:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from functools import cached_property
 
+from ..engine.site_counts.count_plan import CountPlan
 from ..experiments.experiment import Experiment
-from .count_plan import CountPlan
 from .ledger import Spending
 from .messages import Step, task_of
 from .questions import STEPS

@@ -24,13 +24,14 @@ from ..engine import wire
 from ..engine.client_side import ClientResults
 from ..engine.executors import Absent, Executor, PlaceLost
 from ..engine.plan import SITE_UPDATES, Plan
+from ..engine.site_counts.named_tensors import Tensors, under
+from ..engine.site_counts.noise_margins import with_margins
+from ..engine.site_counts.totals import reply_shapes
 from ..parts.task.site_tables import AtSites
-from .messages import MAX_BYTES, Request, Step, Tensors, downloads, experiment_id, pack, thresholds, under
-from .noise_margins import with_margins
+from .messages import MAX_BYTES, Request, Step, downloads, experiment_id, pack, thresholds
 from .questions import STEPS, asked, widths
 from .roster import Cause, Question, Roster, Transport
 from .server_parts import as_sent
-from .totals import reply_shapes
 
 
 class Patience(Spec):

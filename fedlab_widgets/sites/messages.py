@@ -10,17 +10,16 @@ import torch
 from pydantic import BaseModel, Field
 from safetensors import SafetensorError
 from safetensors.torch import load, save
-from torch import Tensor
 
 from ..compat.revisions import REVISION, SITE_FORMAT, Change
 from ..core.types import State
 from ..core.version import __version__
+from ..engine.site_counts.named_tensors import Tensors, prefixed
 from ..experiments.experiment import Experiment
 from ..parts.fairness.post_processing import OFFSETS
 from ..parts.task.site_tables import SiteTables
 
 MAX_BYTES = 2**28
-Tensors = dict[str, Tensor]
 # "initial", "answer" and "final" are for fairness parts: before the first round, in each, and after the last.
 Step = Literal["describe", "consent", "initial", "answer", "train", "final", "evaluate"]
 # A site reports only the key, because the text of an error could contain its data.
@@ -85,14 +84,6 @@ def unpack(message: bytes) -> tuple[dict[str, Any], Tensors]:
         return dict(json.loads(tensors.pop("header").numpy().tobytes())), tensors
     except (SafetensorError, KeyError, TypeError, RecursionError) as error:
         raise ValueError(f"not a safetensors file with a JSON header: {error}") from None
-
-
-def prefixed(prefix: str, tensors: Tensors) -> Tensors:
-    return {f"{prefix}/{name}": tensor for name, tensor in tensors.items()}
-
-
-def under(prefix: str, tensors: Tensors) -> Tensors:
-    return {name.removeprefix(f"{prefix}/"): t for name, t in tensors.items() if name.startswith(f"{prefix}/")}
 
 
 def downloads(state: State) -> Tensors:

@@ -9,8 +9,9 @@ from typing import Any
 from safetensors import safe_open
 
 from ..core.files import write_whole
+from ..engine.site_counts.named_tensors import Tensors, prefixed, under
 from ..experiments.experiment import Experiment
-from .messages import Refusal, Step, Tensors, digest, experiment_id, pack, prefixed, under, unpack
+from .messages import Refusal, Step, digest, experiment_id, pack, unpack
 
 
 class Replies:

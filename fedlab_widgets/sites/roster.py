@@ -11,7 +11,8 @@ from ..core.activity import awaiting
 from ..core.federation import Connection
 from ..core.types import Interrupted, Stop
 from ..engine.executors import PlaceLost
-from .messages import REFUSALS, Tensors, unpack
+from ..engine.site_counts.named_tensors import Tensors
+from .messages import REFUSALS, unpack
 
 POLL, RETRY = 0.02, 2.0   # seconds
 ASLEEP = 10.0   # seconds between two polls that show that this machine has slept

@@ -19,11 +19,11 @@ from ..core.data.persons import person_shares
 from ..core.errors import BadInput
 from ..core.files import write_whole
 from ..core.spec.part import Spec
+from ..engine.site_counts.count_noise import nearest_counts, noised
 from ..parts.net.model_file import read_source
 from ..parts.task.site_tables import SITE_NAME
 from ..readers.tables.declared_schema import Schema, SiteTable
 from ..readers.tables.site_split import PUBLIC_KEY
-from .count_noise import nearest_counts, noised
 from .keys import node_keys
 from .ledger import SiteLedger, Spending
 from .messages import digest

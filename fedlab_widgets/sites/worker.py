@@ -24,26 +24,15 @@ from ..core.user_code.user_objects import UserObject
 from ..core.version import __version__
 from ..engine.build_world import trains_privately
 from ..engine.plan import Plan
+from ..engine.site_counts.count_noise import noisy_evaluation
+from ..engine.site_counts.named_tensors import Tensors, prefixed, under
 from ..experiments.experiment import Experiment
 from ..parts.net.model_file import ModelFile, read_source
 from ..parts.task.site_parts import ALLOWED
 from .client import SiteClient
 from .costs import Costs, Reply
-from .count_noise import noisy_evaluation
 from .export import export
-from .messages import (
-    Refusal,
-    Request,
-    Step,
-    Tensors,
-    digest,
-    experiment_id,
-    pack,
-    prefixed,
-    task_of,
-    under,
-    unpack,
-)
+from .messages import Refusal, Request, Step, digest, experiment_id, pack, task_of, unpack
 from .proposal import proposal
 from .replies import Replies
 from .site import Site, printable, summary_digest

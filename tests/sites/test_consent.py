@@ -9,8 +9,8 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.core.accounting.budget import epsilon_of_cost
 from fedlab_widgets.core.random import secret, seeds
+from fedlab_widgets.engine.site_counts.count_noise import nearest_counts
 from fedlab_widgets.parts.task.site_parts import ALLOWED
-from fedlab_widgets.sites.count_noise import nearest_counts
 from fedlab_widgets.sites.ledger import SiteLedger, Spending
 from fedlab_widgets.sites.messages import experiment_id
 

@@ -10,8 +10,9 @@ from dp_accounting import get_epsilon_gaussian
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.guarantee import NOT_PERSONS
+from fedlab_widgets.engine.site_counts import count_noise
 from fedlab_widgets.readers.tables.declared_schema import SiteTable
-from fedlab_widgets.sites import count_noise, site
+from fedlab_widgets.sites import site
 from fedlab_widgets.sites.messages import Request, pack, unpack
 
 from .conftest import Direct

@@ -8,9 +8,9 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.engine.site_counts.count_noise import consistent_counts
 from fedlab_widgets.readers.tables.site_split import id_hashes
 from fedlab_widgets.sites import roster, tasks
-from fedlab_widgets.sites.count_noise import consistent_counts
 from fedlab_widgets.sites.reporter import web_proxy
 
 from .test_worker import ask, small

@@ -11,8 +11,9 @@ import fedlab_widgets as fl
 from fedlab_widgets.cli import _status
 from fedlab_widgets.core.random import secret
 from fedlab_widgets.engine.build_world import cpu_world
+from fedlab_widgets.engine.site_counts.named_tensors import under
 from fedlab_widgets.sites.client import SiteClient
-from fedlab_widgets.sites.messages import Request, pack, under, unpack
+from fedlab_widgets.sites.messages import Request, pack, unpack
 from fedlab_widgets.sites.site import REPEATS
 
 pytestmark = pytest.mark.filterwarnings("ignore")

@@ -44,8 +44,6 @@ def noise_problems(e: Experiment, has_classes: bool, has_ids: bool) -> Iterator[
 
 def noise_notes(plan: Any) -> Iterator[str]:
     """How to read the metrics of a run with noisy counts."""
-    from ...sites.count_plan import CountPlan  # most runs need nothing of real sites
-
     e, revision = plan.experiment, plan.world.revision
     yield Note("the metrics come from counts with noise, which a fairness report and the null ranges leave out")
     if e.evaluate.monitored:
@@ -54,6 +52,3 @@ def noise_notes(plan: Any) -> Iterator[str]:
         yield Note("only the last round is evaluated; set evaluate.every to spend half of that budget on a curve")
     if e.local.protects_persons:
         yield Note("in the metrics, a validation or test sample stands for one person, whose rows share that weight")
-    counting = CountPlan.of(e, revision)
-    if counting.ranked and not counting.has_scores:
-        yield Note("the AUC is left out, because noise would drown it with so few test samples")

@@ -7,16 +7,16 @@ import math
 import torch
 from torch import Tensor
 
-from ..core.data.metrics import positive_class
-from ..core.data.persons import person_shares
-from ..core.data.scores import Scores
-from ..core.types import State
-from ..core.world import World
-from ..engine.evaluation import correct, scored_clients
-from ..engine.plan import Plan
-from ..engine.scoring import Samples, Series, batches_of, in_threads, recorded_metrics
+from ...core.data.metrics import positive_class
+from ...core.data.persons import person_shares
+from ...core.data.scores import Scores
+from ...core.types import State
+from ...core.world import World
+from ..evaluation import correct, scored_clients
+from ..plan import Plan
+from ..scoring import Samples, Series, batches_of, in_threads, recorded_metrics
 from .count_plan import BINS, NOISY_BINS, CountPlan
-from .messages import Tensors, prefixed
+from .named_tensors import Tensors, prefixed
 
 TEMPERATURE = 4.0             # bins are equal in sigmoid(logit / TEMPERATURE), which keeps rare outcomes' scores apart
 SPLITS = ("", "test_")        # the prefixes of the validation and the test samples' totals

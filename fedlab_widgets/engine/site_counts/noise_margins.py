@@ -8,16 +8,16 @@ from dataclasses import replace
 
 import torch
 
-from ..core.data.metrics import NOISE_MARGIN
-from ..core.random import seeds
-from ..core.types import State, Tables
-from ..engine.plan import Plan
-from ..parts.evaluate.accuracy import Accuracy
-from ..parts.evaluate.gaps import Gaps
+from ...core.data.metrics import NOISE_MARGIN
+from ...core.random import seeds
+from ...core.types import State, Tables
+from ...parts.evaluate.accuracy import Accuracy
+from ...parts.evaluate.gaps import Gaps
+from ..plan import Plan
 from . import pooled
 from .count_noise import consistent_counts, noisy_evaluation
 from .count_plan import CountPlan
-from .messages import Tensors
+from .named_tensors import Tensors
 
 DRAWS = 30  # the largest of their errors exceeds a further one in 30 of 31 cases
 EXTREMES = ("worst_client", "best_client")

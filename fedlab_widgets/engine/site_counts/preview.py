@@ -7,9 +7,9 @@ from typing import Any, cast
 
 import torch
 
-from ..core.types import State, Tables
-from ..engine.plan import Plan
-from ..parts.task.arrays import Arrays, rows_of
+from ...core.types import State, Tables
+from ...parts.task.arrays import Arrays, rows_of
+from ..plan import Plan
 from .count_noise import noisy_evaluation
 from .count_plan import CountPlan
 from .noise_margins import with_margins

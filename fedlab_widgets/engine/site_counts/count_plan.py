@@ -9,14 +9,15 @@ from typing import Any
 
 from torch import Tensor
 
-from ..compat.revisions import Change
-from ..core.accounting.budget import single_release
-from ..core.accounting.sample_account import SampleAccount
-from ..core.data.metrics import named
-from ..experiments.experiment import Experiment
-from ..parts.fairness.releases import demands_of, releases_of
-from ..parts.task.noisy_evaluation import evaluates_once
-from ..readers.tables.declared_schema import AUC
+from ...compat.revisions import Change
+from ...core.accounting.budget import single_release
+from ...core.accounting.sample_account import SampleAccount
+from ...core.data.metrics import named
+from ...core.notes import Note
+from ...experiments.experiment import Experiment
+from ...parts.fairness.releases import demands_of, releases_of
+from ...parts.task.noisy_evaluation import evaluates_once
+from ...readers.tables.declared_schema import AUC
 
 BINS, NOISY_BINS = 1000, 16  # of a histogram of scores; every bin gets noise of its own
 ROOM = 0.99  # of a run's epsilon that noisy counts use, because the ledger rounds up
@@ -76,6 +77,12 @@ class CountPlan:
         in_bin = math.hypot(*multipliers) * math.sqrt(self.groups * (1 + self.ranked))
         # Roughly the AUC's standard deviation for two equally large classes.
         return in_bin * math.sqrt(NOISY_BINS) <= AUC_NOISE * int(self.test.sum())
+
+    @property
+    def notes(self) -> tuple[str, ...]:
+        if self.ranked and not self.has_scores:
+            return (Note("the AUC is left out, because noise would drown it with so few test samples"),)
+        return ()
 
     def multiplier(self, site: int, number: int) -> float:
         """The noise multiplier of a round's evaluation. The last matters most, and gets at least half of the budget."""

@@ -7,9 +7,9 @@ import math
 import torch
 from torch import Tensor
 
-from ..core.random import secret, seeds
-from ..parts.fairness.simplex import onto_simplex
-from .messages import Tensors
+from ...core.random import secret, seeds
+from ...parts.fairness.simplex import onto_simplex
+from .named_tensors import Tensors
 from .totals import SPLITS
 
 FITTING_STEPS = 30

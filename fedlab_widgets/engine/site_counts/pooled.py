@@ -11,19 +11,19 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from ..core.data.metrics import Metric
-from ..core.data.scores import Scores
-from ..core.types import State, Tables
-from ..core.world import World
-from ..disparity.gap_sources import GapSource
-from ..disparity.private_tables import reading_of
-from ..engine.client_tests import result_columns
-from ..engine.evaluation import correct, score_fields
-from ..engine.gap_samples import gap_samples
-from ..engine.plan import Plan
-from ..engine.scoring import Scored, recorded_metrics, spread
+from ...core.data.metrics import Metric
+from ...core.data.scores import Scores
+from ...core.types import State, Tables
+from ...core.world import World
+from ...disparity.gap_sources import GapSource
+from ...disparity.private_tables import reading_of
+from ..client_tests import result_columns
+from ..evaluation import correct, score_fields
+from ..gap_samples import gap_samples
+from ..plan import Plan
+from ..scoring import Scored, recorded_metrics, spread
 from .count_plan import CountPlan
-from .messages import Tensors, under
+from .named_tensors import Tensors, under
 from .totals import GLOBAL, SPLITS, needs_only_accuracy, reply_shapes, shapes
 
 
