@@ -127,6 +127,7 @@ class Reading:
     among: str = ""
     errors: tuple[ErrorGap, ...] = ()
     pairs: tuple[Gap, ...] = ()
+    noisy: bool = False
 
     @property
     def answer(self) -> str:
@@ -194,6 +195,9 @@ class Reading:
     @property
     def verdict(self) -> str:
         """The headline. Unequal error rates are part of it where the headline alone would understate them."""
+        if self.noisy:
+            return (f"{headline(self)} The intervals and findings below leave out that noise, and overstate the "
+                    "evidence; the run's summary has an interval that includes it.")
         worse = [each for each in self.errors if each.significant and each.gap.least > self.gap.points
                  or not self.gap.clear and (each.significant or each.places)]
         return " ".join([headline(self), *(f"But {error_rates(self, each)}" for each in worse[:1])])
@@ -258,7 +262,7 @@ def read(predictions: Predictions, draws: int = 200) -> Reading:
         tuple(Atom(a, getattr(found, a), getattr(found.corrected, a, math.nan), *reached[a], intervals[a])
               for a in ATOMS),
         p.global_disparity, found, p.held_out, p.private, p.columns, p.criterion, among,
-        tuple(_error_gap(p, name, len(others)) for name in others), tuple(pairs))
+        tuple(_error_gap(p, name, len(others)) for name in others), tuple(pairs), p.noisy)
 
 
 def _clients(p: Predictions, counts: np.ndarray, pooled: Gap) -> tuple[Client, ...]:
@@ -317,6 +321,8 @@ def headline(r: Reading) -> str:
     ends = " to ".join(signed(end).removeprefix("+") for end in (gap.low, gap.high))
     chance = "" if gap.clear else ", which could be chance"
     subject = f"Among {r.among}, {who}" if r.among else capital(who)
+    if r.noisy:
+        return f"{subject} get “{r.answer}” {size} {others}, in counts with privacy noise."
     return f"{subject} get “{r.answer}” {size} {others} (95% CI {ends}){chance}{_where(r)}."
 
 
@@ -401,6 +407,8 @@ def part(r: Reading, atom: Atom) -> str:
     name = f"{atom.name.capitalize()}: {bits(atom.bits)} bits"
     if atom.name == "unique" and atom.bits < 1e-9 and r.atoms[0].above:
         return f"{name}; the client reveals the group at least as well as the predictions do."
+    if r.noisy:
+        return f"{name}, which includes the privacy noise."
     if not atom.known:
         return f"{name}; its null range has not been computed yet."
     if not atom.above:

@@ -348,6 +348,8 @@ def settings(plan: Plan, executor: Executor) -> dict:
     privacy = {"delta": ledger.delta, "noise_multiplier": ledger.noise_multiplier} if ledger else {}
     if world.protects_persons:
         privacy["persons"] = world.protected_counts.tolist()
+    if world.data.ids is not None and not plan.experiment.task.has_ids_of_copies:
+        privacy["split_by_id"] = True
     tunes = world.data.kind == "language" or language_model(world.net) is not None
     whole = {"model_bytes": sum(p.numel() for p in world.net.parameters()) * world.dtype.itemsize} if tunes else {}
     return {**executor.describe(), "why": fitting(world, executor)[1], "threads": 1, "device": str(world.device),

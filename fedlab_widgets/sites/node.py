@@ -59,7 +59,7 @@ class Node:
         answer, now = answer or Answer(admitted=True, online=self._activated), time.monotonic()
         if not answer.admitted:
             self._stop()
-            return f"the coordinator has not admitted this site's key; send them {self._site.public_key}"
+            return f"the coordinator has not admitted this site, or has removed it; send them {self._site.public_key}"
         if not answer.ready:
             self._stop()
             self._error = ""

@@ -134,7 +134,7 @@ class Site:
         if before and before.member.name != invited.name:
             raise BadInput(f"--folder {folder} belongs to the site {before.member.name}; choose a new folder")
         if before and before.member.table.id != invited.table.id and before.ledger.entries():
-            raise BadInput(f"--folder {folder} has a ledger for id = {before.member.table.id!r}, which says nothing "
+            raise BadInput(f"--folder {folder} has an epsilon for id = {before.member.table.id!r}, which says nothing "
                            f"about this study's id = {invited.table.id!r}; choose a new folder, which starts at 0")
         sources = {Path(file): read_source(file) for file in models}
         kept = before.member.model_dump(include={"epsilon", "delta", "noisy_counts"}) if before else {}

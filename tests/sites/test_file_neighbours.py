@@ -111,7 +111,7 @@ def test_a_site_checks_its_sizes_and_the_unit_of_its_budget(direct, tmp_path, re
     rows = e.changed(**{"local.unit": "sample"})
     assert ask(sites, rows) == ({"refused": "unit"}, {}) and NOT_PERSONS in fl.privacy_guarantees(rows)[0].caveat_kinds
     assert sites.run(local=e.local).history.site_epsilon.iloc[-1] == pytest.approx(3, rel=0.01)
-    refused(lambda: direct(files, schema_for("sample")), "ledger", "patient")
+    refused(lambda: direct(files, schema_for("sample")), "epsilon", "patient")
 
 
 def test_persons_at_sites_train_and_count_as_in_the_preview(direct, tmp_path, monkeypatch):

@@ -10,8 +10,12 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.engine.site_counts.count_noise import consistent_counts
 from fedlab_widgets.readers.tables.site_split import id_hashes
+from fedlab_widgets.runs.report.shortfalls import absences
 from fedlab_widgets.sites import roster, tasks
 from fedlab_widgets.sites.reporter import web_proxy
+from fedlab_widgets.widgets.form import setting_chips
+from fedlab_widgets.widgets.form.form import Form
+from fedlab_widgets.widgets.form.main_choices import MainChoices
 
 from .test_worker import ask, small
 
@@ -47,6 +51,8 @@ def test_a_run_starts_without_an_absent_site(direct, files, tmp_path, monkeypatc
     for each in (unknown, sites.task):
         run = fl.run(fl.Experiment(task=each, rounds=1), executor=sites.executor(86_400, 2), progress=False)
         assert run.status == "finished" and run.history.sites_evaluated.tolist() == [2]
+        (absence,) = absences(run)
+        assert "va" in absence and absence in run._repr_html_() and absence in run.methods_text()
 
 
 def test_noisy_counts_are_spent_on_the_last_round_and_have_a_margin(direct, declared):
@@ -66,6 +72,19 @@ def test_the_margins_of_a_preview_match_its_errors(files, declared, tmp_path, mo
     errors = (noisy.accuracy - exact.accuracy) / (noisy.accuracy_noise_margin / 2)
     assert 0.5 < np.sqrt((errors**2).mean()) < 1.5
     refused(lambda: fl.run(e.changed(partition=fl.IID(), **{"task.noisy_counts": True})), "noisy_counts", "partition")
+
+
+def test_noisy_counts_get_no_null_range_and_are_visible_in_the_lab(files, declared, tmp_path):
+    exact = fl.Experiment(task=fl.Sites.simulated(files, declared), local=fl.PrivateSGD(epochs=1), rounds=1)
+    noisy = exact.changed(**{"task.noisy_counts": True})
+    run = fl.run(noisy, tmp_path / "run", progress=False)
+    assert not any(atom.known for atom in run.predictions().reading.atoms)
+    assert run.history.filter(like="unique_hi").isna().all(axis=None)
+    assert setting_chips.without(noisy, "task.noisy_counts") == exact
+    choices = MainChoices(Form(noisy))
+    choices.set("privatise", "")
+    ways = [way for _, way in choices.conflict().ways_out]
+    assert any(not way.is_private and way.task == exact.task for way in ways)
 
 
 def test_a_users_server_parts_need_nothing_at_the_sites(direct, equals_simulation):

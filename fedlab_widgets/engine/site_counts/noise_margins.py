@@ -44,7 +44,7 @@ def with_margins(plan: Plan, state: State, replies: Mapping[int, Tensors], figur
         # Every metric of counts is a fraction, so one that a draw leaves undefined may be off by 1.
         errors = [abs(each[name] - value) if name in each else 1.0 for each in draws]
         margins[name + NOISE_MARGIN] = min(max(*errors, least.get(name, 0.0)), 1.0)
-    return replace(tables, own=tables.own | margins)
+    return replace(tables, own=tables.own | margins, noisy=True)
 
 
 def _as_counts(replies: Mapping[int, Tensors], counting: CountPlan) -> dict[int, Tensors]:

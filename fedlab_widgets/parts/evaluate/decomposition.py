@@ -87,7 +87,7 @@ class Decomposition(Evaluate):
 
     def later(self, tables, round):
         table = self._table(tables)
-        if table is None:
+        if table is None or tables.noisy:   # a permutation would take noisy counts as exact
             return {}
         reached = chance(table) if self.epsilon is None else private_tables.chance(table)
         return {f"{name}_{end}": reached[name][i] for name in ATOMS for i, end in enumerate(("lo", "hi"))}

@@ -11,7 +11,6 @@ from ...core.text import listed
 from ...core.world import World
 from .statistic import Sample, Sums, in_cell
 
-HIDDEN = "the privacy noise hides the counts of"   # the methods text repeats the warning that has these words
 CLEAR = 2.0   # standard deviations by which a group's total must exceed zero to count as measured
 MAX_WEIGHT = 4.0   # of a sample; the noise of DP-SGD grows with the largest weight
 
@@ -31,7 +30,7 @@ def hidden_groups(world: World, answers: Tensor) -> str:
     names = [repr(name) for name, total in zip(world.data.groups, measured, strict=True) if not total]
     if not names:
         return ""
-    return (f"{HIDDEN} {listed(names)}, so the mitigation leaves them as they are; use a "
+    return (f"the privacy noise hides the counts of {listed(names)}, so the mitigation leaves them as they are; use a "
             "larger epsilon or more data, or merge small groups")
 
 

@@ -42,7 +42,6 @@ class Rows(dict):
     """The rows behind a task, by field name: they go with the last task that needs them, but for the last few."""
 
     title: str = ""
-    has_ids_of_copies: bool = False   # as they were last read; the fingerprint cannot tell
     # Each registers the rows that an earlier version made of the same input, and returns their fingerprint.
     read_as_earlier: tuple[Callable[[], str], ...] = ()
     earlier: dict[str, Rows] | None = None
@@ -92,6 +91,8 @@ class Arrays(Supervised):
     integer_inputs: bool = Field(False, description="whether the features were given as integers")
     keep_rows: bool = Field(True, description="save a copy of the data in run folders if it is under 50 MB")
     made_by: str = Field("fl.from_arrays with the same arrays", description="the call that recreates the task")
+    ids_of_copies: bool = Field(False, title="IDs of copies", json_schema_extra=OMIT_DEFAULT,
+                                description="whether the IDs mark only equal samples, as with split_by_id=True")
     noisy_counts: bool = Field(False, title="noisy counts", json_schema_extra=OMIT_DEFAULT,
                                description="for simulated sites: whether each evaluation gets the noise of real ones")
 
@@ -167,7 +168,7 @@ class Arrays(Supervised):
 
     @property
     def has_ids_of_copies(self) -> bool:
-        return has_rows(self) and _ROWS[self.sha256].has_ids_of_copies
+        return self.ids_of_copies
 
     def site_sizes(self, in_persons: bool = False) -> torch.Tensor:
         """For simulated sites, as `SiteTables.site_sizes`."""
@@ -353,7 +354,7 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
                       + " (token IDs need no scaling)" * integer, stacklevel=3)
     task = task_of(rows, names, name, keep_rows, groups=("all",) if group is None else names["group"],
                    **array_fields.named_classes(favourable, positive, names["y"]),
-                   validation=validation, integer_inputs=integer,
+                   validation=validation, integer_inputs=integer, ids_of_copies=split_by_id is True,
                    test_share=splits.share_of(test), appended=len(rows["x"]) - len(x),
                    used="" if used.all() else splits.packed(used), stratified=True, **fields)
     if names != untidy[1]:
@@ -368,7 +369,6 @@ def from_arrays(X, y=None, group=None, client=None, name: str = UNTITLED, favour
         task = with_unlabelled(task, every["x"][spare], links(used, spare, every, rows))
     if validation_set:
         task = with_validation(task, validation_set, names)
-    _ROWS[task.sha256].has_ids_of_copies = split_by_id is True
     if task.kind == "regression" and (loss is None if scale_targets is None else scale_targets):
         return task.with_scaled_targets().model_copy(update={"scaling_follows_model": scale_targets is None})
     return task
@@ -399,7 +399,6 @@ def _extended(task: Arrays, more: dict[str, np.ndarray], names: dict[str, tuple[
     if _LAST and _LAST[-1] is rows:   # one call of a reader takes one place
         _LAST.pop()
     _keep(fingerprint, rows | more).title = task.title
-    _ROWS[fingerprint].has_ids_of_copies = task.has_ids_of_copies
     return task.model_copy(update={"sha256": fingerprint})
 
 

@@ -45,7 +45,7 @@ def noise_problems(e: Experiment, has_classes: bool, has_ids: bool) -> Iterator[
 def noise_notes(plan: Any) -> Iterator[str]:
     """How to read the metrics of a run with noisy counts."""
     e, revision = plan.experiment, plan.world.revision
-    yield Note("the metrics come from counts with noise, which a fairness report and the null ranges leave out")
+    yield Note("the metrics come from counts with noise, which inflates the disparity decomposition")
     if e.evaluate.monitored:
         yield "with task.noisy_counts, noise may decide which round seems best; train a fixed number of rounds instead"
     if evaluates_once(e, revision):

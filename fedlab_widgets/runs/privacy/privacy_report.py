@@ -314,9 +314,12 @@ def _other_uses(e: Experiment, sent: Counter[str] | None) -> Iterator[Disclosure
 
 def _simulation(e: Experiment, guarantees: tuple[Guarantee, ...], events: Sequence[Event]) -> Iterator[Disclosure]:
     private = next((g for g in guarantees if g.slot == "evaluate"), None)
+    exact = "computed without noise"
+    if e.task.has_noisy_counts:
+        exact = "the evaluations preview the noise of real sites; the rest has none"
     yield Disclosure("simulation", "metrics", "losses, metrics by client and group, and each client's label counts, "
                      "group counts, participation and bytes", "whoever has the run folder", "no",
-                     f"a separate ε covers {private.covers}" if private else "computed without noise")
+                     f"a separate ε covers {private.covers}" if private else exact)
     if any(isinstance(event, RoundEnded) and event.geometry for event in events) or (
             not events and e.evaluate.record_updates):
         before = ", taken before secure aggregation hides them" if e.encode.sums else ""

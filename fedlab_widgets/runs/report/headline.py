@@ -17,6 +17,7 @@ from .headline_metric import headline_of
 from .predictions import last_of_groups
 from .primary_metric import PrimaryMetric, group_values
 from .run_metrics import guarantee
+from .shortfalls import absences, partial_mitigations
 from .summaries import convergence_summary, disparity_summary, gap_samples
 from .upload_share import against_full_tuning
 
@@ -99,6 +100,7 @@ def html(run: Run) -> str:
         if headline_of(run.experiment, run.events).predicts:
             said += [by_group(reported), f"{told}." if (told := seeds(run)) else ""]
             said.append(_disparity(reported))
+        said += [*partial_mitigations(run), *absences(run)]
         drawn = accuracy_picture(run)
     drawn = page({name: run.views.get(name, []) for name in run.experiment.net.makes}) or drawn
     if "writing" in run.views:

@@ -12,7 +12,7 @@ from itertools import pairwise
 from statistics import mean, stdev
 
 from ...core.data.metrics import NOISE_MARGIN
-from ...core.events import RoundEnded, Started, Warned
+from ...core.events import RoundEnded, Started
 from ...core.imports import is_parts_module
 from ...core.messages import UPDATE
 from ...core.spec.bibliography import cited
@@ -23,7 +23,6 @@ from ...disparity.predictions import Predictions
 from ...disparity.reading import Rate, other_pairs, read, signed, wilson
 from ...engine.forecast import size
 from ...engine.privacy_record import PrivacyRecord
-from ...parts.fairness.noisy_counts import HIDDEN
 from ...parts.fairness.releases import fairness_phrase
 from ...parts.local.private_settings import without_noise
 from ...parts.local.unshared import NOTHING_SENT
@@ -37,6 +36,7 @@ from ..store.placement import moved
 from .headline import by_group, early_stop
 from .predictions import favourable_of, group_counts, last_of_groups, private_of
 from .primary_metric import PrimaryMetric
+from .shortfalls import absences, partial_mitigations
 from .summaries import with_count_noise
 
 ATOMS = ("redundant", "unique", "masked")
@@ -79,18 +79,16 @@ def _earlier(run):
 
 def _sites(run):
     """What only a run on real sites has: absences, secret noise and ledgers."""
-    if "sites_evaluated" not in (history := run.history):
-        return
-    last, trips = history.dropna(subset="sites_evaluated").iloc[-1], run.clients.set_index("name").trips
-    if history.sites_evaluated.min() < len(trips) or trips.min() < len(history):
-        yield (f"Not every site took part throughout: of {len(history):,} rounds, "
-               f"{listed(f'{name} trained in {count:,}' for name, count in trips.items())}.")
-    if "site_epsilon" in last:
-        yield f"The largest epsilon that the sites' ledgers reported, over all runs, was {last.site_epsilon:.3g}."
-    if run.experiment.task.noisy_counts:
+    yield from absences(run)
+    if "site_epsilon" in (history := run.history):
+        yield f"The largest epsilon that the sites reported, over all runs, was {history.site_epsilon.max():.3g}."
+    if run.experiment.task.has_noisy_counts:
         yield "All metrics were computed from counts with Gaussian noise, which only the gap's interval includes."
-        if (margin := last.get(run.metric + NOISE_MARGIN)) is not None:
-            yield f"With 95% confidence, that noise changed the last {run.metric} by at most {margin:.2g}."
+        if run.experiment.local.protects_persons:
+            yield "In these counts, each person is one sample."
+        if (margins := history.get(run.metric + NOISE_MARGIN)) is not None:
+            yield (f"With about 95% confidence, that noise changed the last {run.metric} by at most "
+                   f"{margins.dropna().iloc[-1]:.2g}.")
 
 
 def _setup(run, start):
@@ -98,6 +96,8 @@ def _setup(run, start):
     if e.local.protected_unit and NOTHING_SENT in PrivacyRecord(run.experiment, run.events).caveats:
         e = e.model_copy(update={"local": without_noise(e.local)})
     yield f"We used {e.task.phrase()}; the test set has {start.test_rows:,} samples."
+    if start.settings.get("split_by_id"):
+        yield "The samples of one ID were held out together; confidence intervals treat samples as independent."
     if len(start.groups) < 2:
         e = e.model_copy(update={"partition": e.partition.without_groups()})
     if start.pooled:
@@ -116,8 +116,7 @@ def _setup(run, start):
     for whom, why in {"groups": "For group fairness,", "clients": "For fairness among clients,"}.items():
         if said := [fairness_phrase(f, e) for f in e.fairness if f.fair_between == whom]:
             yield f"{why} {listed(said)}."
-    for text in dict.fromkeys(event.text for event in run.events if isinstance(event, Warned) and HIDDEN in event.text):
-        yield f"However, {text[text.index(HIDDEN):].rpartition(';')[0]}."
+    yield from partial_mitigations(run)
     nets = sorted({(c["net"], c["weights"]) for c in start.clients if "net" in c})
     weights = listed(f"model {k} has {n:,}" for k, n in nets) if nets else f"it has {start.parameters:,}"
     yield f"The model was {e.net.phrase()}; {weights} {'trainable ' * e.net.needs_rows}parameters."

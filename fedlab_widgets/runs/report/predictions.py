@@ -47,7 +47,8 @@ def of_events(experiment: Experiment, events: Sequence[Event], name: str = "the 
     names = {c["client"]: c.get("name") or c["client"] for c in start.clients}   # as the data call them, where they do
     clients = [names.get(i, i) for i in last.clients or ()]
     return Predictions(_table(last), start.groups, start.labels, favourable, clients,
-                       held_out=True, private=_private(experiment, last), band=_band(events, last.round))
+                       held_out=True, private=_private(experiment, last), band=_band(events, last.round),
+                       noisy=experiment.task.has_noisy_counts)
 
 
 def favourable_of(task: Task, groups: Sequence[str]) -> int | None:

@@ -56,6 +56,8 @@ def conflict_of(wanted: Experiment, problems: Sequence[Problem], key: str, runs:
         found = ways_out(wanted, problems, keeps_choice, _slot_of(wanted, key)) if key else []
         ways = [*{_label(wanted, new): new for new in found or ways_out(wanted, problems, runs)}.items()]
     choice = value_text(key, shown[key]) if key else ""
+    if key and shown[key].value == "":
+        choice = f"{translate(CONTROLS[key][0])} → {choice}"
     rivals = sorted(named, key=lambda other: _slot_of(wanted, other) == _slot_of(wanted, key))
     if others := [named[other] for other in rivals if named[other] != choice]:
         text = translate("{choice} cannot be combined with {other}.", choice=choice, other=others[0])

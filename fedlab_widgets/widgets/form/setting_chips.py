@@ -116,6 +116,9 @@ class _Comparison:
         if e.privatise is not None and e.privatise.central:
             default = default.model_copy(update={"aggregate": USUAL.aggregate.model_copy(update=BOUNDED_MEAN)})
         self.differences = [*self._fields("", e, dict(default))]
+        if e.task.has_noisy_counts:   # the form hides the fields of the user's data
+            text = labels.capitalised(translate("noisy counts"))
+            self.differences.append(_Difference("task.noisy_counts", text, text, {"task.noisy_counts": False}))
 
     def _fields(self, at: str, spec: Spec, defaults: dict[str, Any]) -> Iterator[_Difference]:
         cls = type(spec)

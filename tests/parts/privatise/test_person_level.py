@@ -1,6 +1,7 @@
 """Person-level DP-SGD: its gradient against plain PyTorch, its batches, its noise, its epsilon and its caveats."""
 
 import dp_accounting
+import numpy as np
 import pytest
 import torch
 from torch import nn
@@ -163,3 +164,12 @@ def test_what_protects_less_than_a_person_says_so(refused, tmp_path):
     refused(lambda: fl.run(copies, tmp_path / "run"), "local.unit", "split_by_id")
     validated = fl.from_arrays(X, Y, split_by_id=IDS.numpy(), test=(X + 1, Y), validation=(X + 2, Y))
     assert cpu_world(e.changed(task=validated, partition=fl.IID(clients=1))).protected_counts.tolist() == [PERSONS]
+
+
+def test_ids_of_copies_are_a_stored_value():
+    x = np.arange(40.0).reshape(20, 2).repeat(2, 0)
+    copies = fl.from_arrays(x, x[:, 0] > 20, split_by_id=True)
+    persons = fl.from_arrays(x, x[:, 0] > 20, split_by_id=np.arange(20).repeat(2))
+    assert copies.sha256 == persons.sha256
+    stored = [fl.Experiment.from_json(fl.Experiment(task=task).to_json()).task for task in (copies, persons)]
+    assert [task.has_ids_of_copies for task in stored] == [True, False]
