@@ -463,6 +463,7 @@ from .studies.leaderboards.leaderboard import leaderboard as leaderboard
 from .studies.membership import membership as membership
 from .studies.privacy_tradeoff import privacy_tradeoff as privacy_tradeoff
 from .studies.reproduce import reproduce as reproduce
+from .studies.response.plot_sweeps import plot_sweeps as plot_sweeps
 from .studies.sweep import sweep as sweep
 from .studies.sweep_open import open_sweep as open_sweep
 from .studies.tune import tune as tune

@@ -54,10 +54,10 @@ def as_python(experiment, branches: Sequence[tuple[int, Any]] = ()) -> str:
     where = ", executor=study.executor()" if experiment.task.at_sites else ""
     text = f"{cell(experiment)}run = fl.run(experiment{where})\n"
     for round, later in branches:
-        text += "".join(f"{line}\n" for line in _before(later) if line not in text)
-        changes = dict(_changes(experiment, later, deep=not any(map(is_supplied, _parts(later)))))
-        if not _gives(experiment, changes, later):   # a new optimiser would keep the method
-            changes = dict(_changes(separate(experiment)[1], separate(later)[1], deep=False))
+        text += "".join(f"{line}\n" for line in preamble(later) if line not in text)
+        changes = dict(edits(experiment, later, deep=not any(map(is_supplied, _parts(later)))))
+        if not leads_to(experiment, changes, later):   # a new optimiser would keep the method
+            changes = dict(edits(separate(experiment)[1], separate(later)[1], deep=False))
             changes |= {"name": later.name, "method": later.method}
         changes = {"round": round} | changes
         text, experiment = f"{text}run = run{_changed(changes, '.branch')}\n", later
@@ -67,7 +67,7 @@ def as_python(experiment, branches: Sequence[tuple[int, Any]] = ()) -> str:
 @one_namespace()
 def cell(experiment) -> str:
     """The import, what must be there first, and `experiment = …`; nothing runs."""
-    return "\n".join(["import fedlab_widgets as fl", "", *_before(experiment),
+    return "\n".join(["import fedlab_widgets as fl", "", *preamble(experiment),
                       f"experiment = {expression(experiment)}", ""])
 
 
@@ -85,14 +85,14 @@ def expression(experiment) -> str:
     # A changed recipe that is only a method on the default setting is clearer as `method=`.
     if entry and (entry.experiment == experiment or separate(entry.experiment)[1] != Experiment(name=entry.name)):
         for deep in (False, True):
-            changes = dict(_changes(entry.experiment, experiment, deep))
-            if _gives(entry.experiment, changes, experiment) and fallback(
+            changes = dict(edits(entry.experiment, experiment, deep))
+            if leads_to(entry.experiment, changes, experiment) and fallback(
                     entry.experiment, Origin(entry.name), [changes])[0] == entry.experiment:
                 written.append(f"fl.recipe({_plain(entry.name)})" + (_changed(changes) if changes else ""))
     return min(written, key=len)
 
 
-def _gives(start: Experiment, changes: dict[str, Any], wanted: Experiment) -> bool:
+def leads_to(start: Experiment, changes: dict[str, Any], wanted: Experiment) -> bool:
     """Whether these changes lead to an experiment, without a warning."""
     with suppress(BadInput):
         return edit(start, changes) == wanted and not removal(start, changes, wanted)
@@ -111,7 +111,7 @@ def experiment_arguments(experiment: Any) -> dict[str, Any]:
     return _given(experiment)
 
 
-def _before(experiment) -> list[str]:
+def preamble(experiment) -> list[str]:
     """Lines that say what the cell cannot hold, and that define the task if its samples are the user's."""
     own = sorted({type(p).__name__ for p in _parts(experiment) if not _house(type(p))})
     lines = [f"# {name} is a custom part: run the cell that defines it first." for name in own]
@@ -131,7 +131,7 @@ def _own_data(task: Arrays) -> list[str]:
         keywords = "".join(f", {name}={_plain(value)}" for name, value in reading.keywords.items())
         call = f"{reading.reader}({_plain(reading.source)}{keywords})"
         if reading.is_whole:
-            notes = [f"# Put {_printable(name)} beside this notebook, or give its path." for name in reading.absent]
+            notes = [f"# Put {on_one_line(name)} beside this notebook, or give its path." for name in reading.absent]
             return [*notes, f"task = {call}"]
         if not reading.absent:
             return [f"data = {call}   # the task below finds its samples by their fingerprint", f"task = {_made(task)}"]
@@ -143,11 +143,11 @@ def _own_data(task: Arrays) -> list[str]:
         made = f"fl.from_arrays(X, y{group}, name={_plain(task.title)}{validation})"
     return [f"# Your data ({form}) cannot be written as code; this is their fingerprint. In a new session,",
             "# first recreate the task from the same data (with client= if it had one), so that they are found.",
-            f"#     {_printable(made)}",
+            f"#     {on_one_line(made)}",
             f"task = {_made(task)}"]
 
 
-def _printable(text: str) -> str:
+def on_one_line(text: str) -> str:
     """Text for a comment: line breaks and other control characters are escaped, so that it stays on its line."""
     return "".join(c if c.isprintable() else ascii(c)[1:-1] for c in text)
 
@@ -213,11 +213,11 @@ def _given(spec: Spec) -> dict[str, Any]:
     return _tidy(cls, given)
 
 
-def _changes(old: Spec, new: Spec, deep: bool, prefix: str = ""):
+def edits(old: Spec, new: Spec, deep: bool, prefix: str = ""):
     """(path, value) of what differs; deep: field by field where both hold the same part."""
     for name, (was, now) in _differ(old, new).items():
         if deep and _alike(was, now):
-            yield from _changes(was, now, deep, f"{prefix}{name}.")
+            yield from edits(was, now, deep, f"{prefix}{name}.")
         else:
             yield prefix + name, now
 

@@ -58,7 +58,9 @@ def sweep(experiment: Experiment, axes: Mapping[str, Any] | None = None, seeds: 
             values of `"method"` are methods such as `fl.FedProx(mu=0.1)` or an `fl.Method`; also names of recipes,
             parts, functions, experiments, or dictionaries of changes. Each replaces the experiment's method and keeps
             its setting. A row that cannot is marked, or refused if it would lose privacy. A method ignores an axis that
-            it lacks. Without axes, the table has one row: the experiment over its seeds.
+            it lacks. A capitalised title in place of a setting takes named dictionaries of changes, or experiments:
+            `{"Attackers": {"0": {"attack": None}, "2": {"attack": fl.SignFlip(malicious_count=2)}}}`.
+            Without axes, the table has one row: the experiment over its seeds.
         seeds: The number of runs of each combination.
         out: The folder of the runs. The same call resumes a sweep, and a wider one reuses its runs. Combinations
             whose code was edited since are trained again, in new folders. Failed runs are retried unless they diverged;

@@ -47,7 +47,7 @@ def lines(table: SweepTable) -> Chart:
     """The last axis runs across: a line for each row, or points over categories, and ± one standard deviation."""
     metric, (title, across) = table.metric, list(table.axes.items())[-1]
     series = table.rows if table.column_title else [()]
-    at, scale = _positions(across)
+    at, scale = positions(across)
     width = (max(at) - min(at)) or 1.0
     gap = width * min(0.015, 0.08 / len(series)) if scale else 0.6 / len(series)
     marks: list[Mark] = []
@@ -72,7 +72,7 @@ def lines(table: SweepTable) -> Chart:
                  note=table.caption + f" Failed runs are omitted: {failed}." * bool(failed))
 
 
-def _positions(names: Names) -> tuple[list[float], str]:
+def positions(names: Names) -> tuple[list[float], str]:
     """Where the values of an axis lie, and their scale: "linear", "log", or "" for categories."""
     try:
         numbers = [float(name) for name in names]

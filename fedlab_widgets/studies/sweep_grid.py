@@ -68,6 +68,7 @@ from .sweep_methods import (
 from .sweep_record import ENDED, Read, RunRecord
 from .sweep_results import Sweep
 from .sweep_table import Names
+from .sweep_titles import is_title
 from .sweep_tuning import FOLDER, Choices
 
 if TYPE_CHECKING:
@@ -147,7 +148,7 @@ class Grid:
                     cells[names] = with_former_tests(cells[names], root)
         setting = with_stored_clients(experiment, {}, (), older)
         method_of = {names: names[[*axes].index(METHOD)] for names in cells if methods}
-        for path in [path for path in axes if methods and path != METHOD]:
+        for path in [path for path in axes if methods and path != METHOD and not is_title(path)]:
             if without := lacking(cells, path, experiment):
                 notes.append(f"{path_label(experiment, path)} does not apply to "
                              f"{listed([*dict.fromkeys(method_of[names] for names in without)])}.")
@@ -267,7 +268,8 @@ class Grid:
         trials = self.tuned.trials
         return Manifest(
             experiment=self.experiment.to_json(), axes=self.axes, seeds=self.seeds, metric=self.metric,
-            titles={path: path_label(self.experiment, path) for path in self.axes}, headlines=self.headlines,
+            titles={path: path if is_title(path) else path_label(self.experiment, path) for path in self.axes},
+            headlines=self.headlines,
             combinations=[*self._combinations.values()], notes=self.notes, shared=self.shared,
             private=all(cell.privatise is not None or cell.local.protected_unit for cell in self.cells.values()),
             tuned={path: [*map(chosen.get, self.cells)] for path, chosen in self.tuned.values.items()},

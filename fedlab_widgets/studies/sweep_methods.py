@@ -22,6 +22,7 @@ from ..experiments.paths import differences, has_path, paths_of, shown_at, withi
 from ..parts.partition.base import unpooled
 from ..parts.partition.iid import IID
 from ..runs.quick_try import cut
+from .sweep_titles import with_titled_values
 
 CONDITIONS = ("task", "partition", "attack", "network", "evaluate", "rounds", "precision")   # the same in every row
 
@@ -40,6 +41,7 @@ def changed(e: Experiment, changes: Mapping[str, Any], hold: bool = True, others
     >>> e.name, e.method, e.local.lr, e.rounds
     ('fedprox', FedProx(), 0.03, 5)
     """
+    e, changes = with_titled_values(e, changes)
     axes = {path: value for path, value in changes.items() if path != METHOD}
     if METHOD not in changes:
         return edit(e, axes)

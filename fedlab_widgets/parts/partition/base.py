@@ -80,6 +80,10 @@ class Partition(Part):
         """Return the partition that this one amounts to on data without groups, for the methods text."""
         return self.model_copy(update={name: of.without_groups() for name, of in self if isinstance(of, Partition)})
 
+    def without_skew(self, groups: int) -> dict[str, float]:
+        """For data with so many groups, a field's value at which all clients are alike, if that is not at an end."""
+        return {}
+
     def can_wrap(self, count: Callable[[], int | None]) -> bool:
         """Whether the settings allow an inner partition with `count()` clients. Counting may load the data."""
         return True

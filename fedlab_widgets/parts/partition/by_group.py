@@ -30,6 +30,9 @@ class ByGroup(Partition):
     def assign(self, data, key):
         return send_home(data.group, max(len(data.groups), 1), self.clients, self.skew, key)
 
+    def without_skew(self, groups):
+        return {"skew": 1 / max(groups, 2)}
+
     def without_groups(self):
         return IID(clients=self.clients)
 

@@ -36,6 +36,9 @@ class Masked(Partition):
                            f"and {len(data.groups)}; choose partition=by_group or dirichlet")
         return send_home((data.y != data.group).long(), 2, self.clients, self.lam, key)
 
+    def without_skew(self, groups):
+        return {"lam": 0.5}
+
     def phrase(self):
         return (f"by label and group: a fraction {self.lam:g} of the samples went to one half of the clients if label "
                 "and group agreed and to the other half if not, and the rest the opposite way (following "

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from ...core.errors import BadInput
 from ...core.language import numerals, translate, translate_label
@@ -13,6 +13,7 @@ from ...experiments.experiment import Experiment
 from ...experiments.labels import EXAMPLES, method_group_label, method_label, part_description, part_paper
 from ...experiments.paths import value_at, within
 from ...experiments.remedies import remedies
+from ...parts.partition.base import Partition
 from ...parts.schedule.samplers import Fixed, Full, InTurn, Poisson
 from ..kit import field_texts
 from ..kit.controls import Scale, members, scale_of
@@ -32,6 +33,8 @@ CONTROLS = {"task": ("Dataset", "task"), "clients": ("Clients", "client"),
             "epsilon": ("ε", "epsilon"), "attack": ("Attack", "byzantine client"),
             "malicious": ("Malicious", "byzantine client"), "epochs": ("Local epochs", "local epoch"),
             "encode": ("Compression", "compression")}
+# What varying a control varies. Other data would score other samples, and other mechanisms protect other units.
+AXES = {key: key for key in CONTROLS if key not in ("task", "device")} | {"privatise": "epsilon"}
 # Privacy mechanisms that are parts of other slots, by their names in the Privacy menu.
 PRIVATE_ELSEWHERE = {"private_sgd": "local", "secure_sum": "encode"}
 RATIO_STOPS = (0.01, 0.02, 0.03, 0.05, 0.1, 0.2, 0.3, 0.5, 1.0, 2.0, 3.0, 5.0, 10.0, 20.0, 50.0, 100.0)
@@ -150,16 +153,21 @@ def _participation(e: Experiment, clients: int | None) -> Control:
     return Control("number", _percent(share), "schedule.sampler", unit="%")
 
 
-def parameter_control(partition: Part, at: str = "partition") -> Control:
+def parameter_control(partition: Part, at: str = "partition", groups: int = 2) -> Control:
     """The partition's first bounded number as a slider: the one that sets how non-IID it is."""
     cls = type(partition)
     for name, field in cls.model_fields.items():
         value, scale = getattr(partition, name), scale_of(field.metadata)
         if name != "clients" and scale and type(value) in (int, float):
-            return Control("slider", value, f"{at}.{name}", stops=_stops(scale, int in members(field.annotation)),
+            stops = _stops(scale, int in members(field.annotation))
+            if least := round(cast(Partition, partition).without_skew(groups).get(name, 0), 3):
+                stops = (least, *(stop for stop in stops if stop > least))
+            return Control("slider", value, f"{at}.{name}", stops=stops,
                            label=field_texts.label(cls, name), help=page({name: field_texts.of_field(cls, name)}))
     inner = getattr(partition, "of", None)
-    return parameter_control(inner, f"{at}.of") if isinstance(inner, Part) else Control("slider", None, text="–")
+    if isinstance(inner, Part):
+        return parameter_control(inner, f"{at}.of", groups)
+    return Control("slider", None, text="–")
 
 
 def _stops(scale: Scale, whole: bool) -> tuple[float, ...]:

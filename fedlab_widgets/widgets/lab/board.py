@@ -52,7 +52,7 @@ JUDGED = dict.fromkeys([name for name in FIELDS if name.startswith(("apart", *BI
 COLUMNS = (*FIELDS, "worst_at")          # the place of the worst client in the list, for runs without client lines
 PER_ROUND = [COLUMNS.index(name) for name in ("bytes_up", "bytes_down", "seconds")]   # the page adds these up
 NAMED = 1000              # clients whose name, size and groups the page is told
-MAX_RUNS = 6              # on the board, each with a line style of its own; a further one displaces the oldest
+MAX_RUNS = 6              # with a chip and a line style of their own; a menu lists the earlier ones
 OTHER_ROWS = 2000         # of each run but the selected one
 SAVED_ROWS = 200          # of all those together, in a snapshot
 SNAPSHOT = 95_000         # bytes; saved notebooks stay small
@@ -183,8 +183,9 @@ class Board(anywidget.AnyWidget):
 
     _esm = files("language.js", "words.js", "board/uplot/uPlot.iife.min.js", "store.js", "board/canvas.js",
                  "board/plots.js", "board/rewind.js", "board/labels.js", "board/card.js", "board/results.js",
-                 "board/stage.js", "board/controls.js", "board/sentence.js", "board/board.js")
-    _css = CSS + STYLE + files("board/uplot/uPlot.min.css", "board/board.css", "words.css")
+                 "board/stage.js", "board/controls.js", "board/sentence.js", "board/vary_card.js", "board/vary.js",
+                 "board/saved_output.js", "board/board.js")
+    _css = CSS + STYLE + files("board/uplot/uPlot.min.css", "board/board.css", "board/vary.css", "words.css")
     snapshot = traitlets.Bytes(b"").tag(sync=True)     # what a saved notebook shows without a kernel
     told = traitlets.Dict().tag(sync=True)             # what the title of each plot opens
     views = traitlets.List().tag(sync=True)            # the method's own views: key, title, about, html
@@ -195,6 +196,8 @@ class Board(anywidget.AnyWidget):
     edited = traitlets.Bool(False).tag(sync=True)      # whether the stage shows that scene, and not the run's
     controls: traitlets.Dict = traitlets.Dict().tag(sync=True)   # see `board_controls.offered`
     all_runs = traitlets.Bool(False).tag(sync=True)    # whether the plots draw every run, and not only the reference
+    curves: traitlets.Dict = traitlets.Dict().tag(sync=True)        # see `vary.page_state`
+    curve_stage: traitlets.Dict = traitlets.Dict().tag(sync=True)   # the stage for the value at their slider
     criterion = traitlets.Unicode("parity")            # the fairness criterion that the user has chosen
 
     def __init__(self, **traits: Any) -> None:
@@ -203,6 +206,7 @@ class Board(anywidget.AnyWidget):
         self._seq = 0
         self._run = _Shown()
         self._others: list[_Shown] = []                # the most recently shown first
+        self.earlier: list[_Shown] = []                # those without a chip; any can become the reference
         self.pinned = 0                                # the place of the reference that the user has chosen
         self.connections: tuple[Connection, ...] = ()
         self._scene: Scene = []                        # as of the last flush
@@ -254,14 +258,33 @@ class Board(anywidget.AnyWidget):
             run = _Shown(number, str(title), [dict(c) for c in clients], int(rounds), _number(majority),
                          list(map(str, groups)), str(about), decomposes, made, metric, headline,
                          scenes=scenes, results=results, path=path, place=number)
-            same = next((other for other in known if path and other.path == path), None)
-            self._run, self._others = run, [other for other in known if other is not same][:MAX_RUNS - 1]
-            run.style = min({*range(MAX_RUNS)} - {other.style for other in self._others})
+            same = next((other for other in (*known, *self.earlier) if path and other.path == path), None)
+            self._run, self._others = run, [other for other in known if other is not same]
+            self.earlier = [other for other in self.earlier if other is not same]
+            self._make_room(MAX_RUNS - 1)
+            run.style = _free_style(same.style if same else 0, self._others)
             run.against = next((other.place for other in self.comparable()), 0)
             if same:
-                run.place, run.style, run.label, run.baseline = same.place, same.style, same.label, same.baseline
+                run.place, run.label, run.baseline = same.place, same.label, same.baseline
             self._fresh.clear()
             self._anew, self.round = True, None
+
+    def _make_room(self, others: int) -> None:
+        """Take the chips of the runs that were used least recently. Their stage is read again if they are opened."""
+        for run in self._others[others:]:
+            run.scenes, run.details = None, RoundDetails()
+            self.earlier.append(run)
+        del self._others[others:]
+
+    def recall(self, run: _Shown) -> None:
+        """Give one of the `earlier` runs a chip again."""
+        with self._lock:
+            if run in self.earlier:
+                self.earlier.remove(run)
+                self._make_room(MAX_RUNS - 2)
+                run.style = _free_style(run.style, self.runs())
+                self._others.insert(0, run)
+                self._anew = True
 
     def change(self, run: _Shown, **fields: Any) -> None:
         """Change the name, the reference or another attribute of one of `runs`."""
@@ -439,6 +462,7 @@ class Board(anywidget.AnyWidget):
         with self._lock:
             for run in self.runs():
                 self.remove(run)
+            self.earlier = []
 
     def recording(self) -> list[tuple[dict, list[bytes]]]:
         """The messages, each with its buffers, from which a page without a kernel can show all that this board does."""
@@ -551,6 +575,11 @@ class Board(anywidget.AnyWidget):
             self.send(message, buffers)
         except Exception as error:                     # same: the page is a view, the run goes on without it
             self.trouble = error
+
+
+def _free_style(wanted: int, runs: Sequence[_Shown]) -> int:
+    free = {*range(MAX_RUNS)} - {run.style for run in runs}
+    return wanted if wanted in free else min(free)
 
 
 def _told(*terms: str) -> str:

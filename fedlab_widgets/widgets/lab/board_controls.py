@@ -6,16 +6,20 @@ import json
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from ...core.language import speaking
+from ...core.language import speaking, translate
+from ...experiments.experiment import Experiment
 from ...runs.report.differences import settings
 from ...runs.report.run_names import method_name
 from ...runs.run import Run
+from ..runs.runner import Phase
 from .board import _Shown
 from .run_bar import ALWAYS
 from .run_chips import relate_runs
 
 if TYPE_CHECKING:
     from .lab import Lab
+
+REPEATS = 5   # seeds
 
 
 def offered(lab: Lab) -> dict[str, Any]:
@@ -25,7 +29,28 @@ def offered(lab: Lab) -> dict[str, Any]:
                         if not (button := bar.buttons[name]).disabled],
             "baselines": [*bar.compare.options[1:]], "baseline": bar.compare.value, "busy": lab.busy,
             "roles": not lab.lesson, "locked": lab.form.host.locked, "pinned": lab.board.pinned,
-            "repeat": lab._repeat_state, **_standard_setting(lab)[0]}
+            "earlier": [(run.place, run.name, run.about != lab.board.runs()[0].about) for run in lab.board.earlier],
+            "can_repeat": bool(_repeatable(lab)), "restore": lab._session.offer, **_standard_setting(lab)[0]}
+
+
+def _repeatable(lab: Lab) -> dict[str, Experiment]:
+    """The reference and the selected run by name, if a sweep can train them, and more than their seed differs."""
+    own, reference = lab.board.runs()[0], lab.board.reference()
+    if reference is None or lab.busy or lab.runner.phase is not Phase.DONE or own.made is None:
+        return {}
+    differs = reference.relation.distance > ("seed" in reference.relation.keys)
+    if not differs or own.made.task.at_sites or own.marks or reference.marks:
+        return {}
+    return {reference.name: reference.made, own.name + " (2)" * (own.name == reference.name): own.made}
+
+
+def repeat(lab: Lab) -> None:
+    """Make the selected run and its reference the two values of an axis, with further seeds."""
+    from ..vary.axis import Axis
+
+    if pair := _repeatable(lab):
+        with speaking(lab.language):
+            lab._vary(Axis("", translate("Run"), pair), REPEATS)
 
 
 def _standard_setting(lab: Lab) -> tuple[dict[str, str], Callable[[], object] | None]:
@@ -49,15 +74,24 @@ def _standard_setting(lab: Lab) -> tuple[dict[str, str], Callable[[], object] | 
 def handle(lab: Lab, message: dict[str, Any]) -> None:
     """Carry out what was clicked, unless it is no longer on offer."""
     op, value, bar = message.get("op"), message.get("value"), lab.bar
-    run = next((run for run in lab.board.runs() if run.place == message.get("run")), None)
+    run = next((run for run in (*lab.board.runs(), *lab.board.earlier) if run.place == message.get("run")), None)
     if op == "press" and value in ALWAYS:
         bar.buttons[value].click()
     elif op == "role":
         lab.setup.handle(message)
     elif op == "baseline" and value in dict(bar.compare.options).values():
         bar.compare.value = value
-    elif op == "repeat" and lab._repeat_state[1]:
-        lab.repeats.toggle()
+    elif op == "repeat":
+        repeat(lab)
+    elif op == "curves" and lab.variation:
+        with lab.form.host.mutex, speaking(lab.language):
+            if message.get("action") != "metrics":   # which the page also sends unasked
+                lab.say_problem("")
+            lab.variation.handle(message)
+    elif op == "restore":
+        lab._session.is_wanted = True
+    elif op == "page":
+        lab._saved.add_page(str(value))
     elif op == "offer" and (demonstrate := _standard_setting(lab)[1]):
         with speaking(lab.language):
             demonstrate()

@@ -47,7 +47,7 @@ class FairnessFeed:
         criterion = self.board.criterion if self.board.criterion in self.criteria else "parity"
         self.board.judge_by(criterion, [(key, translate(CRITERIA[key].name), translate(CRITERIA[key].gap))
                                         for key in self.criteria])
-        asked = criterion, now.number, len(now.events), ended, self.board.shows_choices
+        asked = criterion, now.number, len(now.events), ended, self.board.shows_choices, now.against
         needed = self.criteria and (ended or criterion != "parity") and asked != self._asked
         if needed and not (self._thread and self._thread.is_alive()):
             self._asked, self._thread = asked, aside(self._compute, runs, criterion, ended, language())

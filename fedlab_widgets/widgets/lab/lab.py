@@ -7,12 +7,12 @@ import functools
 import re
 import time
 import traceback
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from html import escape
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import ipywidgets as w
 
@@ -36,6 +36,7 @@ from ...runs.report.primary_metric import PrimaryMetric
 from ...runs.run import Run
 from ...runs.session import check_executor, stream
 from ..form.form import Form
+from ..form.main_controls import AXES
 from ..form.menu_words import in_menu_words
 from ..form.partition_preview import Preview
 from ..form.quick_starts import QuickStart
@@ -49,19 +50,25 @@ from ..runs.runner import AT_WORK, Phase, Runner
 from . import board_controls, board_feed, front_end, open_labs
 from .board import Board
 from .branching import Branching
+from .earlier_session import EarlierSession
 from .examples_menu import ExamplesMenu
 from .forecast_line import SETTLE, SETTLED
 from .live_feed import LiveFeed
 from .panels import Panels
 from .run_bar import RunBar
-from .run_chips import visible_runs
 from .run_views import RunViews
+from .saved_output import SavedOutput
 from .scenes import Scene, scene_of
-from .seed_repeats import SeedRepeats
 from .setup_panel import SetupPanel
+
+if TYPE_CHECKING:
+    from ...studies.sweep_results import Sweep
+    from ..vary.axis import Axis
+    from ..vary.variation import Variation
 
 HERTZ = 10             # flushes a second, at most
 FULL_SPEED_HERTZ = 4   # during a run that is not slowed down for watching, with which drawing competes
+SEEDS = 3              # at each value of a varied control
 NUMBERED = re.compile(r"(\d+)-(?!\d\d-\d\dT)")   # run folders of a lab; others begin with a date
 
 
@@ -82,7 +89,8 @@ class Lab(Panels):
     """The interactive lab: choose clients, partition, method, fairness, privacy and attack, and watch the training.
 
     `lab.experiment` holds the current settings and `lab.run` the last run. `await lab.wait()` waits for a run to end
-    and raises its error if it failed. `lab.pages.chosen = "Sweep"` opens a page.
+    and raises its error if it failed. `lab.vary("clients")` makes a control the axis of the plots, and
+    `lab.pages.chosen = "Sweep"` opens a page.
 
     Args:
         experiment: The initial settings. Defaults to `fl.Experiment()`.
@@ -124,7 +132,6 @@ class Lab(Panels):
         self._training = old._training if old is not None and old.busy else BaselineFirst(Runner())
         self.runner = self._training.runner
         self._initial = (experiment or Experiment()).changed(**fixed or {})
-        self._still: Any = None   # the display handle of the picture that a saved notebook keeps
         self._example: QuickStart | None = None   # whose description is on the screen
         self._read: Run | None = None   # the last run that has ended
         self._view_closed = self.opened = False
@@ -143,7 +150,8 @@ class Lab(Panels):
         self._tools, self._plain = w.HBox().add_class("fedlab-tools"), self.lesson or projector
         self._views = RunViews(self, self.screen, self._arrange)
         self._branching = Branching(self)
-        self.repeats, self._repeat_state = SeedRepeats(self.board, lambda: self.bar.where), ["", ""]
+        self.variation: Variation | None = None
+        self._session, self._saved = EarlierSession(self, self._initial), SavedOutput(self.board)
         self._feed = LiveFeed(self.board, self._training, self._hear, self._flush_panels, self._turned)
         self._arrange()
 
@@ -160,6 +168,7 @@ class Lab(Panels):
         self.form.observe(lambda _: self._say_forms_problem(), "problem")
         self.setup.observe(lambda _: self._changed(), "loaded")
         self.setup.observe(self._toggle_more, "expanded")
+        self.setup.on_msg(lambda _widget, message, _buffers: self._vary_clicked(message))
         self.form.observe(lambda _: self._arrange(), "upload")
         self.board.observe(lambda _: self._runs_changed(), "all_runs")
         self.board.on_msg(lambda _widget, message, _buffers: self._clicked(message))
@@ -195,10 +204,14 @@ class Lab(Panels):
     async def wait(self, timeout: float | None = None) -> Run:
         "Wait for the run to end and return it. Raises the run's error, or TimeoutError after `timeout` seconds."
         end = time.monotonic() + (timeout or float("inf"))
-        while self.busy or self._feed.behind and not self._view_closed:
+        while self.busy or (self._feed.behind or self.variation and self.variation.busy) and not self._view_closed:
             if time.monotonic() > end:
                 raise TimeoutError(f"the run is still {self.runner.phase} after {timeout} s")
             await asyncio.sleep(0.05)
+        if curves := self._shown_variation:
+            if curves.training.problem:
+                raise BadInput(curves.training.problem)
+            return curves.run or self.runner.run
         if self.runner.error is not None:
             raise self.runner.error
         if self.runner.phase is Phase.FAILED:
@@ -209,11 +222,94 @@ class Lab(Panels):
         """Start a run with the current settings, as the Start button does."""
         self._pressed("start")
 
+    def vary(self, control: str, values: Iterable[Any] | None = None, seeds: int = SEEDS) -> None:
+        """Make a control the horizontal axis of the plots, as its ↔ button does, and train in the background.
+
+        If it is the axis already, the current settings are added as a further curve. See `wait` and `sweeps`.
+
+        Args:
+            control: "clients", "partition", "parameter" (the partition's slider), "method", "aggregate", "fairness",
+                "epsilon", "participation", "rounds", "epochs", "attack", "malicious" or "encode".
+            values: Numbers as the control shows them, or the names of its entries. By default, the lab proposes some.
+            seeds: The number of runs at each value.
+
+        Raises:
+            BadInput: If a run is in progress, the settings cannot run, or an argument is invalid.
+
+        Example:
+            >>> lab.vary("malicious", [0, 20, 40])  # doctest: +SKIP
+        """
+        with self.form.host.mutex, speaking(self.language):
+            axis, shown = self._proposed_axis(control), self._shown_variation
+            is_further = shown is not None and shown.axis.title == axis.title
+            axis = shown.axis if shown and is_further else axis
+            axis = axis if values is None else axis.with_values(values)
+            if shown and is_further:
+                shown.add(axis, seeds, confirmed=True)
+            else:
+                self._vary(axis, seeds, confirmed=True)
+
+    @property
+    def sweeps(self) -> dict[str, Sweep]:
+        """The results so far of each curve, by its name, as `fl.plot_sweeps` takes them."""
+        with self.form.host.mutex:
+            curves = self.variation.curves if self.variation else []
+        return {curve.name: curve.sweep for curve in curves if curve.sweep}
+
+    @property
+    def _shown_variation(self) -> Variation | None:
+        return self.variation if self.variation and self.variation.is_shown else None
+
+    def _proposed_axis(self, key: str) -> Axis:
+        from ..vary.axis import Axis
+
+        if self.busy:
+            raise BadInput("A run is in progress. Stop it first, or wait until it ends.")
+        self.setup.handle({"op": "load"})
+        self._check_settings()
+        return Axis.of(self.setup, key)
+
+    def _vary(self, axis: Axis, seeds: int, confirmed: bool = False) -> None:
+        from ..vary.variation import Variation
+
+        with self.form.host.mutex:
+            self.say_problem("")
+            self.board.round = None
+            self.variation = Variation(self, axis, seeds, confirmed)
+
+    @said
+    def _vary_clicked(self, message: object) -> None:
+        if not isinstance(message, dict) or message.get("op") != "vary":
+            return
+        with self.form.host.mutex, speaking(self.language):
+            key, shown = str(message.get("key")), self._shown_variation
+            if shown and shown.axis.key == AXES.get(key):
+                shown.close()
+            else:
+                self._vary(self._proposed_axis(key), SEEDS)
+
+    def _follow_variation(self) -> None:
+        if self.variation is None:
+            return
+        if self.busy:   # a single run takes the board
+            self.variation.close()
+        self.variation.follow()
+        self.setup.varied = self.variation.axis.key if self.variation.is_shown else ""
+        (self.screen.add_class if self.variation.is_shown else self.screen.remove_class)("fl-varied")
+
+    def _source(self) -> str:
+        return (self._shown_variation or self._branching).code()
+
     def open_run(self, run: Run) -> None:
         """Show a saved run and load its settings. Raises BadInput while another run is in progress."""
         if self.busy or not self.runner.show(run):
             raise BadInput("A run is in progress. Stop it first, or wait until it ends.")
+        self._close_variation()
         self.form.show(run.experiment)
+
+    def _close_variation(self) -> None:
+        if self.variation:
+            self.variation.close()
 
     def settings(self, wanted: bool = True) -> None:
         """Open or close *All settings*."""
@@ -258,7 +354,7 @@ class Lab(Panels):
     def retire(self) -> None:
         """Close this view, because a newer view of the same lab has replaced it."""
         self._view_closed = True
-        self.repeats.close()
+        self._close_variation()
         self.close()
         self._descendants.close()
 
@@ -345,15 +441,11 @@ class Lab(Panels):
         with speaking(self.language):
             self._branching.follow()
         if name in ("start", "step", "branch") and not self._locked:
-            if self.setup.shows_conflict:
-                self.runner.error = BadInput(self.setup.state["notice"].get("reason", self.form.problem))   # for `wait`
-                raise BadInput("Nothing was started. Resolve the conflict first.")
-            if self.form.problem:   # what the screen shows is not what would run
-                raise BadInput(f"Nothing was started. {self.form.problem}")
             try:
-                self.form.current()
-            except BadInput as error:
-                self.runner.error = error   # else `wait` would return the run of the old code
+                self._check_settings()
+            except BadInput as error:   # else `wait` would return an earlier run
+                reason = self.setup.shows_conflict and self.setup.state["notice"].get("reason")
+                self.runner.error = BadInput(reason) if reason else error
                 raise
         if name == "pause" and self.runner.unfinished:   # the button says Resume
             self.form.show(self.runner.experiment)
@@ -364,7 +456,16 @@ class Lab(Panels):
             {"step": self._branching.step, "branch": self._branching.branch, "pause": self._branching.pause,
              "stop": self._training.stop, "reset": self._reset}[name]()
 
+    def _check_settings(self) -> None:
+        """Take up edits of the user's code. Raises BadInput unless what the screen shows is what would run."""
+        if self.setup.shows_conflict:
+            raise BadInput("Nothing was started. Resolve the conflict first.")
+        if self.form.problem:
+            raise BadInput(f"Nothing was started. {self.form.problem}")
+        self.form.current()
+
     def _launch(self, e: Experiment, paced: bool) -> None:
+        self._close_variation()
         self.runner.seconds_a_round = paced * self.bar.seconds / e.rounds
         self.runner.start(e, self._folder(e), numbered=True, **self.bar.where)
 
@@ -409,8 +510,7 @@ class Lab(Panels):
         self.say_problem("" if self._problem_is_shown else self.form.problem)
         with speaking(self.language):
             self.bar.offer_baselines(e)
-        if "code" in vars(self):
-            self.code.follow()
+        self._follow_code()
         if "edit_method" in vars(self):
             self.edit_method.follow()
         self._changed()
@@ -462,7 +562,9 @@ class Lab(Panels):
 
     def _choose_scene(self) -> None:
         """The stage shows the run while the settings are its own, and else what Start or Branch would train."""
-        if self._branching.round is not None:
+        if curves := self._shown_variation:
+            self.board.edited = curves.is_edited
+        elif self._branching.round is not None:
             self.board.edited = self._branching.edited
         elif self.busy:
             self.board.edited = not self.runner.events
@@ -490,8 +592,7 @@ class Lab(Panels):
         self.form.lock(self._locked)
         if "table" in vars(self) and was_locked != self._locked:
             self._changed()
-        if "code" in vars(self):
-            self.code.follow()
+        self._follow_code()
         self.setup.draw()
         self._offer_controls()
 
@@ -519,10 +620,8 @@ class Lab(Panels):
         self._branching.follow()
         with self.form.host.mutex:
             self._choose_scene()
-        repeat = self.repeats.follow(self.runner.phase is Phase.DONE and not (self.busy or self._feed.behind))
-        if repeat != self._repeat_state:
-            self._repeat_state = repeat
-            self._offer_controls()
+            self._follow_variation()
+            self._session.follow()
 
     def _hear(self, event: Event) -> None:
         if "inside" in vars(self):
@@ -572,10 +671,8 @@ class Lab(Panels):
 
     def _runs_changed(self) -> None:
         """Renew the picture that a saved notebook keeps."""
-        if self._still is not None and not self.busy:
-            from .saved_picture import still
-
-            self._still.update(still(visible_runs(self.board)) or {"text/html": front_end.placeholder()}, raw=True)
+        if not self.busy:
+            self._saved.renew()
 
     @said
     def _try(self, changes: dict[str, Any]) -> None:
@@ -585,12 +682,10 @@ class Lab(Panels):
 
     def _ipython_display_(self) -> None:
         """The lab, above it a place to say that no page shows it, beneath it one for the picture a run leaves."""
-        from IPython.display import HTML, display
-
         front_end.watch(self.board, lambda: self.experiment.to_python())
         show(self)
         aside(self._fetch)
-        self._still = display(HTML(front_end.placeholder()), display_id=True)
+        self._saved.display()
 
 
 def _clients_of(e: Experiment) -> tuple:

@@ -96,7 +96,7 @@ class LiveFeed:
         for event in fresh:
             if isinstance(event, Started):
                 self._start, self._bytes = event, Counter()
-                is_new = all(run.path != runner.path for run in self.board.runs())
+                is_new = all(run.path != runner.path for run in (*self.board.runs(), *self.board.earlier))
                 if is_new and (reference := self.training.reference):   # else its chip may have been removed
                     baseline = self._draw_reference(reference)
             elif isinstance(event, RoundEnded):

@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from ..runs.take_home import Keep, ShowCode
     from .board import Board
     from .boundary import Boundary
-    from .branching import Branching
     from .client_table import ClientTable
     from .contributions_panel import ContributionsPanel
     from .edit_method import EditMethod
@@ -36,7 +35,7 @@ if TYPE_CHECKING:
     from .run_bar import RunBar
     from .server_view import ServerView
 
-SHARED_TABS = {"Fairness": {"Fairness": "Last run", "Trade-off": "Privacy trade-off", "Audit": "Audit"},
+SHARED_TABS = {"Fairness": {"Fairness": "Last run", "Audit": "Audit"},
                "Compare": {"Runs": "Runs", "Sweep": "Sweep", "Tuning": "Tuning"}}
 
 
@@ -53,7 +52,8 @@ class Panels(w.VBox):
     runner: Runner
     open_run: Callable[[Run], None]
     _feed: LiveFeed
-    _branching: Branching
+    vary: Callable[..., None]
+    _source: Callable[[], str]
     _folder: Callable[[Experiment], Path | None]
     _try: Callable[[dict[str, Any]], None]
     _changed: Callable[[], None]
@@ -63,8 +63,9 @@ class Panels(w.VBox):
         """The pages beneath the plots."""
         pages = Pages({"Clients": self._clients_page, "Fairness": lambda: self.groups, "Privacy": self._privacy_page,
                        "Runs": lambda: self.recorded, "Sweep": self._sweep_page, "Tuning": self._tune_page,
-                       "Audit": self._audit_page, "Export": lambda: self.keep, "Method state": self._inside_page,
-                       "Trade-off": self._tradeoff_page}, "Pages", SHARED_TABS)
+                       "Audit": self._audit_page, "Export": lambda: self.keep, "Method state": self._inside_page},
+                      "Pages", SHARED_TABS)
+        pages.replaced = {"Trade-off": lambda: self.vary("epsilon")}
         pages.hidden = {"Method state"}
         pages.observe(lambda _: self._page_opened(), "chosen")
         return pages
@@ -78,7 +79,11 @@ class Panels(w.VBox):
     def code(self) -> ShowCode:
         from ..runs.take_home import ShowCode
 
-        return ShowCode(self._branching.code, lambda: self.form.task_field.uploads if self.form.task_field else [])
+        return ShowCode(self._source, lambda: self.form.task_field.uploads if self.form.task_field else [])
+
+    def _follow_code(self) -> None:
+        if "code" in vars(self):
+            self.code.follow()
 
     @cached_property
     def edit_method(self) -> EditMethod:
@@ -206,11 +211,6 @@ class Panels(w.VBox):
         from ..sweep.tune_page import TunePage
 
         return TunePage(self.form, lambda: self.bar.device)
-
-    def _tradeoff_page(self) -> w.Widget:
-        from .tradeoff_page import TradeoffPage
-
-        return TradeoffPage(self.form, self.out, lambda: self.bar.device)
 
     def _audit_page(self) -> w.Widget:
         from ..audit.audit_tab import AuditTab

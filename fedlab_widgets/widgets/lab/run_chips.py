@@ -41,7 +41,7 @@ def introduce(board: Board, label: str = "", store: bool = False) -> None:
     if about.colour - 1 in {*range(MAX_RUNS)} - {other.style for other in others}:
         board.change(run, style=about.colour - 1)
     names = [about.label or label] if about.label or label else _names(board)
-    taken = {other.name for other in others}
+    taken = {other.name for other in (*others, *board.earlier)}
     numbered = (with_number(names[0], n) for n in count(2))
     name = next(name for some in (names, numbered) for name in some if name not in taken)
     board.change(run, label=name, name=about.title or name)
@@ -70,8 +70,9 @@ def _names(board: Board) -> list[str]:
 
 def relate_runs(board: Board) -> None:
     """State how the selected run differs from each other one, choose its reference, and follow renamed folders."""
-    runs, others = board.runs(), {other.place: other for other in board.comparable() if other.made}
+    runs = [*board.runs(), *board.earlier]
     own = runs[0]
+    others = {other.place: other for other in runs[1:] if other.made and other.about == own.about}
     for run in runs:
         board.change(run, name=_about(run.path).title or run.label)
     if own.made is None:
@@ -80,6 +81,8 @@ def relate_runs(board: Board) -> None:
         board.change(other, relation=relation(other.made, own.made, sorted(other.marks), sorted(own.marks)))
     chosen = next((place for place in (board.pinned, own.baseline) if place in others), None)
     board.change(own, against=chosen or nearest({i: other.relation for i, other in others.items()}, own.place) or 0)
+    if own.against:
+        board.recall(others[own.against])
 
 
 def _about(path: Path | None) -> About:

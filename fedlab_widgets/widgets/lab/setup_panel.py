@@ -23,7 +23,7 @@ from ...experiments.experiment import Experiment
 from ...experiments.labels import capitalised
 from ..form.form import Form
 from ..form.lesson_controls import entries, lesson_controls, value_of
-from ..form.main_controls import CONTROLS, Control, about_part, controls, entry_of, menus
+from ..form.main_controls import AXES, CONTROLS, Control, about_part, controls, entry_of, menus, parameter_control
 from ..form.menu_words import in_menu_words
 from ..form.partition_preview import Preview
 from ..form.quick_starts import QuickStart, demonstration
@@ -67,6 +67,8 @@ class SetupPanel(anywidget.AnyWidget):
     sentences: traitlets.Dict = traitlets.Dict().tag(sync=True)
     expanded = traitlets.Bool(False).tag(sync=True)   # whether More is open
     lines: traitlets.Dict = traitlets.Dict().tag(sync=True)   # key -> featured value -> what that entry does
+    axes: traitlets.List = traitlets.List().tag(sync=True)   # the keys of the controls that can be varied now
+    varied = traitlets.Unicode().tag(sync=True)   # the key of the control that is the plots' axis
     loaded = traitlets.Bool(False)
 
     def __init__(self, form: Form, devices: DevicePicker, reveal: Callable[[str], None],
@@ -75,7 +77,7 @@ class SetupPanel(anywidget.AnyWidget):
                  start: Callable[[], None] = lambda: None) -> None:
         self.form, self.devices, self._reveal, self._language = form, devices, reveal, language()
         self._show, self._initial = show, initial or form.experiment
-        self._preview: Preview | None = None
+        self.preview: Preview | None = None
         self._attack = client_roles.DEFAULT_ATTACK   # the last one in use: a click on a client brings it back
         self._message: tuple[Experiment | None, str, str, list[Action]] = None, "", "", []   # for, kind, text, actions
         self._actions: list[Action] = []
@@ -97,7 +99,7 @@ class SetupPanel(anywidget.AnyWidget):
     def show(self, preview: Preview | None) -> None:
         """Draw the form's experiment with its partition; None if the data cannot be partitioned."""
         with self.form.host.mutex:
-            self._preview, e = preview, self.form.experiment
+            self.preview, e = preview, self.form.experiment
             self._attack = e.attack or self._attack
             if preview is not None and not self.form.host.locked:
                 with speaking(self._language):
@@ -150,18 +152,30 @@ class SetupPanel(anywidget.AnyWidget):
         with self.form.host.mutex, speaking(self._language), one_thread():
             if self._handling:
                 return
-            e, preview = self.form.experiment, self._preview
+            e, preview = self.form.experiment, self.preview
             if e is not self._noted:
                 self._noted, self.notes, self.unmarked = e, {}, {}
                 self.refresh()
             with self.hold_sync():
                 shown = self._controls(e)
+                self.axes = self._axes(e, shown)
                 self.state = {"controls": shown, "notice": self._notice(e), "locked": self.form.host.locked,
                               "chips": self._chips(e), "summary": _summary(preview) if preview else "",
                               "about": self._about(e, shown), "lesson": self._show is not None,
                               "more": self._show is None or len(self._show) > 0,
                               "edited": e != self._initial or bool(self.form.host.waiting),
                               "loaded": self.loaded, "answered": self._answered}
+
+    def _axes(self, e: Experiment, shown: dict[str, dict[str, Any]]) -> list[str]:
+        if e.task.at_sites:   # every run needs their approval, and spends their budgets
+            return []
+        keys = [key for row in self.cells for key in row if key in AXES]
+        return [key for key in keys if AXES[key] in keys and shown[AXES[key]]["path"]]
+
+    def report(self, problem: str) -> None:
+        """Show a problem with the current settings."""
+        self._tell("error", problem)
+        self.draw()
 
     def _about(self, e: Experiment, shown: dict[str, dict[str, Any]]) -> str:
         """Why the entry that was chosen last cannot matter here, or else what it does."""
@@ -184,8 +198,10 @@ class SetupPanel(anywidget.AnyWidget):
         return found
 
     def _controls(self, e: Experiment) -> dict[str, dict[str, Any]]:
-        clients, device = self._preview and len(self._preview.sizes), self.devices.value
+        clients, device = self.preview and len(self.preview.sizes), self.devices.value
         shown = controls(e, clients or None)
+        if self.preview:
+            shown["parameter"] = parameter_control(e.partition, groups=len(self.preview.group_names))
         places = {value: text for text, value in short_options()}
         shown["device"] = Control("menu", device, "device", places.get(device, device))
         if self._show is not None:
@@ -316,7 +332,7 @@ class SetupPanel(anywidget.AnyWidget):
                     break
 
     def _set_role(self, client: Any, role: str) -> None:
-        if self._preview is None or client not in range(clients := len(self._preview.sizes)):
+        if self.preview is None or client not in range(clients := len(self.preview.sizes)):
             return
         self._tell("", "")
         changes = client_roles.with_role(self.form.experiment, clients, client, role, self._attack)

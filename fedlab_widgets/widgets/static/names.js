@@ -45,7 +45,7 @@ function fitInto(lab) {
 // The settings and notices above the board take their height from it. While a slider beneath them is dragged they keep
 // their height, so that a notice or a chip does not move it away from the pointer.
 function shareHeight(lab) {
-  const above = () => [...lab.querySelectorAll(":scope > :has(~ .fedlab-screen)")];
+  const above = () => [...lab.querySelectorAll(":scope > :has(~ .fedlab-screen)")].filter((node) => getComputedStyle(node).position !== "absolute");
   const size = new ResizeObserver(() => requestAnimationFrame(() => {
     lab.style.setProperty("--fl-above", `${above().reduce((sum, node) => sum + node.getBoundingClientRect().height, 0)}px`);
   }));

@@ -101,23 +101,52 @@ function makeSlider(key, id, model, send) {
   return { nodes: [range, ...number.nodes], inputs: [range, ...number.inputs], draw };
 }
 
+// More lies over the board, so it closes when the user turns to that. Beside All settings and in a lesson, it has room.
+function closeMore(model, node) {
+  const lab = node.closest(".fedlab-lab");
+  if (!model.get("expanded") || model.get("state").lesson || !lab || lab.querySelector(".fedlab-screen.fl-is-open")) return;
+  if (document.activeElement?.closest(".fls-fields + .fls-fields, .fedlab-tools")) lab.querySelector(".fls-more").focus({ preventScroll: true });
+  model.set("expanded", false);
+  model.save_changes();
+}
+
+function followMore(model, root, row) {
+  const ended = new AbortController(), how = { capture: true, signal: ended.signal }, lab = () => root.closest(".fedlab-lab");
+  const leave = ({ target }) => lab()?.contains(target.closest(".fedlab-screen")) && closeMore(model, root);
+  document.addEventListener("click", leave, how);
+  document.addEventListener("focusin", leave, how);
+  document.addEventListener("keydown", ({ key, target }) => {
+    const isTaken = target.closest(".fl-search, option, .fl-word[aria-expanded=true], .fl-examples");   // these close first
+    if (key === "Escape" && lab()?.contains(target) && !isTaken) closeMore(model, root);
+  }, how);
+  const placed = new ResizeObserver(() => lab()?.style.setProperty("--fl-more-end", `${root.offsetParent?.offsetTop + row.offsetTop + row.offsetHeight}px`));
+  if (row) [root, row].forEach((node) => placed.observe(node));
+  return () => { ended.abort(); placed.disconnect(); };
+}
+
 function makeField(key, kind, model, send) {
   const id = `fls-${Math.random().toString(36).slice(2)}`;
   const made = { menu: makeMenu, number: makeNumber, slider: makeSlider }[kind](key, id, model, send);
   const name = tag("span", { class: "fls-label" });
   let help = "";
   const word = makeWord(name, () => help), label = name.appendChild(tag("label", { for: id }));   // More shows the word
-  const node = tag("div", { class: `fls-field fls-${kind}-field`, "data-key": key }, name, tag("div", {}, ...made.nodes));
+  const vary = action("↔", () => { send({ op: "vary", key }); closeMore(model, vary); }, { class: "fls-vary" });
+  const node = tag("div", { class: `fls-field fls-${kind}-field`, "data-key": key }, name, tag("div", {}, ...made.nodes), vary);
   function draw(control, settled, locked) {
     help = control.help || model.get("help")[key];
     put(word, control.label);
     put(label, control.label);
     label.title = help.split("\n")[0];
-    node.dataset.unused = control.value === null && ["–", "∞"].includes(control.text) && key !== "clients";
+    const isAxis = key === model.get("varied");
+    vary.ariaLabel = translate("Vary {name}", { name: control.label });
+    vary.title = translate("Plot the results against {name}", { name: key === "privatise" ? "ε" : control.label });
+    Object.assign(vary, { hidden: !model.get("axes")?.includes(key), disabled: locked, ariaPressed: String(isAxis) });
+    node.dataset.varied = isAxis ? translate("varied") : "";
+    node.dataset.unused = !isAxis && control.value === null && ["–", "∞"].includes(control.text) && key !== "clients";
     word.title = word.ariaLabel = made.inputs.at(-1).ariaLabel = control.label;
     made.draw(control, settled);
     for (const input of made.inputs) {
-      set(input, "disabled", locked || !control.path);
+      set(input, "disabled", locked || isAxis || !control.path);
       input.ariaInvalid = control.waits ? "true" : null;
     }
   }
@@ -208,18 +237,20 @@ function render({ model, el }) {
   }
   const focus = (message) => requestAnimationFrame(() => fields[message.focus]?.focus());   // More may have to open
   const visit = () => Object.values(fields).forEach((field) => field.visit?.());
-  const news = ["change:state", "change:cells", "change:lines", "change:menus", "change:featured", "change:notes", "change:expanded"];
+  const news = ["change:state", "change:cells", "change:lines", "change:menus", "change:featured", "change:notes", "change:expanded",
+    "change:axes", "change:varied"];
   model.on("change:unmarked", visit);
   news.forEach((name) => model.on(name, draw));
   model.on("msg:custom", focus);
   draw();
-  const unguard = guardKeys(root);
+  const unguard = guardKeys(root), unfollow = followMore(model, root, rows[1]);
   try { model.send({ op: "load" }); } catch { /* no kernel: the board says so */ }
   return () => {
     news.forEach((name) => model.off(name, draw));
     model.off("change:unmarked", visit);
     model.off("msg:custom", focus);
     unguard();
+    unfollow();
   };
 }
 

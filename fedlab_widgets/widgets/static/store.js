@@ -71,7 +71,7 @@ function redrawn(node, make) {
     const focused = node.contains(document.activeElement) && document.activeElement;
     if (focused) node.focus({ preventScroll: true });
     node.replaceChildren(...make(state));
-    const controls = focused ? [...node.querySelectorAll("[data-key]:enabled")] : [];
+    const controls = focused ? [...node.querySelectorAll("[data-key]:enabled:not([hidden])")] : [];
     (controls.find((control) => control.dataset.key === focused.dataset.key) ?? controls[0])?.focus({ preventScroll: true });
   };
 }

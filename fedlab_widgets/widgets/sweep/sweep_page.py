@@ -1,4 +1,4 @@
-"""The lab's page for sweeps: choose one or two settings and their values, and run every combination."""
+"""The lab's page for sweeps: choose two settings and their values, and run every combination."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ import ipywidgets as w
 from ...core.errors import BadInput
 from ...core.language import language, speaking, translate, translate_label
 from ...experiments.experiment import Experiment
+from ..form.main_controls import parameter_control
 from ..kit.explain import explained, files
 from ..kit.field_texts import Word
 from ..kit.menu import Menu
@@ -35,8 +36,8 @@ AUTO = {"description_width": "auto"}
 class AxisRow(w.HBox):
     """A menu of settings, a box for the values, and a menu that adds one where they are a fixed set."""
 
-    def __init__(self, description: str, path: str, settings: dict[str, Setting], optional: bool = False):
-        self.settings, self.optional, self._language = settings, optional, language()
+    def __init__(self, description: str, path: str, settings: dict[str, Setting]):
+        self.settings, self._language = settings, language()
         self.menu = Menu(description=description, layout={"width": "19rem"}, style={"description_width": "4.5rem"})
         self.box = w.Text(description=translate("Values"), layout={"width": "auto", "flex": "1 1 16rem"}, style=AUTO)
         self.add = w.Dropdown(description=translate("Add"), layout={"width": "11rem"}, style=AUTO)
@@ -52,8 +53,7 @@ class AxisRow(w.HBox):
         """List the settings of the lab's current experiment, keeping the choice if it is among them."""
         self.settings, path = settings, self._path if path is None else path
         with speaking(self._language):
-            pairs = [(translate("Nothing"), NOTHING)] * self.optional
-            pairs += [(translate_label(each.label), each.path) for each in settings.values()]
+            pairs = [(translate_label(each.label), each.path) for each in settings.values()]
             groups = {each.path: translate(each.group) for each in settings.values()}
         self._listing = True   # new options select the first of them for a moment
         self.menu.offer(pairs, path if path in settings else pairs[0][1], groups)
@@ -61,8 +61,8 @@ class AxisRow(w.HBox):
         self._chosen()
 
     def values(self) -> dict[str, dict[str, Any]]:
-        """The axis as `sweep` takes it; empty if there is none."""
-        return {self.menu.value: self.settings[self.menu.value].values(self.box.value)} if self.menu.value else {}
+        """The axis as `sweep` takes it."""
+        return {self.menu.value: self.settings[self.menu.value].values(self.box.value)}
 
     def _chosen(self) -> None:
         if self._listing:
@@ -93,9 +93,11 @@ class SweepPage(w.VBox):
     def __init__(self, experiment: Callable[[], Experiment], out: str | Path | None = None,
                  device: Callable[[], str | None] | None = None):
         self.experiment, self.out, self.device, self._language = experiment, out, device, language()
-        settings = settings_of(self._current() or Experiment())
+        e = self._current() or Experiment()
+        settings = settings_of(e)
+        across = next(path for path in (parameter_control(e.partition).path, "aggregate") if path in settings)
         self.axes = [AxisRow(translate("Compare"), "method", settings),
-                     AxisRow(translate("Across"), "partition.alpha", settings, True)]
+                     AxisRow(translate("Across"), across, settings)]
         self.menus, self.boxes = [axis.menu for axis in self.axes], [axis.box for axis in self.axes]
         for menu in self.menus:
             menu.on_visit(lambda _: self._follow())

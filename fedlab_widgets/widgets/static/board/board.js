@@ -140,7 +140,8 @@ function render({ model, el }) {
     controls: () => model.get("controls") ?? {},
     toggleInside: () => { model.set("inside", !env.inside); model.save_changes(); schedule(); },
     group: `flb-sync-${++serial}`, redraw: schedule, help: (plot) => model.get("told")[plot.key] || plot.about };
-  const foot = makeFoot(model, env), fairness = makeFairness(model), stage = makeStage(model, st, env), chips = makeChips(model, st, env);
+  const foot = makeFoot(model, env), fairness = makeFairness(model), chips = makeChips(model, st, env), vary = makeVary(model, env);
+  const staged = new Proxy({}, { get: (_, name) => (vary.isShown ? vary.store : st)[name] }), stage = makeStage(model, staged, env);
   const kinds = cards(st, env, model, fairness.criterion), all = kinds.map((card) => makeCard(card, st, env));
   const [beside, route, ...plots] = all.map((card) => card.node);
   const lost = tag("p", { class: "flb-lost", role: "alert", hidden: "" }), sentence = makeSentence(model, st, env);
@@ -157,19 +158,23 @@ function render({ model, el }) {
     if (!frame) frame = requestAnimationFrame(draw);
   }
   function arrange() {
-    const side = env.covered() || kinds[0].plots().length > 0;
+    const side = !vary.isShown && (env.covered() || kinds[0].plots().length > 0);
     Object.assign(env, { width, narrow: width <= WIDE * zoom });
     env.layout = side || env.narrow ? "row" : "columns";
     if (labWidth <= (side ? WIDE : ROW * zoom)) env.layout = "stack";
     if (env.expanded) env.layout = "large";
-    Object.assign(root.dataset, { side, narrow: env.narrow, layout: env.layout, expanded: env.expanded });
+    if (vary.isShown) env.layout = env.narrow ? "stack" : "columns";
+    Object.assign(root.dataset, { vary: vary.isShown, side, narrow: env.narrow, layout: env.layout, expanded: env.expanded });
   }
   function draw() {
     frame = 0;
-    env.view = viewOf(st, env.axis, model.get("all_runs"));
+    vary.read();
+    env.view = viewOf(staged, env.axis, model.get("all_runs"));
     const cut = env.round === null ? -1 : env.view.now.round.findLastIndex((round) => round <= env.round);
     Object.assign(env, { cut: cut < 0 || cut === env.view.now.n - 1 ? null : cut, inside: Boolean(model.get("inside")) });
     arrange();
+    vary.draw(root.firstChild);
+    if (vary.isShown) return stage.draw();
     foot.draw(st, env.view);
     chips.draw();
     stage.draw();
@@ -202,7 +207,8 @@ function render({ model, el }) {
   const found = ({ op, card }) => {   // by the search
     if (op === "focus") root.querySelector(`[data-card="${card}"] :is(.flb-canvas, .flb-own):not([hidden])`)?.focus();
   };
-  const traits = ["change:views", "change:inside", "change:preview", "change:edited", "change:controls", "change:all_runs"];
+  const traits = ["change:views", "change:inside", "change:preview", "change:edited", "change:controls", "change:all_runs",
+    "change:curves", "change:curve_stage"];
   traits.forEach((name) => model.on(name, schedule));
   model.on("msg:custom", found);
   // JupyterLab renders the output of an off-screen cell outside the page, where the style sheet gives no colours.
@@ -220,7 +226,7 @@ function render({ model, el }) {
       put(lost, gone ? translate("The kernel does not respond. If it was restarted, run this cell again.") : "");
     }),
     watchTheme(() => requestAnimationFrame(recolour)),   // a frame later the new style sheet is in force
-    guardKeys(root),
+    guardKeys(root), followSavedOutput(model, root), vary.destroy,
     () => document.removeEventListener("fedlab-client", marked),
     () => { traits.forEach((name) => model.off(name, schedule)); model.off("msg:custom", found); },
   ];

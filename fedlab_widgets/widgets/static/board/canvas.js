@@ -108,13 +108,14 @@ const RUN_LINES = [["blue", 5, 4], ["vermillion", 7, 3], ["green", 2, 3], ["purp
 const leadOf = ({ style }) => ({ colour: RUN_LINES[style][0], width: 2.5 });
 const lineOf = ({ style }) => ({ colour: RUN_LINES[style][0], width: 1.8, dash: RUN_LINES[style].slice(1) });
 
-function swatch({ colour, width, dash = [], pattern = "" }) {
+function swatch({ colour, width, dash = [], pattern = "", marker, hollow }) {
   const paint = `var(--flb-${colour})`;
   const mark = pattern
     ? `<rect x="1" y="1" width="14" height="9" fill="${paint}" fill-opacity="${{ full: 0.6, faded: 0.12 }[pattern] ?? 0.3}"
         stroke="${pattern === "faded" ? "none" : paint}" ${pattern === "dots" ? 'stroke-dasharray="2 2"' : ""}/>`
       + (pattern === "rise" ? `<path d="M1 10l8-9M6 10l8-9" stroke="${paint}"/>` : "")
-    : `<path d="M0 5.5H16" stroke="${paint}" stroke-width="${width}" stroke-dasharray="${dash}"/>`;
+    : `<path d="M0 5.5H16" stroke="${paint}" stroke-width="${width}" stroke-dasharray="${dash}"/>`
+      + (marker ? `<path d="${marker}" transform="translate(8 5.5) scale(.9)" stroke="${paint}" fill="${hollow ? "none" : paint}"/>` : "");
   const box = document.createElement("span");
   box.innerHTML = `<svg width="16" height="11" aria-hidden="true">${mark}</svg>`;   // constants only, no user text
   return box.firstChild;

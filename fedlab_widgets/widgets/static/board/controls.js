@@ -61,7 +61,7 @@ function makeChips(model, st, env) {
       const label = place === pinned ? translate("Unpin {name}", run) : translate("Compare with {name}", run);
       parts.push(small("pin", place === pinned ? translate("pinned") : translate("vs"), label, place !== pinned, { "aria-pressed": String(isReference) }));
     } else if (inLab && !(selected && busy)) parts.push(small("remove", "×", translate("Remove {name}", run)));
-    return tag("span", { class: "flb-chip", "data-other-data": String(otherData) }, ...parts);
+    return tag("span", { class: "flb-chip", "data-other-data": String(otherData), "data-place": place }, ...parts);
   }
   function allButton({ everyRun }) {
     const toggle = () => { model.set("all_runs", !everyRun); model.save_changes(); };
@@ -74,14 +74,48 @@ function makeChips(model, st, env) {
     menu.addEventListener("change", () => model.send({ op: "baseline", value: menu.value }));
     return Object.assign(menu, { value: baseline, disabled: busy });
   }
-  const fill = redrawn(node, (state) => [...state.runs.map((run) => chip(run, state)),
+  // The runs that have no chip, or no room for it.
+  const earlierMenu = tag("select", { class: "flb-earlier", "aria-label": translate("Earlier runs"), "data-key": "earlier" });
+  earlierMenu.addEventListener("change", () => {
+    const [op, place] = earlierMenu.value.split(" ");
+    earlierMenu.value = "";
+    model.send({ op, run: +place, value: true });
+  });
+  function listEarlier(runs) {
+    const group = (label, op, some) => tag("optgroup", { label }, ...some.map(({ name, place }) => new Option(name, `${op} ${place}`)));
+    earlierMenu.replaceChildren(new Option(translate("{n} more", { n: runs.length }), ""),
+      group(translate("Compare with"), "pin", runs.filter(({ otherData }) => !otherData)), group(translate("Show"), "select", runs));
+    earlierMenu.hidden = !runs.length;
+  }
+  // The chips keep to one line: the oldest move into the menu, apart from the selected run and its reference.
+  function fit({ runs, earlier }) {
+    const listed = earlier.map(([place, name, otherData]) => ({ place, name, otherData }));
+    node.dataset.tight = false;
+    listEarlier(listed);
+    for (const run of runs.filter(({ selected, isReference }) => !selected && !isReference)) {
+      if (node.scrollWidth <= node.clientWidth) break;
+      node.querySelector(`[data-place="${run.place}"]`).hidden = true;
+      listed.push(run);
+      listEarlier(listed.sort((a, b) => a.place - b.place));
+    }
+    node.dataset.tight = node.scrollWidth > node.clientWidth;
+  }
+  const curvesButton = (title) => action(`↔ ${title}`, () => model.send({ op: "curves", action: "show" }),
+    { class: "flb-all", title: translate("Back to the curves"), "data-key": "curves" });
+  let fitted = "";
+  const fill = redrawn(node, (state) => [...(state.axis && !state.busy ? [curvesButton(state.axis)] : []), earlierMenu,
+    ...state.runs.map((run) => chip(run, state)),
     ...(state.runs.filter((run) => !run.otherData).length > 2 ? [allButton(state)] : []), ...(state.baselines.length ? [baselineMenu(state)] : [])]);
   function draw() {
-    const { baselines = [], baseline, busy, buttons, pinned } = env.controls(), everyRun = Boolean(model.get("all_runs"));
+    const { baselines = [], baseline, busy, buttons, pinned, earlier = [] } = env.controls(), everyRun = Boolean(model.get("all_runs"));
     const runs = [st.run, ...st.others].filter((run) => run.title).sort((a, b) => a.place - b.place).map((run) => (
       { name: run.name, place: run.place, style: run.style, selected: run === st.run, isReference: run === env.view.rival?.run,
         otherData: run.about !== st.run.about }));
-    if (!node.querySelector("input:focus")) fill({ runs, baselines, baseline, busy, pinned, everyRun, inLab: Boolean(buttons) });
+    const state = { runs, earlier, baselines, baseline, busy, pinned, everyRun, inLab: Boolean(buttons), axis: model.get("curves")?.title,
+      room: [env.width, env.layout] };
+    if (node.querySelector("input:focus")) return;
+    fill(state);
+    if (fitted !== (fitted = JSON.stringify(state))) fit(state);
   }
   return { node, draw };
 }

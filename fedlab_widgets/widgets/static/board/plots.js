@@ -102,14 +102,18 @@ function loss(st, env) {
   };
 }
 
+// A gap that all clients share is unique only as far as the client does not reveal the group.
+const atomMeanings = () => ({
+  masked: translated("extra within clients", "What the predictions reveal about the group only once the client is known."),
+  unique: translated("beyond the client", "What the predictions reveal about the group, and the client does not."),
+  redundant: translated("client reveals it too", "What both the predictions and the client reveal about the group.") });
+const ATOM_LOOKS = { masked: { colour: "purple", pattern: "dots" }, unique: { colour: "blue", pattern: "full" },
+  redundant: { colour: "orange", pattern: "rise" } };
+
 function decomposition(st, env) {
-  const p = () => env.colours, TINT = { redundant: "orange", unique: "blue", masked: "purple" };
+  const p = () => env.colours;
   const floors = (v) => ({ redundant: v.now.low.map(() => 0), unique: v.now.low, masked: v.now.mid });
   const topsOf = (v) => ({ redundant: v.now.low, unique: v.now.mid, masked: v.now.top });
-  const meanings = () => ({
-    masked: translated("in clients only", "The groups are treated differently within clients, but that does not show overall."),
-    unique: translated("in clients + overall", "The groups are treated differently both within clients and overall."),
-    redundant: translated("overall only", "The overall difference that goes with the groups being at different clients.") });
 
   // Whether a part could be chance in each round. Null ranges exist for some rounds only; the next one applies.
   function byChance(v, a) {
@@ -123,7 +127,7 @@ function decomposition(st, env) {
   const faded = (v) => ATOMS.filter((a) => byChance(v, a).some((within, i) => within && v.now[a][i] > 0));
   function over(u) {
     const v = env.view, r = dpr(), g = u.ctx, tops = topsOf(v);
-    u.root.dataset.edges = ATOMS.filter((a) => edge(u, g, v.now.x, floors(v)[a], tops[a], p()[TINT[a]])).join(" ");
+    u.root.dataset.edges = ATOMS.filter((a) => edge(u, g, v.now.x, floors(v)[a], tops[a], p()[ATOM_LOOKS[a].colour])).join(" ");
     const at = v.now.x.map((_, i) => i).filter((i) => known(v.now.top[i]));
     const midway = (k, other) => u.valToPos((v.now.x[at[k]] + v.now.x[at[other] ?? at[k]]) / 2, "x", true);
     for (const a of faded(v)) {
@@ -182,9 +186,9 @@ function decomposition(st, env) {
     otherName: (run) => translate("{name}, total", run),
     format: (v) => plain(v, 3), range: (others) => fromZero([env.view.now.top, ...others], 0.04),
     ticks: compact, unit: translate("bits"),
-    legend: (v) => [...[["masked", "dots"], ["unique", "full"], ["redundant", "rise"]].map(([a, pattern]) => (
-      { name: translate(a), colour: TINT[a], pattern, ys: v.now[a], middle: halfway(floors(v)[a], topsOf(v)[a]),
-        about: meanings()[a][env.expanded ? 1 : 0], title: meanings()[a][1] })),
+    legend: (v) => [...Object.entries(ATOM_LOOKS).map(([a, look]) => (
+      { name: translate(a), ...look, ys: v.now[a], middle: halfway(floors(v)[a], topsOf(v)[a]),
+        about: atomMeanings()[a][env.expanded ? 1 : 0], title: atomMeanings()[a][1] })),
     faded(v).length && { name: translate("could be chance"), colour: "soft", pattern: "faded" }],
     read: (v, i) => (!known(v.now.top[i]) ? notEvaluated()
       : `${ATOMS.map((a) => `${translate(a)} ${withInterval(v, a, i)}`).join(", ")} ${translate("bits")}.${withinChance(v, i)}`),

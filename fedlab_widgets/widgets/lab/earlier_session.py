@@ -1,0 +1,109 @@
+"""Notes a lab's settings and runs beside those runs, so that it can restore them after a kernel restart."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from pydantic import BaseModel
+
+from ...core.errors import BadInput
+from ...core.events import Started
+from ...core.files import write_whole
+from ...core.language import translate
+from ...experiments.experiment import Experiment
+from ...runs.run import Run
+from ..runs.runner import once
+from . import board_feed
+from .run_chips import introduce
+
+if TYPE_CHECKING:
+    from .lab import Lab
+
+
+class Session(BaseModel):
+    """The settings as JSON, and the runs' folders in the order of their chips. Paths are relative to the file."""
+
+    settings: str = ""
+    runs: list[str] = []
+    selected: str = ""
+    pinned: str = ""
+
+
+class EarlierSession:
+    """The session of the last lab that was opened with the same folder, name and initial settings."""
+
+    def __init__(self, lab: Lab, initial: Experiment) -> None:
+        key = hashlib.sha256((lab.name + initial.to_json()).encode()).hexdigest()[:12]
+        self._lab, self._folder = lab, Path(lab.out or "runs").expanduser().resolve()
+        self._file = self._folder / f".lab_{key}.json"
+        self._earlier = Session()
+        self._noted: object = None
+        self.is_wanted = False
+        with suppress(OSError, ValueError):  # the runs can still be opened under Compare
+            self._earlier = Session.model_validate_json(self._file.read_bytes())
+
+    @property
+    def offer(self) -> str:
+        """The label of the button that restores it, or ""."""
+        if not self._earlier.settings or self._lab.busy:
+            return ""
+        return translate("Restore the earlier settings and runs ({n:,})", n=len(self._earlier.runs))
+
+    def follow(self) -> None:
+        """Restore it if that `is_wanted`, and note the present one. It is for the thread that writes to the board."""
+        lab = self._lab
+        if self.is_wanted:
+            self.is_wanted = False
+            if self.offer:
+                self._restore()
+            return
+        runs = [run for run in (*lab.board.runs(), *lab.board.earlier) if run.path]
+        state = [run.path for run in runs], lab.board.pinned, lab.experiment
+        if state == self._noted or not (runs or lab.variation or self._noted):
+            return
+        self._noted, self._earlier = state, Session()
+        with suppress(OSError, ValueError):  # a run reports a folder that cannot be written
+            paths = {run.place: os.path.relpath(str(run.path), self._folder) for run in runs}
+            session = Session(
+                settings=lab.experiment.to_json(),
+                runs=[paths[place] for place in sorted(paths)],
+                selected=next(iter(paths.values()), ""),
+                pinned=paths.get(lab.board.pinned, ""),
+            )
+            if lab.variation:
+                self._folder.mkdir(parents=True, exist_ok=True)
+            write_whole(self._file, [session.model_dump_json().encode()])
+
+    def _restore(self) -> None:
+        lab, session, problems = self._lab, self._earlier, []
+        self._earlier = Session()
+        opened = {}
+        for name in session.runs:
+            try:
+                opened[name] = self._draw(Run(self._folder / name))
+            except BadInput as error:
+                problems.append(str(error))
+            else:
+                lab.board.pinned = lab.board.runs()[0].place if name == session.pinned else lab.board.pinned
+        if opened:
+            lab.runner.show(opened.get(session.selected) or [*opened.values()][-1])
+        try:
+            lab.form.show(Experiment.from_json(session.settings).changed(**lab.form.host.fixed))
+        except BadInput as error:
+            problems.append(str(error))
+        if problems:
+            lab.setup.report(translate("Not everything was restored: {why}", why=problems[0]))
+
+    def _draw(self, run: Run) -> Run:
+        board, e = self._lab.board, run.experiment
+        start = next((event for event in run.events if isinstance(event, Started)), None)
+        for event in once(run.events) if start else ():
+            board_feed.show(board, event, e, start, run.path.resolve())
+        if start:
+            introduce(board)
+            board_feed.show_privacy(board, e, run.events, sorted(filter(None, board.runs()[0].rows)))
+        return run

@@ -1,0 +1,1 @@
+"""Makes a control of the lab the horizontal axis of its plots."""

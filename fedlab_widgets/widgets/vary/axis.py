@@ -1,0 +1,134 @@
+"""A control as an axis: the values that the lab proposes for it, and those that the user types."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from difflib import get_close_matches
+from typing import TYPE_CHECKING, Any
+
+from ...core.errors import BadInput
+from ...core.language import translate
+from ...experiments.experiment import Experiment
+from ...studies.response.plots import NO_PRIVACY
+from ..form.main_controls import AXES
+from .draft_choices import DraftChoices
+
+if TYPE_CHECKING:
+    from ..lab.setup_panel import SetupPanel
+
+PROPOSED, MOST = 6, 24  # values
+FEWEST_SAMPLES = 10  # of the average client, for a proposed number of clients
+USUAL_NUMBERS: dict[str, Sequence[float]] = {
+    "clients": (2, 5, 10, 20, 50, 100),
+    "epsilon": (0.1, 0.3, 1, 3, 10, math.inf),
+    "participation": (10, 20, 40, 60, 80, 100),
+    "malicious": (0, 10, 20, 30, 40, 50),
+    "epochs": (1, 2, 3, 5),
+    "rounds": (1, 3, 10, 30, 100),
+}
+
+
+@dataclass(frozen=True)
+class Axis:
+    """The values of one control, by name.
+
+    Attributes:
+        key: That of the control. Without one, the values are whole experiments.
+        entries: All that a menu offers, by name; empty for a number.
+    """
+
+    key: str
+    title: str
+    values: Mapping[str, Any]
+    entries: Mapping[str, str] = field(default_factory=dict)
+
+    @classmethod
+    def of(cls, setup: SetupPanel, key: str) -> Axis:
+        """The proposal for a control of the first screen. Raises BadInput if it cannot be varied now."""
+        if key not in setup.axes:
+            raise BadInput(f"control = {key!r:.60} cannot be varied with these settings; choose one of {setup.axes}")
+        key = AXES[key]
+        control = setup.state["controls"][key]
+        axis = cls(key, control["label"] + " (%)" * (control["unit"] == "%"), {})
+        if control["kind"] != "menu":
+            return axis.with_values(_proposed_numbers(key, control, setup))
+        entries = {label: value for value, label, _ in setup.menus[key]}
+        proposed = [value for value in entries.values() if value in (*setup.featured[key], control["value"])]
+        return replace(axis, entries=entries).with_values(proposed[:MOST])
+
+    @property
+    def reference(self) -> str:
+        """The value that the others of a single curve are compared with."""
+        return NO_PRIVACY if NO_PRIVACY in self.values else next(iter(self.values))
+
+    @property
+    def text(self) -> str:
+        """The values as `with_values` reads them."""
+        return "; ".join(self.values)
+
+    def with_values(self, given: str | Iterable[Any]) -> Axis:
+        """The axis with other values: numbers, or the names of a menu's entries. Raises BadInput for invalid ones."""
+        if not isinstance(given, Iterable):
+            raise BadInput(f"values = {given!r:.60} must be a list, as in {[*self.values][:2]}")
+        words = self._words(given) if isinstance(given, str) else [*map(str, given)]
+        if self.entries:
+            values: dict[str, Any] = {name: self.entries[name] for name in map(self._entry, words)}
+        else:
+            numbers = sorted(map(self._number, words))
+            values = {NO_PRIVACY if number == math.inf else f"{number:g}": number for number in numbers}
+        if not 1 <= len(values) <= MOST:
+            raise BadInput(
+                translate("{setting} needs 1 to {most} values, not {n}.", setting=self.title, most=MOST, n=len(values))
+            )
+        return replace(self, values=values)
+
+    def _words(self, text: str) -> list[str]:
+        if self.entries:  # a name may have a comma, if semicolons separate the names
+            return [word.strip() for word in text.split(";" if ";" in text else ",") if word.strip()]
+        text = re.sub(f"{NO_PRIVACY}|∞", "inf", text, flags=re.IGNORECASE)
+        return re.sub(r",(\s|$)|[;%]", " ", text).split()  # "1,5" stays one word, since it may be one number or two
+
+    def _entry(self, word: str) -> str:
+        known = {value: name for name, value in self.entries.items()}
+        known |= {name.casefold(): name for name in self.entries}
+        if name := known.get(word.casefold(), known.get(word)):
+            return name
+        near = known[get_close_matches(word.casefold(), known, 1, cutoff=0)[0]]
+        words = {"setting": self.title, "word": word[:60], "near": near}
+        raise BadInput(translate("{setting} has no entry “{word}”. Did you mean “{near}”?", **words))
+
+    def _number(self, word: str) -> float:
+        try:
+            number = math.inf if word == NO_PRIVACY else float(word)
+        except ValueError:
+            number = math.nan
+        if 0 <= number < math.inf or number == math.inf and self.key == "epsilon":
+            return number
+        words = {"setting": self.title, "word": word[:60]}
+        raise BadInput(translate("{setting} needs numbers from 0, as in “0.5; 1; 3”, not “{word}”.", **words))
+
+    def experiment(self, name: str, choices: DraftChoices) -> Experiment:
+        """What setting the control to a value gives. Raises BadInput if the lab would refuse it."""
+        if not self.key:
+            return self.values[name]
+        if name == NO_PRIVACY:
+            return choices.outcome("privatise", "")
+        return choices.outcome(self.key, self.values[name])
+
+
+def _proposed_numbers(key: str, control: Mapping[str, Any], setup: SetupPanel) -> Sequence[float]:
+    if stops := control["stops"]:
+        return [stops[round(i * (len(stops) - 1) / (PROPOSED - 1))] for i in range(PROPOSED)]
+    numbers, preview = USUAL_NUMBERS[key], setup.preview
+    if preview is None:
+        return numbers
+    if key == "clients":
+        return [n for n in numbers if n <= max(preview.rows / FEWEST_SAMPLES, numbers[1])]
+    if control["unit"] == "%":  # shares that are whole numbers of clients, so that no two values mean the same
+        clients = len(preview.sizes)
+        counts = [max(math.floor(clients * share / 100), share > 0) for share in numbers]
+        return [float(f"{100 * count / clients:.3g}") for count in counts]
+    return numbers

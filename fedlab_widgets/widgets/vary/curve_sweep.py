@@ -1,0 +1,133 @@
+"""The sweep behind one curve, and the folder in which it finds and keeps its runs."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from functools import cache
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+from ...core.errors import BadInput
+from ...core.spec.part import parts_in
+from ...core.types import Interrupted, Stop
+from ...core.user_code.user_objects import runs_user_code
+from ...experiments.experiment import Experiment
+from ...runs.quick_try import cut
+from ...runs.run import Run
+from ...runs.store.folder_lock import new_folder
+from ...runs.store.stale import same_settings
+from ...studies.response.curve import Curve, Point, points_of, stored_record
+from ...studies.sweep_grid import Grid, slug
+from ..form.menu_words import in_menu_words
+from ..sweep.sweep_runner import SweepRunner
+from .axis import Axis
+from .draft_choices import DraftChoices
+
+
+class CurveSweep:
+    """An axis on the settings that the lab had when the curve was added.
+
+    Attributes:
+        cells: The experiment of each value that can run, once `plan` has ended.
+        refusals: Why each other value cannot.
+        runner: Trains them; None if there are none.
+    """
+
+    def __init__(self, axis: Axis, choices: DraftChoices) -> None:
+        self.axis, self.choices, self.settings = axis, choices, choices.host.experiment
+        self.cells: dict[str, Experiment] = {}
+        self.refusals: dict[str, str] = {}
+        self.runner: SweepRunner | None = None
+        self._record = cache(stored_record)
+        self._curve: tuple[object, Curve] = None, Curve("", {})
+
+    def plan(self, out: Path, where: Mapping[str, Any], stop: Stop) -> None:
+        """Try each value, and choose the folder. Raises Interrupted if it is stopped."""
+        if self.cells or self.refusals:
+            return
+        cells, refusals = {}, {}
+        for name in self.axis.values:
+            if stop():
+                raise Interrupted
+            try:
+                cells[name] = cut(self.axis.experiment(name, self.choices)).changed(seed=self.settings.seed)
+            except BadInput as error:
+                refusals[name] = in_menu_words(str(error), self.settings)
+        if cells:
+            folder = _folder(out, f"vary-{self.axis.key or 'runs'}", cells)
+            executor, device, workers = map(where.get, ("executor", "device", "workers"))
+            grid = Grid.of(self.settings, {self.axis.title: cells}, 1, folder, executor, device, workers)
+            folder.mkdir(parents=True, exist_ok=True)  # or the next curve would take it too
+            self.runner = SweepRunner(grid)
+        self.cells, self.refusals = cells, refusals
+
+    def adopt(self, finished: Iterable[tuple[Experiment, Path]]) -> None:
+        """Copy the lab's own runs that the sweep would only repeat. Only a sweep can tell if users' code was edited."""
+        for made, source in finished:
+            for name, cell in self.cells.items():
+                assert self.runner is not None
+                target = self.runner.grid.folder((name,), cell.seed)
+                if made == cell and not target.exists() and not runs_user_code(*parts_in(cell)):
+                    with suppress(BadInput, OSError):  # it is then trained
+                        _copy(Run(source), target)
+
+    def use_seeds(self, seeds: int) -> None:
+        """Set how many seeds the runner trains next. It must be at rest."""
+        if self.runner:
+            wanted = tuple(range(self.settings.seed, self.settings.seed + seeds))
+            self.runner.rows = {job: row for job, row in self.runner.rows.items() if job[1] in wanted}
+            self.runner.plan(replace(self.runner.grid, seeds=wanted), None)
+
+    def run(self, name: str) -> Run | None:
+        """The first seed's run at a value, once it has ended."""
+        job = (name,), self.settings.seed
+        return Run(self.runner.grid.folder(*job)) if self.runner and job in self.runner.rows else None
+
+    @property
+    def ended(self) -> int:
+        """The number of runs that have ended."""
+        return len(self.runner.rows) if self.runner else 0
+
+    @property
+    def version(self) -> object:
+        """Changes whenever the `curve` does."""
+        return id(self), self.ended, len(self.refusals), self.runner and self.runner.grid.seeds
+
+    def curve(self, name: str) -> Curve:
+        """The results so far."""
+        if self._curve[0] != (version := self.version):
+            points = {value: Point(refusal=self.refusals.get(value, "")) for value in self.axis.values}
+            sweep = self.runner.grid.found([*self.runner.rows.values()]) if self.runner and self.ended else None
+            self._curve = version, Curve("", points | (points_of(sweep, self._record) if sweep else {}), sweep)
+        return replace(self._curve[1], name=name)
+
+
+def _copy(run: Run, target: Path) -> None:
+    def fill(draft: Path) -> None:
+        shutil.copytree(run.path, draft, dirs_exist_ok=True)
+
+    if run.status == "finished" and not run.branch_points:
+        Run(new_folder(target, False, fill)).tell(title="", label="", colour=0)
+
+
+def _folder(out: Path, stem: str, cells: Mapping[str, Experiment]) -> Path:
+    """An earlier folder of the same curve, even from another kernel, or else a new one."""
+    earlier = sorted(out.glob(f"{stem}-*"))
+    shared = {folder: _shared_values(folder, cells) for folder in earlier}
+    if any(shared.values()):
+        return max(shared, key=shared.__getitem__)
+    return next(folder for number in count(1) if not (folder := out / f"{stem}-{number}").exists())
+
+
+def _shared_values(folder: Path, cells: Mapping[str, Experiment]) -> int:
+    """How many of these values a folder has runs of; 0 if any of those has other settings."""
+    paths = {folder / slug(name) / f"seed-{cell.seed}": cell for name, cell in cells.items()}
+    stored = [path for path in paths if path.exists()]
+    try:
+        return len(stored) * all(same_settings(Run(path).experiment, paths[path]) for path in stored)
+    except BadInput:  # it is damaged, or needs a class that is not defined
+        return 0

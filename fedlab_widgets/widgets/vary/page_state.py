@@ -1,0 +1,116 @@
+"""What `static/board/vary.js` draws: the plots of the curves, and the stage and sentence of one value."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from typing import Any
+
+from ...core.events import Started
+from ...core.language import translate
+from ...drawing.short_names import elided
+from ...drawing.stage.stage import Stage
+from ...experiments.experiment import Experiment
+from ...experiments.labels import capitalised
+from ...runs.comparison.contrast import Contrast
+from ...runs.report.client_results import ClientResults
+from ...runs.report.primary_metric import PrimaryMetric
+from ...runs.report.run_names import with_number
+from ...runs.run import Run
+from ...studies.response.curve import Curve, Point
+from ...studies.response.plots import places, plots_of
+from ..form.main_controls import control_at, controls
+from ..form.menu_words import in_menu_words
+from ..form.partition_preview import Preview
+from ..lab.board import _Shown
+from ..lab.run_changes import changes
+from ..lab.run_chips import LONGEST
+from ..lab.scenes import Scenes, scene_of
+from ..lab.sentence import sentence
+from .axis import Axis
+
+
+def curve_names(axis: Axis, settings: Sequence[Experiment]) -> list[str]:
+    """Each curve is named after what tells it from the first, and the first after what tells it from the second."""
+    if len(settings) == 1:
+        return [controls(settings[0], None)["task" if axis.key in ("method", "") else "method"].text]
+    names: list[str] = []
+    for other, own in zip([settings[1], *settings[:1] * (len(settings) - 1)], settings, strict=True):
+        words = [change.name for change in changes(other, own) if control_at(own, change.key) != axis.key]
+        words = words or [change.name for change in changes(other, own)]
+        name = elided(", ".join(words), LONGEST) or controls(own, None)["method"].text
+        names.append(with_number(name, len(names) + 1) if name in names else name)
+    return names
+
+
+def plots_state(axis: Axis, curves: Sequence[Curve]) -> dict[str, Any]:
+    """The axis, the curves' names and gaps, and the plots that each card offers."""
+    values = [*axis.values]
+    at, scale = places(values)
+    cards = [[_as_json(vars(plot)) for plot in plots] for plots in plots_of(curves, values)]
+    gaps = [[curve.points[value].gap for value in values] for curve in curves]
+    seeds = [len(point.rows) for curve in curves for point in curve.points.values() if point.rows]
+    return {
+        "title": axis.title,
+        "values": values,
+        "text": axis.text if axis.key else "",
+        "places": at,
+        "scale": scale,
+        "curves": [curve.name for curve in curves],
+        "gaps": gaps,
+        "cards": cards,
+        "trained": [min(seeds, default=0), max(seeds, default=0)],
+    }
+
+
+def _as_json(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {name: _as_json(each) for name, each in value.items()}
+    if isinstance(value, (list, tuple)):
+        return [*map(_as_json, value)]
+    return None if isinstance(value, float) and not math.isfinite(value) else value
+
+
+def stage_state(e: Experiment | None, run: Run | None) -> dict[str, Any]:
+    """The last round of a run, or the clients of an experiment that has none yet."""
+    if e is None:
+        return {"scene": [], "run": {}}
+    start = run and next((event for event in run.events if isinstance(event, Started)), None)
+    if not run or not start:
+        return {"scene": scene_of(Stage(Preview.federation(e))), "run": {}}
+    scenes, results = Scenes(e), ClientResults(e, start)
+    for event in run.events:
+        scenes.hear(event)
+        results.hear(event)
+    metric = _Shown(metric=PrimaryMetric.of([start])).meta()["metric"]
+    return {"scene": scenes.latest(), "run": {"metric": metric, "results": results.of_rounds()[-1:]}}
+
+
+def sentence_state(axis: Axis, curves: Sequence[Curve], settings: Sequence[Experiment], value: str) -> dict[str, Any]:
+    """The last curve at a value, against the curve that differs least from it, or else against the reference value."""
+    own, heading = curves[-1].points[value], f"{axis.title}: {value}." if axis.key else f"{value}."
+    if len(curves) > 1:
+        nearest = min(range(len(curves) - 1), key=lambda i: len(changes(settings[i], settings[-1])))
+        name, reference = curves[nearest].name, curves[nearest].points[value]
+        heading = f"{heading[:-1]}, {curves[-1].name}."
+    else:
+        name, reference = axis.reference, curves[0].points[axis.reference]
+    seeds = sorted(own.records.keys() & reference.records.keys())
+    notes = _notes(own, settings[-1])
+    if reference is not own and reference.gap:
+        notes.append(f"“{name}”: {reference.gap}.")
+    if reference is own or not seeds:
+        return {"heading": heading, "against": "", "clauses": [], "notes": notes}
+    before, after = ([point.records[seed] for seed in seeds] for point in (reference, own))
+    clauses, reasons = sentence(Contrast(before, after).at(), after[0])
+    against = translate("Against “{name}”, over {n} seeds [change ± 95% CI]:", name=name, n=len(seeds))
+    if len(seeds) == 1:
+        against = translate("Against “{name}”, on one seed:", name=name)
+    return {"heading": heading, "against": against, "clauses": clauses, "notes": [*reasons, *notes]}
+
+
+def _notes(point: Point, e: Experiment) -> list[str]:
+    """Why runs are missing, and where the others did not train as their settings say."""
+    notes = [f"{capitalised(point.gap)}: {in_menu_words(point.reason, e).rstrip('.')}."] if point.gap else []
+    marks = (getattr(event, "mark", "") for record in point.records.values() for event in record.events)
+    return notes + [translate("A run {mark}.", mark=mark) for mark in [*dict.fromkeys(filter(None, marks))][:2]]

@@ -1,0 +1,248 @@
+"""The curves of a lab: what its clicks do to them, and what the board is told of them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from ...core.errors import BadInput
+from ...core.language import translate
+from ...core.text import span
+from ...core.types import Stop
+from ...core.user_code.user_objects import refreshed
+from ...runs.run import Run
+from ...studies.response.curve import Curve
+from ..lab.run_changes import data
+from . import page_state
+from .axis import Axis
+from .code import as_python
+from .curve_sweep import CurveSweep
+from .draft_choices import DraftChoices
+from .training import Training
+
+if TYPE_CHECKING:
+    from ..lab.lab import Lab
+
+MOST_CURVES, MOST_SEEDS = 4, 50
+
+
+class Variation:
+    """One axis with its curves. Callers hold the form's mutex.
+
+    Args:
+        lab: The lab, whose settings give the first curve.
+        axis: The control and its values.
+        seeds: The number of runs at each value.
+        confirmed: Whether to train even if that takes long.
+
+    Attributes:
+        is_shown: Whether the board shows the curves, and not a single run.
+        run: The run on the stage.
+    """
+
+    def __init__(self, lab: Lab, axis: Axis, seeds: int, confirmed: bool = False) -> None:
+        self._lab, self.axis, self.seeds = lab, axis, _checked_seeds(seeds)
+        self.is_shown = True
+        self.run: Run | None = None
+        self._value: str | None = None  # of the slider, once the user has moved it
+        self._metrics: list[str] = []  # of the plots, once the user has chosen one
+        self._drawn: dict[str, object] = {}  # what each part of the page's state was computed from
+        self._set_curves([self._new_curve()])
+        previous = lab.variation and lab.variation.training
+        self.training: Training = Training(self._sweeps, self.seeds, self._plan, confirmed, previous)
+
+    @property
+    def curves(self) -> list[Curve]:
+        """The results so far."""
+        return [*map(CurveSweep.curve, self._sweeps, self._names)]
+
+    @property
+    def is_edited(self) -> bool:
+        """Whether the lab's settings would give another curve."""
+        return self._lab.experiment != self._sweeps[-1].settings
+
+    @property
+    def busy(self) -> bool:
+        """Whether it trains, or has yet to draw the end of that."""
+        return self.training.busy or self._drawn.get("ended") is not self.training
+
+    def code(self) -> str:
+        return as_python(dict(zip(self._names, self._sweeps, strict=True)), self.seeds, self._metrics)
+
+    def add(self, axis: Axis, seeds: int, confirmed: bool = False) -> None:
+        """Add the curve of the lab's settings. The others stay if they have the same data and setting."""
+        seeds, new = _checked_seeds(seeds), self._new_curve()
+        kept = [each for each in self._sweeps if data(each.settings) == data(new.settings)]
+        kept = [each for each in kept if each.settings != new.settings and axis.title == self.axis.title]
+        if len(kept) == MOST_CURVES:
+            raise BadInput(translate("At most {n} curves fit. Remove one first; its runs are kept.", n=MOST_CURVES))
+        self.axis, self.seeds = axis, seeds
+        self._set_curves([*kept, new])
+        self._train(confirmed)
+
+    def handle(self, message: dict[str, Any]) -> None:
+        """Carry out a click on the page."""
+        action, value, place = message.get("action"), message.get("value"), message.get("curve")
+        curve = self._sweeps[place] if isinstance(place, int) and 0 <= place < len(self._sweeps) else None
+        if action == "start":
+            self._start()
+        elif action == "stop":
+            self.training.stop()
+        elif action == "at" and str(value) in self.axis.values:
+            self._value = value
+        elif action == "metrics" and isinstance(value, list):
+            self._metrics = [*map(str, value)]
+        elif action == "values" and self.axis.key:
+            self._set_values(str(value))
+        elif action == "seeds":
+            self.seeds = _checked_seeds(value)
+            self._train()
+        elif action == "open" and curve:
+            self._open(curve, str(value))
+        elif action == "remove" and curve and len(self._sweeps) > 1:
+            self._remove(curve)
+        elif action == "close":
+            self.close()
+        elif action == "show" and not self._lab.busy:
+            self.is_shown = True
+            self._show_settings()
+
+    def close(self) -> None:
+        """Stop, and leave the board to single runs. A chip leads back."""
+        self.training.stop()
+        self.is_shown = False
+
+    def _new_curve(self) -> CurveSweep:
+        return CurveSweep(self.axis, DraftChoices(self._lab.setup.choices))
+
+    def _set_curves(self, sweeps: Iterable[CurveSweep]) -> None:
+        self._sweeps = [each if each.axis == self.axis else CurveSweep(self.axis, each.choices) for each in sweeps]
+        self._names = page_state.curve_names(self.axis, [each.settings for each in self._sweeps])
+        self._drawn.clear()
+
+    def _start(self) -> None:
+        self._lab._check_settings()
+        if not self.is_edited:
+            self._train(confirmed=True)
+        elif self.axis.key in self._lab.setup.axes:
+            proposed = Axis.of(self._lab.setup, self.axis.key)
+            is_same = proposed.title == self.axis.title and data(self._lab.experiment) == data(self._sweeps[0].settings)
+            self.add(self.axis if is_same else proposed, self.seeds)
+        else:
+            self._lab.start()
+
+    def _set_values(self, text: str) -> None:
+        self.axis = self.axis.with_values(text)
+        self._set_curves(self._sweeps)
+        self._train()
+
+    def _remove(self, curve: CurveSweep) -> None:
+        was_training = self.training.busy
+        self._set_curves(each for each in self._sweeps if each is not curve)
+        self._show_settings()
+        self._train(confirmed=was_training)
+        if not was_training:
+            self.training.stop()
+
+    def _show_settings(self) -> None:
+        before, was_edited = self._lab.experiment, self._lab.board.edited
+        self._lab.form.show(self._sweeps[-1].settings)
+        if was_edited and before != self._lab.experiment:
+            self._lab.setup.replaced(before)
+
+    def _open(self, curve: CurveSweep, value: str) -> None:
+        if (run := curve.run(value)) and not self._lab.busy:
+            words = [f"{self.axis.title} {value}" if self.axis.key and not self.axis.entries else value]
+            words += [self._names[self._sweeps.index(curve)]] * (len(self._sweeps) > 1)
+            run.tell(label=", ".join(words))
+            self._lab.runner.show(Run(run.path), curve.cells[value])
+            self._lab.form.show(curve.cells[value])
+            self._value, self.is_shown = value, False
+
+    def _train(self, confirmed: bool = False) -> None:
+        self.training = Training(self._sweeps, self.seeds, self._plan, confirmed, self.training)
+
+    def _plan(self, curve: CurveSweep, stop: Stop) -> None:
+        lab = self._lab
+        is_complete = curve.ended >= max(len(curve.cells), 1) * self.seeds
+        wanted = [curve.settings] if curve.axis.key else curve.axis.values.values()
+        if not is_complete and any(refreshed(e) != e for e in wanted):
+            raise BadInput(translate("Your code has changed since an earlier curve or run was trained. Remove that."))
+        curve.plan(Path(lab.out or "runs").expanduser(), lab.bar.where, stop)
+        curve.adopt((run.made, run.path) for run in lab.board.runs() if run.path)
+
+    def follow(self) -> None:
+        """Bring the board up to date."""
+        board, training = self._lab.board, self.training
+        is_training = training.busy  # first, so that its last results are drawn before it counts as ended
+        versions = [each.version for each in self._sweeps]
+        is_new = partial(_is_new, self._drawn)
+        with board.hold_sync():
+            state = {**board.curves, **self._status(is_training)}
+            if self.is_shown:
+                curves, last = self.curves, self._sweeps[-1]
+                value = state["at"] = self._value if self._value in self.axis.values else self._farthest(curves[-1])
+                if is_new("plots", versions):
+                    state |= page_state.plots_state(self.axis, curves)
+                if is_new(
+                    "sentence",
+                    (
+                        value,
+                        [
+                            len(curve.points[each].rows) + len(curve.points[each].gap)
+                            for curve in curves
+                            for each in (value, self.axis.reference)
+                        ],
+                    ),
+                ):
+                    settings = [each.settings for each in self._sweeps]
+                    state["sentence"] = page_state.sentence_state(self.axis, curves, settings, value)
+                if is_new("stage", (value, value in last.cells, bool(curves[-1].points[value].rows))):
+                    self.run = last.run(value)
+                    board.curve_stage = page_state.stage_state(last.cells.get(value), self.run)
+            board.curves = state
+        if is_new("code", (self.is_shown, self.seeds, self._metrics, [len(each.cells) for each in self._sweeps])):
+            self._lab._follow_code()
+        if not is_training and is_new("ended", training) and training.problem:
+            self._lab.say_problem(training.problem)
+
+    def _farthest(self, curve: Curve) -> str:
+        """Of the values with results, the one that is farthest from the reference."""
+        values = [*self.axis.values]
+        trained = [i for i, value in enumerate(values) if curve.points[value].records]
+        return values[max(trained, key=lambda i: abs(i - values.index(self.axis.reference)), default=0)]
+
+    def _status(self, is_training: bool) -> dict[str, Any]:
+        done, total = self.training.progress
+        text = translate("{done:,} of {n:,} runs", done=done, n=total)
+        if seconds := self.training.seconds_left:
+            text += ", " + translate("about {time} left", time=span(seconds))
+        start = ""
+        if self.is_edited:
+            start = translate("Add a curve") if self.axis.key in self._lab.setup.axes else translate("Start")
+        elif done < total and not is_training:
+            start = translate("Start") if self.training.is_waiting else translate("Resume")
+        return {
+            "shown": self.is_shown,
+            "title": self.axis.title,
+            "seeds": self.seeds,
+            "busy": is_training,
+            "waiting": self.training.is_waiting,
+            "status": text,
+            "start": start,
+        }
+
+
+def _is_new(drawn: dict[str, object], part: str, source: object) -> bool:
+    is_new = drawn.get(part) != source
+    drawn[part] = source
+    return is_new
+
+
+def _checked_seeds(seeds: Any) -> int:
+    if str(seeds) not in map(str, range(1, MOST_SEEDS + 1)):
+        words = {"most": MOST_SEEDS, "value": str(seeds)[:20]}
+        raise BadInput(translate("Seeds must be a whole number from 1 to {most}, not “{value}”.", **words))
+    return int(seeds)
