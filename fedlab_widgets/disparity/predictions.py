@@ -49,7 +49,7 @@ class Predictions:
         band: The null ranges that the run recorded, {component: (low, high)} in bits.
         columns: The original column names by role (outcome, prediction, group, client), which reports use.
         criterion: What `decomposition` and `reading` measure: "parity", "opportunity" or "odds"; see `under`.
-        noisy: Whether the counts have privacy noise, as those of sites can. There are then no null ranges.
+        caveat: What the counts have that rules out null ranges and findings, such as "privacy noise".
 
     Raises:
         BadInput: If the counts are invalid or do not match the names, `favourable` is not a label, or the criterion
@@ -71,7 +71,7 @@ class Predictions:
     band: Mapping[str, tuple[float, float]] | None = None
     columns: Mapping[str, str] = field(default_factory=dict)
     criterion: str = field(default="parity", kw_only=True)
-    noisy: bool = field(default=False, kw_only=True)
+    caveat: str = field(default="", kw_only=True)
 
     def __post_init__(self) -> None:
         counts, groups, labels = np.asarray(self.counts), tuple(map(str, self.groups)), tuple(map(str, self.labels))
@@ -199,9 +199,9 @@ class Predictions:
 
     def chance_in_steps(self, draws: int = 200) -> Generator[float, None, Mapping[str, tuple[float, float]]]:
         """Compute `chance` step by step, yielding the progress from 0 to 1."""
-        if self.band and not self.noisy:
+        if self.band and not self.caveat:
             return self.band
-        if not draws or self.noisy:
+        if not draws or self.caveat:
             return dict.fromkeys(ATOMS, (math.nan, math.nan))
         if self.private:
             return private_tables.chance(self.released, draws)

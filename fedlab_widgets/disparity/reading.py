@@ -127,7 +127,7 @@ class Reading:
     among: str = ""
     errors: tuple[ErrorGap, ...] = ()
     pairs: tuple[Gap, ...] = ()
-    noisy: bool = False
+    caveat: str = ""
 
     @property
     def answer(self) -> str:
@@ -195,9 +195,8 @@ class Reading:
     @property
     def verdict(self) -> str:
         """The headline. Unequal error rates are part of it where the headline alone would understate them."""
-        if self.noisy:
-            return (f"{headline(self)} The intervals and findings below leave out that noise, and overstate the "
-                    "evidence; the run's summary has an interval that includes it.")
+        if self.caveat:
+            return f"{headline(self)} The run's summary has an interval that allows for this."
         worse = [each for each in self.errors if each.significant and each.gap.least > self.gap.points
                  or not self.gap.clear and (each.significant or each.places)]
         return " ".join([headline(self), *(f"But {error_rates(self, each)}" for each in worse[:1])])
@@ -218,7 +217,7 @@ class Reading:
     @property
     def details(self) -> tuple[str, ...]:
         """The `message` after its headline, and the error rates that the verdict leaves out."""
-        errors = (error_rates(self, each) for each in self.errors)
+        errors = (error_rates(self, each) for each in self.errors if not self.caveat)
         return (*self.message[1:], *(capital(line) for line in errors if line not in self.verdict))
 
     @property
@@ -229,6 +228,8 @@ class Reading:
     @cached_property
     def message(self) -> tuple[str, ...]:
         """What needs no bits: see `headline`, `rates`, `in_data` and `directions`."""
+        if self.caveat:   # the rest states intervals
+            return (headline(self),)
         data = [in_data(self)] if self.truth_known and not self.among else []
         return headline(self), rates(self), *data, *other_pairs(self), capital(directions(self)) + "."
 
@@ -262,7 +263,7 @@ def read(predictions: Predictions, draws: int = 200) -> Reading:
         tuple(Atom(a, getattr(found, a), getattr(found.corrected, a, math.nan), *reached[a], intervals[a])
               for a in ATOMS),
         p.global_disparity, found, p.held_out, p.private, p.columns, p.criterion, among,
-        tuple(_error_gap(p, name, len(others)) for name in others), tuple(pairs), p.noisy)
+        tuple(_error_gap(p, name, len(others)) for name in others), tuple(pairs), p.caveat)
 
 
 def _clients(p: Predictions, counts: np.ndarray, pooled: Gap) -> tuple[Client, ...]:
@@ -321,8 +322,8 @@ def headline(r: Reading) -> str:
     ends = " to ".join(signed(end).removeprefix("+") for end in (gap.low, gap.high))
     chance = "" if gap.clear else ", which could be chance"
     subject = f"Among {r.among}, {who}" if r.among else capital(who)
-    if r.noisy:
-        return f"{subject} get “{r.answer}” {size} {others}, in counts with privacy noise."
+    if r.caveat:
+        return f"{subject} get “{r.answer}” {size} {others}, in counts with {r.caveat}."
     return f"{subject} get “{r.answer}” {size} {others} (95% CI {ends}){chance}{_where(r)}."
 
 
@@ -407,8 +408,8 @@ def part(r: Reading, atom: Atom) -> str:
     name = f"{atom.name.capitalize()}: {bits(atom.bits)} bits"
     if atom.name == "unique" and atom.bits < 1e-9 and r.atoms[0].above:
         return f"{name}; the client reveals the group at least as well as the predictions do."
-    if r.noisy:
-        return f"{name}, which includes the privacy noise."
+    if r.caveat:
+        return f"{name}; counts with {r.caveat} inflate this, and have no null range."
     if not atom.known:
         return f"{name}; its null range has not been computed yet."
     if not atom.above:

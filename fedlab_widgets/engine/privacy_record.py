@@ -14,7 +14,7 @@ from ..compat.revisions import REVISION, Change, revision_of
 from ..core.data.client_data import Data
 from ..core.events import Branched, Event, RoundEnded, Shown, Started, Warned
 from ..core.spec.data_fields import Shape, shown
-from ..core.spec.guarantee import FITTED, GIVEN, REPEATED, SHARED_NOISE, SIDE_CHANNEL, Caveat, Guarantee
+from ..core.spec.guarantee import EXACT_COUNTS, FITTED, GIVEN, REPEATED, SHARED_NOISE, SIDE_CHANNEL, Caveat, Guarantee
 from ..core.spec.part import parts_in, paths_in
 from ..core.user_code.outside_state import ADVICE
 from ..experiments.experiment import Experiment
@@ -172,7 +172,8 @@ def planned_caveats(e: Experiment, revision: int) -> Iterator[Caveat]:
     if steps and e.local.protected_unit == "label" and dict(e.task).get("stratified"):
         fitted.append("which samples are held out, although a random split is stratified by their labels")
     if "sample counts" in steps:
-        fitted.append(steps["sample counts"])
+        fix = "each site joins with --noisy-counts, which needs classes"
+        yield Caveat(EXACT_COUNTS, f"ε treats as public {steps['sample counts']}; to avoid this, {fix}")
     if "target statistics" in steps and not e.net.own_task:
         fitted.append(f"the target statistics of the {'training' if trained_task(e, revision) is e.task else 'test'} "
                       "set; to avoid this, scale the targets with public values and pass scale_targets=False")

@@ -18,6 +18,7 @@ import torch
 
 from ..compat.revisions import ACCOUNTING, REVISION, revision_of
 from ..core import kernels
+from ..core.data.persons import samples_per_id
 from ..core.errors import BadInput
 from ..core.events import Checkpointed, Evaluated, Event, Failed, RoundEnded, Started, Stopped, Warned
 from ..core.machine import short_of_memory
@@ -348,8 +349,10 @@ def settings(plan: Plan, executor: Executor) -> dict:
     privacy = {"delta": ledger.delta, "noise_multiplier": ledger.noise_multiplier} if ledger else {}
     if world.protects_persons:
         privacy["persons"] = world.protected_counts.tolist()
-    if world.data.ids is not None and not plan.experiment.task.has_ids_of_copies:
-        privacy["split_by_id"] = True
+    if world.shards.ids is not None:
+        counts_persons = plan.experiment.task.has_noisy_counts
+        ids = world.shards.ids[world.shards.owners()[1]]
+        privacy["samples_per_id"] = 1.0 if counts_persons else round(samples_per_id(ids), 1)
     tunes = world.data.kind == "language" or language_model(world.net) is not None
     whole = {"model_bytes": sum(p.numel() for p in world.net.parameters()) * world.dtype.itemsize} if tunes else {}
     return {**executor.describe(), "why": fitting(world, executor)[1], "threads": 1, "device": str(world.device),

@@ -22,7 +22,7 @@ from ..engine.privacy_record import PrivacyRecord
 from ..experiments.experiment import Experiment
 from ..runs.quick_try import cut
 from ..runs.session import ready
-from .audit.canary_clients import central_scores, local_scores
+from .audit.canary_clients import central_scores, local_scores, noiseless_coordinates
 from .audit.canary_samples import canary_experiment, sample_scores
 from .audit.evidence import Evidence
 
@@ -121,6 +121,9 @@ def audit_privacy(experiment: Experiment) -> PrivacyAudit:
     canaries = len(evidence.present) + len(evidence.absent)
     found = PrivacyAudit(lower, epsilon, delta, canaries, hits + mistakes, hits, stated.qualification if stated else "")
     verdict, reason = _verdict(evidence, lower, epsilon)
+    with one_thread(), seeded(e.seed, shared=True):
+        if verdict == "consistent" and (count := noiseless_coordinates(plan)):
+            verdict, reason = "inconclusive", f"{count:,} coordinates got no noise, which leaks unless they are dropped"
     estimate, unit = max(evidence.estimate(), lower), stated.unit if stated else "client"
     return replace(found, epsilon_estimate=estimate, verdict=verdict, reason=reason, unit=unit)
 
@@ -138,7 +141,7 @@ def _collected(plan: Plan, scores: Scores, claim: float, delta: float) -> list[E
         if len(present) >= PRESENT and len(absent) >= needed:
             break
     if not (present.isfinite().all() and absent.isfinite().all()):
-        raise BadInput("the mechanism gave NaN or infinite values for the canaries; let it clip huge updates")
+        raise BadInput("the mechanism gave NaN or infinite values for the canaries; check its noise and clipping")
     attacks = present.shape[1]
     return [Evidence(present[:, i].numpy(), absent[:, i].numpy(), delta, attacks) for i in range(attacks)]
 
@@ -152,7 +155,7 @@ def _verdict(evidence: Evidence, lower: float, claim: float) -> tuple[Verdict, s
         return "inconclusive", "the estimate clearly exceeds the claim, but the audit is too weak to prove it"
     if evidence.with_noise_divided(4).best_attack().epsilon <= claim:
         return "inconclusive", "the audit is too weak to catch a quarter of the noise; try ε = 3, or more clients"
-    return "consistent", "no leak was found, and a quarter of this noise would have been caught"
+    return "consistent", "these canaries found no leak, and would have caught a quarter of this noise"
 
 
 def _amount(epsilon: float) -> str:

@@ -6,6 +6,7 @@ from dataclasses import replace
 import numpy as np
 import pandas as pd
 import pytest
+import torch
 from dp_accounting import get_epsilon_gaussian
 
 import fedlab_widgets as fl
@@ -124,3 +125,15 @@ def test_noise_that_skips_coordinates_or_repeats_is_caught(private):
     sampled = private.changed(rounds=10, **{"schedule.sampler": fl.Poisson(q=0.2)})
     for e, mechanism in ((private, Half), (sampled, Half), (sampled, Repeated)):
         assert fl.audit_privacy(e.changed(privatise=mechanism(epsilon=3))).verdict == "contradicted"
+
+
+@pytest.mark.long
+def test_a_few_coordinates_without_noise_are_not_consistent():
+    class WithoutBias(fl.Gaussian):
+        def noise(self, total, *arguments):
+            bias = total[-2:].clone()
+            noisy, state = super().noise(total, *arguments)
+            return torch.cat([noisy[:-2], bias]), state
+
+    e = fl.recipe("dp-fedavg")
+    assert fl.audit_privacy(e.changed(privatise=WithoutBias(**dict(e.privatise)))).verdict != "consistent"

@@ -8,7 +8,8 @@ import torch
 from torch import Tensor
 
 NO_IDS = (
-    "local.unit = 'person' needs the ID of each sample's person, and the data have none",
+    "local.unit = 'person' needs the ID of each sample's person, and the data have none (split_by_id=True marks "
+    "only equal samples)",
     "name the ID column in split_by_id= or in a study's fl.Schema(id=...), or use unit='sample'",
 )
 
@@ -72,6 +73,15 @@ def person_shares(ids: Tensor) -> Tensor:
     """
     _, person, sizes = ids.unique(return_inverse=True, return_counts=True)
     return 1 / sizes[person].double()
+
+
+def samples_per_id(ids: Tensor) -> float:
+    """The size of the average sample's ID. At worst, a mean of these samples has so many times the usual variance.
+
+    >>> samples_per_id(torch.tensor([7, 7, 7, 3]))
+    2.5
+    """
+    return float(ids.unique(return_counts=True)[1].square().sum()) / max(len(ids), 1)
 
 
 def _positions(lengths: Tensor) -> tuple[Tensor, Tensor]:

@@ -16,6 +16,7 @@ SIDE_CHANNEL, SHARED_NOISE = "side channel", "noise shared with a branch"
 FITTED, GIVEN = "preprocessing fitted on the data", "given values treated as public"
 WRONG, UNCHECKED = "the recorded ε is wrong", "run of an earlier version"
 NOT_PERSONS, SEVERAL_CLIENTS = "a person has several samples", "a person is at several clients"
+EXACT_COUNTS = "exact sample counts"
 RANKED_SPLIT, REPEATED = "split of an earlier version", "round repeated with new noise"
 SEEDED = "Noise and keys follow from the run's seed: this simulates the mechanism and protects no real data."
 SECRET = "Batches and noise are secret: they come from the operating system's cryptographic generator."
@@ -26,6 +27,11 @@ class Caveat(NamedTuple):
 
     kind: str
     text: str
+
+    @property
+    def without_fix(self) -> Caveat:
+        """The finding alone, for readers who cannot change the run. A fix follows it as "; to avoid this, …"."""
+        return self._replace(text=self.text.partition("; to ")[0])
 
     @property
     def sentence(self) -> str:

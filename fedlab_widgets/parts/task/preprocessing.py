@@ -50,4 +50,4 @@ def data_dependent_steps(task: Task) -> Iterator[tuple[str, str]]:
         split = ", and class counts for the splits" if task.stratified and task.kind == "classification" else ""
         yield "labels and groups", f"the classes and groups that occur in the data{split}"
     if built_in_name(task) == "parkinsons" or isinstance(task, Supervised) and task.target_mean:
-        yield "target statistics", "the mean and standard deviation of the targets over all clients"
+        yield "target statistics", "the mean and standard deviation of the targets"

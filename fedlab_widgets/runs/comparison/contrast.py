@@ -25,6 +25,7 @@ from ..report.run_metrics import (
     column_of,
     describe,
 )
+from ..report.wider_intervals import design_effect
 from .changes import aimed_metrics, changed_settings
 from .constant import likeness_to_constant
 from .difference import Difference
@@ -149,6 +150,7 @@ class Contrast:
                     "Small groups that count in only one run's gap are left out of both; see their rates: {groups}.",
                     groups=", ".join(unshared),
                 )
+        yield from _count_notes(self._before, self._after)
         if self._after.has_rare_outcome:
             yield translate(
                 "With so rare an outcome, accuracy says little; choose balanced accuracy or AUC as the metric."
@@ -182,6 +184,16 @@ def _over_seeds(pairs: Sequence[Pair], metric: Metric, comparisons: int) -> Effe
         return with_least_error(effect, pairs[0].shared_error(effect), comparisons)
     # On few samples, different models can differ by the same amount for every seed.
     return replace(effect, margin=pairs[0].effect(metric, comparisons).margin) if effect.is_exact else effect
+
+
+def _count_notes(before: Record, after: Record) -> Iterator[str]:
+    experiments = [record.experiment for record in (before, after) if record.experiment]
+    if max(design_effect(before.start), design_effect(after.start)) > 1:
+        yield translate("The interval counts the samples of one ID as one.")
+    if any(e.task.has_noisy_counts for e in experiments):
+        yield translate("Noisy counts weigh each ID equally, and a change without an interval may be all noise.")
+    if any(e.local.draws_secret_noise for e in experiments):
+        yield translate("Secret noise differs in every run, even with the same seed.")
 
 
 def _direction_notes(record: Record, effects: dict[str, Effect]) -> Iterator[str]:

@@ -20,6 +20,7 @@ from ..report.gaps import compared_groups
 from ..report.predictions import group_counts, group_sizes
 from ..report.primary_metric import client_values
 from ..report.run_metrics import BALANCED, GAPS, IN_BITS, Metric
+from ..report.wider_intervals import design_effect
 from .record import Record
 from .rule import Effect, least_sampling_error, quantile
 
@@ -28,7 +29,8 @@ OF_GROUPS = ("worst_group", "group_gap")
 
 def sampling_error(record: Record, metric: Metric, round: int) -> float:
     """The standard error of a metric after a round; NaN if the record does not determine it."""
-    return math.hypot(_without_noise(record, metric, round), _noise_error(record, metric.name, round))
+    of_samples = _without_noise(record, metric, round) * math.sqrt(design_effect(record.start))
+    return math.hypot(of_samples, _noise_error(record, metric.name, round))
 
 
 def _noise_error(record: Record, name: str, round: int) -> float:
@@ -61,7 +63,7 @@ def _without_noise(record: Record, metric: Metric, round: int) -> float:
 def least_error(record: Record, effect: Effect, round: int) -> float:
     """`least_sampling_error` for any metric of samples. A loss's change is taken as a fraction of the larger loss."""
     name = effect.metric.name
-    samples = _deciding_samples(record, name, round)
+    samples = _deciding_samples(record, name, round) / design_effect(record.start)
     if not samples:
         return 0.0
     if effect.metric.unit:

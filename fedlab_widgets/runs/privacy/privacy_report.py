@@ -193,7 +193,7 @@ def site_disclosures(e: Experiment, sent: Counter[str] | None = None) -> Iterato
                          f"the exact {totals}", everyone)
     reports = {}
     if e.is_private:
-        reports["ledger"] = "the site's total epsilon"
+        reports["ledger"] = "the total epsilon of the site's privacy accountant"
     else:
         reports["training loss"] = "the mean loss of the site's training batches"
     for kind, content in reports.items():

@@ -14,12 +14,13 @@ from ...drawing.view_html import page
 from ..store.lineage import described
 from .accuracy_picture import accuracy_picture
 from .headline_metric import headline_of
-from .predictions import last_of_groups
+from .predictions import group_sizes, last_of_groups
 from .primary_metric import PrimaryMetric, group_values
 from .run_metrics import guarantee
 from .shortfalls import absences, partial_mitigations
 from .summaries import convergence_summary, disparity_summary, gap_samples
 from .upload_share import against_full_tuning
+from .wider_intervals import count_caveat
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -41,10 +42,14 @@ def early_stop(events: Sequence[Event]) -> str:
 
 def by_group(run: Run, with_samples: bool = True) -> str:
     """The primary metric of each group as a sentence, or an empty string."""
+    if run.experiment.task.has_noisy_counts:   # a group's value has no margin, and may be all noise
+        return ""
     metric, values = PrimaryMetric.of(run.events), group_values(run.events)
     each = ", ".join(f"{metric.format(value)} for “{name}”" for name, value in values.items())
     last = last_of_groups(run.events)
     samples = gap_samples(last) if last and with_samples else ""
+    if len(values) == 1 and last and len(group_sizes(last)) > 1:
+        return f"Groups cannot be compared, because only one has a result: {each}."
     return f"{metric.title} by group: {each}. {samples}".rstrip() if len(values) > 1 else ""
 
 
@@ -111,9 +116,10 @@ def html(run: Run) -> str:
 
 
 def _disparity(run: Run) -> str:
-    if run.experiment.task.has_noisy_counts:   # a fairness report would take them as exact
+    start = next(event for event in run.events if isinstance(event, Started))
+    if caveat := count_caveat(run.experiment, start):   # which a fairness report's intervals leave out
         gap = disparity_summary(run.experiment, run.events)
-        return f"{gap.label}: {gap.value} ({gap.note})." if gap.note else ""
+        return f"{gap.label}: {gap.value} ({gap.note}), from counts with {caveat}." if gap.note else ""
     with suppress(BadInput):   # no groups, or nobody is favoured
         return reading.headline(reading.read(run.predictions(), draws=0))
     return ""

@@ -37,7 +37,7 @@ from .headline import by_group, early_stop
 from .predictions import favourable_of, group_counts, last_of_groups, private_of
 from .primary_metric import PrimaryMetric
 from .shortfalls import absences, partial_mitigations
-from .summaries import with_count_noise
+from .wider_intervals import count_caveat, widened
 
 ATOMS = ("redundant", "unique", "masked")
 ENDED = {"stopped": "was stopped", "interrupted": "was interrupted", "failed": "failed", "incomplete": "is incomplete"}
@@ -96,8 +96,10 @@ def _setup(run, start):
     if e.local.protected_unit and NOTHING_SENT in PrivacyRecord(run.experiment, run.events).caveats:
         e = e.model_copy(update={"local": without_noise(e.local)})
     yield f"We used {e.task.phrase()}; the test set has {start.test_rows:,} samples."
-    if start.settings.get("split_by_id"):
-        yield "The samples of one ID were held out together; confidence intervals treat samples as independent."
+    if "samples_per_id" in start.settings:
+        yield "The samples of one ID were held out together."
+    if persons := start.settings.get("persons"):
+        yield f"The clients trained on {sum(persons):,} persons in all, and on at least {min(persons):,} each."
     if len(start.groups) < 2:
         e = e.model_copy(update={"partition": e.partition.without_groups()})
     if start.pooled:
@@ -171,7 +173,7 @@ def _guarded(run, start):
             yield f"Privacy guarantee: {guarantee}."
             yield guarantee.conditions
     caveats = dict.fromkeys(caveat for guarantee in guarantees for caveat in guarantee.caveats)
-    yield from (caveat.sentence for caveat in caveats)
+    yield from (caveat.without_fix.sentence for caveat in caveats)
     if e.privatise is None:
         return
     spent, used = run.history.epsilon.dropna(), start.settings
@@ -225,7 +227,8 @@ def _results(runs, start):
         yield (f"{when}, {metric.label} was {_over(ends, metric.name, metric)} "
                f"({metric.direction}){baseline}.")
     elif _known(last, "accuracy") and metric.is_class_accuracy:
-        level = "" if own or len(ends) > 1 else _level(last.accuracy, start.test_rows)
+        is_inexact = count_caveat(run.experiment, start)
+        level = "" if own or len(ends) > 1 or is_inexact else _level(last.accuracy, start.test_rows)
         yield (f"{when}, accuracy was {_over(ends, 'accuracy', metric)}{level}; the "
                f"majority-class baseline is {100 * run.majority:.1f}%.")
     elif metric.name in run.reported and _known(last, "loss"):
@@ -259,26 +262,28 @@ def _level(accuracy, n) -> str:
 
 
 def _disparity(run, start, last, private):
-    event = last_of_groups(run.events)
+    event, caveat = last_of_groups(run.events), count_caveat(run.experiment, start)
     if _known(last, "parity_gap") and event and (counts := group_counts(event)) is not None:
         favourable = favourable_of(run.experiment.task, start.groups)
         told = read(Predictions(counts[None], start.groups, start.labels, favourable), draws=0)
         samples = DESCRIPTIONS[event.gap_source].format(n=counts.sum())
         a, b = told.gap.first, told.gap.second
         method = told.gap.method + (" and a Bonferroni correction" if told.gap.comparisons > 1 else "")
-        gap = with_count_noise(told.gap, event)
+        gap = widened(told.gap, start, event)
+        method += f", widened for {caveat}" if caveat else ""
+        in_labels = f"; the difference in the true labels is {told.data_gap.points:.1f}"
         yield (f"On {samples}, “{told.favourable}” was predicted for {100 * a.rate:.1f}% of {a.group} (n "
                f"= {a.n:,}) and {100 * b.rate:.1f}% of {b.group} (n = {b.n:,}): a demographic parity difference "
                f"of {told.gap.points:.1f} percentage points (95% CI {signed(gap.low)} to {signed(gap.high)}, "
-               f"{method}); the difference in the true labels is {told.data_gap.points:.1f}.")
-        yield from other_pairs(told)
+               f"{method}){'' if run.experiment.task.has_noisy_counts else in_labels}.")
+        yield from () if caveat else other_pairs(told)
     if _known(last, "unique"):
         parts = listed(f"{last[a]:.4f} {a}" for a in ATOMS)
         yield ("Disparity, measured as the mutual information between prediction and group (Hamman and Dutta, 2024), "
                f"was {last.global_disparity:.4f} bits globally and {last.local_disparity:.4f} bits locally: "
                f"{parts}; these are plug-in estimates, which are biased upwards in small "
                f"samples{' and by noise' * _known(last, 'tables_epsilon')}.")
-    if all(_known(last, f"{a}_hi") for a in ATOMS):
+    if not caveat and all(_known(last, f"{a}_hi") for a in ATOMS):
         chance = listed(format(last[f"{a}_hi"], ".4f") + f" {a}" for a in ATOMS)
         start = "Including noise, the" if _known(last, "tables_epsilon") else "The"
         yield (f"{start} upper ends of the 95% null ranges were {chance}, from permuting the groups or, for redundant "

@@ -17,6 +17,7 @@ from ...experiments.supplied import is_supplied
 from ...parts.evaluate.decomposition import Decomposition
 from ...parts.task.base import Task
 from ...parts.task.benchmarks.shipped import Adult
+from .wider_intervals import count_caveat
 
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
@@ -48,7 +49,7 @@ def of_events(experiment: Experiment, events: Sequence[Event], name: str = "the 
     clients = [names.get(i, i) for i in last.clients or ()]
     return Predictions(_table(last), start.groups, start.labels, favourable, clients,
                        held_out=True, private=_private(experiment, last), band=_band(events, last.round),
-                       noisy=experiment.task.has_noisy_counts)
+                       caveat=count_caveat(experiment, start))
 
 
 def favourable_of(task: Task, groups: Sequence[str]) -> int | None:

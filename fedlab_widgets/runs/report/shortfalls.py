@@ -18,7 +18,7 @@ def partial_mitigations(run: Run) -> Iterator[str]:
     warnings = (event.text for event in run.events if isinstance(event, Warned) and event.mark == PARTIAL)
     for warning in dict.fromkeys(warnings):
         finding = warning.rsplit(";", 1)[0]  # a warning ends with its fix
-        yield f"The mitigation is incomplete: {finding}."
+        yield f"The mitigation did not apply to every group: {finding}."
 
 
 def absences(run: Run) -> Iterator[str]:

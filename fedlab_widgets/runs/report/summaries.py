@@ -25,6 +25,7 @@ from .gaps import compared_groups, lagging_client, signed_gaps
 from .headline_metric import ON_TEST_SET, formatted, headline_of, last_evaluation
 from .predictions import favourable_of, group_counts, group_sizes
 from .primary_metric import PrimaryMetric, client_values
+from .wider_intervals import design_effect, widened
 
 FEW_SAMPLES = 50   # below this, an accuracy is always given with its interval
 
@@ -73,6 +74,8 @@ def _convergence(experiment: Experiment, events: Sequence[Event]) -> Summary:
     logged = {event.round: event.training for event in events if isinstance(event, RoundEnded)}.get(last.round)
     last = replace(last, metrics=(logged or {}) | last.metrics)   # a headline's note may be a logged value
     label, value = translate(headline.label), headline.value(last.metrics)
+    if math.isnan(value) and experiment.task.has_noisy_counts:
+        return Summary(label, formatted(headline, value), "", translate("The noise on the counts hides it."))
     if math.isnan(value):
         return Summary(label, formatted(headline, value), "",
                        translate("{metric} is undefined for these predictions.", metric=label))
@@ -93,6 +96,8 @@ def _convergence(experiment: Experiment, events: Sequence[Event]) -> Summary:
     note = "; ".join(filter(None, (interval, note, _beside(headline.note, last))))
     about = (translate("On {n:,} test samples.", n=_tested(start, last)) if headline.about == ON_TEST_SET else
              translate(headline.about))
+    if experiment.task.has_noisy_counts and experiment.local.protects_persons:
+        about = translate("On {n:,} persons of the test set.", n=_tested(start, last))
     direction = "" if headline.higher_is_better else translate("Lower is better.")
     shared = Headline(f"shared_{metric.name}", "").value(last.metrics)
     without = "" if math.isnan(shared) or headline.column != "mean_client" else translate(
@@ -110,8 +115,10 @@ def _noise_interval(headline: Headline, last: Evaluated) -> str:
     if (margin := last.metrics.get(headline.column + NOISE_MARGIN)) is None:
         return ""
     value = headline.value(last.metrics)
+    if margin >= max(value, 1 - value):
+        return translate("meaningless: the noise on the counts allows any value")
     low, high = (formatted(headline, end) for end in (max(value - margin, 0.0), min(value + margin, 1.0)))
-    return translate("{low} to {high} before the noise on counts", low=low, high=high)
+    return translate("{low} to {high}, allowing for the noise on the counts", low=low, high=high)
 
 
 def _tested(start: Started, last: Evaluated) -> int:
@@ -181,17 +188,9 @@ def _unjudged(groups: Sequence[str]) -> str:
                      groups=", ".join([*groups[:5], "…"] if groups[5:] else groups))
 
 
-def with_count_noise(gap: Gap, last: Evaluated, criterion: str = "parity") -> Gap:
-    """The gap with an interval that also allows for any noise on the counts."""
-    if not (margin := 100 * (last.metrics.get(f"{criterion}_gap{NOISE_MARGIN}") or 0)):
-        return gap
-    return replace(gap, low=max(gap.points - math.hypot(gap.points - gap.low, margin), -100.0),
-                   high=min(gap.points + math.hypot(gap.high - gap.points, margin), 100.0))
-
-
 def _group_gap(gaps: Sequence[Gap], start: Started, last: Evaluated, favourable: int | None, criterion: str,
                subset: str) -> Summary:
-    gap = with_count_noise(gaps[0], last, criterion)
+    gap = widened(gaps[0], start, last, criterion)
     present = {rate.group: rate for each in gaps for rate in (each.first, each.second)}
     small = too_small(gaps) + [group for group in start.groups if group not in present]
     points, low, high = (numerals(signed(value)) for value in (gap.points, gap.low, gap.high))
@@ -208,6 +207,8 @@ def _group_gap(gaps: Sequence[Gap], start: Started, last: Evaluated, favourable:
     widest = 100 * largest_gap([*present.values()])   # as in the history
     largest = translate("The largest is {points:.1f} points.", points=widest) if widest > abs(gap.points) + 0.05 else ""
     chance = "" if gap.clear else translate("With {n:,} samples, this could be chance.", n=gap.first.n + gap.second.n)
+    if design_effect(start) > 1:
+        chance = translate("The interval counts the samples of one ID as one.")
     return Summary(translate("Accuracy gap") if favourable is None else translate(CRITERIA[criterion].gap),
                    translate("{points} points", points=points),
                    translate("{first} − {second}, 95% CI {low} to {high}", low=low, high=high, **rates),
@@ -228,7 +229,8 @@ def _clients(start: Started, last: Evaluated, metric: PrimaryMetric) -> Summary:
         return Summary(label, _shown(metric, next(iter(values.values()), math.nan)),
                        text=translate("Fewer than two clients have validation samples to compare."))
     summary, table = _spread(label, values, metric), _counts(last)
-    if table is None or not metric.is_class_accuracy or metric.name + NOISE_MARGIN in last.metrics:
+    is_inexact = metric.name + NOISE_MARGIN in last.metrics or design_effect(start) > 1
+    if table is None or not metric.is_class_accuracy or is_inexact:
         return summary
     samples, correct = table.sum((1, 2, 3)), np.einsum("kgll->k", table)
     if (found := lagging_client(samples, correct)) is None:

@@ -34,7 +34,7 @@ def central_scores(plan: Plan) -> tuple[Tensor, Tensor]:
     count = min(len(eligible), math.ceil(width / 4), PRESENT_IN_SUM if plan.experiment.encode.sums else PRESENT)
     ids = torch.tensor([eligible[i] for i in seeds.subset(key, len(eligible), count).tolist()])
     columns = seeds.permutations(seeds.fold(key, 1), width)[:ALL]
-    released, turns = _releases(plan, ids, columns)
+    released, turns = _releases(plan, ids, columns, plan.experiment.rounds)
     means = normalize(released)  # the clip may move
     if not isinstance(plan.participation.sampling, (Everyone, InTurnSampling)):
         turns = torch.ones_like(turns)  # who was sampled is a secret that the accountant relies on
@@ -44,6 +44,16 @@ def central_scores(plan: Plan) -> tuple[Tensor, Tensor]:
     scores = (turns[:, torch.arange(len(columns)) % count] * torch.linalg.solve(common, means)).sum(0)
     scores = torch.column_stack([scores, *_against_own_variation(released)])
     return scores[:count], scores[count:]
+
+
+def noiseless_coordinates(plan: Plan) -> int:
+    """How many coordinates the server leaves at zero in the first rounds. Random canaries would miss a few of them."""
+    e = plan.experiment
+    if e.privatise is None or not e.privatise.central or e.encode.sums:
+        return 0
+    columns = torch.arange(plan.space.blocks[0].width)
+    released, _ = _releases(plan, torch.tensor(plan.world.eligible[:1]), columns, min(e.rounds, 3))
+    return int((released == 0).all(0).sum())
 
 
 def _against_own_variation(released: Tensor) -> tuple[Tensor, Tensor]:
@@ -71,11 +81,11 @@ def local_scores(plan: Plan) -> tuple[Tensor, Tensor]:
     return scores[:PRESENT, None], scores[PRESENT:, None]
 
 
-def _releases(plan: Plan, ids: Tensor, columns: Tensor) -> tuple[Tensor, Tensor]:
+def _releases(plan: Plan, ids: Tensor, columns: Tensor, rounds: int) -> tuple[Tensor, Tensor]:
     """Each round's noisy mean at these columns, and which of the canaries `ids` it sampled."""
     e, state = plan.experiment, begin(plan)
     released, sampled = [], []
-    for _ in range(e.rounds):
+    for _ in range(rounds):
         cohort, clock = e.schedule.next(plan.world, state)
         if _claims_every_round(plan):
             cohort = replace(plan.cohort_of(state, ids), round=cohort.round, time=cohort.time)

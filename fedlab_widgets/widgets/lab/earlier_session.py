@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import os
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -24,6 +25,16 @@ if TYPE_CHECKING:
     from .lab import Lab
 
 
+class Curves(BaseModel):
+    """A varied control, and the settings of each curve as JSON."""
+
+    key: str
+    values: list[str]
+    seeds: int
+    settings: list[str]
+    is_shown: bool
+
+
 class Session(BaseModel):
     """The settings as JSON, and the runs' folders in the order of their chips. Paths are relative to the file."""
 
@@ -31,6 +42,7 @@ class Session(BaseModel):
     runs: list[str] = []
     selected: str = ""
     pinned: str = ""
+    curves: Curves | None = None
 
 
 class EarlierSession:
@@ -51,7 +63,7 @@ class EarlierSession:
         """The label of the button that restores it, or ""."""
         if not self._earlier.settings or self._lab.busy:
             return ""
-        return translate("Restore the earlier settings and runs ({n:,})", n=len(self._earlier.runs))
+        return translate("Restore the earlier settings and runs")
 
     def follow(self) -> None:
         """Restore it if that `is_wanted`, and note the present one. It is for the thread that writes to the board."""
@@ -62,10 +74,14 @@ class EarlierSession:
                 self._restore()
             return
         runs = [run for run in (*lab.board.runs(), *lab.board.earlier) if run.path]
-        state = [run.path for run in runs], lab.board.pinned, lab.experiment
-        if state == self._noted or not (runs or lab.variation or self._noted):
+        varied, folders = lab.variation, [run.path for run in runs]
+        state = folders, lab.board.pinned, lab.experiment, varied and (varied.training, varied.is_shown)
+        if state == self._noted or not (runs or varied or self._noted):
             return
-        self._noted, self._earlier = state, Session()
+        self._noted = state
+        if self._earlier.settings:  # its runs stay under Compare
+            self._earlier = Session()
+            lab._offer_controls()
         with suppress(OSError, ValueError):  # a run reports a folder that cannot be written
             paths = {run.place: os.path.relpath(str(run.path), self._folder) for run in runs}
             session = Session(
@@ -74,7 +90,14 @@ class EarlierSession:
                 selected=next(iter(paths.values()), ""),
                 pinned=paths.get(lab.board.pinned, ""),
             )
-            if lab.variation:
+            if varied and varied.axis.key:
+                session.curves = Curves(
+                    key=varied.axis.key,
+                    values=[*varied.axis.values],
+                    seeds=varied.seeds,
+                    settings=[e.to_json() for e in varied.settings],
+                    is_shown=varied.is_shown,
+                )
                 self._folder.mkdir(parents=True, exist_ok=True)
             write_whole(self._file, [session.model_dump_json().encode()])
 
@@ -91,12 +114,32 @@ class EarlierSession:
                 lab.board.pinned = lab.board.runs()[0].place if name == session.pinned else lab.board.pinned
         if opened:
             lab.runner.show(opened.get(session.selected) or [*opened.values()][-1])
-        try:
-            lab.form.show(Experiment.from_json(session.settings).changed(**lab.form.host.fixed))
-        except BadInput as error:
-            problems.append(str(error))
+        for restore in (partial(self._vary, session.curves), partial(self._show, session.settings)):
+            try:
+                restore()
+            except BadInput as error:
+                problems.append(str(error))
         if problems:
             lab.setup.report(translate("Not everything was restored: {why}", why=problems[0]))
+
+    def _show(self, settings: str) -> None:
+        form = self._lab.form
+        form.show(Experiment.from_json(settings).changed(**form.host.fixed))
+
+    def _vary(self, curves: Curves | None) -> None:
+        """Read the curves' runs from their folders. Missing ones wait for a click."""
+        lab = self._lab
+        if curves is None:
+            return
+        for settings in curves.settings:
+            self._show(settings)
+            axis = lab._proposed_axis(curves.key).with_values(curves.values)
+            if lab.variation:
+                lab.variation.add(axis, curves.seeds, patience=0)
+            else:
+                lab._vary(axis, curves.seeds, patience=0)
+        if lab.variation:
+            lab.variation.is_shown = curves.is_shown
 
     def _draw(self, run: Run) -> Run:
         board, e = self._lab.board, run.experiment

@@ -83,7 +83,7 @@ class FairnessFeed:
         if not ranged or (not ended and "unique_hi" in now.judged.get(criterion, {}).get(max(ranged), ())):
             return
         found = _predictions(now, max(ranged))
-        if found is None or (found.private and not found.band):
+        if found is None or found.caveat or (found.private and not found.band):
             return
         found = found.under(criterion)
         row = {f"{name}_hi": ends[1] for name, ends in found.chance().items()}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import math
 import re
 import time
 import traceback
@@ -55,7 +56,7 @@ from .examples_menu import ExamplesMenu
 from .forecast_line import SETTLE, SETTLED
 from .live_feed import LiveFeed
 from .panels import Panels
-from .run_bar import RunBar
+from .run_bar import PATIENCE, RunBar
 from .run_views import RunViews
 from .saved_output import SavedOutput
 from .scenes import Scene, scene_of
@@ -245,9 +246,9 @@ class Lab(Panels):
             axis = shown.axis if shown and is_further else axis
             axis = axis if values is None else axis.with_values(values)
             if shown and is_further:
-                shown.add(axis, seeds, confirmed=True)
+                shown.add(axis, seeds, patience=math.inf)
             else:
-                self._vary(axis, seeds, confirmed=True)
+                self._vary(axis, seeds, patience=math.inf)
 
     @property
     def sweeps(self) -> dict[str, Sweep]:
@@ -269,13 +270,13 @@ class Lab(Panels):
         self._check_settings()
         return Axis.of(self.setup, key)
 
-    def _vary(self, axis: Axis, seeds: int, confirmed: bool = False) -> None:
+    def _vary(self, axis: Axis, seeds: int, patience: float = PATIENCE) -> None:
         from ..vary.variation import Variation
 
         with self.form.host.mutex:
             self.say_problem("")
             self.board.round = None
-            self.variation = Variation(self, axis, seeds, confirmed)
+            self.variation = Variation(self, axis, seeds, patience)
 
     @said
     def _vary_clicked(self, message: object) -> None:

@@ -19,6 +19,7 @@ from .cluster_field import ClusterField
 from .devices import DevicePicker
 
 WATCH_SECONDS = 8.0    # how long a run takes when a class is to see it
+PATIENCE = 180.0       # seconds; curves that take longer state their time, and wait for a click
 SPEEDS = (("watch (about 8 s)", WATCH_SECONDS), ("slow (about 30 s)", 30.0), ("full speed", 0.0))
 BUTTONS = {"branch": ("Branch", "code-fork", "Continue from this round with the changed settings, as a new run"),
            "start": ("Start", "play", "Train with these settings"),

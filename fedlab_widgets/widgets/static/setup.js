@@ -205,10 +205,11 @@ function render({ model, el }) {
   }
   function drawNotice({ notice, summary: partition, about }) {
     const conflict = notice.kind === "conflict";
-    put(summary, notice.text ? "" : about || partition);
+    const isVaried = Boolean(model.get("varied"));   // then these would describe only one of the values
+    put(summary, notice.text || isVaried ? "" : about || partition);
     summary.parentElement.dataset.brief = !about;
     put(offer, notice.offer || "");
-    offer.hidden = !notice.offer;
+    offer.hidden = !notice.offer || isVaried;
     root.dataset.notice = notice.kind;
     if (shownAlert === JSON.stringify(notice)) return;
     shownAlert = JSON.stringify(notice);

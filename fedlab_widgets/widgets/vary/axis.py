@@ -10,7 +10,7 @@ from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
 
 from ...core.errors import BadInput
-from ...core.language import translate
+from ...core.language import numerals, translate
 from ...experiments.experiment import Experiment
 from ...studies.response.plots import NO_PRIVACY
 from ..form.main_controls import AXES
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from ..lab.setup_panel import SetupPanel
 
 PROPOSED, MOST = 6, 24  # values
+PERCENT = " (%)"  # ends the title of a share
 FEWEST_SAMPLES = 10  # of the average client, for a proposed number of clients
 USUAL_NUMBERS: dict[str, Sequence[float]] = {
     "clients": (2, 5, 10, 20, 50, 100),
@@ -52,7 +53,7 @@ class Axis:
             raise BadInput(f"control = {key!r:.60} cannot be varied with these settings; choose one of {setup.axes}")
         key = AXES[key]
         control = setup.state["controls"][key]
-        axis = cls(key, control["label"] + " (%)" * (control["unit"] == "%"), {})
+        axis = cls(key, control["label"] + PERCENT * (control["unit"] == "%"), {})
         if control["kind"] != "menu":
             return axis.with_values(_proposed_numbers(key, control, setup))
         entries = {label: value for value, label, _ in setup.menus[key]}
@@ -68,6 +69,13 @@ class Axis:
     def text(self) -> str:
         """The values as `with_values` reads them."""
         return "; ".join(self.values)
+
+    def label(self, value: str) -> str:
+        """A value in words that stand on their own: "Median", "Malicious: 20%"."""
+        if self.entries or not self.key or value == NO_PRIVACY:
+            return f"{self.title}: {value}" if self.entries.get(value) == "" else value
+        name = self.title.removesuffix(PERCENT)
+        return f"{name}: {numerals(value)}{'%' * (name != self.title)}"
 
     def with_values(self, given: str | Iterable[Any]) -> Axis:
         """The axis with other values: numbers, or the names of a menu's entries. Raises BadInput for invalid ones."""

@@ -82,10 +82,15 @@ class CurveSweep:
             self.runner.rows = {job: row for job, row in self.runner.rows.items() if job[1] in wanted}
             self.runner.plan(replace(self.runner.grid, seeds=wanted), None)
 
-    def run(self, name: str) -> Run | None:
-        """The first seed's run at a value, once it has ended."""
+    def folder(self, name: str) -> Path | None:
+        """That of the first seed's run at a value, once it has ended."""
         job = (name,), self.settings.seed
-        return Run(self.runner.grid.folder(*job)) if self.runner and job in self.runner.rows else None
+        return self.runner.grid.folder(*job) if self.runner and job in self.runner.rows else None
+
+    def run(self, name: str) -> Run | None:
+        """The run in that folder, with the user's objects."""
+        folder = self.folder(name)
+        return Run(folder)._holding(self.cells[name]) if folder else None
 
     @property
     def ended(self) -> int:

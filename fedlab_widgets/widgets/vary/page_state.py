@@ -22,11 +22,13 @@ from ...studies.response.plots import places, plots_of
 from ..form.main_controls import control_at, controls
 from ..form.menu_words import in_menu_words
 from ..form.partition_preview import Preview
+from ..form.setting_chips import chips
 from ..lab.board import _Shown
 from ..lab.run_changes import changes
 from ..lab.run_chips import LONGEST
 from ..lab.scenes import Scenes, scene_of
 from ..lab.sentence import sentence
+from ..lab.setup_panel import ROWS
 from .axis import Axis
 
 
@@ -53,6 +55,7 @@ def plots_state(axis: Axis, curves: Sequence[Curve]) -> dict[str, Any]:
     return {
         "title": axis.title,
         "values": values,
+        "labels": [*map(axis.label, values)],
         "text": axis.text if axis.key else "",
         "places": at,
         "scale": scale,
@@ -86,15 +89,27 @@ def stage_state(e: Experiment | None, run: Run | None) -> dict[str, Any]:
     return {"scene": scenes.latest(), "run": {"metric": metric, "results": results.of_rounds()[-1:]}}
 
 
+def brought(axis: Axis, settings: Experiment, e: Experiment | None) -> str:
+    """What a value has set that the controls do not show, such as the attack of malicious clients."""
+    if e is None or not axis.key:
+        return ""
+    before, after = controls(settings, None), controls(e, None)
+    menus = [key for key in ROWS[0] if key != axis.key and after[key].kind == "menu" and after[key].value]
+    words = [after[key].text for key in menus if after[key].value != before[key].value]
+    shown = chips(settings)
+    words += [chip.text for chip in chips(e) if chip not in shown]
+    return translate("This value sets: {settings}.", settings="; ".join(words)) if words else ""
+
+
 def sentence_state(axis: Axis, curves: Sequence[Curve], settings: Sequence[Experiment], value: str) -> dict[str, Any]:
     """The last curve at a value, against the curve that differs least from it, or else against the reference value."""
-    own, heading = curves[-1].points[value], f"{axis.title}: {value}." if axis.key else f"{value}."
+    own, heading = curves[-1].points[value], f"{axis.label(value)}."
     if len(curves) > 1:
         nearest = min(range(len(curves) - 1), key=lambda i: len(changes(settings[i], settings[-1])))
         name, reference = curves[nearest].name, curves[nearest].points[value]
         heading = f"{heading[:-1]}, {curves[-1].name}."
     else:
-        name, reference = axis.reference, curves[0].points[axis.reference]
+        name, reference = axis.label(axis.reference), curves[0].points[axis.reference]
     seeds = sorted(own.records.keys() & reference.records.keys())
     notes = _notes(own, settings[-1])
     if reference is not own and reference.gap:

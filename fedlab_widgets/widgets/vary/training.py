@@ -12,7 +12,6 @@ from ...engine.forecast import forecast
 from ..runs.runner import AT_WORK
 from .curve_sweep import CurveSweep
 
-LONG = 180.0  # seconds; a longer job states its time, and waits for a click
 POLL = 0.05
 
 
@@ -20,7 +19,7 @@ class Training:
     """One attempt to complete some curves. It begins once the `previous` one has stopped.
 
     Attributes:
-        is_waiting: Whether it ended before training, because it is long and was not `confirmed`.
+        is_waiting: Whether it ended before training, because that would take more than `patience` seconds.
         problem: The error that ended it.
     """
 
@@ -29,10 +28,10 @@ class Training:
         curves: Sequence[CurveSweep],
         seeds: int,
         plan: Callable[[CurveSweep, Stop], None],
-        confirmed: bool,
+        patience: float,
         previous: Training | None,
     ) -> None:
-        self._curves, self._seeds, self._plan, self._confirmed = [*curves], seeds, plan, confirmed
+        self._curves, self._seeds, self._plan, self._patience = [*curves], seeds, plan, patience
         self._is_stopped = self.is_waiting = False
         self._seconds_per_run = 0.0
         self.problem = ""
@@ -72,7 +71,7 @@ class Training:
                     self._plan(curve, self._should_stop)
                     self._complete(curve, self._seeds, train=False)
             self._seconds_per_run = self._forecast()
-            self.is_waiting = self.seconds_left > LONG and not self._confirmed
+            self.is_waiting = self.seconds_left > self._patience
             if not self.is_waiting:
                 self._train()
         except Interrupted:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -14,6 +14,7 @@ from ...core.types import Stop
 from ...core.user_code.user_objects import refreshed
 from ...runs.run import Run
 from ...studies.response.curve import Curve
+from ..lab.run_bar import PATIENCE
 from ..lab.run_changes import data
 from . import page_state
 from .axis import Axis
@@ -35,28 +36,33 @@ class Variation:
         lab: The lab, whose settings give the first curve.
         axis: The control and its values.
         seeds: The number of runs at each value.
-        confirmed: Whether to train even if that takes long.
+        patience: A job of more seconds states its time, and waits for a click.
 
     Attributes:
         is_shown: Whether the board shows the curves, and not a single run.
         run: The run on the stage.
     """
 
-    def __init__(self, lab: Lab, axis: Axis, seeds: int, confirmed: bool = False) -> None:
+    def __init__(self, lab: Lab, axis: Axis, seeds: int, patience: float = PATIENCE) -> None:
         self._lab, self.axis, self.seeds = lab, axis, _checked_seeds(seeds)
         self.is_shown = True
         self.run: Run | None = None
-        self._value: str | None = None  # of the slider, once the user has moved it
+        self._value = ""  # of the slider, once the user has moved it
         self._metrics: list[str] = []  # of the plots, once the user has chosen one
         self._drawn: dict[str, object] = {}  # what each part of the page's state was computed from
         self._set_curves([self._new_curve()])
         previous = lab.variation and lab.variation.training
-        self.training: Training = Training(self._sweeps, self.seeds, self._plan, confirmed, previous)
+        self.training: Training = Training(self._sweeps, self.seeds, self._plan, patience, previous)
 
     @property
     def curves(self) -> list[Curve]:
         """The results so far."""
         return [*map(CurveSweep.curve, self._sweeps, self._names)]
+
+    @property
+    def settings(self) -> list[Experiment]:
+        """Those of each curve."""
+        return [each.settings for each in self._sweeps]
 
     @property
     def is_edited(self) -> bool:
@@ -71,7 +77,7 @@ class Variation:
     def code(self) -> str:
         return as_python(dict(zip(self._names, self._sweeps, strict=True)), self.seeds, self._metrics)
 
-    def add(self, axis: Axis, seeds: int, confirmed: bool = False) -> None:
+    def add(self, axis: Axis, seeds: int, patience: float = PATIENCE) -> None:
         """Add the curve of the lab's settings. The others stay if they have the same data and setting."""
         seeds, new = _checked_seeds(seeds), self._new_curve()
         kept = [each for each in self._sweeps if data(each.settings) == data(new.settings)]
@@ -80,7 +86,7 @@ class Variation:
             raise BadInput(translate("At most {n} curves fit. Remove one first; its runs are kept.", n=MOST_CURVES))
         self.axis, self.seeds = axis, seeds
         self._set_curves([*kept, new])
-        self._train(confirmed)
+        self._train(patience)
 
     def handle(self, message: dict[str, Any]) -> None:
         """Carry out a click on the page."""
@@ -91,7 +97,7 @@ class Variation:
         elif action == "stop":
             self.training.stop()
         elif action == "at" and str(value) in self.axis.values:
-            self._value = value
+            self._value = str(value)
         elif action == "metrics" and isinstance(value, list):
             self._metrics = [*map(str, value)]
         elif action == "values" and self.axis.key:
@@ -119,13 +125,13 @@ class Variation:
 
     def _set_curves(self, sweeps: Iterable[CurveSweep]) -> None:
         self._sweeps = [each if each.axis == self.axis else CurveSweep(self.axis, each.choices) for each in sweeps]
-        self._names = page_state.curve_names(self.axis, [each.settings for each in self._sweeps])
+        self._names = page_state.curve_names(self.axis, self.settings)
         self._drawn.clear()
 
     def _start(self) -> None:
         self._lab._check_settings()
         if not self.is_edited:
-            self._train(confirmed=True)
+            self._train(patience=math.inf)
         elif self.axis.key in self._lab.setup.axes:
             proposed = Axis.of(self._lab.setup, self.axis.key)
             is_same = proposed.title == self.axis.title and data(self._lab.experiment) == data(self._sweeps[0].settings)
@@ -142,9 +148,7 @@ class Variation:
         was_training = self.training.busy
         self._set_curves(each for each in self._sweeps if each is not curve)
         self._show_settings()
-        self._train(confirmed=was_training)
-        if not was_training:
-            self.training.stop()
+        self._train(patience=math.inf if was_training else 0)
 
     def _show_settings(self) -> None:
         before, was_edited = self._lab.experiment, self._lab.board.edited
@@ -154,15 +158,15 @@ class Variation:
 
     def _open(self, curve: CurveSweep, value: str) -> None:
         if (run := curve.run(value)) and not self._lab.busy:
-            words = [f"{self.axis.title} {value}" if self.axis.key and not self.axis.entries else value]
+            words = [self.axis.label(value)]
             words += [self._names[self._sweeps.index(curve)]] * (len(self._sweeps) > 1)
             run.tell(label=", ".join(words))
-            self._lab.runner.show(Run(run.path), curve.cells[value])
+            self._lab.runner.show(run, curve.cells[value])
             self._lab.form.show(curve.cells[value])
             self._value, self.is_shown = value, False
 
-    def _train(self, confirmed: bool = False) -> None:
-        self.training = Training(self._sweeps, self.seeds, self._plan, confirmed, self.training)
+    def _train(self, patience: float = PATIENCE) -> None:
+        self.training = Training(self._sweeps, self.seeds, self._plan, patience, self.training)
 
     def _plan(self, curve: CurveSweep, stop: Stop) -> None:
         lab = self._lab
@@ -177,42 +181,44 @@ class Variation:
         """Bring the board up to date."""
         board, training = self._lab.board, self.training
         is_training = training.busy  # first, so that its last results are drawn before it counts as ended
-        versions = [each.version for each in self._sweeps]
-        is_new = partial(_is_new, self._drawn)
-        with board.hold_sync():
-            state = {**board.curves, **self._status(is_training)}
-            if self.is_shown:
-                curves, last = self.curves, self._sweeps[-1]
-                value = state["at"] = self._value if self._value in self.axis.values else self._farthest(curves[-1])
-                if is_new("plots", versions):
-                    state |= page_state.plots_state(self.axis, curves)
-                if is_new(
-                    "sentence",
-                    (
-                        value,
-                        [
-                            len(curve.points[each].rows) + len(curve.points[each].gap)
-                            for curve in curves
-                            for each in (value, self.axis.reference)
-                        ],
-                    ),
-                ):
-                    settings = [each.settings for each in self._sweeps]
-                    state["sentence"] = page_state.sentence_state(self.axis, curves, settings, value)
-                if is_new("stage", (value, value in last.cells, bool(curves[-1].points[value].rows))):
-                    self.run = last.run(value)
-                    board.curve_stage = page_state.stage_state(last.cells.get(value), self.run)
-            board.curves = state
-        if is_new("code", (self.is_shown, self.seeds, self._metrics, [len(each.cells) for each in self._sweeps])):
-            self._lab._follow_code()
-        if not is_training and is_new("ended", training) and training.problem:
-            self._lab.say_problem(training.problem)
+        try:
+            with board.hold_sync():
+                news = self._news() if self.is_shown else {}
+                board.curves = board.curves | news | self._status(is_training)
+            planned = [len(each.cells) for each in self._sweeps]
+            if self._is_new("code", (self.is_shown, self.seeds, self._metrics, planned)):
+                self._lab._follow_code()
+        finally:
+            if not is_training and self._is_new("ended", training) and training.problem:
+                self._lab.say_problem(training.problem)
 
-    def _farthest(self, curve: Curve) -> str:
-        """Of the values with results, the one that is farthest from the reference."""
+    def _is_new(self, part: str, source: object) -> bool:
+        is_new = self._drawn.get(part) != source
+        self._drawn[part] = source
+        return is_new
+
+    def _news(self) -> dict[str, Any]:
+        versions = [each.version for each in self._sweeps]  # before the curves, which may be newer by then
+        curves, last = self.curves, self._sweeps[-1]
+        value = self._value if self._value in self.axis.values else self._middle(curves[-1])
+        news: dict[str, Any] = {"at": value}
+        if self._is_new("plots", versions):
+            news |= page_state.plots_state(self.axis, curves)
+        compared = [curve.points[each] for curve in curves for each in (value, self.axis.reference)]
+        if self._is_new("sentence", (value, [(len(point.rows), point.gap) for point in compared])):
+            news["sentence"] = page_state.sentence_state(self.axis, curves, self.settings, value)
+        if self._is_new("stage", (value, value in last.cells, last.folder(value))):
+            self.run = last.run(value)
+            self._lab.board.curve_stage = page_state.stage_state(last.cells.get(value), self.run)
+            news["brought"] = page_state.brought(self.axis, last.settings, last.cells.get(value))
+        return news
+
+    def _middle(self, curve: Curve) -> str:
+        """Of the values with results, the one nearest to the middle. It must not depend on what they show."""
         values = [*self.axis.values]
         trained = [i for i, value in enumerate(values) if curve.points[value].records]
-        return values[max(trained, key=lambda i: abs(i - values.index(self.axis.reference)), default=0)]
+        middle = len(values) // 2
+        return values[min(trained, key=lambda i: (values[i] == self.axis.reference, abs(i - middle)), default=0)]
 
     def _status(self, is_training: bool) -> dict[str, Any]:
         done, total = self.training.progress
@@ -233,12 +239,6 @@ class Variation:
             "status": text,
             "start": start,
         }
-
-
-def _is_new(drawn: dict[str, object], part: str, source: object) -> bool:
-    is_new = drawn.get(part) != source
-    drawn[part] = source
-    return is_new
 
 
 def _checked_seeds(seeds: Any) -> int:

@@ -49,9 +49,9 @@ function makeVary(model, env) {
   const drawText = redrawn(text, ({ heading, against, clauses, notes }) => [tag("b", {}, heading), ` ${against} `,
     ...clauses.flatMap(([, words, isFinding, good], n) => [isFinding ? tag("b", { "data-good": good }, words) : words, n + 1 < clauses.length ? "; " : ". "]),
     notes.join(" ")]);
-  function advice({ waiting, busy, curves, text: hasControl, start }) {
-    if (waiting) return translate("This takes a while. Press Start, or choose fewer values or seeds.");
-    return hasControl && !busy && !start && curves.length === 1 ? translate("Click a point to open its run, or change a setting for a second curve.") : "";
+  function advice({ waiting, busy, curves, text: hasControl, start, brought }) {
+    if (waiting) return translate("Press Start to train, or first choose fewer values or seeds.");
+    return brought || (hasControl && !busy && !start && curves.length === 1 ? translate("Click a point, or change a setting for a second curve.") : "");
   }
 
   vary.read = () => {
@@ -76,7 +76,7 @@ function makeVary(model, env) {
     drawText(state.sentence);
     put(hint, advice(state));
     put(status, state.status);
-    put(position, `${state.title}: ${state.values[vary.at]}`);
+    put(position, state.labels[vary.at]);
     Object.assign(foot.dataset, { busy: state.busy, waiting: state.waiting });
     valuesLabel.style.visibility = state.text ? "" : "hidden";
     for (const [input, value] of [[values, state.text], [seeds, state.seeds]]) if (input !== document.activeElement) input.value = value;
