@@ -76,8 +76,7 @@ POSITION = """(stage, id) => { const { x, y } = stage.targets.find(t => t.id ===
     return { x: at.x - box.x, y: at.y - box.y }; }"""
 # anywidget throws this for a module that loads slowly, which static/slow_page.js repairs.
 LATE = "[anywidget] Failed to initialize model"
-TABS = {"Runs": "Compare", "Sweep": "Compare", "Tuning": "Compare", "Audit": "Fairness", "Last run": "Fairness",
-        "Privacy trade-off": "Fairness"}
+TABS = {"Runs": "Compare", "Sweep": "Compare", "Tuning": "Compare", "Audit": "Fairness", "Last run": "Fairness"}
 
 
 class Page:
@@ -196,8 +195,28 @@ class Page:
         if button.get_attribute("aria-expanded", timeout=120_000) == "false":
             button.click()
 
+    def close_more(self) -> None:
+        """Uncover what More lies over."""
+        lab = self.page.locator(".fedlab-lab:not(:has(> .fl-is-open))")
+        button = lab.locator("[data-lesson=false] .fls-more[aria-expanded=true]")
+        if button.count():
+            button.first.click()
+
+    def vary(self, name: str) -> None:
+        """Make a control the axis of the plots."""
+        button = self.page.get_by_role("button", name=f"Vary {name}", exact=True)
+        if not button.is_visible():
+            self.more()
+        button.click()
+
+    def curves(self, runs: int) -> None:
+        """Wait until so many runs of the curves have been drawn, which must be all."""
+        foot = self.page.locator(".flb-vary-foot[data-busy=false]", has_text=f"{runs} of {runs} runs")
+        foot.wait_for(timeout=600_000)
+
     def enlarge(self, card: str) -> None:
         """Enlarge a plot, or shrink it again."""
+        self.close_more()
         self.page.locator(f"[data-card={card}] .flb-expand").first.click()
 
     def client(self, client: int, role: str = "") -> None:
@@ -205,6 +224,7 @@ class Page:
         self.page.wait_for_function("id => document.querySelector('.flb-stage')?.targets?.some(t => t.id === id)",
                                     arg=client)
         stage = self.page.locator(".flb-stage").first
+        self.close_more()
         if stage.locator(".flb-inspector").is_visible():   # it may cover the target
             stage.locator(".flb-scene").press("Escape")
         stage.click(position=stage.evaluate(POSITION, client))

@@ -12,6 +12,7 @@ from ...core.language import translate
 from ...core.text import span
 from ...core.types import Stop
 from ...core.user_code.user_objects import refreshed
+from ...experiments.experiment import Experiment
 from ...runs.run import Run
 from ...studies.response.curve import Curve
 from ..lab.run_bar import PATIENCE

@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import time
 
 import numpy as np
 import pytest
@@ -15,12 +14,12 @@ from fedlab_widgets.runs.comparison.rule import least_sampling_error
 from fedlab_widgets.runs.report.client_results import MOST, ClientResults
 from fedlab_widgets.runs.store.run_list import find
 from fedlab_widgets.widgets.form.main_controls import CONTROLS
+from fedlab_widgets.widgets.lab.board_controls import REPEATS
 from fedlab_widgets.widgets.lab.run_changes import Relation, changes, nearest, relation
-from fedlab_widgets.widgets.lab.seed_repeats import FURTHER
 from fedlab_widgets.widgets.runs.baselines import baseline_of
 from fedlab_widgets.widgets.runs.comparison import Ticked
 
-from .test_what_the_screen_shows import ask, branch, chips, page_of
+from .test_what_the_screen_shows import ask, chips, page_of
 
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=6), rounds=3)
 USUAL = fl.Experiment()
@@ -139,33 +138,23 @@ def test_a_long_run_keeps_few_results_and_always_the_latest():
 
 
 def repeated(lab):
-    def until(condition):
-        end = time.monotonic() + 300
-        while not condition(*lab.board.controls["repeat"]):
-            assert time.monotonic() < end, lab.board.controls
-            time.sleep(0.02)
-
-    until(lambda _, label: label)
     ask(lab, "repeat")
-    until(lambda _, label: not label)
-    return lab.board.controls["repeat"][0]
+    asyncio.run(lab.wait(300))
+    return " ".join(clause.text for clause in lab.board.curves["sentence"]["clauses"])
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("round", [0, 2], ids=["new run", "branch"])
-def test_both_runs_are_repeated_with_further_seeds(screen, tmp_path, round):
+def test_both_runs_are_repeated_with_further_seeds(screen, tmp_path):
     s = screen(DIGITS.changed(seed=5))
     s.start()
-    attack = s.lab.experiment.changed(attack="sign_flip").attack
-    branch(s, round, attack="sign_flip") if round else (s.set(attack="sign_flip"), s.start())
+    attack = s.set(attack="sign_flip").attack
+    s.start()
     said, gains = repeated(s.lab), []
-    assert len(fl.list_runs(tmp_path)) == 2, "repetitions leave no folders"
-    for seed in range(5, 6 + FURTHER):
+    for seed in range(5, 5 + REPEATS):
         plain = fl.run(DIGITS.changed(seed=seed), tmp_path / f"a{seed}", progress=False)
-        attacked = (plain.branch(round, out=tmp_path / f"b{seed}", attack=attack, progress=False) if round else
-                    fl.run(plain.experiment.changed(attack=attack), tmp_path / f"b{seed}", progress=False))
+        attacked = fl.run(plain.experiment.changed(attack=attack), tmp_path / f"b{seed}", progress=False)
         gains.append(100 * (attacked.history.accuracy.iloc[-1] - plain.history.accuracy.iloc[-1]))
-    half = stats.t.ppf(0.975, FURTHER) * stats.sem(gains)
+    half = stats.t.ppf(0.975, REPEATS - 1) * stats.sem(gains)
     test_samples = plain.events[0].test_rows   # which all seeds share
     half = max(half, 100 * stats.norm.ppf(0.975) * least_sampling_error(np.mean(gains) / 100, test_samples))
     assert f"[{np.mean(gains):+.1f} ± {half:.1f}]".replace("-", "−") in said

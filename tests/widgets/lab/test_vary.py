@@ -1,0 +1,145 @@
+"""A control as the axis of the plots, and what a lab keeps of its runs."""
+
+import asyncio
+import json
+import math
+import time
+
+import pytest
+
+import fedlab_widgets as fl
+from fedlab_widgets.widgets.lab.board import MAX_RUNS
+from fedlab_widgets.widgets.vary.axis import Axis
+from fedlab_widgets.widgets.vary.draft_choices import DraftChoices
+
+pytestmark = pytest.mark.filterwarnings("ignore")
+DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=5), rounds=2)
+
+
+def ended(lab):
+    asyncio.run(lab.wait(600))
+    return json.loads(json.dumps(lab.board.curves, allow_nan=False))
+
+
+def click(lab, action, **more):
+    lab.board._handle_custom_msg({"op": "curves", "action": action, **more}, [])
+
+
+def until(condition):
+    end = time.monotonic() + 120
+    while not condition():
+        assert time.monotonic() < end
+        time.sleep(0.02)
+
+
+def logs(folder):
+    return {path: path.stat().st_mtime_ns for path in folder.glob("vary-*/*/seed-*/events*")}
+
+
+def test_curves_equal_single_runs_and_their_code_draws_them_without_training(screen, tmp_path):
+    s = screen(DIGITS)
+    s.lab.vary("malicious", [0, 40], seeds=2)
+    ended(s.lab)
+    s.set(aggregate="median")
+    click(s.lab, "start")
+    drawn = ended(s.lab)["cards"][0][0]["series"]
+    for (name, means, deviations, _), rule in zip(drawn, (fl.Mean(), fl.Median()), strict=True):
+        table = s.lab.sweeps[name].table()
+        assert means == pytest.approx([*100 * table["mean"]]) and deviations == pytest.approx([*100 * table["std"]])
+        alone = DIGITS.changed(aggregate=rule, attack=fl.SignFlip(liars=0.4), seed=1)
+        run = fl.run(alone, tmp_path / name, progress=False)
+        assert s.lab.sweeps[name].data.accuracy.iloc[-1] == run.history.accuracy.iloc[-1]
+    before, cell = logs(tmp_path), {}
+    exec(s.lab.code.source(), cell)
+    assert cell["figure"].data["mean"][:4].tolist() == [*drawn[0][1], *drawn[1][1]]
+    assert logs(tmp_path) == before and len(before) == 8
+    click(s.lab, "open", curve=0, value="40")
+    assert asyncio.run(s.lab.wait(60)).experiment == s.lab.experiment == DIGITS.changed(attack=fl.SignFlip(liars=0.4))
+
+
+@pytest.mark.long
+def test_each_value_is_what_its_control_sets(screen):
+    s = screen(fl.Experiment(task=fl.HeartDisease(), partition=fl.ByGroup(clients=8), rounds=1))
+    first = s.lab.experiment
+    assert len(s.lab.setup.axes) == 14
+    for key in s.lab.setup.axes:
+        axis = Axis.of(s.lab.setup, key)
+        name = [*axis.values][1]
+        cell = axis.experiment(name, DraftChoices(s.lab.setup.choices))
+        assert s.lab.experiment == first and axis.with_values(axis.text) == axis
+        assert cell == s.set(**{axis.key: axis.values[name]}) != first
+        s.send(op="restore")
+
+
+@pytest.mark.long
+def test_refused_and_diverged_values_are_gaps(screen):
+    s = screen(DIGITS.changed(attack=fl.SignFlip(scale=1000), rounds=12))
+    s.lab.vary("aggregate", ["Mean", "median"], seeds=1)
+    state = ended(s.lab)
+    assert state["gaps"] == [["diverged", ""]] and state["cards"][0][0]["series"][0][1][0] is None
+    s.set(attack="", rounds=1)
+    s.lab.vary("clients", [0, 2, 2.5, 100_000], seeds=1)
+    assert ended(s.lab)["gaps"] == [["refused", "", "refused", "refused"]]
+
+
+@pytest.mark.long
+def test_a_long_job_waits_and_finished_runs_are_reused(screen, tmp_path, monkeypatch):
+    s = screen(DIGITS)
+    own = s.start()
+    monkeypatch.setattr("fedlab_widgets.widgets.vary.training.Training._forecast", lambda _: 100.0)
+    s.send(op="vary", key="clients")
+    assert ended(s.lab)["waiting"] and s.lab.variation.training.progress == (1, 18)
+    assert s.lab.sweeps["FedAvg"].data.seconds.tolist() == [own.history.seconds.sum()]
+    click(s.lab, "seeds", value="50")
+    click(s.lab, "start")
+    until(lambda: s.lab.variation.training.progress[0] > 2)
+    click(s.lab, "stop")
+    assert ended(s.lab)["start"] and 2 < s.lab.variation.training.progress[0] < 300
+    before = logs(tmp_path)
+    click(s.lab, "values", value="2, 5")
+    click(s.lab, "seeds", value="1")
+    assert not ended(s.lab)["start"] and logs(tmp_path) == before
+
+
+def test_typed_values_are_read_or_refused(screen, refused):
+    lab = screen(DIGITS).lab
+    epsilon, rules = Axis.of(lab.setup, "privatise"), Axis.of(lab.setup, "aggregate")
+    assert [*epsilon.with_values("∞, 3 0.5;3").values.values()] == [0.5, 3, math.inf]
+    assert [*rules.with_values("KRUM, trimmed_mean").values.values()] == ["krum", "trimmed_mean"]
+    for text in ("1,5", "nan", "-1"):
+        refused(lambda text=text: epsilon.with_values(text), text)
+    refused(lambda: rules.with_values("medain"), "medain", "Median")
+    refused(lambda: lab.vary("task"), "task", "clients")
+    refused(lambda: lab.vary("clients", seeds=0), "0", "50")
+
+
+@pytest.mark.long
+def test_no_run_is_lost_to_later_ones_or_to_a_restart(screen, tmp_path):
+    s = screen(DIGITS)
+    first = s.start()
+    for seed in range(1, MAX_RUNS + 1):
+        s.lab.form.show(DIGITS.changed(seed=seed))
+        s.start()
+    assert [run.path for run in s.lab.board.earlier] == [first.path]
+    s.lab.form.show(DIGITS.changed(aggregate="median"))
+    last = s.start()
+    assert s.lab.board.reference().path == first.path
+    assert len({run.style for run in s.lab.board.runs()}) == MAX_RUNS
+    s.lab.vary("clients", [2, 3], seeds=1)
+    cards, settings = ended(s.lab)["cards"], s.set(rounds=7)
+    until(lambda: s.lab._session._noted[2] == settings)
+    with s.lab.form.host.mutex:  # the note is then complete
+        again = fl.Lab(DIGITS, tmp_path, name=s.lab.name)
+    again.board._handle_custom_msg({"op": "restore"}, [])
+    until(lambda: again.experiment == settings)
+    assert ended(again)["cards"] == cards and len(again.board.runs() + again.board.earlier) == MAX_RUNS + 2
+    assert (again.run.path, again.board.reference().path) == (last.path, first.path)
+    again.retire()
+
+
+def test_the_skew_slider_starts_where_clients_are_alike(screen):
+    task = fl.from_arrays([[i / 300] for i in range(300)], [0, 1] * 150, group=[0, 1, 2] * 100)
+    s = screen(fl.Experiment(task=task, partition=fl.ByGroup(clients=3)))
+    s.set(parameter=s.lab.setup.state["controls"]["parameter"]["stops"][0])
+    counts = s.lab.setup.preview.groups
+    assert (counts.amax(0) - counts.amin(0)).max() <= 1
