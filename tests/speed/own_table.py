@@ -46,6 +46,7 @@ def choices(path: Path) -> dict[str, float]:
     """Seconds until the form has answered, by choice."""
     panel = YourFile(lambda task, partition: None)
     panel.chooser.read(path)
+    panel.outcome.value = "readmitted"
     took = {}
     for name, control, value in (
             ("outcome", panel.outcome, "insurance"), ("outcome back", panel.outcome, "readmitted"),

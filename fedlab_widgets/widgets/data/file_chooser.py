@@ -108,7 +108,7 @@ class FileChooser(w.VBox):
     """
 
     def __init__(self, on_read: Callable[[pd.DataFrame, str], None]):
-        self.on_read, self.name, self.headerless = on_read, "", False
+        self.on_read, self.name = on_read, ""
         self.table: Table | None = None
         self.frame: pd.DataFrame | None = None
         self.files: Files | None = None
@@ -162,10 +162,10 @@ class FileChooser(w.VBox):
             self.names.value = ""
         self.table, self.frame, self.files, self.name = table, frame, files, name
         self.path_when_read = self.path.value
-        self.headerless = not all(file.get("header", True) for file in table.files)
-        self._names.layout.display = None if self.headerless or named else "none"
+        headerless = not all(file.get("header", True) for file in table.files)
+        self._names.layout.display = None if headerless or named else "none"
         self.preview.value = data_html.preview(frame, name)
-        self.status.say(NO_HEADER if self.headerless and not named else "")
+        self.status.say(NO_HEADER if headerless and not named else "")
         self.on_read(frame, name)
 
     def _uploaded(self, change) -> None:

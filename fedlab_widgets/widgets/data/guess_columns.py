@@ -26,7 +26,7 @@ GOOD = {"yes", "y", "true", "1", "good", "approved", "accepted", "granted", "hir
         "favourable", "positive", ">50k", "high"}
 
 
-def guess(frame: pd.DataFrame, role: str, taken: tuple = (), headerless: bool = False) -> object | None:
+def guess(frame: pd.DataFrame, role: str, taken: tuple = ()) -> object | None:
     """The column that is probably the outcome, prediction, group or client; None where none looks like it."""
     fits = {"outcome": lambda n: 2 <= n <= MOST_LABELS, "prediction": lambda n: 1 <= n <= MOST_LABELS,
             "group": lambda n: 2 <= n <= MOST_GROUPS, "client": lambda n: 2 <= n <= max(2, len(frame) // 10)}[role]
@@ -36,23 +36,15 @@ def guess(frame: pd.DataFrame, role: str, taken: tuple = (), headerless: bool = 
         if words_in(name) & NAMES[role] and not words_in(name) & rivals and fits(n):
             return name
     if role == "outcome":   # tables mostly end in it
-        if headerless and fits(free.get(last := frame.columns[-1], 0)):
-            return last
         return next((c for c in reversed(free) if free[c] == 2 and not words_in(c) & (rivals | NAMES["group"])), None)
     return None
 
 
-def user_and_item(frame: pd.DataFrame) -> tuple[object, object] | None:
-    """The two ID columns of a table that looks like a log of interactions: it has at most a rating and a time more."""
+def user_column(frame: pd.DataFrame) -> object | None:
+    """The users of a table that looks like a log of interactions: users, items, and at most a rating and a time."""
     user, item = (next((c for c in frame.columns if words_in(c) & names), None) for names in (USERS, ITEMS))
     labelled = any(words_in(c) & NAMES["outcome"] for c in frame.columns)
-    return None if user is None or item in (None, user) or labelled or frame.shape[1] > 4 else (user, item)
-
-
-def numeric_outcome(frame: pd.DataFrame) -> object | None:
-    """The probable regression target of a table without a class column: by its name, else the last numeric one."""
-    numeric = [c for c in frame.columns if task_kind(frame, c) == "regression"]
-    return next((c for c in numeric if words_in(c) & NAMES["outcome"]), numeric[-1] if numeric else None)
+    return None if user is None or item in (None, user) or labelled or frame.shape[1] > 4 else user
 
 
 def task_kind(frame: pd.DataFrame, name: object) -> str:

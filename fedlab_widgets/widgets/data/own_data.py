@@ -6,7 +6,6 @@ import html
 import threading
 import warnings
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 
 import ipywidgets as w
@@ -31,23 +30,25 @@ from .file_chooser import FileChooser, Status, choice, chosen, offer
 OnTask = Callable[[Arrays, Partition | None], None]
 KINDS = [("Classification", "classification"), ("Regression", "regression"), ("Recommendation", "recommendation")]
 MISSING = [("Impute", "category"), ("Drop the row", "drop")]
+UNCHOSEN = object()   # the target until the user has chosen; "none" is a choice, for clustering
 
 
 class YourFile(w.VBox):
     """The panel for a file of one's own. on_task(task, partition) is called by "Use these data": `Natural()` where a
     column says who holds a row, else None. `plan` holds how the columns would be used, None while that is not possible.
-    `on_loaded` is called likewise as soon as a file is read, with the guessed columns.
+    The target is never guessed, because a model of the wrong column trains without any error.
 
     >>> import pandas as pd
     >>> panel = YourFile(lambda task, partition: print(task.title, task.labels, repr(partition)))
     >>> panel.chooser.show(pd.DataFrame({"age": [20, 30, 40] * 10, "site": ["a", "b"] * 15,
     ...                                  "ok": ["no"] * 15 + ["yes"] * 15}), "people.csv")
+    >>> panel.outcome.value = "ok"
     >>> panel.use()
     people.csv ('no', 'yes') Natural()
     """
 
-    def __init__(self, on_task: OnTask, on_loaded: OnTask | None = None):
-        self._on_loaded, self.edited = on_loaded, False   # whether anything changed since the last task was made
+    def __init__(self, on_task: OnTask):
+        self.edited = False   # whether anything changed since the last task was made
         self.on_task, self.plan, self._quiet, self._mutex = on_task, None, False, threading.RLock()
         wide = w.Layout(width="auto", min_width="0")
         self.wide = wide
@@ -86,10 +87,6 @@ class YourFile(w.VBox):
                          layout=wide)
         self.add_class("fl-form").add_class("fl-your-file")
 
-    def use(self) -> None:
-        """What the button does. Raises BadInput where the columns cannot be used, and what on_task raises."""
-        self._hand_over(self.on_task)
-
     def require_file(self) -> None:
         """Raise BadInput unless the file that the user has chosen is loaded."""
         chooser = self.chooser
@@ -100,10 +97,13 @@ class YourFile(w.VBox):
         if chooser.frame is None:
             raise BadInput(translate("No file is loaded. Choose a file, or another dataset."))
 
-    def _hand_over(self, on_task: OnTask) -> None:
+    def use(self) -> None:
+        """What the button does. Raises BadInput where the columns cannot be used, and what on_task raises."""
         with self._mutex:
             if self.chooser.frame is None:
                 raise BadInput("no file is loaded; choose one first")
+            if self.outcome.value is UNCHOSEN:
+                raise BadInput(translate("Choose the column that the model should predict."))
             table, how, name, keep = self.chooser.table, self._roles(), self.chooser.name, self.keep.value
             frame, files = self.chooser.frame, self.chooser.files
             ranked = self._interactions() if self._ranks else None
@@ -120,7 +120,7 @@ class YourFile(w.VBox):
         if files:
             read_from(task, files.location)
         self.uploads_in_use = [*files.uploads] if files else []
-        on_task(task, Natural() if how["client"] is not None and task.names_clients else None)
+        self.on_task(task, Natural() if how["client"] is not None and task.names_clients else None)
         with self._mutex:   # the user may have gone on editing meanwhile
             self.edited = table is not self.chooser.table or (how, keep) != (self._roles(), self.keep.value)
         is_shown = html.escape(str(task.report)) in self.counts.value
@@ -149,20 +149,18 @@ class YourFile(w.VBox):
                 "exclude": (*(c for c, box in self.leave_out.items() if box.value), *unused)}
 
     def _read(self, frame, name: str) -> None:
-        """Offer the columns of a new table, with guesses of what they are."""
+        """Offer the columns of a new table, with guesses of the sensitive attribute and the client column."""
         with self._mutex:
             self._quiet = True
             files = self.chooser.table.client
-            taken = [] if files is None else [files]
-            for control, role in ((self.outcome, "outcome"), (self.sensitive, "group"), (self.client, "client")):
-                guessed = guess_columns.guess(frame, role, tuple(taken), self.chooser.headerless)
-                if guessed is None and role == "outcome":
-                    guessed = guess_columns.numeric_outcome(frame)
-                if files is not None and role == "client":
-                    guessed = files
-                offer(control, frame.columns, guessed, none=role != "outcome")
-                taken.append(control.value)
-            self.outcome.options, self.outcome.value = (("none", NOTHING), *self.outcome.options), self.outcome.value
+            group = guess_columns.guess(frame, "group", (files,))
+            client = guess_columns.guess(frame, "client", (group,)) if files is None else files
+            offer(self.sensitive, frame.columns, group, none=True)
+            offer(self.client, frame.columns, client, none=True)
+            columns = [(str(column), column) for column in frame.columns]
+            self.outcome.options = [("Choose a column…", UNCHOSEN), *columns, ("none", NOTHING)]
+            self.outcome.value = UNCHOSEN
+            self.kind.value = "classification"
             self.split.options = [("Random", ()), *((f"By {way}: {c}", ((f"split_by_{way.lower()}", c),))
                                                     for way in ("time", "ID") for c in frame.columns)]
             self.split.value = ()
@@ -173,18 +171,14 @@ class YourFile(w.VBox):
             for box in self.leave_out.values():
                 box.observe(self._chosen, "value")
             self._offer_values()
-            if found := guess_columns.user_and_item(frame):
-                offer(self.client, frame.columns, found[0], none=True)
-                self.outcome.value = found[1]
+            if (user := guess_columns.user_column(frame)) is not None:
+                self.client.value = user
                 self.kind.value = "recommendation"
             self.below.layout.display = None
             self._quiet = False
             self._follow()
             for box in old:
                 box.close()
-        if self._on_loaded and self.plan is not None:
-            with suppress(BadInput):   # these are only guesses; the button and Start say what is wrong
-                self._hand_over(self._on_loaded)
 
     def _chosen(self, change) -> None:
         with self._mutex:
@@ -200,7 +194,7 @@ class YourFile(w.VBox):
 
     def _offer_values(self) -> None:
         values = []
-        if (outcome := chosen(self.outcome)) is not None:
+        if (outcome := chosen(self.outcome)) not in (None, UNCHOSEN):
             values = guess_columns.outcomes(self.chooser.table, outcome)
             self.kind.value = guess_columns.task_kind(self.chooser.frame, outcome)
         self.favourable.options = [(str(v), v) for v in values]
@@ -222,6 +216,9 @@ class YourFile(w.VBox):
         self.counts.value = self._counts() if self.plan is not None else ""
 
     def _plan(self) -> None:
+        if self.outcome.value is UNCHOSEN:
+            self.status.say(translate("Choose the column that the model should predict."))
+            return
         self.plan = self._interactions() if self._ranks else plan(self.chooser.table, **self._roles())
         self.status.say("")
 

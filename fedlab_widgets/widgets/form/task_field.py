@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import html
-from functools import partial
 from typing import Any
 
 from traitlets import Bunch
 
 from ...core.errors import BadInput
 from ...core.language import translate
-from ...core.spec.auto import AUTO, as_written, with_computed
+from ...core.spec.auto import AUTO, with_computed
 from ...core.spec.part import WATCHERS, catalogue
 from ...engine.build_world import rows_of
 from ...experiments.automatic import resolve
@@ -49,7 +48,6 @@ class TaskField(PartField):
         self._pending: Downloadable | None = None   # chosen, but not yet downloaded
         self._shown: Task | None = None
         self._from_file: Task | None = None
-        self._guessed: dict[str, tuple[Any, Any]] = {}   # slot -> (what a file's guessed columns set, what was there)
         self._dealt: tuple = (None, None, "")   # the data and the partition that they had to have, and why
         super().__init__(host, path, name, word, Task, empty=False, bare=True)
 
@@ -67,7 +65,7 @@ class TaskField(PartField):
             self.tell(f"{self.told} <span role=status>{html.escape(why)}</span>")
         if self._opened:
             self._offer(FILE)
-            self.tell("Choose a file and check its columns. Then press Use these data, or Start.")
+            self.tell("Choose a file and its target. Then press Use these data, or Start.")
         if self._pending is not None:
             self._offer(self._pending.name)
             self.tell(told(type(self._pending)))
@@ -94,7 +92,7 @@ class TaskField(PartField):
         """Drop what is pending, because the experiment is given this task."""
         self._pending = None
         if task != self._from_file:
-            self._opened, self._from_file, self._guessed = False, None, {}
+            self._opened, self._from_file = False, None
 
     def apply_pending(self) -> None:
         """Put the data that are chosen here into the experiment. Raises BadInput if they are not ready."""
@@ -135,7 +133,7 @@ class TaskField(PartField):
             self._submit(chosen)
 
     def _submit(self, chosen: str | dict | Task) -> None:
-        more = self._before_guess() | self._brought(chosen)
+        more = self._brought(chosen)
         if not more or self.host.submit_all({self.path: chosen, **more}, self.path, waits=False):
             self.host.submit(self.path, chosen)
         self._arrange_panel()
@@ -156,7 +154,7 @@ class TaskField(PartField):
         if self._opened and self.panel is None:
             from ..data.own_data import YourFile  # pandas is slow to import
 
-            self.panel = YourFile(self._use, partial(self._use, guessed=True))
+            self.panel = YourFile(self._use)
         task = None if self._opened else self._pending or self.host.experiment.task
         missing = task if isinstance(task, Downloadable) and not task.available else None
         if self.download is not None and type(self.download.task) is not type(missing):
@@ -170,40 +168,29 @@ class TaskField(PartField):
             panel = self.download
         self.box.children = (self.row, self.says, *(() if panel is None else (panel,)))
 
-    def _use(self, task: Arrays, partition, guessed: bool = False) -> None:
+    def _use(self, task: Arrays, partition) -> None:
         """Take the panel's task. Raises BadInput while a run goes, or where the experiment does not go with it."""
         if self.host.locked:
             raise BadInput("a run is in progress; stop it or wait for it to finish, then press Use these data again")
-        if guessed and not self._opened:   # other data were chosen while the file was read
-            return
-        back = self._before_guess()
-        before = replace(self.host.experiment, back, Unchecked)
-        changes = back | {self.path: task, **({"partition": partition} if partition is not None else {})}
-        new = replace(before, changes, Unchecked)
+        changes = {self.path: task, **({"partition": partition} if partition is not None else {})}
+        new = replace(self.host.experiment, changes, Unchecked)
         if partition is None:
             changes |= self._fitted(new)
         else:
             Preview.of(new)
         with self.host.mutex:
-            former, self._from_file, self._opened = self._from_file, task, guessed
+            former, self._from_file, self._opened = self._from_file, task, False
             if problem := self.host.submit_all(changes | renamed(new) | _method_for(new), self.path, waits=False):
                 self._from_file, self._opened = former, True
-            else:
-                self._guessed = {slot: (now, as_written(before)[slot]) for slot, now in self.host.experiment
-                                 if guessed and slot != self.path and now != getattr(before, slot)}
             self._arrange_panel()
         if problem:
             raise BadInput(problem)
-
-    def _before_guess(self) -> dict[str, Any]:
-        """The changes that undo what guessed columns brought, such as a partition by the wrong column."""
-        return {slot: then for slot, (now, then) in self._guessed.items() if getattr(self.host.experiment, slot) == now}
 
     def _brought(self, chosen: str | dict | Task) -> dict:
         """What changes with a data set, by path: the partition where it cannot be had, and the experiment's name."""
         if (task := _task_of(chosen)) is None:
             return {}
-        new = with_computed(replace(self.host.experiment, self._before_guess(), Unchecked), task=task)
+        new = with_computed(self.host.experiment, task=task)
         new = with_computed(new, partition=resolve(new, "partition"))
         if getattr(task, "names_clients", False):
             return {"partition": AUTO} | renamed(new) | _method_for(new)

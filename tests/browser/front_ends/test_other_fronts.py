@@ -154,6 +154,7 @@ def test_voila_takes_a_file(voila, tmp_path):
     with page.page.expect_file_chooser() as chooser:
         page.button("Choose a file.*").click()
     chooser.value.set_files(table)
+    page.page.get_by_role("combobox", name="Target").select_option(label="passed")
     page.button("Use these data").click(timeout=60_000)
     page.open_page("Clients")
     page.page.locator(".flc tbody tr").nth(2).wait_for(timeout=60_000)

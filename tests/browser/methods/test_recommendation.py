@@ -15,6 +15,7 @@ def test_a_file_is_uploaded_and_trained_with_two_methods(notebook, tmp_path):
     with page.page.expect_file_chooser() as chooser:
         page.button("Choose a file.*").click()
     chooser.value.set_files(tmp_path / "clicks.csv")
+    page.page.get_by_role("combobox", name="Item column").select_option(label="item")
     page.page.get_by_text("Each user is a client.").wait_for()
     page.button("Use these data").click()
     page.page.locator(".fl-your-file").wait_for(state="detached")

@@ -8,6 +8,7 @@ def test_the_file_panel_recognises_interactions_and_can_be_overruled(clicks, tas
     used = []
     panel = YourFile(lambda *arguments: used.append(arguments))
     panel.chooser.show(clicks.set_axis(["userId", "movie_id"], axis=1), "my data")
+    panel.outcome.value = "movie_id"
     assert (panel.kind.value, panel.client.value, panel.outcome.value) == ("recommendation", "userId", "movie_id")
     assert "400 distinct interactions of 40 users" in panel.counts.value
     panel.use()

@@ -104,6 +104,7 @@ def test_the_lab_chooses_k_means_for_data_without_targets():
 
 def test_the_upload_can_be_split_by_time():
     panel, use = panel_for(FRAME.assign(day=np.arange(40)[::-1], y=CLUSTER))
+    panel.outcome.value = "y"
     panel.split.label = "By time: day"
     assert use().load().index.tolist() == [*range(8, 40)]
 

@@ -77,6 +77,7 @@ def in_lab(files, upload=False):
         panel.chooser._read_files([(path.read_bytes(), path.name) for path in paths])
     else:
         panel.chooser.read("data")
+    panel.outcome.value = "y"
     panel.use()
     os.chdir("data" if upload else ".")
     assert eval(tasks[0].made_by).sha256 == tasks[0].sha256

@@ -25,11 +25,12 @@ def test_uploaded_files_become_clients_and_columns_can_be_named(tmp_path, monkey
     assert (panel.chooser.layout.display, panel.chooser._names.layout.display) == (None, "none")
     upload(panel.chooser, files)
     assert panel.chooser._names.layout.display is None
-    assert (panel.outcome.value, panel.client.value) == ("column 3", "client")
+    assert (panel.outcome.label, panel.client.value) == ("Choose a column…", "client")
     panel.chooser.names.value = "age, sex"
     assert "2 names for 3 columns" in panel.chooser.status.value
     panel.chooser.names.value = "age, sex, ill"
     panel.chooser.status.thread.join(60)
+    panel.outcome.value = "ill"
     panel.use()
     task, partition = tasks[0]
     assert (task.clients, task.groups, partition) == (("north", "south"), ("0", "1"), fl.Natural())
@@ -52,6 +53,7 @@ def test_codes_keep_their_spelling_in_both_panels():
     upload(panel.chooser, files)
     upload(tab.chooser, files)
     tab.read()
+    panel.outcome.value = "outcome"
     assert panel.plan.report.clients == tab.audit.clients == ("1.1", "1.10", "02")
     assert [label for label, _ in tab.controls["favourable"].options] == ["0", "1", "n/k"]
     assert tab.audit.counts[:, :, 1].sum() == 24 and "1 of 61 rows have an unknown value" in tab.status.value

@@ -34,20 +34,22 @@ def panel(used):
     return YourFile(lambda task, partition: used.append((task, partition)))
 
 
-def sent(panel, name, content):
-    """What the page sends when somebody chooses a file."""
+def sent(panel, name, content, target="readmitted"):
+    """What the page sends when somebody chooses a file, and then its target."""
     pytest.importorskip("ipywidgets", minversion="8")   # whose format of uploads this is
     file = {"name": name, "type": "text/csv", "size": len(content), "content": memoryview(content),
             "last_modified": pd.Timestamp("2024-01-01", tz="UTC").to_pydatetime()}
     panel.chooser.upload.value = (file,)
     panel.chooser.status.thread.join(20)
+    if target:
+        panel.outcome.value = target
 
 
 def text(widget) -> str:
     return html.unescape(re.sub(r"\s+", " ", re.sub("<[^>]+>", " ", widget.value)))
 
 
-def test_a_file_is_shown_and_its_columns_are_guessed(panel):
+def test_a_file_is_shown_and_its_other_columns_are_guessed(panel):
     assert panel.below.layout.display == "none" and panel.layout.display is None
     sent(panel, "people.csv", CSV)
     assert panel.chooser.upload.value == ()   # its rows are not saved with the notebook
@@ -104,8 +106,10 @@ def test_another_file_begins_anew(panel):
     sent(panel, "people.csv", CSV)   # the same again: its boxes are new ones, and not those that were closed
     assert panel._boxes.children == tuple(panel.leave_out[c] for c in ("patient_id", "age", "note"))
     assert all(box.comm is not None for box in panel._boxes.children)
-    sent(panel, "more.csv", b"colour,ok\n" + b"red,0\nblue,1\n" * 10)
-    assert panel.outcome.value == "ok" and panel.favourable.value == 1 and panel.client.label == "none"
+    sent(panel, "more.csv", b"colour,ok\n" + b"red,0\nblue,1\n" * 10, target=None)
+    assert panel.outcome.label == "Choose a column…" and panel.button.disabled
+    panel.outcome.value = "ok"
+    assert panel.favourable.value == 1 and panel.client.label == "none"
     assert [*panel.leave_out] == ["colour", "ok"] and "Features from the other columns: 1" in text(panel.counts)
 
 
@@ -122,7 +126,7 @@ def test_a_path_is_read_and_a_wrong_one_said(panel, tmp_path):
 
 def test_markup_in_somebodys_data_stays_text(panel):
     evil = "<img src=x onerror=alert(1)>"
-    sent(panel, evil, f"{evil},ok,site\n".encode() + f"{evil},0,{evil}\nb,1,c\n".encode() * 10)
+    sent(panel, evil, f"{evil},ok,site\n".encode() + f"{evil},0,{evil}\nb,1,c\n".encode() * 10, "ok")
     panel.sensitive.value = evil
     assert evil not in panel.chooser.preview.value + panel.counts.value + panel.status.value
     panel.outcome.value = "site"
@@ -225,16 +229,19 @@ def test_another_data_set_takes_a_partition_that_it_can_have(form, name, partiti
     assert said not in text(field.says).lower()
 
 
-def test_a_loaded_file_is_shown_at_once_and_start_applies_later_edits(form):
+def test_a_file_waits_for_its_target_and_start_applies_later_edits(form):
     start, field = form.experiment, form.field("task")
     choose(form, "Your file…")
-    sent(field.panel, "people.csv", CSV)
-    guessed = form.experiment
-    assert (guessed.task.title, guessed.partition) == ("people.csv", fl.Natural()) and form.current() is guessed
-    field.panel.client.value = NOTHING
-    assert form.current().partition == start.partition and not form.experiment.task.names_clients
+    sent(field.panel, "people.csv", CSV, target=None)
+    assert text(field.panel.status).strip() == "Choose the column that the model should predict."
+    with pytest.raises(fl.BadInput, match="Choose the column"):
+        form.current()
+    assert form.experiment is start
+    field.panel.outcome.value = "readmitted"
+    first = form.current()
+    assert (first.task.labels, first.partition) == (("no", "yes"), fl.Natural())
     field.panel.sensitive.value = NOTHING   # after the data were used
-    assert form.experiment.task.groups == guessed.task.groups != form.current().task.groups
+    assert form.experiment.task.groups == first.task.groups != form.current().task.groups
     field.panel.client.value = "hospital"
     form.show(start)
     assert form.current() is start
@@ -279,7 +286,6 @@ def test_a_quick_start_does_not_give_its_name_to_other_data(form):
         form.show(quick[name])
         choose(form, "Your file…")
         sent(form.field("task").panel, "people.csv", CSV)
-        assert form.experiment.name == then
         form.field("task").panel.use()
         assert form.experiment.task.title == "people.csv" and form.experiment.name == then
     form.show(quick["who-is-treated-differently"])

@@ -148,6 +148,7 @@ def test_regression_from_a_table(tmp_path):
     tasks = []
     panel = YourFile(lambda task, partition: tasks.append(task))
     panel.chooser.show(frame, "prices.csv")
+    panel.outcome.value = "price"
     assert (panel.outcome.value, panel.kind.value, panel.favourable.disabled) == ("price", "regression", True)
     assert "price by sex" in panel.counts.value and "<b>" not in panel.counts.value
     panel.use()
