@@ -165,7 +165,7 @@ def test_an_uploaded_table_is_set_up_within_one_screen(lab):
         page.page.locator(".fl-upload").click()
     chooser.value.set_files({"name": "visits.csv", "mimeType": "text/csv", "buffer": CSV.encode()})
     panel = page.page.locator(".fl-your-file")
-    expect(panel).to_contain_text("Choose the column that the model should predict.")
+    expect(panel).to_contain_text("Choose the target: the column to predict.")
     expect(page.button("Use these data")).to_be_disabled()
     page.page.get_by_role("combobox", name="Target").select_option(label="outcome")
     expect(panel).to_contain_text("240 rows were read")

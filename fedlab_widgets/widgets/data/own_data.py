@@ -103,7 +103,7 @@ class YourFile(w.VBox):
             if self.chooser.frame is None:
                 raise BadInput("no file is loaded; choose one first")
             if self.outcome.value is UNCHOSEN:
-                raise BadInput(translate("Choose the column that the model should predict."))
+                raise BadInput(translate("Choose the target: the column to predict."))
             table, how, name, keep = self.chooser.table, self._roles(), self.chooser.name, self.keep.value
             frame, files = self.chooser.frame, self.chooser.files
             ranked = self._interactions() if self._ranks else None
@@ -158,7 +158,7 @@ class YourFile(w.VBox):
             offer(self.sensitive, frame.columns, group, none=True)
             offer(self.client, frame.columns, client, none=True)
             columns = [(str(column), column) for column in frame.columns]
-            self.outcome.options = [("Choose a column…", UNCHOSEN), *columns, ("none", NOTHING)]
+            self.outcome.options = [("Choose…", UNCHOSEN), *columns, ("none", NOTHING)]
             self.outcome.value = UNCHOSEN
             self.kind.value = "classification"
             self.split.options = [("Random", ()), *((f"By {way}: {c}", ((f"split_by_{way.lower()}", c),))
@@ -217,7 +217,7 @@ class YourFile(w.VBox):
 
     def _plan(self) -> None:
         if self.outcome.value is UNCHOSEN:
-            self.status.say(translate("Choose the column that the model should predict."))
+            self.status.say(translate("Choose the target: the column to predict."))
             return
         self.plan = self._interactions() if self._ranks else plan(self.chooser.table, **self._roles())
         self.status.say("")

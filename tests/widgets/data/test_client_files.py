@@ -25,7 +25,7 @@ def test_uploaded_files_become_clients_and_columns_can_be_named(tmp_path, monkey
     assert (panel.chooser.layout.display, panel.chooser._names.layout.display) == (None, "none")
     upload(panel.chooser, files)
     assert panel.chooser._names.layout.display is None
-    assert (panel.outcome.label, panel.client.value) == ("Choose a column…", "client")
+    assert (panel.outcome.label, panel.client.value) == ("Choose…", "client")
     panel.chooser.names.value = "age, sex"
     assert "2 names for 3 columns" in panel.chooser.status.value
     panel.chooser.names.value = "age, sex, ill"

@@ -107,7 +107,7 @@ def test_another_file_begins_anew(panel):
     assert panel._boxes.children == tuple(panel.leave_out[c] for c in ("patient_id", "age", "note"))
     assert all(box.comm is not None for box in panel._boxes.children)
     sent(panel, "more.csv", b"colour,ok\n" + b"red,0\nblue,1\n" * 10, target=None)
-    assert panel.outcome.label == "Choose a column…" and panel.button.disabled
+    assert panel.outcome.label == "Choose…" and panel.button.disabled
     panel.outcome.value = "ok"
     assert panel.favourable.value == 1 and panel.client.label == "none"
     assert [*panel.leave_out] == ["colour", "ok"] and "Features from the other columns: 1" in text(panel.counts)
@@ -233,8 +233,8 @@ def test_a_file_waits_for_its_target_and_start_applies_later_edits(form):
     start, field = form.experiment, form.field("task")
     choose(form, "Your file…")
     sent(field.panel, "people.csv", CSV, target=None)
-    assert text(field.panel.status).strip() == "Choose the column that the model should predict."
-    with pytest.raises(fl.BadInput, match="Choose the column"):
+    assert text(field.panel.status).strip() == "Choose the target: the column to predict."
+    with pytest.raises(fl.BadInput, match="Choose the target"):
         form.current()
     assert form.experiment is start
     field.panel.outcome.value = "readmitted"
