@@ -86,6 +86,11 @@ class Task(LegacyTask):
         return 1
 
     @property
+    def suggested_settings(self) -> dict[str, Any]:
+        """Settings by dotted path, such as "local.lr", that replace the defaults when the lab's menu chooses it."""
+        return {}
+
+    @property
     def output_spec(self) -> OutputSpec:
         """What is known about the outputs that the task expects of a model."""
         return OutputSpec(logits=self.by_cross_entropy)

@@ -33,6 +33,7 @@ from .form_state import TRAINING, USUAL
 from .menu_choices import choices, told
 from .partition_preview import Preview
 from .quick_starts import STARTS
+from .suggested_settings import SuggestedSettings
 
 FILE = "your file"   # no part has a name with a blank
 OFFER = "Your file…"
@@ -48,6 +49,7 @@ class TaskField(PartField):
         self._pending: Downloadable | None = None   # chosen, but not yet downloaded
         self._shown: Task | None = None
         self._from_file: Task | None = None
+        self._suggested = SuggestedSettings(host)
         self._dealt: tuple = (None, None, "")   # the data and the partition that they had to have, and why
         super().__init__(host, path, name, word, Task, empty=False, bare=True)
 
@@ -133,8 +135,8 @@ class TaskField(PartField):
             self._submit(chosen)
 
     def _submit(self, chosen: str | dict | Task) -> None:
-        more = self._brought(chosen)
-        if not more or self.host.submit_all({self.path: chosen, **more}, self.path, waits=False):
+        changes = self._suggested.added_to({self.path: chosen} | self._brought(chosen))
+        if self.host.submit_all(changes, self.path, waits=False):
             self.host.submit(self.path, chosen)
         self._arrange_panel()
 
@@ -179,8 +181,9 @@ class TaskField(PartField):
         else:
             Preview.of(new)
         with self.host.mutex:
+            changes = self._suggested.added_to(changes | renamed(new) | _method_for(new))
             former, self._from_file, self._opened = self._from_file, task, False
-            if problem := self.host.submit_all(changes | renamed(new) | _method_for(new), self.path, waits=False):
+            if problem := self.host.submit_all(changes, self.path, waits=False):
                 self._from_file, self._opened = former, True
             self._arrange_panel()
         if problem:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import string
 from dataclasses import replace
-from typing import ClassVar
+from typing import Any, ClassVar
 
 import numpy as np
 import torch
@@ -75,6 +75,11 @@ class Austen(TextTask):
     common_tokens: int | None = Field(None, ge=1, le=4095,
                                       description="with a tokenizer: score only the last position and this many "
                                                   "frequent tokens; empty means the true language modelling loss")
+
+    @property
+    def suggested_settings(self) -> dict[str, Any]:
+        # An MLP learns nothing from character indices. Few, short windows keep the transformer quick.
+        return {"net": "char_transformer", "local.lr": 0.5, "task.context": 8, "task.stride": 400}
 
     @property
     def models_language(self) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from typing import Literal
+from typing import Any, Literal
 
 import torch
 from pydantic import Field
@@ -38,6 +38,11 @@ class Points(Classification):
     rows: int = Field(1000, ge=40, le=1_000_000, description="total number of samples, half of them in each class")
     seed: int = Field(0, ge=0, le=2**53 - 1,
                       description="seed of the generated data, independent of the experiment's seed")
+
+    @property
+    def suggested_settings(self) -> dict[str, Any]:
+        # With the defaults, the boundary stays straight, and a small client has a single validation sample.
+        return {"task.rows": 10_000, "local.lr": 0.5}
 
     def load(self) -> Data:
         key = seeds.keys(self.seed, "points", 0, 0)

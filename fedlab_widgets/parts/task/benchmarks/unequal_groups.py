@@ -1,6 +1,6 @@
 """Data that are drawn: three groups of people, and the smaller a group, the more there is to learn about it."""
 
-from typing import ClassVar
+from typing import Any, ClassVar
 
 import torch
 from pydantic import Field
@@ -34,6 +34,10 @@ class UnequalGroups(Classification):
     rows: int = Field(10, ge=2, le=1000, description="number of samples per client")
     seed: int = Field(0, ge=0, le=2**53 - 1,
                       description="seed of the generated data, independent of the experiment's seed")
+
+    @property
+    def suggested_settings(self) -> dict[str, Any]:
+        return {"local.lr": 1.0}   # a client's few samples make only one step per round
 
     def load(self) -> Data:
         key, first = seeds.keys(self.seed, "unequal groups", 0, 0), 0
