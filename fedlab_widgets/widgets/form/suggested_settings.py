@@ -7,6 +7,7 @@ from typing import Any
 from ...core.spec.auto import as_written, with_computed
 from ...experiments.experiment import Experiment
 from ...experiments.paths import has_path, value_at
+from ...parts.task.base import Task
 from .form_state import USUAL, FormState
 from .language_model import following
 
@@ -20,11 +21,13 @@ class SuggestedSettings:
         self.host = host
         self._brought: dict[str, Settings] = {}  # by task name; kept afterwards, since Undo can return to that task
 
-    def added_to(self, changes: Settings) -> Settings:
+    def added_to(self, changes: Settings, task: Task | None) -> Settings:
         """The changes that choose a dataset, with the settings that come and go with it."""
         now = self.host.experiment
         changes = following(now, changes) | changes
         changes = self._taken_back(changes) | changes
+        if task is None or not task.suggested_settings:
+            return changes
         new, _ = self.host.tried(changes)
         if new is None:
             return changes

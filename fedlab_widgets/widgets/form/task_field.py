@@ -135,7 +135,7 @@ class TaskField(PartField):
             self._submit(chosen)
 
     def _submit(self, chosen: str | dict | Task) -> None:
-        changes = self._suggested.added_to({self.path: chosen} | self._brought(chosen))
+        changes = self._suggested.added_to({self.path: chosen} | self._brought(chosen), _task_of(chosen))
         if self.host.submit_all(changes, self.path, waits=False):
             self.host.submit(self.path, chosen)
         self._arrange_panel()
@@ -181,7 +181,7 @@ class TaskField(PartField):
         else:
             Preview.of(new)
         with self.host.mutex:
-            changes = self._suggested.added_to(changes | renamed(new) | _method_for(new))
+            changes = self._suggested.added_to(changes | renamed(new) | _method_for(new), task)
             former, self._from_file, self._opened = self._from_file, task, False
             if problem := self.host.submit_all(changes, self.path, waits=False):
                 self._from_file, self._opened = former, True
