@@ -253,7 +253,7 @@ def test_the_saved_page_has_the_stage_the_slider_and_the_baseline(page, chromium
         assert saved.locator(".flb-scene").inner_html() == find(".flb-scene").inner_html()
         saved.locator(".flb-scene").press("End")
         expect(saved.locator(".flb-inspector strong")).to_have_text("Client 4")
-        expect(saved.locator(":is(.flb-inspector, .flb-buttons) button:visible")).to_have_count(0)
+        expect(saved.locator(":is(.flb-inspector, .flb-buttons) button:visible")).to_have_text(["×"])
 
 
 @pytest.mark.slow

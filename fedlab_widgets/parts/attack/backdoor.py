@@ -57,6 +57,9 @@ class Backdoor(Attack):
         x[(*last, slice(-self.size, None)) if x.dim() - lead > 1 else last] = self.value
         return x
 
+    def trigger_example(self, x: Tensor) -> tuple[Tensor, int]:
+        return self.triggered(x), self.target
+
     def poison(self, x, y, bad, keys, labels):
         drawn = seeds.uniforms(keys.to(device_for(keys.device)), y.shape[1], torch.float64)
         hit = bad[:, None] & (drawn < self.share).to(bad.device)

@@ -97,6 +97,17 @@ class Attack(LegacyAttack):
         """
         return x, y
 
+    def trigger_example(self, x: Tensor) -> tuple[Tensor, int] | None:
+        """Show a backdoor's trigger, for a client that is opened in the lab.
+
+        Args:
+            x: Inputs, shape [B, ...].
+
+        Returns:
+            A copy of them with the trigger, and the label that it should produce; None if the attack has no trigger.
+        """
+        return None
+
     def lie(self, rows: Tensor, bad: Tensor, keys: Tensor, space: Space | None = None) -> Tensor:
         """Poison the updates. Honest clients' updates must be returned unchanged.
 

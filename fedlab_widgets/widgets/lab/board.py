@@ -183,9 +183,10 @@ class Board(anywidget.AnyWidget):
 
     _esm = files("language.js", "words.js", "board/uplot/uPlot.iife.min.js", "store.js", "board/canvas.js",
                  "board/plots.js", "board/rewind.js", "board/labels.js", "board/card.js", "board/results.js",
-                 "board/stage.js", "board/controls.js", "board/sentence.js", "board/vary_card.js", "board/vary.js",
-                 "board/saved_output.js", "board/board.js")
-    _css = CSS + STYLE + files("board/uplot/uPlot.min.css", "board/board.css", "board/vary.css", "words.css")
+                 "board/client.js", "board/stage.js", "board/controls.js", "board/sentence.js", "board/vary_card.js",
+                 "board/vary.js", "board/saved_output.js", "board/board.js")
+    _css = CSS + STYLE + files("board/uplot/uPlot.min.css", "board/board.css", "board/client.css", "board/vary.css",
+                               "words.css")
     snapshot = traitlets.Bytes(b"").tag(sync=True)     # what a saved notebook shows without a kernel
     told = traitlets.Dict().tag(sync=True)             # what the title of each plot opens
     views = traitlets.List().tag(sync=True)            # the method's own views: key, title, about, html

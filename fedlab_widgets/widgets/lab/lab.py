@@ -52,6 +52,7 @@ from . import board_controls, board_feed, front_end, open_labs
 from .board import Board
 from .branching import Branching
 from .earlier_session import EarlierSession
+from .client_panel import ClientPanel
 from .examples_menu import ExamplesMenu
 from .forecast_line import SETTLE, SETTLED
 from .live_feed import LiveFeed
@@ -155,6 +156,7 @@ class Lab(Panels):
         self._session, self._saved = EarlierSession(self, self._initial), SavedOutput(self.board)
         self._feed = LiveFeed(self.board, self._training, self._hear, self._flush_panels, self._turned)
         self._arrange()
+        self.client_panel = ClientPanel(self.board, self._run_on_stage, lambda: self.experiment, lambda: self.bar.where)
 
         head = w.HBox([self.setup] if self.lesson else [self.setup, self.examples]).add_class("fedlab-head")
         super().__init__([*([w.HTML(f"<p class=fedlab-question>{escape(question)}</p>")] if question else []),
@@ -358,6 +360,7 @@ class Lab(Panels):
         self._close_variation()
         self.close()
         self._descendants.close()
+        self.client_panel.close()
 
     def say_problem(self, text: str, details: str = "", user_frames: str = "") -> None:
         """Show an error above the plots, with the frames of user code. `details`, a traceback, is collapsed."""
@@ -572,6 +575,10 @@ class Lab(Panels):
         else:
             self.board.edited = bool(board_feed.outdated(self.board.shown(), cut(self.experiment)))
 
+    def _run_on_stage(self) -> Run | None:
+        """The run whose clients the stage shows, once it has ended."""
+        return None if self.busy or self.board.edited else self.run
+
     def _label_empty_board(self, e: Experiment, preview: Preview | None) -> None:
         """Shipped data are not loaded for this: until a page shows the lab, their metric is taken to be accuracy."""
         if self.runner.events:
@@ -618,6 +625,7 @@ class Lab(Panels):
             self.board.show_connections(connections)
             self._changed()
         self._feed.flush(settings, lambda: self.say_problem(""))
+        self.client_panel.follow()
         self._branching.follow()
         with self.form.host.mutex:
             self._choose_scene()

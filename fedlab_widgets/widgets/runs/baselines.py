@@ -15,6 +15,7 @@ from ...experiments.methods.recipes import centralised_decay
 from ...experiments.methods.swap import separate
 from ...experiments.privacy_choice import without_dp_sgd
 from ...experiments.remedies import remedies, taken_out
+from ...parts.distribute.keep_layers import KeepLayers
 from ...parts.distribute.pooled_training import PooledTraining
 from ...parts.partition.iid import IID
 from ...runs.quick_try import cut
@@ -50,11 +51,26 @@ def _fedavg(e: Experiment) -> dict[str, Any]:
 
 def _centralised(e: Experiment) -> dict[str, Any]:
     """The same model and optimiser on all data in one place, as in the recipe "centralised"."""
-    plain = _fedavg(e)
-    if not plain or not _iid(e):
-        return {}
-    plain |= {"distribute": PooledTraining(), "schedule": USUAL.schedule, "attack": None}
+    return _pooled(e) if _fedavg(e) and _iid(e) else {}
+
+
+def _alone(e: Experiment) -> dict[str, Any]:
+    return _fedavg(e) | {"distribute": KeepLayers(), "schedule": USUAL.schedule, "attack": None}
+
+
+def _pooled(e: Experiment) -> dict[str, Any]:
+    plain = _alone(e) | {"distribute": PooledTraining()}
     return plain | centralised_decay(replace(e, plain))
+
+
+def without_federation(e: Experiment) -> list[Experiment]:
+    """The local-only and the centralised baseline; none if they are not valid, or `e` is not federated."""
+    try:
+        if not _fedavg(e) or e.distribute in (KeepLayers(), PooledTraining()) or e.stated_clients == 1:
+            return []
+        return [replace(e, changes(e)) for changes in (_alone, _pooled)]
+    except BadInput:
+        return []
 
 
 BASELINES = {"no attack": Baseline("No attack", lambda e: {"attack": None}),

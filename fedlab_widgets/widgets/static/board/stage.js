@@ -1,4 +1,4 @@
-// The stage: shows the scenes that Python draws (lab/scenes.py), and lets the user select a client and set its role.
+// The stage: shows the scenes that Python draws (lab/scenes.py), and lets the user open a client and set its role.
 
 const STAGE = { width: 460, height: 350 }, SERVER = -1, REACH = 16;   // REACH: how far beside a client a click counts
 const svgTag = (name) => document.createElementNS("http://www.w3.org/2000/svg", name);
@@ -14,21 +14,32 @@ function makeStage(model, st, env) {
   svg.append(results.under, layers, results.over, ring);
   const view = tag("div", { class: "flb-scene", tabindex: "0", role: "group",
     "aria-label": translate("Federation. The arrow keys select a client.") }, svg);
-  const facts = tag("p", { role: "status" }), note = tag("p", { class: "flb-scene-note" });
+  const name = tag("strong", { role: "status" }), facts = tag("p", { class: "flb-facts", role: "status" });
+  const details = makeClient(model), note = tag("p", { class: "flb-scene-note" });
   const buttons = ROLES.map(([role, label, key]) => action(label, () => setRole(role),
     { "aria-keyshortcuts": key, title: `${label} (${key.toUpperCase()})` }));
   const roles = tag("div", { role: "group", "aria-label": translate("Role") }, ...buttons);
   const hint = tag("p", { class: "flb-hint" }, translate("Pause or rewind to change its role."));
-  const inspector = tag("div", { class: "flb-inspector", hidden: "" }, facts, roles, hint);
-  const node = tag("div", { class: "flb-stage" }, view, results.node, note, inspector);
-  let scene = [], targets = [], open = false;
+  const closer = action("×", close, { class: "flb-close", "aria-label": translate("Close"), title: translate("Close") });
+  // It takes the focus itself, because Safari does not focus a clicked button.
+  const inspector = tag("div", { class: "flb-inspector", hidden: "", tabindex: "-1" }, name, roles, hint, closer, facts, details.node);
+  const node = tag("div", { class: "flb-stage" }, view, results.node, inspector);
+  view.append(note);
+  let scene = [], targets = [], open = false, wasBusy = false, wasInside = false;
 
-  const drawFacts = redrawn(facts, (text) => text.replace(": ", "\n").split("\n").map((line, i) => tag(i ? "span" : "strong", {}, line)));
   const clients = () => targets.filter(({ id }) => id !== SERVER);
   const selected = () => clients().find(({ id }) => id === env.marked);
   function select(id) {
     [env.marked, open] = [id, id !== undefined];
     env.redraw();
+  }
+  function close() {
+    view.focus();
+    select(undefined);
+  }
+  function covers(element) {
+    const own = inspector.getBoundingClientRect(), other = element.getBoundingClientRect();
+    return other.left < own.right && other.right > own.left && other.top < own.bottom && other.bottom > own.top;
   }
   function setRole(role) {
     const { roles: editable, locked } = env.controls();
@@ -63,20 +74,20 @@ function makeStage(model, st, env) {
     scene = next;
   }
   function drawSelection() {
-    const client = selected(), { roles: editable, locked } = env.controls();
-    for (const [name, value] of [["cx", client?.x], ["cy", client?.y], ["r", client && client.radius + 4]]) ring.setAttribute(name, value ?? 0);
+    const client = selected(), { roles: editable, locked, busy } = env.controls();
+    if ((busy && !wasBusy) || (env.inside && !wasInside)) open = false;   // it would hide the new run, or the updates
+    [wasBusy, wasInside] = [busy, env.inside];
+    for (const [key, value] of [["cx", client?.x], ["cy", client?.y], ["r", client && client.radius + 4]]) ring.setAttribute(key, value ?? 0);
     inspector.hidden = !(client && open);
+    const hasLab = "buttons" in env.controls();   // on a shared page, nobody would answer
+    details.show(hasLab && !inspector.hidden ? client.id : null);
     if (inspector.hidden) return;
-    drawFacts(describe(client));
+    const [title, ...lines] = describe(client).replace(": ", "\n").split("\n");
+    put(name, title);
+    put(facts, lines.join(" · "));
     roles.hidden = !editable || locked;
     hint.hidden = !editable || !locked;
     buttons.forEach((button, i) => { button.ariaPressed = String(ROLES[i][0] === client.role); });
-    // Towards the middle, where it covers the fewest clients.
-    const box = node.getBoundingClientRect(), at = ring.getBoundingClientRect(), own = inspector.getBoundingClientRect();
-    const left = client.x < STAGE.width / 2 ? at.right + 6 : at.left - 6 - own.width;
-    const top = client.y < STAGE.height / 2 ? at.bottom - 6 : at.top + 6 - own.height;
-    inspector.style.left = `${Math.max(Math.min(left - box.left, box.width - own.width), 0)}px`;
-    inspector.style.top = `${Math.max(Math.min(top - box.top, box.height - own.height), 0)}px`;
   }
   function draw() {
     drawScene(wanted());
@@ -96,17 +107,19 @@ function makeStage(model, st, env) {
     view.title = target ? describe(target) : "";
     view.style.cursor = target ? "pointer" : "";
   });
-  inspector.addEventListener("mousedown", (event) => event.preventDefault());   // Safari does not focus a clicked button
-  node.addEventListener("focusout", ({ relatedTarget }) => { if (!node.contains(relatedTarget)) { open = false; env.redraw(); } });
+  node.addEventListener("focusout", ({ relatedTarget: next }) => {   // the focus must not move out of sight
+    if (next && !node.contains(next) && !next.contains(node) && covers(next)) { open = false; env.redraw(); }
+  });
   node.addEventListener("keydown", (event) => {
     if (event.ctrlKey || event.metaKey || event.altKey || results.node.contains(event.target)) return;
+    if (details.node.contains(event.target) && /^(Arrow|Page|Home|End)/.test(event.key)) return;   // these scroll it
     const all = clients(), at = all.indexOf(selected()), back = Math.max(at, 0) - 1, tenth = Math.ceil(all.length / 10);
     const to = { ArrowRight: at + 1, ArrowDown: at + 1, ArrowLeft: back, ArrowUp: back, PageDown: at + tenth, PageUp: at - tenth,
       Home: 0, End: -1 }[event.key];
     const [role] = ROLES.find(([, , key]) => key === event.key.toLowerCase()) ?? [];
     if (to !== undefined) select(all.at(to % all.length)?.id);
     else if (role) setRole(role);
-    else if (event.key === "Escape" && selected()) { view.focus(); select(undefined); }
+    else if (event.key === "Escape" && selected()) close();
     else return;
     event.preventDefault();
     event.stopPropagation();
