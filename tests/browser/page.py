@@ -211,8 +211,11 @@ class Page:
 
     def curves(self, runs: int) -> None:
         """Wait until so many runs of the curves have been drawn, which must be all."""
-        foot = self.page.locator(".flb-vary-foot[data-busy=false]", has_text=f"{runs} of {runs} runs")
-        foot.wait_for(timeout=600_000)
+        foot = self.page.locator(".flb-vary-foot[data-busy=false]", has_text=f" of {runs} runs")
+        foot.wait_for(timeout=900_000)
+        if foot.get_attribute("data-waiting") == "true":   # on a busy machine, the job is long
+            foot.get_by_role("button", name="Start").click()
+        foot.get_by_text(f"{runs} of {runs} runs").wait_for(timeout=900_000)
 
     def enlarge(self, card: str) -> None:
         """Enlarge a plot, or shrink it again."""

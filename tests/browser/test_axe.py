@@ -75,6 +75,7 @@ def test_axe_finds_nothing_serious(page, name):
         found = {"lab": serious(page, ".fedlab-lab")} | {name: serious(page, ".fl-pages") for name in pages(page)}
         page.client(3)
         found["inspector"] = serious(page, ".flb-stage")
+        page.page.keyboard.press("Escape")
         page.enlarge("disparity")
         found["enlarged"] = serious(page, ".flb")
         page.enlarge("disparity")

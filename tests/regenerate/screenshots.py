@@ -7,6 +7,7 @@ from PIL import Image, ImageOps
 
 from ..browser.page import Page
 from ..browser.test_one_change import SIX
+from ..browser.test_vary import journey
 from ..stored_png import decoded, small_png
 from .environment import COURSE, in_jupyterlab
 
@@ -206,8 +207,20 @@ def animation_of_six_runs(notebook: Callable[..., Page]) -> None:
     film.save("one_change")
 
 
+def animation_of_curves(notebook: Callable[..., Page]) -> None:
+    """The journey of the browser test, with the lab's defaults."""
+    page, clip = opened(notebook, "vary", "out='runs'")
+    film = Film(page, clip)
+    for name, control in journey(page, seeds=3):
+        page.page.wait_for_timeout(700)
+        film.add(3500 if name else 1000, control)
+        if guide := {"attackers": "vary", "digits": "client"}.get(name):
+            save_for_guide(page, guide, ".flb")
+    film.save("vary")
+
+
 NAMES = {"lab": default_run, "guide": steps_of_the_guide, "source": source_of_a_method,
-         "branch": animation_of_a_branch, "one_change": animation_of_six_runs}
+         "branch": animation_of_a_branch, "one_change": animation_of_six_runs, "vary": animation_of_curves}
 
 
 def write(names: list[str], options: Namespace) -> None:

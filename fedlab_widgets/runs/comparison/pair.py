@@ -13,7 +13,6 @@ from ...core.events import Evaluated
 from ...disparity.gap_sources import GapSource
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS
 from ..report.run_metrics import DISPARITIES, GAPS, HELD_OUT_BALANCED, TEST_BALANCED, TOTALS, Metric, describe
-from ..report.wider_intervals import design_effect
 from .record import Curve, Record
 from .rule import RECENT, Effect, of_single_runs, of_totals, shows_variation
 from .same_groups import on_same_groups
@@ -116,8 +115,7 @@ class Pair:
 
         The clients share one error rate, since among many of them some always move.
         """
-        is_inexact = self._has_noisy_counts or design_effect(self.after.start) > 1
-        if not self.has_same_clients or is_inexact or self.before.metric.label != self.after.metric.label:
+        if not self.has_same_clients or self._has_noisy_counts or self.before.metric.label != self.after.metric.label:
             return {}
         metric = describe(self.after.metric.name, self.after.metric)
         first, second = client_scores(self.before, self.rounds[0]), client_scores(self.after, self.rounds[1])

@@ -117,8 +117,9 @@ def client_scores(record: Record, round: int) -> dict[int, tuple[float, float]]:
     """By ID, the primary metric and its standard error, for each evaluation client that has a value."""
     event = record.evaluations.get(round)
     values = client_values(event) if event else None
+    name, effect = record.metric.name, design_effect(record.start)
     return {
-        client["client"]: (value, _score_error(record, record.metric.name, value, client["held_out"], client["labels"]))
+        client["client"]: (value, _score_error(record, name, value, client["held_out"] / effect, client["labels"]))
         for client, value in zip(record.start.clients, values or (), strict=False)
         if math.isfinite(value)
     }

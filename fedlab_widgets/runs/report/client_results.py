@@ -90,7 +90,7 @@ class ClientResults:
             if self._metric.is_class_accuracy and samples:
                 low, high = wilson(Rate("", samples, round(value * samples)))
                 margin = round(max(value - low, high - value), 3)
-            found.append(ClientResult(client, samples, float(f"{value:.4g}"), margin,
+            found.append(ClientResult(client, samples, float(f"{value:.5g}"), margin,
                                       samples < FEW_SAMPLES or (margin or 0) >= WIDE, *self._gap(counts, i)))
         return found
 

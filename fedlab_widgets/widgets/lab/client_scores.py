@@ -15,6 +15,7 @@ from ...runs.comparison.record import Record
 from ...runs.comparison.rule import Effect, quantile
 from ...runs.comparison.sampling_error import client_scores, is_fraction
 from ...runs.report.summaries import FEW_SAMPLES
+from ...runs.report.wider_intervals import design_effect
 from ...runs.run import Run
 from .client_baselines import ClientBaselines, Training, client_count
 
@@ -39,9 +40,9 @@ def score_section(run: Run, client: int, baselines: ClientBaselines) -> dict[str
     rows = {translate("Alone"): alone, translate("Federated"): record, translate("Centralised"): centralised}
     return section | {
         "verdict": effect.verdict,
-        "answer": _answer(effect, samples),
+        "answer": _answer(effect, samples / design_effect(record.start)),
         "scores": [_score(name, each, client, samples) for name, each in rows.items()],
-        "note": " ".join(_conditions(run.experiment, record, client, samples)),
+        "note": " ".join([*_conditions(run.experiment, record, client, samples), *_on_test_set(alone, record)]),
     }
 
 
@@ -76,7 +77,7 @@ def _progress(training: Training) -> dict[str, Any]:
     return {"note": note, "button": translate("Train the baselines (about {time})", time=time)}
 
 
-def _answer(effect: Effect, samples: int) -> str:
+def _answer(effect: Effect, samples: float) -> str:
     size = numerals(effect.metric.format(abs(effect.difference)))
     if effect.metric.unit:
         size = translate("{size} points", size=size)
@@ -98,7 +99,7 @@ def _score(name: str, record: Record, client: int, samples: int) -> dict[str, An
     value, error = client_scores(record, record.reported_round)[client]
     margin = quantile(math.inf) * error
     low, high = value - margin, value + margin
-    if metric.is_class_accuracy:  # the interval that the stage shows
+    if metric.is_class_accuracy and design_effect(record.start) == 1:  # the interval that the stage shows
         low, high = wilson(Rate("", samples, round(value * samples)))
     elif value >= 0 and is_fraction(record, metric.name, value):
         low, high = max(low, 0), min(high, 1)
@@ -114,6 +115,15 @@ def _score(name: str, record: Record, client: int, samples: int) -> dict[str, An
     }
 
 
+def _on_test_set(alone: Record, federated: Record) -> Iterator[str]:
+    """A client's own samples hide how badly its own model would do on cases that it has never seen."""
+    metric = federated.metric
+    values = [record.value(metric.name, record.reported_round) for record in (alone, federated)]
+    if all(map(math.isfinite, values)):
+        a, b = (numerals(metric.format(value)) for value in values)
+        yield translate("On the common test set, clients average {a} alone and {b} federated.", a=a, b=b)
+
+
 def _conditions(e: Experiment, record: Record, client: int, samples: int) -> Iterator[str]:
     yield translate(
         "{metric} on its {n:,} validation samples, with 95% CI; round {round}, one seed.",
@@ -123,6 +133,8 @@ def _conditions(e: Experiment, record: Record, client: int, samples: int) -> Ite
     )
     if not record.metric.higher_is_better:
         yield translate("Lower is better.")
+    if design_effect(record.start) > 1:
+        yield translate("The interval counts the samples of one ID as one.")
     if record.has_rare_outcome:
         yield translate("Accuracy says little about a rare outcome.")
     if e.own_models:

@@ -51,8 +51,8 @@ from ..runs.runner import AT_WORK, Phase, Runner
 from . import board_controls, board_feed, front_end, open_labs
 from .board import Board
 from .branching import Branching
-from .earlier_session import EarlierSession
 from .client_panel import ClientPanel
+from .earlier_session import EarlierSession
 from .examples_menu import ExamplesMenu
 from .forecast_line import SETTLE, SETTLED
 from .live_feed import LiveFeed
@@ -156,7 +156,7 @@ class Lab(Panels):
         self._session, self._saved = EarlierSession(self, self._initial), SavedOutput(self.board)
         self._feed = LiveFeed(self.board, self._training, self._hear, self._flush_panels, self._turned)
         self._arrange()
-        self.client_panel = ClientPanel(self.board, self._run_on_stage, lambda: self.experiment, lambda: self.bar.where)
+        self.client_panel = ClientPanel(self.board, self._run_on_stage, self._settings_on_stage, lambda: self.bar.where)
 
         head = w.HBox([self.setup] if self.lesson else [self.setup, self.examples]).add_class("fedlab-head")
         super().__init__([*([w.HTML(f"<p class=fedlab-question>{escape(question)}</p>")] if question else []),
@@ -577,7 +577,11 @@ class Lab(Panels):
 
     def _run_on_stage(self) -> Run | None:
         """The run whose clients the stage shows, once it has ended."""
-        return None if self.busy or self.board.edited else self.run
+        return None if self.busy or self.board.edited else (self._shown_variation or self).run
+
+    def _settings_on_stage(self) -> Experiment:
+        curves = None if self.board.edited else self._shown_variation
+        return curves and curves.experiment or self.experiment
 
     def _label_empty_board(self, e: Experiment, preview: Preview | None) -> None:
         """Shipped data are not loaded for this: until a page shows the lab, their metric is taken to be accuracy."""

@@ -160,7 +160,8 @@ class SetupPanel(anywidget.AnyWidget):
                 shown = self._controls(e)
                 self.axes = self._axes(e, shown)
                 self.state = {"controls": shown, "notice": self._notice(e), "locked": self.form.host.locked,
-                              "chips": self._chips(e), "summary": _summary(preview) if preview else "",
+                              "chips": self._chips(e),
+                              "summary": _summary(preview) if preview and not self.form.upload else "",
                               "about": self._about(e, shown), "lesson": self._show is not None,
                               "more": self._show is None or len(self._show) > 0,
                               "edited": e != self._initial or bool(self.form.host.waiting),

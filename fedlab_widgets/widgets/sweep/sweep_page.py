@@ -13,7 +13,6 @@ import ipywidgets as w
 from ...core.errors import BadInput
 from ...core.language import language, speaking, translate, translate_label
 from ...experiments.experiment import Experiment
-from ..form.main_controls import parameter_control
 from ..kit.explain import explained, files
 from ..kit.field_texts import Word
 from ..kit.menu import Menu
@@ -56,7 +55,7 @@ class AxisRow(w.HBox):
             pairs = [(translate_label(each.label), each.path) for each in settings.values()]
             groups = {each.path: translate(each.group) for each in settings.values()}
         self._listing = True   # new options select the first of them for a moment
-        self.menu.offer(pairs, path if path in settings else pairs[0][1], groups)
+        self.menu.offer(pairs, path if path in settings else "aggregate", groups)
         self._listing = False
         self._chosen()
 
@@ -93,11 +92,9 @@ class SweepPage(w.VBox):
     def __init__(self, experiment: Callable[[], Experiment], out: str | Path | None = None,
                  device: Callable[[], str | None] | None = None):
         self.experiment, self.out, self.device, self._language = experiment, out, device, language()
-        e = self._current() or Experiment()
-        settings = settings_of(e)
-        across = next(path for path in (parameter_control(e.partition).path, "aggregate") if path in settings)
+        settings = settings_of(self._current() or Experiment())
         self.axes = [AxisRow(translate("Compare"), "method", settings),
-                     AxisRow(translate("Across"), across, settings)]
+                     AxisRow(translate("Across"), "partition.alpha", settings)]
         self.menus, self.boxes = [axis.menu for axis in self.axes], [axis.box for axis in self.axes]
         for menu in self.menus:
             menu.on_visit(lambda _: self._follow())

@@ -41,13 +41,15 @@ class Variation:
 
     Attributes:
         is_shown: Whether the board shows the curves, and not a single run.
-        run: The run on the stage.
+        experiment: That of the value on the stage, unless it is refused.
+        run: Its first run, once that has ended.
     """
 
     def __init__(self, lab: Lab, axis: Axis, seeds: int, patience: float = PATIENCE) -> None:
         self._lab, self.axis, self.seeds = lab, axis, _checked_seeds(seeds)
         self.is_shown = True
         self.run: Run | None = None
+        self.experiment: Experiment | None = None
         self._value = ""  # of the slider, once the user has moved it
         self._metrics: list[str] = []  # of the plots, once the user has chosen one
         self._drawn: dict[str, object] = {}  # what each part of the page's state was computed from
@@ -209,9 +211,9 @@ class Variation:
         if self._is_new("sentence", (value, [(len(point.rows), point.gap) for point in compared])):
             news["sentence"] = page_state.sentence_state(self.axis, curves, self.settings, value)
         if self._is_new("stage", (value, value in last.cells, last.folder(value))):
-            self.run = last.run(value)
-            self._lab.board.curve_stage = page_state.stage_state(last.cells.get(value), self.run)
-            news["brought"] = page_state.brought(self.axis, last.settings, last.cells.get(value))
+            self.experiment, self.run = last.cells.get(value), last.run(value)
+            self._lab.board.curve_stage = page_state.stage_state(self.experiment, self.run)
+            news["brought"] = page_state.brought(self.axis, last.settings, self.experiment)
         return news
 
     def _middle(self, curve: Curve) -> str:

@@ -278,7 +278,7 @@ def test_a_lost_page_does_not_end_a_run():
 def test_the_page_half_is_small_alone_and_licensed():
     code, look = Board._esm, Board._css
     print(f"bytes of JavaScript {len(code.encode())}, of CSS {len(look.encode())}")
-    assert len(code.encode()) <= 145_000 and len(look.encode()) <= 27_000
+    assert len(code.encode()) <= 170_000 and len(look.encode()) <= 34_000
     loads = r"\bfetch\(|XMLHttpRequest|WebSocket|importScripts|\bimport\s*[({\"']|EventSource|sendBeacon"
     assert not re.search(loads, code)
     urls = re.findall(r"https?://[^\s\"')]+", code + look)

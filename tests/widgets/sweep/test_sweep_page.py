@@ -83,15 +83,15 @@ def test_the_menus_follow_the_lab_and_keep_what_was_typed(tmp_path, unexplained)
 
 
 @pytest.mark.long
-def test_one_axis_and_a_wider_sweep_that_reuses_its_runs(tmp_path):
+def test_a_wider_sweep_reuses_its_runs(tmp_path):
     page = SweepPage(lambda: BASE, tmp_path, lambda: "cpu")
-    page.menus[1].value, page.boxes[0].value, page.seeds.value = "", "FedAvg", 1
+    page.boxes[1].value, page.boxes[0].value, page.seeds.value = "1", "FedAvg", 1
     page.button.click()
     first = page.panel.wait(120)
     page.boxes[0].value = "FedAvg, FedProx"
     page.button.click()
     assert page.panel.wait(120).path == first.path and page.panel.runner.trained == 1
-    assert page.panel.grid.device == "cpu" and page.panel.sweep.axes == {"method": ("FedAvg", "FedProx")}
+    assert page.panel.grid.device == "cpu" and page.panel.sweep.axes["method"] == ("FedAvg", "FedProx")
 
 
 @pytest.mark.long

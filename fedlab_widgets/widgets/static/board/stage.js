@@ -74,7 +74,8 @@ function makeStage(model, st, env) {
     scene = next;
   }
   function drawSelection() {
-    const client = selected(), { roles: editable, locked, busy } = env.controls();
+    const client = selected(), { roles: editable, locked } = env.controls();
+    const busy = env.controls().busy || model.get("curves")?.busy;
     if ((busy && !wasBusy) || (env.inside && !wasInside)) open = false;   // it would hide the new run, or the updates
     [wasBusy, wasInside] = [busy, env.inside];
     for (const [key, value] of [["cx", client?.x], ["cy", client?.y], ["r", client && client.radius + 4]]) ring.setAttribute(key, value ?? 0);
