@@ -1,16 +1,17 @@
 """The time to the lab's first curve on default Adult, in default runs of the lab at full speed.
 
-Run it with `python -m tests.speed.first_curve`. The six values of the skew should take at most six runs.
+Run it with `python -m tests.speed.first_curve [controls]`. The six values of the skew should take at most six runs.
 """
 
 import asyncio
 import statistics
+import sys
 import tempfile
 import time
 
 import fedlab_widgets as fl
 
-REPEATS = 3
+REPEATS = 5
 
 
 def seconds(begin, seed):
@@ -27,7 +28,7 @@ def seconds(begin, seed):
 
 if __name__ == "__main__":
     seconds(fl.Lab.start, 0)
-    for control in ("parameter", "malicious", "clients", "epsilon"):
+    for control in sys.argv[1:] or ["parameter"]:
         ratios = []
         for seed in range(1, REPEATS + 1):
             single = seconds(fl.Lab.start, seed)

@@ -65,6 +65,7 @@ class Task(LegacyTask):
 
     slot = "task"
     _for_users: ClassVar[tuple[str, ...]] = ("load", "download", "report", "normalise", "pairs")
+    alphabet: ClassVar[str] = ""   # if its features are the indices of characters, these characters
     has_byte_texts: ClassVar[bool] = False   # whether its features are short texts, as `byte_texts` encodes them
     apart: ClassVar[bool] = False   # whether only parts that were made for it can learn it
     at_sites: ClassVar[bool] = False   # whether its samples are on other machines, as those of `SiteTables` are

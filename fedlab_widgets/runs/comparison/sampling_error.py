@@ -29,7 +29,9 @@ OF_GROUPS = ("worst_group", "group_gap")
 
 def sampling_error(record: Record, metric: Metric, round: int) -> float:
     """The standard error of a metric after a round; NaN if the record does not determine it."""
-    of_samples = _without_noise(record, metric, round) * math.sqrt(design_effect(record.start))
+    of_samples = _without_noise(record, metric, round)
+    if metric.name not in ACROSS_CLIENTS:  # `client_scores` allows for it already
+        of_samples *= math.sqrt(design_effect(record.start))
     return math.hypot(of_samples, _noise_error(record, metric.name, round))
 
 

@@ -620,6 +620,7 @@ class Lab(Panels):
             while not (ending(1 / hertz) or self._view_closed):
                 self._flush()
                 unpaced = self.runner.phase is Phase.RUNNING and not self.runner.seconds_a_round
+                unpaced |= bool(self.variation and self.variation.training.busy)
                 hertz = FULL_SPEED_HERTZ if unpaced else HERTZ
 
     @said

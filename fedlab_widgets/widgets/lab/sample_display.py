@@ -20,7 +20,6 @@ from ...readers.text.tokenizer import tokenizer_of
 
 IMAGES, ROWS = 10, 4  # samples in a section
 MAX_PIXELS, MAX_COLUMNS, MAX_CHARACTERS = 96, 40, 200  # of one sample; pixels per side
-WHITESPACE = {"space": " ", "line break": "↵"}  # labels of next-character prediction
 
 
 def load(world: World, rows: Tensor) -> tuple[list[Any], list[Tensor]]:
@@ -121,9 +120,9 @@ def _texts(world: World, inputs: list[Tensor]) -> list[str]:
     if name := getattr(token_source(data) or world.task, "tokenizer", ""):
         tokenizer = tokenizer_of("task.tokenizer", name)
         return [tokenizer.decode(x.long().tolist(), skip_special_tokens=True) for x in inputs]
-    if WHITESPACE.keys() <= set(data.labels):  # the labels are the alphabet of the inputs
-        alphabet = [label if len(label) == 1 else WHITESPACE.get(label, "□") for label in data.labels]
-        return ["".join(alphabet[i] for i in x.long().tolist()) for x in inputs]
+    if alphabet := world.task.alphabet:
+        return ["".join(alphabet[i] for i in x.long().tolist()).replace("\n", "↵") for x in inputs]
+    # `from_texts` without a tokenizer gives plain arrays, which do not say that they hold bytes.
     codes = 256 * torch.cat(inputs)
     if not codes.equal(codes.round().clamp(0, 255)):
         return []

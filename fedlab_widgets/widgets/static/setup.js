@@ -137,7 +137,8 @@ function makeField(key, kind, model, send) {
     put(word, control.label);
     put(label, control.label);
     label.title = help.split("\n")[0];
-    const isAxis = key === model.get("varied");
+    const varied = model.get("varied"), lacksPrivacy = !model.get("state").controls.privatise.value;
+    const isAxis = key === (varied === "epsilon" && lacksPrivacy ? "privatise" : varied);   // ε then turns it on
     vary.ariaLabel = translate("Vary {name}", { name: control.label });
     vary.title = translate("Plot the results against {name}", { name: key === "privatise" ? "ε" : control.label });
     Object.assign(vary, { hidden: !model.get("axes")?.includes(key), disabled: locked, ariaPressed: String(isAxis) });
@@ -146,7 +147,7 @@ function makeField(key, kind, model, send) {
     word.title = word.ariaLabel = made.inputs.at(-1).ariaLabel = control.label;
     made.draw(control, settled);
     for (const input of made.inputs) {
-      set(input, "disabled", locked || isAxis || !control.path);
+      set(input, "disabled", locked || isAxis || key === varied || !control.path);
       input.ariaInvalid = control.waits ? "true" : null;
     }
   }

@@ -21,7 +21,7 @@ from ...runs.run import Run
 from ...runs.store.folder_lock import new_folder
 from ...runs.store.stale import same_settings
 from ...studies.response.curve import Curve, Point, points_of, stored_record
-from ...studies.sweep_grid import Grid, slug
+from ...studies.sweep_grid import Grid, by_name, slug
 from ..form.menu_words import in_menu_words
 from ..sweep.sweep_runner import SweepRunner
 from .axis import Axis
@@ -59,11 +59,18 @@ class CurveSweep:
                 refusals[name] = in_menu_words(str(error), self.settings)
         if cells:
             folder = _folder(out, f"vary-{self.axis.key or 'runs'}", cells)
-            executor, device, workers = map(where.get, ("executor", "device", "workers"))
-            grid = Grid.of(self.settings, {self.axis.title: cells}, 1, folder, executor, device, workers)
+            grid = self._grid(cells, folder, where)
             folder.mkdir(parents=True, exist_ok=True)  # or the next curve would take it too
             self.runner = SweepRunner(grid)
         self.cells, self.refusals = cells, refusals
+
+    def _grid(self, cells: Mapping[str, Experiment], folder: Path, where: Mapping[str, Any]) -> Grid:
+        """Every value has been checked. To check all again, `Grid.of` would partition the data once more for each."""
+        title, last = self.axis.title, [*cells][-1]
+        names = tuple(by_name(title, cells, self.settings))
+        executor, device, workers = map(where.get, ("executor", "device", "workers"))
+        grid = Grid.of(self.settings, {title: {last: cells[last]}}, 1, folder, executor, device, workers)
+        return replace(grid, axes={title: names}, cells={(name,): cells[name] for name in names}).refreshed()
 
     def adopt(self, finished: Iterable[tuple[Experiment, Path]]) -> None:
         """Copy the lab's own runs that the sweep would only repeat. Only a sweep can tell if users' code was edited."""

@@ -117,7 +117,8 @@ def sentence_state(axis: Axis, curves: Sequence[Curve], settings: Sequence[Exper
     if reference is own or not seeds:
         return {"heading": heading, "against": "", "clauses": [], "notes": notes}
     before, after = ([point.records[seed] for seed in seeds] for point in (reference, own))
-    clauses, reasons = sentence(Contrast(before, after).at(), after[0])
+    is_private = math.isfinite(own.summary("epsilon")[0])  # then its unit and caveats must be stated
+    clauses, reasons = sentence(Contrast(before, after).at(), after[0], also=["epsilon"] * is_private)
     against = translate("Against “{name}”, over {n} seeds [change ± 95% CI]:", name=name, n=len(seeds))
     if len(seeds) == 1:
         against = translate("Against “{name}”, on one seed:", name=name)

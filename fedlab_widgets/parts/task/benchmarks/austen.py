@@ -76,6 +76,8 @@ class Austen(TextTask):
                                       description="with a tokenizer: score only the last position and this many "
                                                   "frequent tokens; empty means the true language modelling loss")
 
+    alphabet = CHARACTERS
+
     @property
     def suggested_settings(self) -> dict[str, Any]:
         # An MLP learns nothing from character indices. Few, short windows keep the transformer quick.

@@ -22,7 +22,8 @@ function makeVaryCard(place, env, vary) {
   let plot = NOTHING, picked = "", u = null, shape = "", listed = "";
 
   const state = () => vary.state, isJoined = () => Boolean(state().scale);
-  const hasTicks = () => place === 2 || env.layout !== "columns";
+  const isRanking = () => !isJoined() && state().curves.length === 1;
+  const hasTicks = () => place === 2 || env.layout !== "columns" || !isSlanted();
   const isSlanted = () => 6.5 * zoom * Math.max(...state().values.map(({ length }) => length)) > (box.clientWidth - 50) / state().values.length;
   const xOf = (i, k) => state().places[i] + (isJoined() || plot.is_stacked ? 0 : 0.22 * (k - (state().curves.length - 1) / 2));
   const ends = ([, means, deviations], sign) => means.map((mean, i) => (known(mean) ? mean + sign * (deviations[i] ?? 0) : null));
@@ -60,6 +61,9 @@ function makeVaryCard(place, env, vary) {
       g.fill(new Path2D(look.marker));
       g.stroke(new Path2D(look.marker));
       g.restore();
+      if (!isRanking() || place || u.bbox.width / means.length < 34 * zoom * dpr()) return;
+      const y = u.valToPos(mean, "y", true) - 12 * zoom * dpr();
+      words(g, plot.unit ? plain(mean, 1) : format(mean), u.valToPos(xs[i], "x", true), y, env.colours.fg, env.colours.card, "center");
     });
   }
   function drawStack(g) {
@@ -72,15 +76,16 @@ function makeVaryCard(place, env, vary) {
   }
   function drawGaps(g) {
     const { gaps, curves, values } = state();
+    const lacks = (k, i) => (plot.is_stacked ? k === curves.length - 1 && !known(plot.series[0][1][i]) : !known(plot.series[k]?.[1][i]));
     values.forEach((_, i) => {
-      const missing = curves.map((_, k) => k).filter((k) => gaps[k][i] && (!plot.is_stacked || k === curves.length - 1));
+      const missing = curves.map((_, k) => k).filter((k) => gaps[k][i] && (place === 0 || lacks(k, i)));
       missing.forEach((k, n) => {
         const hasPoints = plot.series.some(([, means]) => known(means[i])), shift = 12 * (n + hasPoints) * zoom * dpr();
-        const marker = curves.length > 1 ? `${"●■◆▲"[k]} ` : "";
+        const name = curves.length > 1 ? `${curves[k].length > 8 ? `${curves[k].slice(0, 7)}…` : curves[k]}: ` : "";
         g.save();
-        g.translate(u.valToPos(state().places[i], "x", true) - shift, u.bbox.top + u.bbox.height / 2);
+        g.translate(u.valToPos(state().places[i], "x", true) + (i === values.length - 1 && missing.length > 1 ? -shift : shift), u.bbox.top + u.bbox.height / 2);
         g.rotate(-Math.PI / 2);
-        words(g, marker + gaps[k][i], 0, 0, env.colours[marker ? curveLook(k).colour : "soft"], env.colours.card, "center");
+        words(g, name + gaps[k][i], 0, 0, env.colours[name ? curveLook(k).colour : "soft"], env.colours.card, "center");
         g.restore();
       });
     });
@@ -106,23 +111,23 @@ function makeVaryCard(place, env, vary) {
     const axis = { stroke: () => env.colours.soft, grid: { stroke: () => env.colours.grid, width: 1 }, gap: 4, ticks: { show: false },
       font: `${11 * zoom}px system-ui, sans-serif` };
     const tick = (value) => (!hasTicks() ? "" : value.length > 19 && isSlanted() ? `${value.slice(0, 18)}…` : value);
-    return { ...size(), legend: { show: false }, cursor: { show: false }, padding: [7 * zoom, 4, 0, 0], series: [{}, {}], hooks: { draw: [paint] },
+    return { ...size(), legend: { show: false }, cursor: { show: false }, padding: [(place || isJoined() ? 7 : 14) * zoom, 4, 0, 0], series: [{}, {}], hooks: { draw: [paint] },
       scales: { x: { time: false, range: () => [-0.5, state().places.at(-1) + 0.5] }, y: { range } },
       axes: [{ ...axis, grid: { show: false }, size: tickHeight, rotate: () => (isSlanted() ? 28 : 0), splits: () => state().places,
         values: () => state().values.map(tick) },
       { ...axis, size: 44 * zoom, space: 22 * zoom, values: (_, ticks) => ticks.map((v) => (!plot.series.length ? "" : plot.unit === "%" ? percentTick(v / 100) : compact(v))) }] };
   }
   function legend() {
-    const i = vary.at, last = lastKnown(plot.series.at(-1)?.[1] ?? []);
+    const i = vary.at;
     const entry = (name, look, value, at, more) => ({ name, look, figure: value === undefined ? "" : format(value), when: "", at, ...more });
     const hasDoubt = (all) => all.some(([, means, , doubtful]) => doubtful.some((is, n) => is && known(means[n]) && (means[n] || !plot.is_stacked)));
     if (plot.is_stacked) {
       const parts = plot.series.slice(0, -1);
-      return [...parts.map(([name, means], k) => entry(translate(name), ATOM_LOOKS[name], means[i], floor(k, last) + means[last] / 2,
+      return [...parts.map(([name, means], k) => entry(translate(name), ATOM_LOOKS[name], means[i], floor(k, i) + means[i] / 2,
         { about: atomMeanings()[name][0], title: atomMeanings()[name][1] })).reverse(),
       hasDoubt(parts) && entry(translate("could be chance"), { colour: "soft", pattern: "faded" })];
     }
-    return [...plot.series.map(([name, means], k) => entry(name, curveLook(k), means[i], means[lastKnown(means)])),
+    return [...plot.series.map(([name, means], k) => entry(isRanking() ? state().values[i] : name, curveLook(k), means[i], means[i])),
       known(plot.constant) && entry(translate("constant"), { colour: "soft", width: 1, dash: [7, 4] }, plot.constant, plot.constant),
       place === 0 && hasDoubt(plot.series) && entry(translate("like a constant"), { colour: "soft", width: 0, marker: MARKERS[0], hollow: true })];
   }
@@ -137,7 +142,8 @@ function makeVaryCard(place, env, vary) {
     pick.value = node.dataset.metric = plot.metric ?? "";
     title.hidden = !(pick.hidden = offered.length < 2);
     put(title, plot.title);
-    put(note, [plot.unit !== "%" && translate(plot.unit), place === 0 && seedNote()].filter(Boolean).join(", "));
+    put(note, [plot.unit !== "%" && translate(plot.unit), place === 0 && translate("against {title}", state()),
+      place === 0 && state().scale === "log" && translate("log scale"), place === 0 && seedNote()].filter(Boolean).join(", "));
     box.ariaLabel = translate("{title}. The arrow keys choose a value, and Enter opens its run.", plot);
     labels.fill(legend().filter(Boolean));
     node.style.setProperty("--flb-ticks", `${tickHeight()}px`);
