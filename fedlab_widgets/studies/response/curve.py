@@ -14,6 +14,7 @@ import numpy as np
 from ...core.language import translate
 from ...runs.comparison.constant import likeness_to_constant
 from ...runs.comparison.record import Record
+from ...runs.report.run_metrics import BALANCED
 from ...runs.run import Run
 from ..failures import is_retried
 from ..sweep_results import Sweep
@@ -36,10 +37,14 @@ class Point:
     def summary(self, *metrics: str) -> tuple[float, float]:
         """The mean and standard deviation of these metrics' sum over the finished runs; NaN where unknown."""
         finished = [row for row in self.rows if row["status"] == "finished"]
-        values = np.array([[row.get(name) for row in finished] for name in metrics], dtype=float).sum(0)
+        values = np.array([[self._value(row, name) for row in finished] for name in metrics], dtype=float).sum(0)
         values = values[np.isfinite(values)]
         mean = float(values.mean()) if len(values) else math.nan
         return mean, float(values.std(ddof=1)) if len(values) > 1 else math.nan
+
+    def _value(self, row: Mapping[str, Any], name: str) -> float | None:
+        record = self.records[row["seed"]]
+        return record.value(name, record.reported_round) if name in BALANCED else row.get(name)
 
     @property
     def _failures(self) -> list[str]:

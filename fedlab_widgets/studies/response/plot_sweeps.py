@@ -10,13 +10,15 @@ from textwrap import fill
 import pandas as pd
 
 from ...core.errors import BadInput
-from ...drawing.chart import SYMBOLS, Axis, Band, Chart, Label, Line, Mark, Points, Segments, style
+from ...drawing.axes import literal
+from ...drawing.chart import SYMBOLS, Axis, Band, Chart, Line, Mark, Points, Segments, style
 from ...drawing.figure import Figure
 from ...drawing.panels import plotly_panels
 from ..sweep_results import Sweep
 from .curve import Curve, points_of
 from .plots import Plot, Series, places, plots_of
 
+UPRIGHT_NAMES = 3
 COLOURS = {"redundant": "orange", "unique": "blue", "masked": "purple"}
 
 
@@ -55,8 +57,11 @@ def plot_sweeps(sweeps: Sweep | Mapping[str, Sweep], metrics: Sequence[str] | No
         for point in zip(values, series.mean, series.std, strict=True)
     ]
     data = pd.DataFrame(rows, columns=["metric", "unit", "series", "value", "mean", "std"])
-    charts = {plot.title: _chart(plot, curves, values, title) for plot in plots}
-    return Figure("sweeps", plotly_panels(charts, across=1), data)
+    note = " ".join(dict.fromkeys(_notes(plots, curves)))
+    figure = plotly_panels({plot.title: _chart(plot, values, title, note) for plot in plots}, across=1)
+    if not places(values)[1] and len(values) > UPRIGHT_NAMES:  # slanted names take the room of the title
+        figure.update_xaxes(tickangle=-20, ticktext=[*map(literal, values)], title_text="")
+    return Figure("sweeps", figure, data)
 
 
 def _checked(sweeps: Sweep | Mapping[str, Sweep]) -> Mapping[str, Sweep]:
@@ -80,7 +85,7 @@ def _chosen(offered: list[list[Plot]], metrics: Sequence[str] | None) -> list[Pl
     return [known[name] for name in metrics]
 
 
-def _chart(plot: Plot, curves: Sequence[Curve], values: Sequence[str], title: str) -> Chart:
+def _chart(plot: Plot, values: Sequence[str], title: str, note: str) -> Chart:
     at, scale = places(values)
     ticks = [(x, fill(value, 9, break_long_words=False)) for x, value in zip(at, values, strict=True)]
     x = Axis((-0.5, max(at) + 0.5), title + " (log scale)" * (scale == "log"), ticks)
@@ -90,14 +95,18 @@ def _chart(plot: Plot, curves: Sequence[Curve], values: Sequence[str], title: st
     marks = [*(_stack(plot, at) if plot.is_stacked else _lines(plot, at, is_joined=bool(scale)))]
     if math.isfinite(plot.constant):
         marks.append(Line(x.limits, [plot.constant] * 2, 1, (7, 4), colour="soft", name="constant prediction"))
-    for place, value in zip(at, values, strict=True):
-        gaps = [(curve.name, curve.points[value].gap) for curve in curves if value in curve.points]
-        if text := "\n".join(f"{name} {gap}" if len(curves) > 1 else gap for name, gap in gaps if gap):
-            marks.append(Label((place, sum(y.limits) / 2), text, plate=True, upright=True))
-    note = "Means ± one standard deviation over the seeds."
-    if any(any(series.doubtful) for series in plot.series):
-        note += " Faded parts could be chance." if plot.is_stacked else " Hollow: like a constant prediction."
     return Chart(x, y, marks, note=note)
+
+
+def _notes(plots: Sequence[Plot], curves: Sequence[Curve]) -> Iterator[str]:
+    seeds = max(len(point.rows) for curve in curves for point in curve.points.values())
+    yield f"Means ± one standard deviation over up to {seeds} seeds." if seeds > 1 else "One seed."
+    for plot in plots:
+        if any(any(series.doubtful) for series in plot.series):
+            yield "Faded parts could be chance." if plot.is_stacked else "Hollow: no better than a constant."
+    for curve in curves:
+        gaps = {value: point.gap for value, point in curve.points.items() if point.gap}
+        yield from (f"{curve.name or 'Runs'} at {value}: {gap}." for value, gap in gaps.items())
 
 
 def _error_bars(series: Series, at: Sequence[float]) -> list[tuple[tuple[float, float], tuple[float, float]]]:

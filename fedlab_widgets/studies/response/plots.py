@@ -10,7 +10,8 @@ from typing import NamedTuple
 
 from ...core.language import translate
 from ...drawing.theme import ATOMS
-from ...runs.report.run_metrics import GAPS, column_of, describe
+from ...runs.comparison.record import Record
+from ...runs.report.run_metrics import BALANCED, GAPS, column_of, describe
 from ..sweep_chart import positions
 from .curve import Curve, Point
 
@@ -59,28 +60,37 @@ def places(values: Sequence[str]) -> tuple[list[float], str]:
 
 def plots_of(curves: Sequence[Curve], values: Sequence[str]) -> list[list[Plot]]:
     """For each of the three places, the plots that have results. The first is the default."""
-    quality = [_lines(curves, values, metric) for metric in _main_metrics(curves)]
+    quality = [_lines(curves, values, metric) for metric in main_metrics(curves)]
     gaps = [replace(_lines(curves, values, metric), from_zero=True) for metric in (*GAPS, "group_gap")]
     parts = _decomposition(curves, values)
     disparity = [parts, *gaps] if len(curves) == 1 else [*gaps, parts]
     disparity.append(_lines(curves, values, "worst_client"))
     costs = [_bytes(curves, values, "megabytes", "Communication"), _bytes(curves, values, "upload_mb", "Upload")]
+    if len({repr(record.experiment.encode) for record in _records(curves) if record.experiment}) > 1:
+        costs.reverse()  # compression saves only uploads
     return [[*filter(_has_results, plots)] for plots in (quality, disparity, costs)]
+
+
+def _records(curves: Sequence[Curve]) -> list[Record]:
+    return [record for curve in curves for point in curve.points.values() for record in point.records.values()]
 
 
 def _has_results(plot: Plot) -> bool:
     return any(math.isfinite(mean) for series in plot.series for mean in series.mean)
 
 
-def _main_metrics(curves: Sequence[Curve]) -> list[str]:
+def main_metrics(curves: Sequence[Curve]) -> list[str]:
     """The headline of most runs, such as a backdoor's success, and then the metrics that a sweep's table leads with."""
-    records = [record for curve in curves for point in curve.points.values() for record in point.records.values()]
+    records = _records(curves)
     counts = Counter(column_of(record.headlines[0]) for record in records)
     sweeps = [curve.sweep for curve in curves if curve.sweep]
     primary = [sweep.metric.name for sweep in sweeps]
     common = [name for name, count in counts.items() if 2 * count >= len(records)]
     leading = [name for name in (*common, *(sweep.default_metric for sweep in sweeps)) if name not in primary]
-    return [*dict.fromkeys([*leading, *primary, *counts])]
+    balanced = [name for name in BALANCED if records and all(record.curve(name) for record in records)][:1]
+    if any(record.has_rare_outcome for record in records):
+        leading += balanced
+    return [*dict.fromkeys([*leading, *primary, *counts, *balanced])]
 
 
 def _points(curve: Curve, values: Sequence[str]) -> list[Point]:
@@ -98,7 +108,7 @@ def _lines(curves: Sequence[Curve], values: Sequence[str], name: str) -> Plot:
     sweeps = [curve.sweep for curve in curves if curve.sweep and name in curve.sweep.data]
     metric = sweeps[0].describe(name) if sweeps else describe(name)
     series = [_series(curve.name, _points(curve, values), [name], metric.factor) for curve in curves]
-    records = (record for curve in curves for point in curve.points.values() for record in point.records.values())
+    records = _records(curves)
     constant = next((record.metric.baseline for record in records if record.metric.name == name), math.nan)
     return Plot(name, translate(metric.label), metric.unit, series, constant=metric.factor * constant)
 

@@ -126,6 +126,7 @@ def _select(lab: Lab, run: _Shown) -> None:
     before, edited = lab.experiment, lab.board.edited
     if run.path and lab.runner.show(Run(run.path), run.made):
         name = method_name(settings(json.loads(run.made.to_json())))   # a baseline's own is in no menu
+        lab.setup.choices.last = ""   # or its description would stand beside another run
         lab.form.show(run.made.changed(**{"name": name} | lab.form.host.fixed))
         if edited:
             lab.setup.replaced(before)

@@ -13,6 +13,7 @@ from contextlib import suppress
 from dataclasses import replace
 from html import escape
 from pathlib import Path
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import ipywidgets as w
@@ -153,6 +154,7 @@ class Lab(Panels):
         self._views = RunViews(self, self.screen, self._arrange)
         self._branching = Branching(self)
         self.variation: Variation | None = None
+        self._variations: dict[str, Variation] = {}   # the last one of each control
         self._session, self._saved = EarlierSession(self, self._initial), SavedOutput(self.board)
         self._feed = LiveFeed(self.board, self._training, self._hear, self._flush_panels, self._turned)
         self._arrange()
@@ -225,16 +227,16 @@ class Lab(Panels):
         """Start a run with the current settings, as the Start button does."""
         self._pressed("start")
 
-    def vary(self, control: str, values: Iterable[Any] | None = None, seeds: int = SEEDS) -> None:
+    def vary(self, control: str, values: Iterable[Any] | None = None, seeds: int | None = None) -> None:
         """Make a control the horizontal axis of the plots, as its ↔ button does, and train in the background.
 
         If it is the axis already, the current settings are added as a further curve. See `wait` and `sweeps`.
 
         Args:
             control: "clients", "partition", "parameter" (the partition's slider), "method", "aggregate", "fairness",
-                "epsilon", "participation", "rounds", "epochs", "attack", "malicious" or "encode".
+                "epsilon", "participation", "rounds", "epochs", "attack", "malicious" or "encode"; or its label.
             values: Numbers as the control shows them, or the names of its entries. By default, the lab proposes some.
-            seeds: The number of runs at each value.
+            seeds: The number of runs at each value; 3 for a first curve.
 
         Raises:
             BadInput: If a run is in progress, the settings cannot run, or an argument is invalid.
@@ -248,9 +250,9 @@ class Lab(Panels):
             axis = shown.axis if shown and is_further else axis
             axis = axis if values is None else axis.with_values(values)
             if shown and is_further:
-                shown.add(axis, seeds, patience=math.inf)
+                shown.add(axis, shown.seeds if seeds is None else seeds, patience=math.inf)
             else:
-                self._vary(axis, seeds, patience=math.inf)
+                self._vary(axis, SEEDS if seeds is None else seeds, patience=math.inf)
 
     @property
     def sweeps(self) -> dict[str, Sweep]:
@@ -258,6 +260,13 @@ class Lab(Panels):
         with self.form.host.mutex:
             curves = self.variation.curves if self.variation else []
         return {curve.name: curve.sweep for curve in curves if curve.sweep}
+
+    @property
+    def repeats(self) -> SimpleNamespace:
+        """The button *Repeat with more seeds*: `toggle()` presses it or stops its training, and `busy` tells which."""
+        busy = bool(self.variation and self.variation.busy)
+        toggle = self._close_variation if busy else functools.partial(board_controls.repeat, self)
+        return SimpleNamespace(busy=busy, toggle=toggle, close=self._close_variation)
 
     @property
     def _shown_variation(self) -> Variation | None:
@@ -278,7 +287,7 @@ class Lab(Panels):
         with self.form.host.mutex:
             self.say_problem("")
             self.board.round = None
-            self.variation = Variation(self, axis, seeds, patience)
+            self.variation = self._variations[axis.key] = Variation(self, axis, seeds, patience)
 
     @said
     def _vary_clicked(self, message: object) -> None:
@@ -288,6 +297,10 @@ class Lab(Panels):
             key, shown = str(message.get("key")), self._shown_variation
             if shown and shown.axis.key == AXES.get(key):
                 shown.close()
+            elif (former := self._variations.get(AXES.get(key, key))) and self.form.current() in former.settings:
+                self._close_variation()
+                self.variation = former
+                former.show()
             else:
                 self._vary(self._proposed_axis(key), SEEDS)
 
@@ -686,7 +699,7 @@ class Lab(Panels):
     def _runs_changed(self) -> None:
         """Renew the picture that a saved notebook keeps."""
         if not self.busy:
-            self._saved.renew()
+            self._saved.renew(self.sweeps if self._shown_variation else {})
 
     @said
     def _try(self, changes: dict[str, Any]) -> None:

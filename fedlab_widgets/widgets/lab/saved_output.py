@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 from . import front_end
@@ -24,12 +25,13 @@ class SavedOutput:
 
         self._handle = display(HTML(front_end.placeholder()), display_id=True)
 
-    def renew(self) -> None:
-        """Draw the selected run."""
+    def renew(self, sweeps: Mapping[str, Any]) -> None:
+        """Draw these curves, or else the selected run."""
         if self._handle is not None:
-            from .saved_picture import still
+            from .saved_picture import still, still_of_curves
 
-            self._bundle = still(visible_runs(self._board)) or {"text/html": front_end.placeholder()}
+            picture = sweeps and still_of_curves(sweeps) or still(visible_runs(self._board))
+            self._bundle = picture or {"text/html": front_end.placeholder()}
             self._handle.update(self._bundle, raw=True)
             self._send()
 

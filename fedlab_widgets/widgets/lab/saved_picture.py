@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from html import escape
+from typing import TYPE_CHECKING
 
 from ...core.data.headline import Headline
 from ...core.errors import BadInput
@@ -30,6 +31,9 @@ from ...runs.store.lineage import marker
 from ..form.form_state import TRAINING, USUAL
 from ..kit import field_texts
 
+if TYPE_CHECKING:
+    from ...studies.sweep_results import Sweep
+
 # A page without the lab would otherwise begin with "model not found".
 STYLE = "<style>.jp-OutputArea:has(.fedlab-still):not(:has(.fedlab-lab)) .jupyter-widgets{display:none}</style>"
 
@@ -53,6 +57,19 @@ def still(runs: Sequence[tuple[str, Run]]) -> dict[str, str]:
     return {"text/plain": f"{title} {said}", "text/html": (
         f'<div class="fedlab-still tex2jax_ignore mathjax_ignore">{STYLE}{picture}<p><b>{escape(title)}</b> '
         f'{"<br>".join(map(escape, _caption(run)))}</p>{as_images(page(run.views))}</div>')}
+
+
+def still_of_curves(sweeps: Mapping[str, Sweep]) -> dict[str, str]:
+    """The same for the curves of a varied control. Empty unless a run has finished."""
+    from ...studies.response.plot_sweeps import plot_sweeps
+
+    try:
+        charts = as_images(plot_sweeps(sweeps)._svg())
+    except BadInput:
+        return {}
+    title = f"{translate('Saved picture of the last curves.')} {translate('Run the cell for the live lab.')}"
+    return {"text/plain": title, "text/html": (
+        f'<div class="fedlab-still tex2jax_ignore mathjax_ignore">{STYLE}<p><b>{title}</b></p>{charts}</div>')}
 
 
 def _results(run: Run) -> dict[int, tuple[str, bool]]:

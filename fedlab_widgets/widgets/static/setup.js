@@ -232,7 +232,8 @@ function render({ model, el }) {
     more.hidden = state.more === false;
     root.dataset.lesson = Boolean(state.lesson);
     for (const [key, field] of Object.entries(fields)) field.draw(state.controls[key], !awaited, state.locked);
-    drawChips([state.chips, state.locked]);
+    const varied = `${state.controls[model.get("varied")]?.path}.`;   // its chip would state only one of the values
+    drawChips([state.chips.filter(([path]) => !varied.startsWith(`${path}.`)), state.locked]);
     root.dataset.more = more.ariaExpanded = String(model.get("expanded"));
     drawNotice(state);
     root.ariaBusy = String(Boolean(awaited) || !state.loaded);

@@ -39,21 +39,27 @@ class Axis:
     Attributes:
         key: That of the control. Without one, the values are whole experiments.
         entries: All that a menu offers, by name; empty for a number.
+        clients: Their number, if the values are shares of it. A share is rounded to whole clients, as in training.
     """
 
     key: str
     title: str
     values: Mapping[str, Any]
     entries: Mapping[str, str] = field(default_factory=dict)
+    clients: int = 0
 
     @classmethod
     def of(cls, setup: SetupPanel, key: str) -> Axis:
         """The proposal for a control of the first screen. Raises BadInput if it cannot be varied now."""
+        by_label = {setup.state["controls"][each]["label"].casefold(): each for each in setup.axes}
+        key = by_label.get(str(key).casefold(), key)
         if key not in setup.axes:
             raise BadInput(f"control = {key!r:.60} cannot be varied with these settings; choose one of {setup.axes}")
         key = AXES[key]
         control = setup.state["controls"][key]
         axis = cls(key, control["label"] + PERCENT * (control["unit"] == "%"), {})
+        if control["unit"] == "%" and setup.preview:
+            axis = replace(axis, clients=len(setup.preview.sizes))
         if control["kind"] != "menu":
             return axis.with_values(_proposed_numbers(key, control, setup))
         entries = {label: value for value, label, _ in setup.menus[key]}
@@ -97,7 +103,9 @@ class Axis:
         if self.entries:  # a name may have a comma, if semicolons separate the names
             return [word.strip() for word in text.split(";" if ";" in text else ",") if word.strip()]
         text = re.sub(f"{NO_PRIVACY}|∞", "inf", text, flags=re.IGNORECASE)
-        return re.sub(r",(\s|$)|[;%]", " ", text).split()  # "1,5" stays one word, since it may be one number or two
+        words = re.sub(r",(\s|$)|[;%]", " ", text).split()
+        is_ambiguous = re.compile(r"\d+,\d+").fullmatch  # "1,5" may be one number or two, and is refused
+        return [number for word in words for number in ([word] if is_ambiguous(word) else word.split(","))]
 
     def _entry(self, word: str) -> str:
         known = {value: name for name, value in self.entries.items()}
@@ -110,13 +118,16 @@ class Axis:
 
     def _number(self, word: str) -> float:
         try:
-            number = math.inf if word == NO_PRIVACY else float(word)
+            number = math.inf if word in (NO_PRIVACY, "None") else float(word)
         except ValueError:
             number = math.nan
-        if 0 <= number < math.inf or number == math.inf and self.key == "epsilon":
+        if self.clients and 0 <= number <= 100:
+            count = max(round(self.clients * number / 100), number > 0)
+            return float(f"{100 * count / self.clients:.3g}")
+        if not self.clients and (0 <= number < math.inf or number == math.inf and self.key == "epsilon"):
             return number
-        words = {"setting": self.title, "word": word[:60]}
-        raise BadInput(translate("{setting} needs numbers from 0, as in “0.5; 1; 3”, not “{word}”.", **words))
+        words = {"setting": self.title, "word": word[:60], "example": self.text}
+        raise BadInput(translate("{setting} cannot be “{word}”. Type values such as “{example}”.", **words))
 
     def experiment(self, name: str, choices: DraftChoices) -> Experiment:
         """What setting the control to a value gives. Raises BadInput if the lab would refuse it."""
@@ -135,8 +146,4 @@ def _proposed_numbers(key: str, control: Mapping[str, Any], setup: SetupPanel) -
         return numbers
     if key == "clients":
         return [n for n in numbers if n <= max(preview.rows / FEWEST_SAMPLES, numbers[1])]
-    if control["unit"] == "%":  # shares that are whole numbers of clients, so that no two values mean the same
-        clients = len(preview.sizes)
-        counts = [max(math.floor(clients * share / 100), share > 0) for share in numbers]
-        return [float(f"{100 * count / clients:.3g}") for count in counts]
     return numbers

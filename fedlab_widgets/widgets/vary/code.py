@@ -22,7 +22,8 @@ from .curve_sweep import CurveSweep
 def as_python(curves: Mapping[str, CurveSweep], seeds: int, metrics: Sequence[str]) -> str:
     """A cell that finds the lab's runs in their folders, trains any missing ones, and draws these metrics."""
     lines = ["import fedlab_widgets as fl", ""]
-    for e in (e for curve in curves.values() for e in (curve.settings, *curve.cells.values())):
+    current = [curve for curve in curves.values() if not curve.is_outdated]
+    for e in (e for curve in current for e in (curve.settings, *curve.cells.values())):
         lines += [line for line in preamble(e) if line not in lines]
     lines.append("sweeps = {}")
     for name, curve in curves.items():
@@ -36,12 +37,15 @@ def _sweep(name: str, curve: CurveSweep, seeds: int) -> Iterator[str]:
         yield on_one_line(f"# {value} is left out: {reason}")
     if curve.runner is None:
         return
+    name, title, out = (source_of(str(text), 0) for text in (name, curve.axis.title, curve.runner.grid.path))
+    if curve.is_outdated:
+        yield f"sweeps[{name}] = fl.open_sweep({out})  # trained with an earlier version of your code"
+        return
     yield f"experiment = {expression(curve.settings)}"
     yield "values = {"
     for value, cell in curve.cells.items():
         yield f"    {source_of(value, 0)}: {_difference(curve.settings, cell)},"
     yield "}"
-    name, title, out = (source_of(str(text), 0) for text in (name, curve.axis.title, curve.runner.grid.path))
     yield f"sweeps[{name}] = fl.sweep(experiment, {{{title}: values}}, seeds={seeds}, out={out})"
 
 

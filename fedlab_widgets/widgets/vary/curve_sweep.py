@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache
@@ -14,7 +14,7 @@ from typing import Any
 from ...core.errors import BadInput
 from ...core.spec.part import parts_in
 from ...core.types import Interrupted, Stop
-from ...core.user_code.user_objects import runs_user_code
+from ...core.user_code.user_objects import refreshed, runs_user_code
 from ...experiments.experiment import Experiment
 from ...runs.quick_try import cut
 from ...runs.run import Run
@@ -45,8 +45,8 @@ class CurveSweep:
         self._record = cache(stored_record)
         self._curve: tuple[object, Curve] = None, Curve("", {})
 
-    def plan(self, out: Path, where: Mapping[str, Any], stop: Stop) -> None:
-        """Try each value, and choose the folder. Raises Interrupted if it is stopped."""
+    def plan(self, out: Path, where: Mapping[str, Any], taken: Collection[Path], stop: Stop) -> None:
+        """Try each value, and choose a folder that is not `taken`. Raises Interrupted if it is stopped."""
         if self.cells or self.refusals:
             return
         cells, refusals = {}, {}
@@ -58,7 +58,7 @@ class CurveSweep:
             except BadInput as error:
                 refusals[name] = in_menu_words(str(error), self.settings)
         if cells:
-            folder = _folder(out, f"vary-{self.axis.key or 'runs'}", cells)
+            folder = _folder(out, f"vary-{self.axis.key or 'runs'}", cells, taken)
             grid = self._grid(cells, folder, where)
             folder.mkdir(parents=True, exist_ok=True)  # or the next curve would take it too
             self.runner = SweepRunner(grid)
@@ -100,6 +100,11 @@ class CurveSweep:
         return Run(folder)._holding(self.cells[name]) if folder else None
 
     @property
+    def is_outdated(self) -> bool:
+        """Whether the user's code has changed since. The curve then keeps its points, but can get no more."""
+        return refreshed(self.settings) != self.settings
+
+    @property
     def ended(self) -> int:
         """The number of runs that have ended."""
         return len(self.runner.rows) if self.runner else 0
@@ -107,15 +112,16 @@ class CurveSweep:
     @property
     def version(self) -> object:
         """Changes whenever the `curve` does."""
-        return id(self), self.ended, len(self.refusals), self.runner and self.runner.grid.seeds
+        return id(self), self.ended, len(self.cells), len(self.refusals), self.runner and self.runner.grid.seeds
 
-    def curve(self, name: str) -> Curve:
-        """The results so far."""
+    def curve(self, name: str, values: Iterable[str]) -> Curve:
+        """The results so far at these values."""
         if self._curve[0] != (version := self.version):
             points = {value: Point(refusal=self.refusals.get(value, "")) for value in self.axis.values}
             sweep = self.runner.grid.found([*self.runner.rows.values()]) if self.runner and self.ended else None
             self._curve = version, Curve("", points | (points_of(sweep, self._record) if sweep else {}), sweep)
-        return replace(self._curve[1], name=name)
+        known = self._curve[1]
+        return replace(known, name=name, points={value: known.points.get(value, Point()) for value in values})
 
 
 def _copy(run: Run, target: Path) -> None:
@@ -126,9 +132,9 @@ def _copy(run: Run, target: Path) -> None:
         Run(new_folder(target, False, fill)).tell(title="", label="", colour=0)
 
 
-def _folder(out: Path, stem: str, cells: Mapping[str, Experiment]) -> Path:
+def _folder(out: Path, stem: str, cells: Mapping[str, Experiment], taken: Collection[Path]) -> Path:
     """An earlier folder of the same curve, even from another kernel, or else a new one."""
-    earlier = sorted(out.glob(f"{stem}-*"))
+    earlier = sorted({*out.glob(f"{stem}-*")} - {*taken})
     shared = {folder: _shared_values(folder, cells) for folder in earlier}
     if any(shared.values()):
         return max(shared, key=shared.__getitem__)

@@ -6,43 +6,28 @@ import math
 from collections.abc import Sequence
 from typing import Any
 
-from ...core.events import Started
+from ...core.events import Started, Warned
 from ...core.language import translate
-from ...drawing.short_names import elided
 from ...drawing.stage.stage import Stage
 from ...experiments.experiment import Experiment
 from ...experiments.labels import capitalised
+from ...experiments.paths import within
 from ...runs.comparison.contrast import Contrast
 from ...runs.report.client_results import ClientResults
 from ...runs.report.primary_metric import PrimaryMetric
-from ...runs.report.run_names import with_number
 from ...runs.run import Run
 from ...studies.response.curve import Curve, Point
-from ...studies.response.plots import places, plots_of
-from ..form.main_controls import control_at, controls
+from ...studies.response.plots import main_metrics, places, plots_of
+from ..form.main_controls import CONTROLS, controls
 from ..form.menu_words import in_menu_words
 from ..form.partition_preview import Preview
 from ..form.setting_chips import chips
 from ..lab.board import _Shown
 from ..lab.run_changes import changes
-from ..lab.run_chips import LONGEST
 from ..lab.scenes import Scenes, scene_of
 from ..lab.sentence import sentence
 from ..lab.setup_panel import ROWS
 from .axis import Axis
-
-
-def curve_names(axis: Axis, settings: Sequence[Experiment]) -> list[str]:
-    """Each curve is named after what tells it from the first, and the first after what tells it from the second."""
-    if len(settings) == 1:
-        return [controls(settings[0], None)["task" if axis.key in ("method", "") else "method"].text]
-    names: list[str] = []
-    for other, own in zip([settings[1], *settings[:1] * (len(settings) - 1)], settings, strict=True):
-        words = [change.name for change in changes(other, own) if control_at(own, change.key) != axis.key]
-        words = words or [change.name for change in changes(other, own)]
-        name = elided(", ".join(words), LONGEST) or controls(own, None)["method"].text
-        names.append(with_number(name, len(names) + 1) if name in names else name)
-    return names
 
 
 def plots_state(axis: Axis, curves: Sequence[Curve]) -> dict[str, Any]:
@@ -61,6 +46,7 @@ def plots_state(axis: Axis, curves: Sequence[Curve]) -> dict[str, Any]:
         "scale": scale,
         "curves": [curve.name for curve in curves],
         "gaps": gaps,
+        "finished": [[bool(curve.points[value].records) for value in values] for curve in curves],
         "cards": cards,
         "trained": [min(seeds, default=0), max(seeds, default=0)],
     }
@@ -94,9 +80,10 @@ def brought(axis: Axis, settings: Experiment, e: Experiment | None) -> str:
     if e is None or not axis.key:
         return ""
     before, after = controls(settings, None), controls(e, None)
-    menus = [key for key in ROWS[0] if key != axis.key and after[key].kind == "menu" and after[key].value]
-    words = [after[key].text for key in menus if after[key].value != before[key].value]
-    shown = chips(settings)
+    menus = [key for key in ROWS[0] if key != axis.key and after[key].kind == "menu"]
+    words = [f"{translate(CONTROLS[key][0])} → {after[key].text}" for key in menus if after[key] != before[key]]
+    varied = before[axis.key].path  # the page hides its chip
+    shown = [chip for chip in chips(settings) if not within(varied, chip.path)]
     words += [chip.text for chip in chips(e) if chip not in shown]
     return translate("This value sets: {settings}.", settings="; ".join(words)) if words else ""
 
@@ -118,7 +105,8 @@ def sentence_state(axis: Axis, curves: Sequence[Curve], settings: Sequence[Exper
         return {"heading": heading, "against": "", "clauses": [], "notes": notes}
     before, after = ([point.records[seed] for seed in seeds] for point in (reference, own))
     is_private = math.isfinite(own.summary("epsilon")[0])  # then its unit and caveats must be stated
-    clauses, reasons = sentence(Contrast(before, after).at(), after[0], also=["epsilon"] * is_private)
+    also = main_metrics(curves)[:1] + ["epsilon"] * is_private
+    clauses, reasons = sentence(Contrast(before, after).at(), after[0], also=also)
     against = translate("Against “{name}”, over {n} seeds [change ± 95% CI]:", name=name, n=len(seeds))
     if len(seeds) == 1:
         against = translate("Against “{name}”, on one seed:", name=name)
@@ -128,5 +116,6 @@ def sentence_state(axis: Axis, curves: Sequence[Curve], settings: Sequence[Exper
 def _notes(point: Point, e: Experiment) -> list[str]:
     """Why runs are missing, and where the others did not train as their settings say."""
     notes = [f"{capitalised(point.gap)}: {in_menu_words(point.reason, e).rstrip('.')}."] if point.gap else []
-    marks = (getattr(event, "mark", "") for record in point.records.values() for event in record.events)
-    return notes + [translate("A run {mark}.", mark=mark) for mark in [*dict.fromkeys(filter(None, marks))][:2]]
+    events = (event for record in point.records.values() for event in record.events)
+    warnings = [event.text for event in events if isinstance(event, Warned) and not (event.note or event.caveat)]
+    return notes + [translate("Note: {text}.", text=in_menu_words(text, e)) for text in warnings[-1:]]

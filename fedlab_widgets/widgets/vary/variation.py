@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ...core.errors import BadInput
-from ...core.language import translate
+from ...core.language import speaking, translate
 from ...core.text import span
 from ...core.types import Stop
 from ...core.user_code.user_objects import refreshed
@@ -20,6 +20,7 @@ from ..lab.run_changes import data
 from . import page_state
 from .axis import Axis
 from .code import as_python
+from .curve_names import curve_names
 from .curve_sweep import CurveSweep
 from .draft_choices import DraftChoices
 from .training import Training
@@ -51,16 +52,24 @@ class Variation:
         self.run: Run | None = None
         self.experiment: Experiment | None = None
         self._value = ""  # of the slider, once the user has moved it
+        self._duplicate: CurveSweep | None = None  # found by the training thread, and removed by the lab's
         self._metrics: list[str] = []  # of the plots, once the user has chosen one
         self._drawn: dict[str, object] = {}  # what each part of the page's state was computed from
         self._set_curves([self._new_curve()])
-        previous = lab.variation and lab.variation.training
+        previous = lab.variation.training if lab.variation else None
         self.training: Training = Training(self._sweeps, self.seeds, self._plan, patience, previous)
 
     @property
     def curves(self) -> list[Curve]:
         """The results so far."""
-        return [*map(CurveSweep.curve, self._sweeps, self._names)]
+        return [sweep.curve(name, self.axis.values) for name, sweep in self._named.items()]
+
+    @property
+    def _named(self) -> dict[str, CurveSweep]:
+        if self._is_new("names", [len(each.cells) for each in self._sweeps]):
+            with speaking(self._lab.language):
+                self._names = curve_names(self._sweeps)
+        return dict(zip(self._names, self._sweeps, strict=True))
 
     @property
     def settings(self) -> list[Experiment]:
@@ -78,7 +87,7 @@ class Variation:
         return self.training.busy or self._drawn.get("ended") is not self.training
 
     def code(self) -> str:
-        return as_python(dict(zip(self._names, self._sweeps, strict=True)), self.seeds, self._metrics)
+        return as_python(self._named, self.seeds, self._metrics)
 
     def add(self, axis: Axis, seeds: int, patience: float = PATIENCE) -> None:
         """Add the curve of the lab's settings. The others stay if they have the same data and setting."""
@@ -104,10 +113,9 @@ class Variation:
         elif action == "metrics" and isinstance(value, list):
             self._metrics = [*map(str, value)]
         elif action == "values" and self.axis.key:
-            self._set_values(str(value))
+            self._change(self.axis.with_values(str(value)), self.seeds)
         elif action == "seeds":
-            self.seeds = _checked_seeds(value)
-            self._train()
+            self._change(self.axis, _checked_seeds(value))
         elif action == "open" and curve:
             self._open(curve, str(value))
         elif action == "remove" and curve and len(self._sweeps) > 1:
@@ -115,8 +123,13 @@ class Variation:
         elif action == "close":
             self.close()
         elif action == "show" and not self._lab.busy:
-            self.is_shown = True
-            self._show_settings()
+            self.show()
+
+    def show(self) -> None:
+        """Return to the curves, and to the settings of the last one."""
+        self.is_shown = True
+        self._drawn.clear()
+        self._show_settings()
 
     def close(self) -> None:
         """Stop, and leave the board to single runs. A chip leads back."""
@@ -127,8 +140,10 @@ class Variation:
         return CurveSweep(self.axis, DraftChoices(self._lab.setup.choices))
 
     def _set_curves(self, sweeps: Iterable[CurveSweep]) -> None:
-        self._sweeps = [each if each.axis == self.axis else CurveSweep(self.axis, each.choices) for each in sweeps]
-        self._names = page_state.curve_names(self.axis, self.settings)
+        self._sweeps = [
+            each if each.axis == self.axis or each.is_outdated else CurveSweep(self.axis, each.choices)
+            for each in sweeps
+        ]
         self._drawn.clear()
 
     def _start(self) -> None:
@@ -142,14 +157,18 @@ class Variation:
         else:
             self._lab.start()
 
-    def _set_values(self, text: str) -> None:
-        self.axis = self.axis.with_values(text)
+    def _change(self, axis: Axis, seeds: int) -> None:
+        if axis.key and self._sweeps[-1].is_outdated:
+            self._lab._check_settings()
+            self.add(axis, seeds)
+            return
+        self.axis, self.seeds = axis, seeds
         self._set_curves(self._sweeps)
         self._train()
 
     def _remove(self, curve: CurveSweep) -> None:
         was_training = self.training.busy
-        self._set_curves(each for each in self._sweeps if each is not curve)
+        self._set_curves([each for each in self._sweeps if each is not curve])
         self._show_settings()
         self._train(patience=math.inf if was_training else 0)
 
@@ -162,28 +181,37 @@ class Variation:
     def _open(self, curve: CurveSweep, value: str) -> None:
         if (run := curve.run(value)) and not self._lab.busy:
             words = [self.axis.label(value)]
-            words += [self._names[self._sweeps.index(curve)]] * (len(self._sweeps) > 1)
+            words += [[*self._named][self._sweeps.index(curve)]] * (len(self._sweeps) > 1)
             run.tell(label=", ".join(words))
             self._lab.runner.show(run, curve.cells[value])
             self._lab.form.show(curve.cells[value])
+            self._lab.setup.choices.last = ""
             self._value, self.is_shown = value, False
 
     def _train(self, patience: float = PATIENCE) -> None:
-        self.training = Training(self._sweeps, self.seeds, self._plan, patience, self.training)
+        current = [each for each in self._sweeps if not each.is_outdated]
+        self.training = Training(current, self.seeds, self._plan, patience, self.training)
 
     def _plan(self, curve: CurveSweep, stop: Stop) -> None:
         lab = self._lab
-        is_complete = curve.ended >= max(len(curve.cells), 1) * self.seeds
-        wanted = [curve.settings] if curve.axis.key else curve.axis.values.values()
-        if not is_complete and any(refreshed(e) != e for e in wanted):
-            raise BadInput(translate("Your code has changed since an earlier curve or run was trained. Remove that."))
-        curve.plan(Path(lab.out or "runs").expanduser(), lab.bar.where, stop)
+        for name, e in () if curve.axis.key else curve.axis.values.items():
+            if refreshed(e) != e:
+                raise BadInput(translate("Your code has changed since “{name}” was trained.", name=name))
+        others = [each for each in self._sweeps if each is not curve]
+        taken = [each.runner.grid.path for each in others if each.runner]
+        curve.plan(Path(lab.out or "runs").expanduser(), lab.bar.where, taken, stop)
+        if curve.cells and any(each.cells == curve.cells for each in others):
+            self._duplicate = curve
+            text = "No curve was added, because every value of {setting} replaces your change. Vary another control."
+            raise BadInput(translate(text, setting=self.axis.title))
         curve.adopt((run.made, run.path) for run in lab.board.runs() if run.path)
 
     def follow(self) -> None:
         """Bring the board up to date."""
         board, training = self._lab.board, self.training
         is_training = training.busy  # first, so that its last results are drawn before it counts as ended
+        if self._duplicate in self._sweeps and len(self._sweeps) > 1:
+            self._set_curves([each for each in self._sweeps if each is not self._duplicate])
         try:
             with board.hold_sync():
                 news = self._news() if self.is_shown else {}
@@ -191,6 +219,8 @@ class Variation:
             planned = [len(each.cells) for each in self._sweeps]
             if self._is_new("code", (self.is_shown, self.seeds, self._metrics, planned)):
                 self._lab._follow_code()
+            if not is_training and self._is_new("picture", (training, self.is_shown)):
+                self._lab._runs_changed()
         finally:
             if not is_training and self._is_new("ended", training) and training.problem:
                 self._lab.say_problem(training.problem)
@@ -225,7 +255,7 @@ class Variation:
 
     def _status(self, is_training: bool) -> dict[str, Any]:
         done, total = self.training.progress
-        text = translate("{done:,} of {n:,} runs", done=done, n=total)
+        text = "" if self.training.problem else translate("{done:,} of {n:,} runs", done=done, n=total)
         if seconds := self.training.seconds_left:
             text += ", " + translate("about {time} left", time=span(seconds))
         start = ""

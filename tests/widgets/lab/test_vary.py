@@ -143,3 +143,36 @@ def test_the_skew_slider_starts_where_clients_are_alike(screen):
     s.set(parameter=s.lab.setup.state["controls"]["parameter"]["stops"][0])
     counts = s.lab.setup.preview.groups
     assert (counts.amax(0) - counts.amin(0)).max() <= 1
+
+
+@pytest.mark.long
+def test_curves_are_named_after_what_they_trained(screen):
+    s = screen(DIGITS.changed(aggregate="median"))
+    s.lab.vary("Malicious", [0, 0.2, 25], seeds=1)
+    state = ended(s.lab)
+    assert (state["curves"], state["values"]) == (["Median"], ["0", "20"])
+    s.lab.vary("method", ["FedAvg", "FedProx"], seeds=1)
+    assert "Median" not in ended(s.lab)["curves"]
+    s.set(aggregate="geometric_median")
+    s.lab.vary("method")
+    with pytest.raises(fl.BadInput, match="Method"):
+        ended(s.lab)
+    assert len(s.lab.board.curves["curves"]) == 1
+    s.set(aggregate="median")
+    s.send(op="vary", key="malicious")
+    assert ended(s.lab)["cards"] == state["cards"]
+
+
+@pytest.mark.long
+def test_the_curve_of_earlier_code_keeps_its_points(screen):
+    cell = {"__name__": "__main__"}
+    exec("SIGN = 1\ndef signed(updates, weights):\n    return SIGN * updates.mean(0)", cell)
+    lab = screen(DIGITS.changed(aggregate=cell["signed"])).lab
+    lab.vary("clients", [2], seeds=1)
+    (accuracy,) = ended(lab)["cards"][0][0]["series"][0][1]
+    cell["SIGN"] = -1
+    click(lab, "values", value="2; 3")
+    first, second = (series[1] for series in ended(lab)["cards"][0][0]["series"])
+    assert first == [accuracy, None] and max(second) < accuracy
+    exec(lab.code.source(), cell)
+    assert cell["figure"].data["mean"][:4].dropna().tolist() == [accuracy, *second]

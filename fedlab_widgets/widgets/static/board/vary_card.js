@@ -27,6 +27,7 @@ function makeVaryCard(place, env, vary) {
   const isSlanted = () => 6.5 * zoom * Math.max(...state().values.map(({ length }) => length)) > (box.clientWidth - 50) / state().values.length;
   const xOf = (i, k) => state().places[i] + (isJoined() || plot.is_stacked ? 0 : 0.22 * (k - (state().curves.length - 1) / 2));
   const ends = ([, means, deviations], sign) => means.map((mean, i) => (known(mean) ? mean + sign * (deviations[i] ?? 0) : null));
+  const visibleEnds = (series, sign) => ends(series, sign).map((v) => (known(v) ? Math.min(Math.max(v, u.scales.y.min), u.scales.y.max) : v));
   const floor = (k, i) => plot.series.slice(0, k).reduce((sum, [, means]) => sum + means[i], 0);
   function format(v) {
     if (!known(v)) return "–";
@@ -41,7 +42,7 @@ function makeVaryCard(place, env, vary) {
   }
 
   function whiskers(g, series, k, colour) {
-    const [low, high] = [ends(series, -1), ends(series, 1)];
+    const [low, high] = [visibleEnds(series, -1), visibleEnds(series, 1)];
     low.forEach((_, i) => known(series[2][i]) && line(u, g, [xOf(i, k), xOf(i, k)], [low[i], high[i]], colour, 1.3, []));
   }
   function drawCurve(g, series, k) {
@@ -49,7 +50,7 @@ function makeVaryCard(place, env, vary) {
     const xs = means.map((_, i) => xOf(i, k)), some = (values, at) => at.map((i) => values[i]);
     whiskers(g, series, k, colour);
     for (const at of stretches(means, (i) => isJoined() && known(deviations[i]))) {
-      area(u, g, some(xs, at), some(ends(series, -1), at), some(ends(series, 1), at), colour, 0.18);
+      area(u, g, some(xs, at), some(visibleEnds(series, -1), at), some(visibleEnds(series, 1), at), colour, 0.18);
     }
     for (const at of stretches(means, (i) => isJoined() && known(means[i]))) line(u, g, some(xs, at), some(means, at), colour, 2, look.dash ?? []);
     means.forEach((mean, i) => {
@@ -75,8 +76,9 @@ function makeVaryCard(place, env, vary) {
     whiskers(g, plot.series.at(-1), 0, env.colours.fg);
   }
   function drawGaps(g) {
-    const { gaps, curves, values } = state();
+    const { finished, curves, values } = state();
     const lacks = (k, i) => (plot.is_stacked ? k === curves.length - 1 && !known(plot.series[0][1][i]) : !known(plot.series[k]?.[1][i]));
+    const gaps = state().gaps.map((words, k) => words.map((word, i) => word || (finished[k][i] && lacks(k, i) ? translate("not measured") : "")));
     values.forEach((_, i) => {
       const missing = curves.map((_, k) => k).filter((k) => gaps[k][i] && (place === 0 || lacks(k, i)));
       missing.forEach((k, n) => {
@@ -129,7 +131,7 @@ function makeVaryCard(place, env, vary) {
     }
     return [...plot.series.map(([name, means], k) => entry(isRanking() ? state().values[i] : name, curveLook(k), means[i], means[i])),
       known(plot.constant) && entry(translate("constant"), { colour: "soft", width: 1, dash: [7, 4] }, plot.constant, plot.constant),
-      place === 0 && hasDoubt(plot.series) && entry(translate("like a constant"), { colour: "soft", width: 0, marker: MARKERS[0], hollow: true })];
+      place === 0 && hasDoubt(plot.series) && entry(translate("no better than a constant"), { colour: "soft", width: 0, marker: MARKERS[0], hollow: true })];
   }
   function seedNote() {
     const [fewest, most] = state().trained, n = fewest < most ? `${fewest}–${most}` : most;
@@ -142,7 +144,7 @@ function makeVaryCard(place, env, vary) {
     pick.value = node.dataset.metric = plot.metric ?? "";
     title.hidden = !(pick.hidden = offered.length < 2);
     put(title, plot.title);
-    put(note, [plot.unit !== "%" && translate(plot.unit), place === 0 && translate("against {title}", state()),
+    put(note, [plot.unit !== "%" && translate(plot.unit), place === 0 && state().text && translate("against {title}", state()),
       place === 0 && state().scale === "log" && translate("log scale"), place === 0 && seedNote()].filter(Boolean).join(", "));
     box.ariaLabel = translate("{title}. The arrow keys choose a value, and Enter opens its run.", plot);
     labels.fill(legend().filter(Boolean));
