@@ -197,7 +197,7 @@ class Page:
 
     def close_more(self) -> None:
         """Uncover what More lies over."""
-        lab = self.page.locator(".fedlab-lab:not(:has(> .fl-is-open))")
+        lab = self.page.locator(".fedlab-lab:not(:has(> .fl-is-open, > .fedlab-tools pre))")
         button = lab.locator("[data-lesson=false] .fls-more[aria-expanded=true]")
         if button.count():
             button.first.click()

@@ -101,10 +101,10 @@ function makeSlider(key, id, model, send) {
   return { nodes: [range, ...number.nodes], inputs: [range, ...number.inputs], draw };
 }
 
-// More lies over the board, so it closes when the user turns to that. Beside All settings and in a lesson, it has room.
+// More lies over the board, so it closes when the user turns to that. With All settings, with code and in a lesson, it has room.
 function closeMore(model, node) {
   const lab = node.closest(".fedlab-lab");
-  if (!model.get("expanded") || model.get("state").lesson || !lab || lab.querySelector(".fedlab-screen.fl-is-open")) return;
+  if (!model.get("expanded") || model.get("state").lesson || !lab || lab.querySelector(".fedlab-screen.fl-is-open, .fedlab-tools pre")) return;
   if (document.activeElement?.closest(".fls-fields + .fls-fields, .fedlab-tools")) lab.querySelector(".fls-more").focus({ preventScroll: true });
   model.set("expanded", false);
   model.save_changes();
