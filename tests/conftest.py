@@ -49,6 +49,8 @@ torch.set_num_threads(1)   # without workers, torch has read it already
 os.environ.setdefault("RAY_worker_niceness", "0")
 os.environ["FEDLAB_AUTO_PROCESSES"] = "0"   # tests run side by side already
 # A developer's downloaded datasets must not change a test.
+STATE = tempfile.TemporaryDirectory(ignore_cleanup_errors=True)   # labs note their runs there, not in the home folder
+os.environ["XDG_STATE_HOME"] = STATE.name
 os.environ["FEDLAB_CACHE"] = str(Path(__file__).with_name("absent") / "cache")
 if shell := shutil.which("chromium-headless-shell"):   # for figures and PDF: it starts sooner than a whole Chromium
     os.environ.setdefault("BROWSER_PATH", shell)

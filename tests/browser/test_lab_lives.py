@@ -189,6 +189,7 @@ def test_widgets_that_load_slowly_still_hear_the_kernel(notebook):
         page.button("Start").click()
         page.wait_for("b.dataset.state === 'done' && b.dataset.n === '3'")
         page.page.locator(".flr tbody tr").wait_for(timeout=120_000)
+        page.more()
         page.page.locator(".fl-search input").fill("krum")
         page.page.locator(".fl-search").get_by_role("option").first.wait_for(timeout=120_000)
     finally:

@@ -1,4 +1,7 @@
-"""Notes a lab's settings and runs beside those runs, so that it can restore them after a kernel restart."""
+"""Notes a lab's settings and runs, so that it can restore them after a kernel restart.
+
+The note is in the user's state folder. Programs expect nothing but runs in a folder of runs, and may share that.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from platformdirs import user_state_path
 from pydantic import BaseModel
 
 from ...core.errors import BadInput
@@ -36,7 +40,7 @@ class Curves(BaseModel):
 
 
 class Session(BaseModel):
-    """The settings as JSON, and the runs' folders in the order of their chips. Paths are relative to the file."""
+    """The settings as JSON, and the runs' folders in the order of their chips. Paths start at the lab's folder."""
 
     settings: str = ""
     runs: list[str] = []
@@ -49,14 +53,15 @@ class EarlierSession:
     """The session of the last lab that was opened with the same folder, name and initial settings."""
 
     def __init__(self, lab: Lab, initial: Experiment) -> None:
-        key = hashlib.sha256((lab.name + initial.to_json()).encode()).hexdigest()[:12]
         self._lab, self._folder = lab, Path(lab.out or "runs").expanduser().resolve()
-        self._file = self._folder / f".lab_{key}.json"
+        key = hashlib.sha256(ascii((str(self._folder), lab.name, initial.to_json())).encode()).hexdigest()[:16]
+        self._file = user_state_path("fedlab-widgets", appauthor=False) / "labs" / f"{key}.json"
         self._earlier = Session()
         self._noted: object = None
         self.is_wanted = False
         with suppress(OSError, ValueError):  # the runs can still be opened under Compare
-            self._earlier = Session.model_validate_json(self._file.read_bytes())
+            if self._folder.exists():
+                self._earlier = Session.model_validate_json(self._file.read_bytes())
 
     @property
     def offer(self) -> str:
@@ -82,7 +87,7 @@ class EarlierSession:
         if self._earlier.settings:  # its runs stay under Compare
             self._earlier = Session()
             lab._offer_controls()
-        with suppress(OSError, ValueError):  # a run reports a folder that cannot be written
+        with suppress(OSError, ValueError):  # the lab works without it
             paths = {run.place: os.path.relpath(str(run.path), self._folder) for run in runs}
             session = Session(
                 settings=lab.experiment.to_json(),
@@ -98,7 +103,7 @@ class EarlierSession:
                     settings=[e.to_json() for e in varied.settings],
                     is_shown=varied.is_shown,
                 )
-                self._folder.mkdir(parents=True, exist_ok=True)
+            self._file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             write_whole(self._file, [session.model_dump_json().encode()])
 
     def _restore(self) -> None:

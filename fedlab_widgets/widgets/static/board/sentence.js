@@ -18,6 +18,7 @@ function makeSentence(model, st, env) {
   const restore = action("", () => model.send({ op: "restore" })), offer = action("", () => model.send({ op: "offer" }), { class: "flb-offer" });
   const node = tag("div", { class: "flb-sentence" }, text, " ", tag("p", { class: "flb-follow" }, verdict, " ", repeat, " ", offer, restore));
   const fill = redrawn(text, (parts) => parts.map((part) => (typeof part === "string" ? part : tag("b", { "data-good": part.good ?? null }, part.text))));
+  text.removeAttribute("tabindex");   // the browser gives it the focus only if it scrolls
 
   // The parts of the sentence, and whether it names any effect.
   function sentence() {
