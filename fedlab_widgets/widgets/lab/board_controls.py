@@ -46,7 +46,7 @@ def _repeatable(lab: Lab) -> dict[str, Experiment]:
 
 def repeat(lab: Lab) -> None:
     """Make the selected run and its reference the two values of an axis, with further seeds."""
-    from ..vary.axis import Axis
+    from .vary.axis import Axis
 
     if pair := _repeatable(lab):
         with speaking(lab.language):

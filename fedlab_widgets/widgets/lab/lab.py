@@ -66,8 +66,8 @@ from .setup_panel import SetupPanel
 
 if TYPE_CHECKING:
     from ...studies.sweep_results import Sweep
-    from ..vary.axis import Axis
-    from ..vary.variation import Variation
+    from .vary.axis import Axis
+    from .vary.variation import Variation
 
 HERTZ = 10             # flushes a second, at most
 FULL_SPEED_HERTZ = 4   # during a run that is not slowed down for watching, with which drawing competes
@@ -273,7 +273,7 @@ class Lab(Panels):
         return self.variation if self.variation and self.variation.is_shown else None
 
     def _proposed_axis(self, key: str) -> Axis:
-        from ..vary.axis import Axis
+        from .vary.axis import Axis
 
         if self.busy:
             raise BadInput("A run is in progress. Stop it first, or wait until it ends.")
@@ -282,7 +282,7 @@ class Lab(Panels):
         return Axis.of(self.setup, key)
 
     def _vary(self, axis: Axis, seeds: int, patience: float = PATIENCE) -> None:
-        from ..vary.variation import Variation
+        from .vary.variation import Variation
 
         with self.form.host.mutex:
             self.say_problem("")

@@ -9,8 +9,8 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.lab.board import MAX_RUNS
-from fedlab_widgets.widgets.vary.axis import Axis
-from fedlab_widgets.widgets.vary.draft_choices import DraftChoices
+from fedlab_widgets.widgets.lab.vary.axis import Axis
+from fedlab_widgets.widgets.lab.vary.draft_choices import DraftChoices
 
 pytestmark = pytest.mark.filterwarnings("ignore")
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=5), rounds=2)
@@ -86,7 +86,7 @@ def test_refused_and_diverged_values_are_gaps(screen):
 def test_a_long_job_waits_and_finished_runs_are_reused(screen, tmp_path, monkeypatch):
     s = screen(DIGITS)
     own = s.start()
-    monkeypatch.setattr("fedlab_widgets.widgets.vary.training.Training._forecast", lambda _: 100.0)
+    monkeypatch.setattr("fedlab_widgets.widgets.lab.vary.training.Training._forecast", lambda _: 100.0)
     s.send(op="vary", key="clients")
     assert ended(s.lab)["waiting"] and s.lab.variation.training.progress == (1, 18)
     assert s.lab.sweeps["FedAvg"].data.seconds.tolist() == [own.history.seconds.sum()]

@@ -1,5 +1,5 @@
 // The board while a control is its horizontal axis: the curves' chips, the values, the sentence, the plots and the slider.
-// widgets/vary/page_state.py has the state, and variation.py carries out what is sent.
+// lab/vary/page_state.py has the state, and variation.py carries out what is sent.
 
 function makeVary(model, env) {
   const send = (action, more) => model.send({ op: "curves", action, ...more });

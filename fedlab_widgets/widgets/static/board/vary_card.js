@@ -23,6 +23,7 @@ function makeVaryCard(place, env, vary) {
 
   const state = () => vary.state, isJoined = () => Boolean(state().scale);
   const isRanking = () => !isJoined() && state().curves.length === 1;
+  const inKilobytes = () => plot.unit === "MB" && range()[1] < 1;
   const hasTicks = () => place === 2 || env.layout !== "columns" || !isSlanted();
   const isSlanted = () => 6.5 * zoom * Math.max(...state().values.map(({ length }) => length)) > (box.clientWidth - 50) / state().values.length;
   const xOf = (i, k) => state().places[i] + (isJoined() || plot.is_stacked ? 0 : 0.22 * (k - (state().curves.length - 1) / 2));
@@ -117,7 +118,7 @@ function makeVaryCard(place, env, vary) {
       scales: { x: { time: false, range: () => [-0.5, state().places.at(-1) + 0.5] }, y: { range } },
       axes: [{ ...axis, grid: { show: false }, size: tickHeight, rotate: () => (isSlanted() ? 28 : 0), splits: () => state().places,
         values: () => state().values.map(tick) },
-      { ...axis, size: 44 * zoom, space: 22 * zoom, values: (_, ticks) => ticks.map((v) => (!plot.series.length ? "" : plot.unit === "%" ? percentTick(v / 100) : compact(v))) }] };
+      { ...axis, size: 44 * zoom, space: 22 * zoom, values: (_, ticks) => ticks.map((v) => (!plot.series.length ? "" : plot.unit === "%" ? percentTick(v / 100) : compact(inKilobytes() ? 1e3 * v : v))) }] };
   }
   function legend() {
     const i = vary.at;
@@ -144,7 +145,7 @@ function makeVaryCard(place, env, vary) {
     pick.value = node.dataset.metric = plot.metric ?? "";
     title.hidden = !(pick.hidden = offered.length < 2);
     put(title, plot.title);
-    put(note, [plot.unit !== "%" && translate(plot.unit), place === 0 && state().text && translate("against {title}", state()),
+    put(note, [plot.unit !== "%" && (inKilobytes() ? "kB" : translate(plot.unit)), place === 0 && state().text && translate("against {title}", state()),
       place === 0 && state().scale === "log" && translate("log scale"), place === 0 && seedNote()].filter(Boolean).join(", "));
     box.ariaLabel = translate("{title}. The arrow keys choose a value, and Enter opens its run.", plot);
     labels.fill(legend().filter(Boolean));

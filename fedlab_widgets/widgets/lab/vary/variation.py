@@ -7,16 +7,16 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ...core.errors import BadInput
-from ...core.language import speaking, translate
-from ...core.text import span
-from ...core.types import Stop
-from ...core.user_code.user_objects import refreshed
-from ...experiments.experiment import Experiment
-from ...runs.run import Run
-from ...studies.response.curve import Curve
-from ..lab.run_bar import PATIENCE
-from ..lab.run_changes import data
+from ....core.errors import BadInput
+from ....core.language import speaking, translate
+from ....core.text import span
+from ....core.types import Stop
+from ....core.user_code.user_objects import refreshed
+from ....experiments.experiment import Experiment
+from ....runs.run import Run
+from ....studies.response.curve import Curve
+from ..run_bar import PATIENCE
+from ..run_changes import data
 from . import page_state
 from .axis import Axis
 from .code import as_python
@@ -26,7 +26,7 @@ from .draft_choices import DraftChoices
 from .training import Training
 
 if TYPE_CHECKING:
-    from ..lab.lab import Lab
+    from ..lab import Lab
 
 MOST_CURVES, MOST_SEEDS = 4, 50
 

@@ -11,19 +11,19 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
-from ...core.errors import BadInput
-from ...core.spec.part import parts_in
-from ...core.types import Interrupted, Stop
-from ...core.user_code.user_objects import refreshed, runs_user_code
-from ...experiments.experiment import Experiment
-from ...runs.quick_try import cut
-from ...runs.run import Run
-from ...runs.store.folder_lock import new_folder
-from ...runs.store.stale import same_settings
-from ...studies.response.curve import Curve, Point, points_of, stored_record
-from ...studies.sweep_grid import Grid, by_name, slug
-from ..form.menu_words import in_menu_words
-from ..sweep.sweep_runner import SweepRunner
+from ....core.errors import BadInput
+from ....core.spec.part import parts_in
+from ....core.types import Interrupted, Stop
+from ....core.user_code.user_objects import refreshed, runs_user_code
+from ....experiments.experiment import Experiment
+from ....runs.quick_try import cut
+from ....runs.run import Run
+from ....runs.store.folder_lock import new_folder
+from ....runs.store.stale import same_settings
+from ....studies.response.curve import Curve, Point, points_of, stored_record
+from ....studies.sweep_grid import Grid, by_name, slug
+from ...form.menu_words import in_menu_words
+from ...sweep.sweep_runner import SweepRunner
 from .axis import Axis
 from .draft_choices import DraftChoices
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ...drawing.short_names import elided
-from ...runs.report.run_names import with_number
-from ..form.form_state import USUAL
-from ..form.main_controls import controls
-from ..lab.run_changes import changes
-from ..lab.run_chips import LONGEST
+from ....drawing.short_names import elided
+from ....runs.report.run_names import with_number
+from ...form.form_state import USUAL
+from ...form.main_controls import controls
+from ..run_changes import changes
+from ..run_chips import LONGEST
 from .curve_sweep import CurveSweep
 
 MENUS = ("method", "aggregate", "fairness", "privatise", "encode")

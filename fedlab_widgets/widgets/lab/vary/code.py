@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from ...experiments.experiment import Experiment
-from ...experiments.python_code import (
+from ....experiments.experiment import Experiment
+from ....experiments.python_code import (
     edits,
     expression,
     leads_to,
@@ -14,7 +14,7 @@ from ...experiments.python_code import (
     preamble,
     source_of,
 )
-from ...experiments.supplied import supplied_in
+from ....experiments.supplied import supplied_in
 from .curve_sweep import CurveSweep
 
 

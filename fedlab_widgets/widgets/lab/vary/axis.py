@@ -9,15 +9,15 @@ from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
 
-from ...core.errors import BadInput
-from ...core.language import numerals, translate
-from ...experiments.experiment import Experiment
-from ...studies.response.plots import NO_PRIVACY
-from ..form.main_controls import AXES
+from ....core.errors import BadInput
+from ....core.language import numerals, translate
+from ....experiments.experiment import Experiment
+from ....studies.response.plots import NO_PRIVACY
+from ...form.main_controls import AXES
 from .draft_choices import DraftChoices
 
 if TYPE_CHECKING:
-    from ..lab.setup_panel import SetupPanel
+    from ..setup_panel import SetupPanel
 
 PROPOSED, MOST = 6, 24  # values
 PERCENT = " (%)"  # ends the title of a share

@@ -6,27 +6,27 @@ import math
 from collections.abc import Sequence
 from typing import Any
 
-from ...core.events import Started, Warned
-from ...core.language import translate
-from ...drawing.stage.stage import Stage
-from ...experiments.experiment import Experiment
-from ...experiments.labels import capitalised
-from ...experiments.paths import within
-from ...runs.comparison.contrast import Contrast
-from ...runs.report.client_results import ClientResults
-from ...runs.report.primary_metric import PrimaryMetric
-from ...runs.run import Run
-from ...studies.response.curve import Curve, Point
-from ...studies.response.plots import main_metrics, places, plots_of
-from ..form.main_controls import CONTROLS, controls
-from ..form.menu_words import in_menu_words
-from ..form.partition_preview import Preview
-from ..form.setting_chips import chips
-from ..lab.board import _Shown
-from ..lab.run_changes import changes
-from ..lab.scenes import Scenes, scene_of
-from ..lab.sentence import sentence
-from ..lab.setup_panel import ROWS
+from ....core.events import Started, Warned
+from ....core.language import translate
+from ....drawing.stage.stage import Stage
+from ....experiments.experiment import Experiment
+from ....experiments.labels import capitalised
+from ....experiments.paths import within
+from ....runs.comparison.contrast import Contrast
+from ....runs.report.client_results import ClientResults
+from ....runs.report.primary_metric import PrimaryMetric
+from ....runs.run import Run
+from ....studies.response.curve import Curve, Point
+from ....studies.response.plots import main_metrics, places, plots_of
+from ...form.main_controls import CONTROLS, controls
+from ...form.menu_words import in_menu_words
+from ...form.partition_preview import Preview
+from ...form.setting_chips import chips
+from ..board import _Shown
+from ..run_changes import changes
+from ..scenes import Scenes, scene_of
+from ..sentence import sentence
+from ..setup_panel import ROWS
 from .axis import Axis
 
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from ...core.errors import BadInput
-from ...core.language import language, speaking
-from ...core.threads import aside, ending
-from ...core.types import Interrupted, Stop
-from ...engine.forecast import forecast
-from ..runs.runner import AT_WORK
+from ....core.errors import BadInput
+from ....core.language import language, speaking
+from ....core.threads import aside, ending
+from ....core.types import Interrupted, Stop
+from ....engine.forecast import forecast
+from ...runs.runner import AT_WORK
 from .curve_sweep import CurveSweep
 
 POLL = 0.05

@@ -6,10 +6,10 @@ import copy
 import threading
 from typing import Any, cast
 
-from ...core.errors import BadInput
-from ...experiments.experiment import Experiment
-from ..form.form import Form
-from ..form.main_choices import MainChoices
+from ....core.errors import BadInput
+from ....experiments.experiment import Experiment
+from ...form.form import Form
+from ...form.main_choices import MainChoices
 
 
 class _DraftForm:
