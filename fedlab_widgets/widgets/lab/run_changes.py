@@ -20,7 +20,7 @@ from ...experiments.supplied import hidden_fields, is_supplied
 from ...parts.partition.base import unpooled
 from ...runs.report.differences import settings
 from ...runs.report.run_names import method_name
-from ..form.main_controls import CONTROLS, control_at, controls
+from ..form.main_controls import CONTROLS, control_at, controls, value_text
 from ..kit import field_texts
 
 NAMED = 3   # changes that a sentence lists
@@ -145,12 +145,19 @@ def _change(former: Experiment, e: Experiment, path: str) -> Change:
     if is_supplied(value) and before == after:
         return Change(path, translate("{name} was changed", name=after), after)
     label = translate(CONTROLS[path][0]) if path in CONTROLS else field_texts.label(holder, field)
-    if isinstance(value, Part) or _are_parts(value):
+    if path == "schedule.sampler" and (share := _new_participation(former, e)):
+        name = share
+    elif isinstance(value, Part) or _are_parts(value):
         name = " + ".join(map(field_texts.title, value if isinstance(value, tuple) else [value]))
     else:
         name = labels.capitalised(setting_text(field_texts.key_of(holder, field),
                                                field_texts.short_label(holder, field), shown_at(e, path, value)))
     return Change("fairness" if path.startswith("fairness.") else path, f"{label}: {before} → {after}", name)
+
+
+def _new_participation(former: Experiment, e: Experiment) -> str:
+    before, after = (controls(each, each.stated_clients)["participation"] for each in (former, e))
+    return value_text("participation", after) if after.value not in (None, before.value) else ""
 
 
 def _menus_at(former: Experiment, e: Experiment, path: str) -> set[str]:

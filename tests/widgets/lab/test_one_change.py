@@ -33,6 +33,7 @@ CENTRAL = {"privatise": fl.Gaussian(epsilon=3.0), "aggregate": fl.Mean(weights="
     (CENTRAL, CENTRAL | {"privatise.epsilon": 8}, ["ε 8"]),
     ({}, CENTRAL | {"partition.clients": 20, "rounds": 5}, ["20 clients", "Central DP", "5 rounds"]),
     ({}, {"partition": fl.Dirichlet(clients=20)}, ["Dirichlet", "20 clients"]),
+    ({}, {"schedule.sampler": fl.Fixed(m=5)}, ["Participation 50%"]),
     ({}, {"aggregate.weights": "uniform"}, ["Weights: uniform"]), ({}, {"name": "another"}, []),
     ({"fairness": fl.ParityPenalty()}, {"fairness": fl.ParityPenalty(weight=3)}, ["Penalty weight 3"]),
     ({"aggregate": "median"}, {"method": fl.FedProx(), "aggregate": "mean"}, ["FedProx", "Mean"])])

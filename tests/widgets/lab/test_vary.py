@@ -176,3 +176,9 @@ def test_the_curve_of_earlier_code_keeps_its_points(screen):
     assert first == [accuracy, None] and max(second) < accuracy
     exec(lab.code.source(), cell)
     assert cell["figure"].data["mean"][:4].dropna().tolist() == [accuracy, *second]
+
+
+def test_the_chosen_entry_keeps_its_values(screen):
+    e = DIGITS.changed(partition=fl.Dirichlet(clients=5, alpha=3), method=fl.FedProx(mu=0.3))
+    choices = DraftChoices(screen(e).lab.setup.choices)
+    assert choices.outcome("partition", "dirichlet") == choices.outcome("method", "fedprox") == e

@@ -10,6 +10,7 @@ from ....core.errors import BadInput
 from ....experiments.experiment import Experiment
 from ...form.form import Form
 from ...form.main_choices import MainChoices
+from ...form.main_controls import controls
 
 
 class _DraftForm:
@@ -44,4 +45,10 @@ class DraftChoices(MainChoices):
         reasons = [reason for _, reason in trial.host.waiting.values()] or trial.checks.verdict.problems
         if reasons:
             raise BadInput(str(reasons[0]))
-        return trial.host.experiment
+        own, new = self.host.experiment, trial.host.experiment
+        is_chosen_already = key in _entries(own) and _entries(own) == _entries(new)
+        return own if is_chosen_already else new  # choosing it again would reset the values that the screen shows
+
+
+def _entries(e: Experiment) -> dict[str, Any]:
+    return {key: control.value for key, control in controls(e, None).items() if control.kind == "menu"}
