@@ -65,7 +65,6 @@ class Task(LegacyTask):
 
     slot = "task"
     _for_users: ClassVar[tuple[str, ...]] = ("load", "download", "report", "normalise", "pairs")
-    alphabet: ClassVar[str] = ""   # if its features are the indices of characters, these characters
     has_byte_texts: ClassVar[bool] = False   # whether its features are short texts, as `byte_texts` encodes them
     apart: ClassVar[bool] = False   # whether only parts that were made for it can learn it
     at_sites: ClassVar[bool] = False   # whether its samples are on other machines, as those of `SiteTables` are
@@ -85,6 +84,10 @@ class Task(LegacyTask):
     def default_epochs(self) -> int:
         """The local epochs that "auto" stands for."""
         return 1
+
+    def decoded(self, x: Any) -> str:
+        """The text behind one sample's features, for a client that is opened in the lab; "" if there is none."""
+        return ""
 
     @property
     def suggested_settings(self) -> dict[str, Any]:

@@ -117,11 +117,11 @@ def _texts(world: World, inputs: list[Tensor]) -> list[str]:
     data = world.data
     if inputs[0].dim() != 1 or data.features or data.columns:
         return []
-    if name := getattr(token_source(data) or world.task, "tokenizer", ""):
-        tokenizer = tokenizer_of("task.tokenizer", name)
+    if source := token_source(data):
+        tokenizer = tokenizer_of("task.tokenizer", source.tokenizer)
         return [tokenizer.decode(x.long().tolist(), skip_special_tokens=True) for x in inputs]
-    if alphabet := world.task.alphabet:
-        return ["".join(alphabet[i] for i in x.long().tolist()).replace("\n", "↵") for x in inputs]
+    if all(texts := [world.task.decoded(x) for x in inputs]):
+        return [text.replace("\n", "↵") for text in texts]
     # `from_texts` without a tokenizer gives plain arrays, which do not say that they hold bytes.
     codes = 256 * torch.cat(inputs)
     if not codes.equal(codes.round().clamp(0, 255)):

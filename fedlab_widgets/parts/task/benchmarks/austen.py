@@ -76,7 +76,11 @@ class Austen(TextTask):
                                       description="with a tokenizer: score only the last position and this many "
                                                   "frequent tokens; empty means the true language modelling loss")
 
-    alphabet = CHARACTERS
+    def decoded(self, x: Any) -> str:
+        indices = x.long().tolist()
+        if self.tokenizer:
+            return tokenizer_of("task.tokenizer", self.tokenizer).decode(indices, skip_special_tokens=True)
+        return "".join(CHARACTERS[i] for i in indices)
 
     @property
     def suggested_settings(self) -> dict[str, Any]:
