@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, is_dataclass, replace
 from typing import Any, ClassVar
 
 from .errors import BadInput
+from .spec.problem import Problem
 from .types import View
 
 
@@ -185,7 +186,18 @@ class Warned(Event):
     mark: str = ""             # a clause for the run's row in a comparison, such as "ignores the optimiser"
     caveat: str = ""           # the kind of `Caveat`, if the warning qualifies the run's privacy guarantee
     note: str = ""             # the subject of a `Note`, which needs no action; empty for a warning
-    optional: ClassVar = ("mark", "caveat", "note")
+    fix: str = field(default="", repr=False, compare=False)   # the advice that ends the text, if that was a `Problem`
+    measured: ClassVar = ("fix",)   # earlier versions did not record it
+    optional: ClassVar = ("mark", "caveat", "note", "fix")
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "fix", self.fix or Problem.of(self.text).fix)
+        object.__setattr__(self, "text", str(self.text))
+
+    @property
+    def problem(self) -> Problem:
+        """The text, divided into the finding and its fix."""
+        return Problem(self.text.removesuffix(f"; {self.fix}"), self.fix)
 
     @property
     def topic(self) -> str:

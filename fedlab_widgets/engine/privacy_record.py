@@ -16,6 +16,7 @@ from ..core.events import Branched, Event, RoundEnded, Shown, Started, Warned
 from ..core.spec.data_fields import Shape, shown
 from ..core.spec.guarantee import EXACT_COUNTS, FITTED, GIVEN, REPEATED, SHARED_NOISE, SIDE_CHANNEL, Caveat, Guarantee
 from ..core.spec.part import parts_in, paths_in
+from ..core.spec.problem import Problem
 from ..core.user_code.outside_state import ADVICE
 from ..experiments.experiment import Experiment
 from ..experiments.supplied import is_supplied
@@ -126,7 +127,7 @@ class PrivacyRecord:
             found += unit_caveats(self.experiment)
         for event in self.events:
             if isinstance(event, Warned) and (event.caveat or ADVICE in event.text):
-                found.append(Caveat(event.caveat or SIDE_CHANNEL, event.text))
+                found.append(Caveat(event.caveat or SIDE_CHANNEL, event.problem))
             elif isinstance(event, Branched) and event.changes:
                 found.append(BRANCH)
         return tuple(dict.fromkeys(found))
@@ -165,23 +166,22 @@ def planned_caveats(e: Experiment, revision: int) -> Iterator[Caveat]:
     if not trains_privately(e):
         return
     yield from unit_caveats(e)
-    steps, fitted = dict(data_dependent_steps(e.task)) if is_supplied(e.task) else {}, list[str]()
+    steps = dict(data_dependent_steps(e.task)) if is_supplied(e.task) else {}
+    if "sample counts" in steps:
+        yield _public(steps["sample counts"], "each site joins with --noisy-counts, which needs classes", EXACT_COUNTS)
     if "feature statistics" in steps and e.local.protected_unit != "label" and not e.net.undoes_feature_scaling:
         fix = "declare all scales" if e.task.at_sites else "prepare the data with public values and use fl.from_arrays"
-        fitted.append(f"the feature statistics ({steps['feature statistics']}); to avoid this, {fix}")
+        yield _public(f"the feature statistics ({steps['feature statistics']})", fix)
     if steps and e.local.protected_unit == "label" and dict(e.task).get("stratified"):
-        fitted.append("which samples are held out, although a random split is stratified by their labels")
-    if "sample counts" in steps:
-        fix = "each site joins with --noisy-counts, which needs classes"
-        yield Caveat(EXACT_COUNTS, f"ε treats as public {steps['sample counts']}; to avoid this, {fix}")
+        yield _public("which samples are held out, although a random split is stratified by their labels")
     if "target statistics" in steps and not e.net.own_task:
-        fitted.append(f"the target statistics of the {'training' if trained_task(e, revision) is e.task else 'test'} "
-                      "set; to avoid this, scale the targets with public values and pass scale_targets=False")
+        source = "training" if trained_task(e, revision) is e.task else "test"
+        yield _public(f"the target statistics of the {source} set",
+                      "scale the targets with public values and pass scale_targets=False")
     if "item catalogue" in steps:
-        fitted.append(steps["item catalogue"])
+        yield _public(steps["item catalogue"])
     if steps and (count := e.net.public_rows + e.local.common_rows):
-        fitted.append(f"up to {count:,} training samples, which are set aside and used without noise")
-    yield from (Caveat(FITTED, f"ε treats as public {what}") for what in fitted)
+        yield _public(f"up to {count:,} training samples, which are set aside and used without noise")
     given = [f"{path}.{name}" for path, part in paths_in(e) if part.slot not in ("task", "partition", "evaluate")
              for name, field in type(part).model_fields.items()
              if not field.repr and isinstance(shown(getattr(part, name), type(part), name), Shape)]
@@ -189,3 +189,7 @@ def planned_caveats(e: Experiment, revision: int) -> Iterator[Caveat]:
     if objective and objective.available and isinstance(loss := objective.value.loss, nn.Module) and [*loss.buffers()]:
         given.append("the loss's class weights")
     yield from (Caveat(GIVEN, f"ε treats {what} as public: never take them from the data") for what in given)
+
+
+def _public(what: str, fix: str = "", kind: str = FITTED) -> Caveat:
+    return Caveat(kind, Problem(f"ε treats as public {what}", fix and f"to avoid this, {fix}"))

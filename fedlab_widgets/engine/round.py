@@ -358,7 +358,7 @@ def rounds(plan: Plan, state: State, executor: Executor, stop: Stop = never,
     kinds = {text: kind for kind, text in (NOTHING_SENT, *planned_caveats(e, plan.world.revision))}
     for text in plan.notes:
         subject = text.subject if isinstance(text, Note) else ""
-        yield Warned(0, str(text), caveat=kinds.get(text, ""), note=subject), None
+        yield Warned(0, text, caveat=kinds.get(text, ""), note=subject), None
     if e.local.draws_secret_noise and not executor.remote:   # a site repeats its stored replies
         yield from ((charge, None) for charge in repetitions(known, state.round))
     marked = {event.topic for event in known if isinstance(event, Warned) and event.round <= state.round}

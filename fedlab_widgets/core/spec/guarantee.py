@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import NamedTuple
 
 from ..errors import BadInput
+from .problem import Problem
 
 UNSTATED = "as the part states"
 # The kinds of caveat. Run folders store these words, and tables show them.
@@ -26,12 +27,12 @@ class Caveat(NamedTuple):
     """A fact that qualifies a guarantee. A run records it as a `Warned` event whose `caveat` is the kind."""
 
     kind: str
-    text: str
+    text: str   # a `Problem`, if there is a fix
 
     @property
     def without_fix(self) -> Caveat:
-        """The finding alone, for readers who cannot change the run. A fix follows it as "; to avoid this, …"."""
-        return self._replace(text=self.text.partition("; to ")[0])
+        """The finding alone, for readers who cannot change the run."""
+        return self._replace(text=Problem.of(self.text).text)
 
     @property
     def sentence(self) -> str:

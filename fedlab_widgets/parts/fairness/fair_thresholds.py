@@ -128,8 +128,8 @@ class FairThresholds(Fairness):
         return problems_with_groups(self, plan, favourable=True)
 
     def remarks(self, plan: Plan) -> Iterator[str]:
-        yield Note("fairness = fair_thresholds treats people differently by group: whoever deploys the model must know "
-                   "each person's group and be allowed to use it")
+        yield Note("fairness = fair_thresholds can treat people differently by group: whoever deploys the model must "
+                   "know each person's group and be allowed to use it")
         if objective := self._objective(plan.world):
             yield Note(f"the group thresholds maximise {objective.label}")
         if self.epsilon is None or self.stays:
@@ -208,8 +208,8 @@ class FairThresholds(Fairness):
         names = [repr(name) for name, count in zip(world.data.groups, positives, strict=True) if count <= 0]
         if self.gap == "parity" or not names:
             return ""
-        return (f"the thresholds found no actual positives in {listed(names)}, whose true positive rate they therefore "
-                "cannot equalise; merge small groups, or use gap='parity'")
+        return Problem(f"the thresholds found no actual positives in {listed(names)}, whose true positive rate they "
+                       "therefore cannot equalise", "merge small groups, or use gap='parity'")
 
     def _offsets(self, world: World, cut: Tensor) -> Tensor:
         """The offsets [..., 2] to the class scores, for thresholds from 0 to 1 along the bins."""
@@ -274,7 +274,7 @@ class FairThresholds(Fairness):
         if self.gap == "odds":
             rate, given = "true and false positive rates", "a random choice between two thresholds"
         noisy = "" if self.epsilon is None else f" from counts with Laplace noise (epsilon = {self.epsilon:g})"
-        return (f"after the last round each group was given {given}{noisy}, to close {self.strength:.0%} of "
+        return (f"after the last round we sought for each group {given}{noisy}, to close {self.strength:.0%} of "
                 f"the gap in {rate} {whose[self.scope]} (following Hardt et al., 2016)")
 
 

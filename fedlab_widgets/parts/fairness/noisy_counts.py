@@ -7,6 +7,7 @@ import math
 import torch
 from torch import Tensor
 
+from ...core.spec.problem import Problem
 from ...core.text import listed
 from ...core.world import World
 from .statistic import Sample, Sums, in_cell
@@ -30,8 +31,8 @@ def hidden_groups(world: World, answers: Tensor) -> str:
     names = [repr(name) for name, total in zip(world.data.groups, measured, strict=True) if not total]
     if not names:
         return ""
-    return (f"the privacy noise hides the counts of {listed(names)}, so the mitigation leaves them as they are; use a "
-            "larger epsilon or more data, or merge small groups")
+    return Problem(f"the privacy noise hides the counts of {listed(names)}, so the mitigation leaves them as they are",
+                   "use a larger epsilon or more data, or merge small groups")
 
 
 def label_term(world: World, sample: Sample) -> Tensor:

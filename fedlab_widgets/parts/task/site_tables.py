@@ -75,7 +75,8 @@ class SiteTables(Classification):
 
     @property
     def public_sizes(self) -> str:
-        return "the sizes of each site's training, validation and test sets, and the format of its file"
+        counts = "" if self.noisy_sites == self.clients else " any exact counts by group and label that it reported,"
+        return f"the sizes of each site's training, validation and test sets,{counts} and the format of its file"
 
     @property
     def sites_split_by_rank(self) -> tuple[str, ...]:

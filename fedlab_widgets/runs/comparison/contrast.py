@@ -10,9 +10,8 @@ from functools import cached_property
 from ...core.data.metrics import direction_of
 from ...core.events import Evaluated
 from ...core.language import translate
-from ...disparity.gap_sources import DESCRIPTIONS
 from ...disparity.group_gaps import tiny_groups
-from ..report.predictions import group_counts, group_sizes
+from ..report.predictions import gap_population, group_counts, group_sizes
 from ..report.run_metrics import (
     BALANCED,
     BYTE_COLUMNS,
@@ -216,7 +215,7 @@ def _gap_notes(pair: Pair) -> Iterator[str]:
     events = [event for event in pair.evaluations if group_sizes(event)]
     if len(events) < 2:
         return
-    first, second = (translate(DESCRIPTIONS[event.gap_source], n=sum(group_sizes(event))) for event in events)
+    first, second = map(gap_population, (pair.before.experiment, pair.after.experiment), events)
     if pair.has_same_gap_samples:
         yield translate("Gaps are measured on {samples}.", samples=second)
     else:

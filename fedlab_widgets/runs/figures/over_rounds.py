@@ -19,6 +19,7 @@ from ...drawing.theme import ATOMS, LINES
 from ..report.headline_metric import formatted, headline_of
 from ..report.primary_metric import PrimaryMetric, client_history
 from ..report.run_metrics import guarantee
+from ..report.wider_intervals import counts_persons
 from ..store.lineage import marker, parent_events
 
 if TYPE_CHECKING:
@@ -140,10 +141,11 @@ def _clients(run: Run, rounds: _Rounds, metric: PrimaryMetric, columns: dict[str
         columns[f"{names[i]} (client {i})" if names[i] in columns else names[i]] = line
     lagging = min(last, key=lambda i: metric.sign * last[i])
     samples = next(client["held_out"] for client in started(run).clients if client["client"] == lagging)
+    size = "" if counts_persons(run.experiment) else f", n = {samples:,}"   # the record has only samples
     return [*(Line(rounds.x, line, 1, name=names[i], colour="sky", opacity=0.7, legend=False)
               for i, line in each.items()), Line([], [], 1, name="clients", colour="sky", rank=2),
             Line(rounds.x, rounds["worst_client"], colour="vermillion", rank=3,
-                 name=f"worst client (last: {names[lagging]}, n = {samples:,})")]
+                 name=f"worst client (last: {names[lagging]}{size})")]
 
 
 @_over_parent

@@ -47,7 +47,7 @@ def by_group(run: Run, with_samples: bool = True) -> str:
     metric, values = PrimaryMetric.of(run.events), group_values(run.events)
     each = ", ".join(f"{metric.format(value)} for “{name}”" for name, value in values.items())
     last = last_of_groups(run.events)
-    samples = gap_samples(last) if last and with_samples else ""
+    samples = gap_samples(run.experiment, last) if last and with_samples else ""
     if len(values) == 1 and last and len(group_sizes(last)) > 1:
         return f"Groups cannot be compared, because only one has a result: {each}."
     return f"{metric.title} by group: {each}. {samples}".rstrip() if len(values) > 1 else ""

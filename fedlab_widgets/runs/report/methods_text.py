@@ -14,11 +14,11 @@ from statistics import mean, stdev
 from ...core.data.metrics import NOISE_MARGIN
 from ...core.events import RoundEnded, Started
 from ...core.imports import is_parts_module
+from ...core.language import speaking
 from ...core.messages import UPDATE
 from ...core.spec.bibliography import cited
 from ...core.spec.part import Spec, parts_in
 from ...core.text import listed, span
-from ...disparity.gap_sources import DESCRIPTIONS
 from ...disparity.predictions import Predictions
 from ...disparity.reading import Rate, other_pairs, read, signed, wilson
 from ...engine.forecast import size
@@ -34,10 +34,10 @@ from ..privacy.privacy_guarantees import privacy_guarantees
 from ..store.lineage import changes_between
 from ..store.placement import moved
 from .headline import by_group, early_stop
-from .predictions import favourable_of, group_counts, last_of_groups, private_of
+from .predictions import favourable_of, gap_population, group_counts, last_of_groups, private_of
 from .primary_metric import PrimaryMetric
 from .shortfalls import absences, partial_mitigations
-from .wider_intervals import count_caveat, widened
+from .wider_intervals import count_caveat, counts_persons, widened
 
 ATOMS = ("redundant", "unique", "masked")
 ENDED = {"stopped": "was stopped", "interrupted": "was interrupted", "failed": "failed", "incomplete": "is incomplete"}
@@ -85,7 +85,7 @@ def _sites(run):
     if run.experiment.task.has_noisy_counts:
         yield "All metrics were computed from counts with Gaussian noise, which only the gap's interval includes."
         if run.experiment.local.protects_persons:
-            yield "In these counts, each person is one sample."
+            yield "Each person counts once in them."
         if (margins := history.get(run.metric + NOISE_MARGIN)) is not None:
             yield (f"With about 95% confidence, that noise changed the last {run.metric} by at most "
                    f"{margins.dropna().iloc[-1]:.2g}.")
@@ -208,12 +208,13 @@ def _results(runs, start):
     honest = "honest " if 0 < sum(c["liar"] for c in start.clients) < clients else ""   # see `evaluation.measure`
     averaged = f", the mean over the {honest}clients’ personalised models" if own else ""
     metric = PrimaryMetric.of([start])
-    validation = (f"client metrics were computed on the {n:,} validation samples of "
+    units = "persons" if counts_persons(run.experiment) else "samples"
+    validation = (f"client metrics were computed on the {n:,} validation {units} of "
                   f"{f'{clients:,} clients' if clients > 1 else 'the single client'}{', each with its own model' * own}"
                   if n else "clients had no validation samples")
     if n and run.experiment.partition.splits_columns:
         validation = f"the clients shared {n:,} validation samples"
-    yield f"{metric.title} was measured on the {start.test_rows:,} test samples{averaged}; {validation}."
+    yield f"{metric.title} was measured on the {start.test_rows:,} test {units}{averaged}; {validation}."
     when = f"After round {last['round']:.0f}"
     if run.selected_round:
         rounds = listed(f"{end['round']:.0f}" for end in ends)
@@ -266,7 +267,8 @@ def _disparity(run, start, last, private):
     if _known(last, "parity_gap") and event and (counts := group_counts(event)) is not None:
         favourable = favourable_of(run.experiment.task, start.groups)
         told = read(Predictions(counts[None], start.groups, start.labels, favourable), draws=0)
-        samples = DESCRIPTIONS[event.gap_source].format(n=counts.sum())
+        with speaking("en"):
+            samples = gap_population(run.experiment, event)
         a, b = told.gap.first, told.gap.second
         method = told.gap.method + (" and a Bonferroni correction" if told.gap.comparisons > 1 else "")
         gap = widened(told.gap, start, event)

@@ -10,14 +10,17 @@ import numpy as np
 
 from ...core.errors import BadInput
 from ...core.events import Evaluated, Event, Started
+from ...core.language import translate
+from ...disparity.gap_sources import DESCRIPTIONS, GapSource
 from ...disparity.predictions import ATOMS, Predictions
 from ...disparity.private_tables import Private, reading_of
 from ...engine.build_world import rows_of
+from ...experiments.experiment import Experiment
 from ...experiments.supplied import is_supplied
 from ...parts.evaluate.decomposition import Decomposition
 from ...parts.task.base import Task
 from ...parts.task.benchmarks.shipped import Adult
-from .wider_intervals import count_caveat
+from .wider_intervals import count_caveat, counts_persons
 
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
@@ -112,3 +115,13 @@ def _band(events: Sequence[Event], round: int) -> dict[str, tuple[float, float]]
              for name, value in e.metrics.items() if value is not None}
     band = {atom: (found.get(f"{atom}_lo", math.nan), found.get(f"{atom}_hi", math.nan)) for atom in ATOMS}
     return None if any(math.isnan(end) for ends in band.values() for end in ends) else band
+
+
+def gap_population(e: Experiment | None, event: Evaluated) -> str:
+    """The samples or persons on which an evaluation compares groups, in words."""
+    count = sum(group_sizes(event))
+    if not counts_persons(e):
+        return translate(DESCRIPTIONS[event.gap_source], n=count)
+    if event.gap_source == GapSource.TEST:
+        return translate("{n:,} persons of the test set", n=count)
+    return translate("{n:,} persons of the validation sets", n=count)

@@ -15,10 +15,9 @@ if TYPE_CHECKING:
 
 def partial_mitigations(run: Run) -> Iterator[str]:
     """A sentence for each reason why a fairness mitigation left some groups as they were."""
-    warnings = (event.text for event in run.events if isinstance(event, Warned) and event.mark == PARTIAL)
-    for warning in dict.fromkeys(warnings):
-        finding = warning.rsplit(";", 1)[0]  # a warning ends with its fix
-        yield f"The mitigation did not apply to every group: {finding}."
+    findings = (event.problem.text for event in run.events if isinstance(event, Warned) and event.mark == PARTIAL)
+    for finding in dict.fromkeys(findings):
+        yield f"The mitigation fell short: {finding}."
 
 
 def absences(run: Run) -> Iterator[str]:

@@ -14,7 +14,6 @@ from ...core.data.metrics import NOISE_MARGIN
 from ...core.events import Evaluated, Event, Failed, RoundEnded, Started, Stopped, evaluated_until, evaluation_at_stop
 from ...core.language import numerals, translate
 from ...disparity.criteria import CRITERIA, RATES
-from ...disparity.gap_sources import DESCRIPTIONS
 from ...disparity.group_gaps import FEW, Gap, Rate, largest_gap, tiny_groups, too_small, wilson
 from ...disparity.reading import signed
 from ...engine.early_stopping import Monitor, selects_model
@@ -23,9 +22,9 @@ from ..comparison.constant import likeness_to_constant
 from ..comparison.record import Record
 from .gaps import compared_groups, lagging_client, signed_gaps
 from .headline_metric import ON_TEST_SET, formatted, headline_of, last_evaluation
-from .predictions import favourable_of, group_counts, group_sizes
+from .predictions import favourable_of, gap_population, group_counts, group_sizes
 from .primary_metric import PrimaryMetric, client_values
-from .wider_intervals import design_effect, widened
+from .wider_intervals import counts_persons, design_effect, widened
 
 FEW_SAMPLES = 50   # below this, an accuracy is always given with its interval
 
@@ -96,7 +95,7 @@ def _convergence(experiment: Experiment, events: Sequence[Event]) -> Summary:
     note = "; ".join(filter(None, (interval, note, _beside(headline.note, last))))
     about = (translate("On {n:,} test samples.", n=_tested(start, last)) if headline.about == ON_TEST_SET else
              translate(headline.about))
-    if experiment.task.has_noisy_counts and experiment.local.protects_persons:
+    if counts_persons(experiment):
         about = translate("On {n:,} persons of the test set.", n=_tested(start, last))
     direction = "" if headline.higher_is_better else translate("Lower is better.")
     shared = Headline(f"shared_{metric.name}", "").value(last.metrics)
@@ -159,7 +158,7 @@ def disparity_summary(experiment: Experiment, events: Sequence[Event], criterion
         favourable = favourable_of(experiment.task, start.groups)
         subset, gaps = signed_gaps(table[None], start.groups, favourable, criterion)
         if gaps:
-            return _group_gap(gaps, start, last, favourable, criterion, subset)
+            return _group_gap(experiment, gaps, start, last, favourable, criterion, subset)
     if start.clients and all(client.get("held_out") == 0 for client in start.clients) and not last.by_group:
         return Summary(text=translate("Clients have no validation samples, so they cannot be compared."))
     if (parity := last.metrics.get("parity_gap")) is not None and math.isfinite(parity):
@@ -170,15 +169,14 @@ def disparity_summary(experiment: Experiment, events: Sequence[Event], criterion
         named = {translate("group “{name}”", name=name): value for name, value in groups.items()}
         summary = _spread(translate("{metric} by group", metric=metric.title), named, metric)
         tiny = tiny_groups(dict(zip(start.groups, last.group_sizes or (), strict=False)))
-        return summary._replace(text=_joined(summary.text, _unjudged(tiny), gap_samples(last)))
+        return summary._replace(text=_joined(summary.text, _unjudged(tiny), gap_samples(experiment, last)))
     if experiment.partition.splits_columns:
         return Summary(text=translate("All clients hold the same samples, so they cannot be compared."))
     return _clients(start, last, metric)
 
 
-def gap_samples(last: Evaluated) -> str:
-    count = sum(group_sizes(last))
-    return translate("On {samples}.", samples=translate(DESCRIPTIONS[last.gap_source], n=count)) if count else ""
+def gap_samples(experiment: Experiment, last: Evaluated) -> str:
+    return translate("On {samples}.", samples=gap_population(experiment, last)) if any(group_sizes(last)) else ""
 
 
 def _unjudged(groups: Sequence[str]) -> str:
@@ -188,8 +186,8 @@ def _unjudged(groups: Sequence[str]) -> str:
                      groups=", ".join([*groups[:5], "…"] if groups[5:] else groups))
 
 
-def _group_gap(gaps: Sequence[Gap], start: Started, last: Evaluated, favourable: int | None, criterion: str,
-               subset: str) -> Summary:
+def _group_gap(experiment: Experiment, gaps: Sequence[Gap], start: Started, last: Evaluated, favourable: int | None,
+               criterion: str, subset: str) -> Summary:
     gap = widened(gaps[0], start, last, criterion)
     present = {rate.group: rate for each in gaps for rate in (each.first, each.second)}
     small = too_small(gaps) + [group for group in start.groups if group not in present]
@@ -207,12 +205,14 @@ def _group_gap(gaps: Sequence[Gap], start: Started, last: Evaluated, favourable:
     widest = 100 * largest_gap([*present.values()])   # as in the history
     largest = translate("The largest is {points:.1f} points.", points=widest) if widest > abs(gap.points) + 0.05 else ""
     chance = "" if gap.clear else translate("With {n:,} samples, this could be chance.", n=gap.first.n + gap.second.n)
-    if design_effect(start) > 1:
+    if counts_persons(experiment):
+        chance = "" if gap.clear else translate("This could be chance or noise.")
+    elif design_effect(start) > 1:
         chance = translate("The interval counts the samples of one ID as one.")
     return Summary(translate("Accuracy gap") if favourable is None else translate(CRITERIA[criterion].gap),
                    translate("{points} points", points=points),
                    translate("{first} − {second}, 95% CI {low} to {high}", low=low, high=high, **rates),
-                   _joined(what, gap_samples(last), pair, largest, chance, _unjudged(small)))
+                   _joined(what, gap_samples(experiment, last), pair, largest, chance, _unjudged(small)))
 
 
 def _clients(start: Started, last: Evaluated, metric: PrimaryMetric) -> Summary:

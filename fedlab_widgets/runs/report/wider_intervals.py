@@ -20,6 +20,11 @@ def design_effect(start: Started) -> float:
     return samples if samples > NEGLIGIBLE else 1.0
 
 
+def counts_persons(e: Experiment | None) -> bool:
+    """Whether evaluations count each person once, instead of each sample."""
+    return e is not None and e.task.has_noisy_counts and e.local.protects_persons
+
+
 def count_caveat(e: Experiment, start: Started) -> str:
     """What rules out the usual intervals, as a noun phrase, or ""."""
     if e.task.has_noisy_counts:

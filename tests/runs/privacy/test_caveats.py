@@ -195,3 +195,10 @@ def test_predictions_use_the_scale_that_the_run_began_with(revision, rows, tmp_p
 def test_a_given_scale_is_kept():
     e = regression("arrays").changed(**{"task.target_mean": (400,), "task.target_std": (50,)})
     assert session.ready(e, None, "cpu")[0].world.data.target_std == (50,)
+
+
+def test_a_stored_caveat_keeps_its_fix_apart_from_its_finding(tmp_path):
+    run = fl.run(BASE.changed(task=fl.from_frame(FRAME, "y"), **DP_SGD), tmp_path / "run", progress=False)
+    (caveat,) = fl.privacy_guarantees(fl.open_run(run.path))[0].caveats
+    assert caveat.text.text in run.methods_text() and caveat.text.fix not in run.methods_text()
+    assert caveat.text.fix in str(run.privacy_report())
