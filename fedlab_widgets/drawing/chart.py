@@ -85,6 +85,7 @@ class Axis:
         low, high = sorted(self.limits)
         if self.log and high >= 5 * low:   # a shorter axis needs the evenly spaced ticks below
             powers = range(math.floor(math.log10(low)), math.ceil(math.log10(high)) + 1)
+            powers = powers[::math.ceil(len(powers) / (most + 3))]
             at = [k * 10.0 ** power for power in powers for k in ((1,) if high >= 100 * low else (1, 2, 5))]
             return [(v, f"{v:g}") for v in at if low <= v <= high]
         unit = 10.0 ** math.floor(math.log10((high - low) / most))

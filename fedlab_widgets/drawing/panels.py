@@ -19,7 +19,7 @@ from .theme import SOFT
 GAP, BELOW = 0.05, 46   # between columns, as a fraction of the width; pixels under a row, for its axis
 
 
-def plotly_panels(charts: Mapping[str, Chart], across: int = 0) -> go.Figure:
+def plotly_panels(charts: Mapping[str, Chart], across: int = 0, tall: int = 200) -> go.Figure:
     """The charts under their titles, by default up to three across, or two in a printed column. A row has one y axis.
     """
     figure = _joined(charts)
@@ -27,7 +27,7 @@ def plotly_panels(charts: Mapping[str, Chart], across: int = 0) -> go.Figure:
     note = " ".join(dict.fromkeys(line if all(line in each for each in said.values()) else f"{title}: {line}"
                                   for title, lines in said.items() for line in lines if line))
     across = across or (2 if len(charts) == 4 else min(len(charts), 3))
-    figure.update_layout(_layout(charts, note, across, 200, 90),
+    figure.update_layout(_layout(charts, note, across, tall, 90),
                          meta={"column": _layout(charts, note, min(across, 2), 110, 56)})
     return keys(figure, 700, figure.layout.height, 13)
 

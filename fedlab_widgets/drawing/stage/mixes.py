@@ -72,7 +72,7 @@ def in_words(mix: Mix) -> list[str]:
     """Each client's share of its commonest class or, of two classes, of the one that is rarer overall."""
     values, names = _fractions(mix), shortened(mix.names, 30)
     shown = [np.sum(mix.counts, 0).argmin()] * len(values) if len(names) == 2 else values.argmax(1)
-    return [f"{names[i]}: {row[i]:.0%}" if names[i].isdigit() else f"{names[i]} {row[i]:.0%}"
+    return [f"“{names[i]}” {row[i]:.0%}" if names[i].isdigit() else f"{names[i]} {row[i]:.0%}"
             for i, row in zip(shown, values, strict=True)]
 
 

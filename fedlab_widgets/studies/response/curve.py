@@ -51,12 +51,16 @@ class Point:
         return [row["reason"] for row in self.rows if row["status"] == "failed"]
 
     @property
+    def has_error(self) -> bool:
+        """Whether a run raised an error, instead of diverging."""
+        return any(is_retried("failed", reason) for reason in self._failures)
+
+    @property
     def gap(self) -> str:
         """The label for missing results, such as "diverged", or ""."""
         if not self._failures:
             return translate("refused") if self.refusal else ""
-        has_error = any(is_retried("failed", reason) for reason in self._failures)
-        word = translate("failed") if has_error else translate("diverged")
+        word = translate("failed") if self.has_error else translate("diverged")
         return f"{len(self._failures)}/{len(self.rows)} {word}" if self.records else word
 
     @property

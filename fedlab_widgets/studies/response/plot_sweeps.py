@@ -19,7 +19,9 @@ from .curve import Curve, points_of
 from .plots import Plot, Series, places, plots_of
 
 UPRIGHT_NAMES = 3
+TALL = 100  # pixels of a plot, so that three fit a laptop's window
 COLOURS = {"redundant": "orange", "unique": "blue", "masked": "purple"}
+Position = tuple[float, float]
 
 
 def plot_sweeps(sweeps: Sweep | Mapping[str, Sweep], metrics: Sequence[str] | None = None) -> Figure:
@@ -58,7 +60,8 @@ def plot_sweeps(sweeps: Sweep | Mapping[str, Sweep], metrics: Sequence[str] | No
     ]
     data = pd.DataFrame(rows, columns=["metric", "unit", "series", "value", "mean", "std"])
     note = " ".join(dict.fromkeys(_notes(plots, curves)))
-    figure = plotly_panels({plot.title: _chart(plot, values, title, note) for plot in plots}, across=1)
+    charts = {plot.title: _chart(plot, values, title, note) for plot in plots}
+    figure = plotly_panels(charts, across=1, tall=TALL)
     if not places(values)[1] and len(values) > UPRIGHT_NAMES:  # slanted names take the room of the title
         figure.update_xaxes(tickangle=-20, ticktext=[*map(literal, values)], title_text="")
     return Figure("sweeps", figure, data)
@@ -89,9 +92,11 @@ def _chart(plot: Plot, values: Sequence[str], title: str, note: str) -> Chart:
     at, scale = places(values)
     ticks = [(x, fill(value, 9, break_long_words=False)) for x, value in zip(at, values, strict=True)]
     x = Axis((-0.5, max(at) + 0.5), title + " (log scale)" * (scale == "log"), ticks)
-    ends = [end[1] for series in plot.series for bar in _error_bars(series, at) for end in bar]
+    ends = [end[1] for series in plot.series for bar in _error_bars(plot, series, at) for end in bar]
     means = [mean for series in plot.series for mean in series.mean]
     y = Axis.around([*means, *ends, plot.constant], plot.unit, zero=plot.from_zero)
+    if plot.log_limits:
+        y = Axis(plot.log_limits, "log scale", log=True)
     marks = [*(_stack(plot, at) if plot.is_stacked else _lines(plot, at, is_joined=bool(scale)))]
     if math.isfinite(plot.constant):
         marks.append(Line(x.limits, [plot.constant] * 2, 1, (7, 4), colour="soft", name="constant prediction"))
@@ -109,9 +114,10 @@ def _notes(plots: Sequence[Plot], curves: Sequence[Curve]) -> Iterator[str]:
         yield from (f"{curve.name or 'Runs'} at {value}: {gap}." for value, gap in gaps.items())
 
 
-def _error_bars(series: Series, at: Sequence[float]) -> list[tuple[tuple[float, float], tuple[float, float]]]:
+def _error_bars(plot: Plot, series: Series, at: Sequence[float]) -> list[tuple[Position, Position]]:
+    floor = plot.log_limits[0] if plot.log_limits else -math.inf
     points = zip(at, series.mean, series.std, strict=True)
-    return [((x, mean - std), (x, mean + std)) for x, mean, std in points if math.isfinite(std)]
+    return [((x, max(mean - std, floor)), (x, mean + std)) for x, mean, std in points if math.isfinite(std)]
 
 
 def _lines(plot: Plot, at: Sequence[float], is_joined: bool) -> Iterator[Mark]:
@@ -119,7 +125,7 @@ def _lines(plot: Plot, at: Sequence[float], is_joined: bool) -> Iterator[Mark]:
         colour, symbol = style(k)["colour"], SYMBOLS[k % len(SYMBOLS)]
         nudge = 0.0 if is_joined else 0.2 * (k - (len(plot.series) - 1) / 2)
         xs = [x + nudge for x in at]
-        yield Segments(_error_bars(series, xs), 1.5, colour=colour)
+        yield Segments(_error_bars(plot, series, xs), 1.5, colour=colour)
         points = [*zip(xs, series.mean, series.doubtful, strict=True)]
         for is_known, stretch in groupby(points, lambda point: math.isfinite(point[1])):
             if is_known and is_joined:
@@ -141,4 +147,4 @@ def _stack(plot: Plot, at: Sequence[float]) -> Iterator[Mark]:
             opacity = 0.2 if part.doubtful[i] else 0.8
             colour = COLOURS[part.name]
             yield Band(sides, [floor] * 2, [top] * 2, colour=colour, opacity=opacity, name=part.name, legend=not n)
-    yield Segments(_error_bars(total, at), 1.5)
+    yield Segments(_error_bars(plot, total, at), 1.5)

@@ -16,6 +16,7 @@ from ..sweep_chart import positions
 from .curve import Curve, Point
 
 NO_PRIVACY = "no DP"  # stands for an infinite epsilon, so it follows the numbers of an axis
+WIDE_RATIO = 30  # between an error's largest and smallest mean, from which a linear axis hides all but the largest
 
 
 class Series(NamedTuple):
@@ -31,7 +32,8 @@ class Series(NamedTuple):
 class Plot:
     """One metric with a series for each curve or, if it `is_stacked`, the parts of the last curve and their total.
 
-    Values are in the `unit`. `constant` is the value of a constant prediction.
+    Values are in the `unit`. `constant` is the value of a constant prediction. With `log_limits`, the vertical axis
+    is logarithmic.
     """
 
     metric: str
@@ -41,6 +43,7 @@ class Plot:
     from_zero: bool = False
     is_stacked: bool = False
     constant: float = math.nan
+    log_limits: tuple[float, float] | None = None
 
 
 def places(values: Sequence[str]) -> tuple[list[float], str]:
@@ -110,11 +113,20 @@ def _lines(curves: Sequence[Curve], values: Sequence[str], name: str) -> Plot:
     series = [_series(curve.name, _points(curve, values), [name], metric.factor) for curve in curves]
     records = _records(curves)
     constant = next((record.metric.baseline for record in records if record.metric.name == name), math.nan)
-    return Plot(name, translate(metric.label), metric.unit, series, constant=metric.factor * constant)
+    plot = Plot(name, translate(metric.label), metric.unit, series, constant=metric.factor * constant)
+    return plot if metric.unit or metric.higher_is_better else replace(plot, log_limits=_log_limits(plot))
+
+
+def _log_limits(plot: Plot) -> tuple[float, float] | None:
+    means = [mean for series in plot.series for mean in series.mean if math.isfinite(mean)]
+    if not means or not 0 < WIDE_RATIO * min(means) < max(means):
+        return None
+    shown = [*means, plot.constant] if plot.constant > 0 else means
+    return min(shown) / 2, max(shown) * 2
 
 
 def _bytes(curves: Sequence[Curve], values: Sequence[str], name: str, title: str) -> Plot:
-    return replace(_lines(curves, values, name), title=translate(title), unit="MB", from_zero=True)
+    return replace(_lines(curves, values, name), title=translate(title), unit="MB", from_zero=True, log_limits=None)
 
 
 def _decomposition(curves: Sequence[Curve], values: Sequence[str]) -> Plot:

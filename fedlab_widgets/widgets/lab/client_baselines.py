@@ -34,7 +34,7 @@ KEPT = 16  # baselines in memory
 class Training:
     """The baselines that one run lacks, and how their training stands."""
 
-    run: Run
+    settings: Experiment  # of that run
     experiments: list[Experiment]
     seconds: float
     problem: str = ""
@@ -74,7 +74,7 @@ class ClientBaselines:
         if refreshed(e) != e:
             raise BadInput(translate("Your code has changed since “{name}” was trained.", name=e.name))
         if self._training is None:
-            self._training = Training(run, missing, sum(_seconds(run, baseline) for baseline in missing))
+            self._training = Training(e, missing, sum(_seconds(run, baseline) for baseline in missing))
             if self._training.seconds <= UNASKED_SECONDS:
                 self.toggle()
         return self._training
@@ -95,7 +95,7 @@ class ClientBaselines:
 
     def stop_unless(self, run: Run | None) -> None:
         """Give up the training for any other run, so that it does not slow down the next one."""
-        if self._training and self._training.run is not run:
+        if self._training and (run is None or self._training.settings != run.experiment):
             self._training.stop.set()
             self._training = None
 

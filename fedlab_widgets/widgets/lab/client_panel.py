@@ -27,6 +27,11 @@ class Request(NamedTuple):
     run: Run | None
     settings: Experiment | None
 
+    @property
+    def key(self) -> tuple[object, ...]:
+        """Equal for requests with the same answer. A resumed run has more events."""
+        return self.client, self.settings, self.run and (self.run.path, len(self.run.events))
+
 
 class ClientPanel:
     """Sends the open client's samples and scores. `follow` is polled, and leaves the work to a thread.
@@ -50,7 +55,7 @@ class ClientPanel:
         self._settings = settings
         self._where = where
         self._client: int | None = None
-        self._answered: Request | None = None
+        self._answered: tuple[object, ...] = ()
         self._is_due = False  # whether to answer even the same request again
         self._is_closed = False
         self._samples: list[dict[str, Any]] = []
@@ -68,7 +73,7 @@ class ClientPanel:
         if client is None:
             return
         request = Request(client, run, None if run else self._settings())
-        if self._is_due or request != self._answered:
+        if self._is_due or request.key != self._answered:
             self._is_due = False
             self._thread = aside(self._answer, request, language())
 
@@ -93,8 +98,8 @@ class ClientPanel:
 
     def _answer(self, request: Request, spoken: str) -> None:
         with speaking(spoken):
-            if request != self._answered:
-                self._answered = request
+            if request.key != self._answered:
+                self._answered = request.key
                 self._send(request, [{"key": "loading", "note": translate("Loading the samples …")}])
                 self._samples = _or_problem(self._sample_sections, request)
             self._send(request, _or_problem(self._score_sections, request) + self._samples)

@@ -10,6 +10,7 @@ from ...core.errors import BadInput
 from ...core.language import numerals, translate, translate_label
 from ...disparity.group_gaps import Rate, wilson
 from ...experiments.experiment import Experiment
+from ...experiments.methods.recipes import has_centralised_decay
 from ...runs.comparison.pair import Pair
 from ...runs.comparison.record import Record
 from ...runs.comparison.rule import Effect, quantile
@@ -38,11 +39,14 @@ def score_section(run: Run, client: int, baselines: ClientBaselines) -> dict[str
         return section | {"note": translate("The baselines have no score on the same validation samples.")}
     samples = next(each["held_out"] for each in record.start.clients if each["client"] == client)
     rows = {translate("Alone"): alone, translate("Federated"): record, translate("Centralised"): centralised}
+    notes = [*_conditions(run.experiment, record, client, samples)]
+    if centralised.experiment and has_centralised_decay(centralised.experiment):
+        notes.append(translate("The centralised learning rate decays."))
     return section | {
         "verdict": effect.verdict,
         "answer": _answer(effect, samples / design_effect(record.start)),
         "scores": [_score(name, each, client, samples) for name, each in rows.items()],
-        "note": " ".join([*_conditions(run.experiment, record, client, samples), *_on_test_set(alone, record)]),
+        "note": " ".join([*notes, *_on_test_set(alone, record)]),
     }
 
 
@@ -60,7 +64,8 @@ def _obstacle(e: Experiment, record: Record, client: int) -> str:
     if e.task.has_noisy_counts:
         return translate("Clients report noisy counts, so their scores are not compared.")
     if all(each["client"] != client for each in record.start.clients):
-        return translate("It is not an evaluation client. Increase evaluate.clients to score it.")
+        text = "Only {some:,} clients were scored. Under All settings, set Evaluation clients to {n:,} and start again."
+        return translate(text, some=len(record.start.clients), n=client_count(e))
     if not record.headlines[-1].predicts or client not in client_scores(record, record.reported_round):
         return translate("The run has no score for this client; it may have too few validation samples.")
     return ""

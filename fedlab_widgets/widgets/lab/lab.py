@@ -311,6 +311,7 @@ class Lab(Panels):
             self.variation.close()
         self.variation.follow()
         self.setup.varied = self.variation.axis.key if self.variation.is_shown else ""
+        self.setup.struck = self.variation.replaced_menus if self.variation.is_shown and not self.board.edited else []
         (self.screen.add_class if self.variation.is_shown else self.screen.remove_class)("fl-varied")
 
     def _source(self) -> str:

@@ -69,6 +69,7 @@ class SetupPanel(anywidget.AnyWidget):
     lines: traitlets.Dict = traitlets.Dict().tag(sync=True)   # key -> featured value -> what that entry does
     axes: traitlets.List = traitlets.List().tag(sync=True)   # the keys of the controls that can be varied now
     varied = traitlets.Unicode().tag(sync=True)   # the key of the control that is the plots' axis
+    struck: traitlets.List = traitlets.List().tag(sync=True)   # those of the menus that its present value replaces
     loaded = traitlets.Bool(False)
 
     def __init__(self, form: Form, devices: DevicePicker, reveal: Callable[[str], None],

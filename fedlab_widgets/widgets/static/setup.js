@@ -143,6 +143,7 @@ function makeField(key, kind, model, send) {
     vary.title = translate("Plot the results against {name}", { name: key === "privatise" ? "ε" : control.label });
     Object.assign(vary, { hidden: !model.get("axes")?.includes(key), disabled: locked, ariaPressed: String(isAxis) });
     node.dataset.varied = isAxis ? translate("varied") : "";
+    node.dataset.struck = !isAxis && Boolean(model.get("struck")?.includes(key));
     node.dataset.unused = !isAxis && control.value === null && ["–", "∞"].includes(control.text) && key !== "clients";
     word.title = word.ariaLabel = made.inputs.at(-1).ariaLabel = control.label;
     made.draw(control, settled);
@@ -241,7 +242,7 @@ function render({ model, el }) {
   const focus = (message) => requestAnimationFrame(() => fields[message.focus]?.focus());   // More may have to open
   const visit = () => Object.values(fields).forEach((field) => field.visit?.());
   const news = ["change:state", "change:cells", "change:lines", "change:menus", "change:featured", "change:notes", "change:expanded",
-    "change:axes", "change:varied"];
+    "change:axes", "change:varied", "change:struck"];
   model.on("change:unmarked", visit);
   news.forEach((name) => model.on(name, draw));
   model.on("msg:custom", focus);

@@ -142,7 +142,7 @@ def test_a_table_has_its_own_columns_and_units():
 @pytest.mark.parametrize(
     ("changes", "reason"),
     [
-        ({"evaluate.clients": 1}, "not an evaluation client"),
+        ({"evaluate.clients": 1}, "Evaluation clients"),
         ({"local.lr": 100, "rounds": 30, "task": fl.Parkinsons(), "partition": fl.IID(clients=2)}, "diverged"),
         ({"method": fl.Centralised()}, "is centralised"),
         ({"method": fl.LocalOnly()}, "no local-only"),

@@ -182,3 +182,23 @@ def test_the_chosen_entry_keeps_its_values(screen):
     e = DIGITS.changed(partition=fl.Dirichlet(clients=5, alpha=3), method=fl.FedProx(mu=0.3))
     choices = DraftChoices(screen(e).lab.setup.choices)
     assert choices.outcome("partition", "dirichlet") == choices.outcome("method", "fedprox") == e
+
+
+def test_a_share_must_be_whole_clients_of_each_curve(screen, refused):
+    s = screen(DIGITS)
+    axis = Axis.of(s.lab.setup, "malicious").with_values([20, 40])
+    s.set(clients=4)
+    refused(lambda: axis.experiment("40", DraftChoices(s.lab.setup.choices)), "40", "4 clients")
+    s.set(clients=51)
+    assert axis.experiment("40", DraftChoices(s.lab.setup.choices)).attack.liars == 0.4
+
+
+@pytest.mark.long
+def test_a_huge_error_gets_a_logarithmic_axis(screen):
+    task = fl.from_arrays([[i / 200] for i in range(200)], [i / 7 for i in range(200)])
+    lab = screen(DIGITS.changed(task=task, net=fl.Logistic(), attack=fl.SignFlip(scale=1000))).lab
+    lab.vary("malicious", [0, 40], seeds=2)
+    error, _, cost = (plots[0] for plots in ended(lab)["cards"])
+    low, high = error["log_limits"]
+    assert low > 0 and all(low < mean < high for mean in error["series"][0][1]) and cost["log_limits"] is None
+    assert fl.plot_sweeps(lab.sweeps).figure.layout.yaxis.type == "log"

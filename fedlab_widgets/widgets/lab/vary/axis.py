@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from ..setup_panel import SetupPanel
 
 PROPOSED, MOST = 6, 24  # values
-PERCENT = " (%)"  # ends the title of a share
+ROUNDING = 1.0  # percentage points by which whole clients may miss a share
 FEWEST_SAMPLES = 10  # of the average client, for a proposed number of clients
 USUAL_NUMBERS: dict[str, Sequence[float]] = {
     "clients": (2, 5, 10, 20, 50, 100),
@@ -43,10 +43,11 @@ class Axis:
     """
 
     key: str
-    title: str
+    name: str
     values: Mapping[str, Any]
     entries: Mapping[str, str] = field(default_factory=dict)
     clients: int = 0
+    unit: str = ""
 
     @classmethod
     def of(cls, setup: SetupPanel, key: str) -> Axis:
@@ -57,14 +58,18 @@ class Axis:
             raise BadInput(f"control = {key!r:.60} cannot be varied with these settings; choose one of {setup.axes}")
         key = AXES[key]
         control = setup.state["controls"][key]
-        axis = cls(key, control["label"] + PERCENT * (control["unit"] == "%"), {})
-        if control["unit"] == "%" and setup.preview:
-            axis = replace(axis, clients=len(setup.preview.sizes))
+        axis = cls(key, control["label"], {})
+        if control["unit"] == "%":
+            axis = replace(axis, unit="%", clients=len(setup.preview.sizes) if setup.preview else 0)
         if control["kind"] != "menu":
             return axis.with_values(_proposed_numbers(key, control, setup))
         entries = {label: value for value, label, _ in setup.menus[key]}
         proposed = [value for value in entries.values() if value in (*setup.featured[key], control["value"])]
         return replace(axis, entries=entries).with_values(proposed[:MOST])
+
+    @property
+    def title(self) -> str:
+        return f"{self.name} ({self.unit})" if self.unit else self.name
 
     @property
     def reference(self) -> str:
@@ -80,8 +85,7 @@ class Axis:
         """A value in words that stand on their own: "Median", "Malicious: 20%"."""
         if self.entries or not self.key or value == NO_PRIVACY:
             return f"{self.title}: {value}" if self.entries.get(value) == "" else value
-        name = self.title.removesuffix(PERCENT)
-        return f"{name}: {numerals(value)}{'%' * (name != self.title)}"
+        return f"{self.name}: {numerals(value)}{self.unit}"
 
     def with_values(self, given: str | Iterable[Any]) -> Axis:
         """The axis with other values: numbers, or the names of a menu's entries. Raises BadInput for invalid ones."""
@@ -122,8 +126,7 @@ class Axis:
         except ValueError:
             number = math.nan
         if self.clients and 0 <= number <= 100:
-            count = max(round(self.clients * number / 100), number > 0)
-            return float(f"{100 * count / self.clients:.3g}")
+            return _whole_share(number, self.clients)
         if not self.clients and (0 <= number < math.inf or number == math.inf and self.key == "epsilon"):
             return number
         words = {"setting": self.title, "word": word[:60], "example": self.text}
@@ -135,7 +138,15 @@ class Axis:
             return self.values[name]
         if name == NO_PRIVACY:
             return choices.outcome("privatise", "")
-        return choices.outcome(self.key, self.values[name])
+        value, clients = self.values[name], choices.clients
+        if self.clients and clients and abs(_whole_share(value, clients) - value) > ROUNDING:
+            raise BadInput(translate("{share}% of {n:,} clients is not a whole number.", share=name, n=clients))
+        return choices.outcome(self.key, value)
+
+
+def _whole_share(percent: float, clients: int) -> float:
+    count = max(round(clients * percent / 100), percent > 0)
+    return float(f"{100 * count / clients:.3g}")
 
 
 def _proposed_numbers(key: str, control: Mapping[str, Any], setup: SetupPanel) -> Sequence[float]:

@@ -75,13 +75,21 @@ def stage_state(e: Experiment | None, run: Run | None) -> dict[str, Any]:
     return {"scene": scenes.latest(), "run": {"metric": metric, "results": results.of_rounds()[-1:]}}
 
 
+def replaced_menus(axis: Axis, settings: Experiment, e: Experiment | None) -> list[str]:
+    """The top bar's other menus whose entry does not apply at a value."""
+    if e is None or not axis.key:
+        return []
+    before, after = controls(settings, None), controls(e, None)
+    return [key for key in ROWS[0] if key != axis.key and after[key].kind == "menu" and after[key] != before[key]]
+
+
 def brought(axis: Axis, settings: Experiment, e: Experiment | None) -> str:
     """What a value has set that the controls do not show, such as the attack of malicious clients."""
     if e is None or not axis.key:
         return ""
     before, after = controls(settings, None), controls(e, None)
-    menus = [key for key in ROWS[0] if key != axis.key and after[key].kind == "menu"]
-    words = [f"{translate(CONTROLS[key][0])} → {after[key].text}" for key in menus if after[key] != before[key]]
+    menus = replaced_menus(axis, settings, e)
+    words = [f"{translate(CONTROLS[key][0])} → {after[key].text}" for key in menus]
     varied = before[axis.key].path  # the page hides its chip
     shown = [chip for chip in chips(settings) if not within(varied, chip.path)]
     words += [chip.text for chip in chips(e) if chip not in shown]
@@ -116,6 +124,8 @@ def sentence_state(axis: Axis, curves: Sequence[Curve], settings: Sequence[Exper
 def _notes(point: Point, e: Experiment) -> list[str]:
     """Why runs are missing, and where the others did not train as their settings say."""
     notes = [f"{capitalised(point.gap)}: {in_menu_words(point.reason, e).rstrip('.')}."] if point.gap else []
+    if point.has_error:
+        notes.append(translate("Click the curve's name to see the traceback."))
     events = (event for record in point.records.values() for event in record.events)
     warnings = [event.text for event in events if isinstance(event, Warned) and not (event.note or event.caveat)]
     return notes + [translate("Note: {text}.", text=in_menu_words(text, e)) for text in warnings[-1:]]

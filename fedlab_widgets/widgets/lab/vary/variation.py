@@ -44,6 +44,7 @@ class Variation:
         is_shown: Whether the board shows the curves, and not a single run.
         experiment: That of the value on the stage, unless it is refused.
         run: Its first run, once that has ended.
+        replaced_menus: The keys of the other menus that this value sets.
     """
 
     def __init__(self, lab: Lab, axis: Axis, seeds: int, patience: float = PATIENCE) -> None:
@@ -51,6 +52,7 @@ class Variation:
         self.is_shown = True
         self.run: Run | None = None
         self.experiment: Experiment | None = None
+        self.replaced_menus: list[str] = []
         self._value = ""  # of the slider, once the user has moved it
         self._duplicate: CurveSweep | None = None  # found by the training thread, and removed by the lab's
         self._metrics: list[str] = []  # of the plots, once the user has chosen one
@@ -243,6 +245,7 @@ class Variation:
         if self._is_new("stage", (value, value in last.cells, last.folder(value))):
             self.experiment, self.run = last.cells.get(value), last.run(value)
             self._lab.board.curve_stage = page_state.stage_state(self.experiment, self.run)
+            self.replaced_menus = page_state.replaced_menus(self.axis, last.settings, self.experiment)
             news["brought"] = page_state.brought(self.axis, last.settings, self.experiment)
         return news
 

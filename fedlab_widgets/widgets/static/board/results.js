@@ -96,7 +96,8 @@ function makeResults(st, env) {
   function describe(id) {
     const result = found.get(id);
     if (!result) return [];
-    const margin = known(result.margin) ? ` ± ${size(result.margin, 1)}` : "", name = env.view.rival?.run.name;
+    const margin = known(result.margin) ? ` (${translate("error up to {size}", { size: size(result.margin, 1) })})` : "";
+    const name = env.view.rival?.run.name;
     const own = translate("{metric} {value}, on {n} validation samples", { n: count(result.samples),
       metric: isGap ? translate("Parity gap") : st.metricName(), value: valueText(result, 1) + margin });
     if (!result.before) return [own];

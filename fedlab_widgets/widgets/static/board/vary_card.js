@@ -35,7 +35,16 @@ function makeVaryCard(place, env, vary) {
     const formats = { "%": () => percent(v / 100), points: () => plain(v, 1), MB: () => amount(v), bits: () => plain(v, 3) };
     return formats[plot.unit]?.() ?? significant(v);
   }
+  function powersOfTen() {
+    const [low, high] = plot.log_limits.map(Math.log10), step = Math.ceil((high - low) / 4);
+    return [0, 1, 2, 3].map((n) => Math.ceil(low) + n * step).filter((power) => power <= high).map((power) => 10 ** power);
+  }
+  function tickText(v) {
+    if (plot.log_limits) return v < 0.01 || v > 1e3 ? v.toExponential(0) : compact(v);
+    return plot.unit === "%" ? percentTick(v / 100) : compact(inKilobytes() ? 1e3 * v : v);
+  }
   function range() {
+    if (plot.log_limits) return plot.log_limits;
     const all = [...plot.series.flatMap((series) => [ends(series, -1), ends(series, 1)]), [plot.constant]];
     if (plot.from_zero) return fromZero(all, 1);
     const [low, high] = padded(all, false);
@@ -115,10 +124,11 @@ function makeVaryCard(place, env, vary) {
       font: `${11 * zoom}px system-ui, sans-serif` };
     const tick = (value) => (!hasTicks() ? "" : value.length > 19 && isSlanted() ? `${value.slice(0, 18)}…` : value);
     return { ...size(), legend: { show: false }, cursor: { show: false }, padding: [(place || isJoined() ? 7 : 14) * zoom, 4, 0, 0], series: [{}, {}], hooks: { draw: [paint] },
-      scales: { x: { time: false, range: () => [-0.5, state().places.at(-1) + 0.5] }, y: { range } },
+      scales: { x: { time: false, range: () => [-0.5, state().places.at(-1) + 0.5] }, y: { range, distr: plot.log_limits ? 3 : 1 } },
       axes: [{ ...axis, grid: { show: false }, size: tickHeight, rotate: () => (isSlanted() ? 28 : 0), splits: () => state().places,
         values: () => state().values.map(tick) },
-      { ...axis, size: 44 * zoom, space: 22 * zoom, values: (_, ticks) => ticks.map((v) => (!plot.series.length ? "" : plot.unit === "%" ? percentTick(v / 100) : compact(inKilobytes() ? 1e3 * v : v))) }] };
+      { ...axis, size: 44 * zoom, space: 22 * zoom, values: (_, ticks) => ticks.map((v) => (plot.series.length ? tickText(v) : "")),
+        ...(plot.log_limits && { splits: powersOfTen, filter: (_, ticks) => ticks }) }] };
   }
   function legend() {
     const i = vary.at;
@@ -145,13 +155,14 @@ function makeVaryCard(place, env, vary) {
     pick.value = node.dataset.metric = plot.metric ?? "";
     title.hidden = !(pick.hidden = offered.length < 2);
     put(title, plot.title);
-    put(note, [plot.unit !== "%" && (inKilobytes() ? "kB" : translate(plot.unit)), place === 0 && state().text && translate("against {title}", state()),
+    put(note, [plot.log_limits && translate("log scale"),
+      plot.unit !== "%" && (inKilobytes() ? "kB" : translate(plot.unit)), place === 0 && state().text && translate("against {title}", state()),
       place === 0 && state().scale === "log" && translate("log scale"), place === 0 && seedNote()].filter(Boolean).join(", "));
     box.ariaLabel = translate("{title}. The arrow keys choose a value, and Enter opens its run.", plot);
     labels.fill(legend().filter(Boolean));
     node.style.setProperty("--flb-ticks", `${tickHeight()}px`);
     const data = [state().places, state().places.map(() => null)];
-    if (shape === (shape = [zoom, state().values].join())) return u.setData(data), u.setSize(size());
+    if (shape === (shape = [zoom, state().values, plot.log_limits].join())) return u.setData(data), u.setSize(size());
     u?.destroy();
     u = new uPlot(options(), data, box);
   }
