@@ -125,6 +125,7 @@ _LATER = {"Ray": ".engine.ray_executor", "check_part": ".contracts",
                            "View", "World", "call_model", "client_batches", "hidden_features", "slot",
                            "training_batches", "Participation", "Statistic", "implements"), ".parts.extension"),
           "RequestModel": ".experiments.wishes.request_model",
+          "clear_features": ".engine.features",
           "SearchSpace": ".contrib.capacity.search_space",
           **dict.fromkeys(("email_network", "shipped_table"), ".readers.shipped_tables"),
           "Algorithm": ".experiments.methods.algorithm", "source": ".experiments.methods.source",
@@ -141,7 +142,7 @@ _FRONT = """Experiment Evaluation run open_run list_runs sweep compare tune repr
     difference leaderboard source open_sweep Lab SweepPanel catalogue part check_part BadInput Problem Method
     FedALA FedBABU FedDF FedLC FedNTD FedRoD LGFedAvg PerFedAvg PFedMe PowerOfChoice SplitFed
     from_arrays from_datasets from_file from_folder from_frame Adult Digits Mnist Cifar10
-    Logistic MLP CNN ResNet18 HuggingFace Lora IID Dirichlet Shards Natural SGD Adam AdamW PrivateSGD
+    Logistic MLP CNN ResNet18 Pretrained HuggingFace Lora IID Dirichlet Shards Natural SGD Adam AdamW PrivateSGD
     Lockstep Fixed Poisson Mean Median TrimmedMean Krum TopK Quantise SecureSum Gaussian LocalNoise SignFlip LabelFlip
     Backdoor Reweigh Ray Buffer ByGroup FairThresholds FineTune KeepLayers Momentum
     aggregate attack correct distribute encode evaluate fairness local net network partition personalise privatise probe

@@ -316,6 +316,7 @@ from .parts.net.lenet import LeNet as LeNet
 from .parts.net.logistic import Logistic as Logistic
 from .parts.net.mlp import MLP as MLP
 from .parts.net.model_file import ModelFile as ModelFile
+from .parts.net.pretrained import Pretrained as Pretrained
 from .parts.net.reference_cnn import ReferenceCNN as ReferenceCNN
 from .parts.net.resnet import ResNet18 as ResNet18
 from .parts.net.shared_weights import SharedWeights as SharedWeights

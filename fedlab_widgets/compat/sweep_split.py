@@ -47,8 +47,9 @@ def _same_input(task: Any, stored: dict[str, Any], run: Path) -> bool:
 
 def _as_stored(task: Any, stored: dict[str, Any]) -> Any:
     fields = dict(task)
-    if fields.get("ids_of_copies") and "ids_of_copies" not in stored:
-        task = task.model_copy(update={"ids_of_copies": False})
+    for name, default in {"ids_of_copies": False, "image_bits": 0, "byte_texts": False}.items():
+        if fields.get(name) and name not in stored:
+            task = task.model_copy(update={name: default})
     if stored.get("stratified"):   # only the scale of long-tailed features may have changed since
         is_current = stored.get("sha256") == fields.get("sha256")
         return task if is_current else task.model_copy(update={"sha256": stored["sha256"]})

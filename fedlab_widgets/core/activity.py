@@ -15,7 +15,7 @@ from typing import Any, Literal, NamedTuple, TypeVar
 from .types import Interrupted, Stop, never
 
 T = TypeVar("T")
-Work = Literal["training", "aggregating", "evaluating", "generating"]
+Work = Literal["training", "aggregating", "evaluating", "generating", "computing features"]
 
 
 class Loop(NamedTuple):
@@ -76,6 +76,11 @@ def track(items: Iterable[T], work: Work, total: int | None = None) -> Iterable[
     if (activity := _CURRENT.get()) is None:
         return items
     return activity._track(items, work, total or (len(items) if isinstance(items, Sized) else 0))
+
+
+def is_watched() -> bool:
+    """Whether anybody displays the loops of this thread."""
+    return _CURRENT.get() is not None
 
 
 def awaiting(sites: dict[str, str]) -> None:

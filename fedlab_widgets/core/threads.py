@@ -95,6 +95,21 @@ def one_thread() -> Iterator[None]:
             torch.set_num_threads(before)
 
 
+@contextmanager
+def all_threads() -> Iterator[None]:
+    """Inside `one_thread`, use as many threads again as the user's own code would."""
+    before = torch.get_num_threads()
+    with ThreadPoolExecutor(1) as pool:   # a new thread has the common number
+        common = pool.submit(torch.get_num_threads).result()
+    if before == 1:
+        torch.set_num_threads(common)
+    try:
+        yield
+    finally:
+        if before == 1:
+            stay_on_one_thread()
+
+
 def on_one_thread(steps: Generator[T, None, None]) -> Generator[T, None, None]:
     """Advance a generator under `one_thread`. Between its items the caller has, and may change, their own number."""
     try:

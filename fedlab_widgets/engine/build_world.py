@@ -9,7 +9,7 @@ from collections.abc import Hashable, Iterable
 from contextlib import AbstractContextManager
 from dataclasses import replace
 from functools import lru_cache
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 from weakref import WeakSet
 
 import torch
@@ -49,6 +49,9 @@ from .model_outputs import with_activation, with_head
 from .model_probe import explained, probed
 from .sample_owners import owners_of, owners_of_test_set
 
+if TYPE_CHECKING:
+    from .features import Features
+
 _LOADING = threading.RLock()   # who comes second waits, instead of reading the same rows beside the first
 _KEPT: WeakSet[KeptRows] = WeakSet()
 DATA_SHARE = 0.9   # of a GPU's free memory that data may take
@@ -74,8 +77,13 @@ class Common(NamedTuple):
 def rows_of(task: Task) -> Data:
     """The rows of a task; those of the last two are kept."""
     with _LOADING:
-        code = is_custom_class(task) and code_fingerprint(type(task))
-        return _rows(task, (code, _source(task), *file_fingerprints(task).values())).get()
+        return _rows(task, data_version(task)).get()
+
+
+def data_version(task: Task) -> Hashable:
+    """Tells apart equal tasks that would load different data."""
+    code = is_custom_class(task) and code_fingerprint(type(task))
+    return code, _source(task), *file_fingerprints(task).values()
 
 
 def _source(task: Task) -> Hashable:
@@ -143,7 +151,8 @@ def counted(partition: Partition, data: Data) -> tuple[int, int]:
 
 @lru_cache(maxsize=2)
 def _partitioned(task: Task, partition: Partition, seed: int, dtype: torch.dtype, place: torch.device, public_rows: int,
-                 asked: Common, validation: float | None, code: Hashable) -> tuple[Data, Data, Data, Shards]:
+                 asked: Common, validation: float | None, code: Hashable,
+                 features: Features | None) -> tuple[Data, Data, Data, Shards]:
     """The data sorted by client, the public and the common samples, and the shards. `code` only keys the cache."""
     if place.type != "cpu":   # a GPU holds one split at a time
         forget_worlds()
@@ -155,10 +164,14 @@ def _partitioned(task: Task, partition: Partition, seed: int, dtype: torch.dtype
         if partition.pools:
             counted(partition, loaded)   # refuses clients that hold columns
         clients, holdings = counted(dividing, loaded)
-        for_rows(loaded, dtype, place)
+        if not features:
+            for_rows(loaded, dtype, place)
         owner = owners_of(dividing, loaded, key)
         data = replace(dividing.seen(loaded, owner, key), unlabelled=None)
         data = replace(data, test_client=owners_of_test_set(dividing, loaded, data), test_index=None)
+    if features:   # only now, so that the clients are the same for every model
+        loaded, data = features.in_place_of_inputs(loaded, data)
+        for_rows(loaded, dtype, place)
     data = data if validation is None else replace(data, validation=validation, held_out=None)
     if data.validation and data.is_validation is not None:
         field = "task.validation" if validation is None else "evaluate.validation"
@@ -190,7 +203,7 @@ def _partitioned(task: Task, partition: Partition, seed: int, dtype: torch.dtype
 
 @lru_cache(maxsize=4)
 def _world(task: Task, net: Net, partition: Partition, seed: int, precision: str, place: torch.device,
-           asked: Common, validation: float | None, code: Hashable, warm: bool) -> World:
+           asked: Common, validation: float | None, code: Hashable, warm: bool, features: Features | None) -> World:
     if precision == "float64" and place.type == "mps":
         raise BadInput(Problem("precision = float64 is not supported by Apple GPUs (device = 'mps')",
                                "use precision=float32 or device=cpu", "precision", [{"precision": "float32"}]))
@@ -199,7 +212,7 @@ def _world(task: Task, net: Net, partition: Partition, seed: int, precision: str
     mixed = precision in HALF
     dtype = torch.float32 if mixed else getattr(torch, precision)
     data, few, common, shards = _partitioned(task, partition, seed, dtype, place, net.public_rows, asked,
-                                             validation, code)
+                                             validation, code, features)
     with caused_by("net task"):
         module = build(net, few, seed, warm=warm)
     move(module, place, dtype)
@@ -234,18 +247,23 @@ def trained_task(e: Experiment, revision: int) -> Task:
 def world_of(experiment: Experiment, device: torch.device, revision: int = REVISION, warm: bool = True) -> World:
     """The world of an experiment. Recent data splits and built-in models are cached; a user's model is built anew.
 
-    Without `warm`, the model's pretraining is skipped: such a world is for checks, not for a run.
+    Without `warm`, the model's pretraining and a backbone's pass are skipped: such a world is only for checks.
     """
     e, task = experiment, trained_task(experiment, revision)
     if task.at_sites:
         sites: Any = task
         simulated = world_of(e.model_copy(update={"task": sites.stand_in()}), torch.device("cpu"), revision)
         return sites.placed(replace(simulated, planned_rounds=None))
+    features = None
+    if e.net.backbone:   # outside the lock, since it can take minutes
+        from .features import ready_features
+
+        features = ready_features(e, torch.device(device), warm)
     make = _world.__wrapped__ if runs_user_code(e.net) else _world
     code = (_source(e.task), *class_fingerprints(e.task, e.partition).values(),
             *file_fingerprints(e.task, e.net).values())
     rest = (e.net, e.partition, e.seed, e.precision, torch.device(device), Common.of(e, revision),
-            e.evaluate.validation, code, warm or not implements(e.net, "warm"))
+            e.evaluate.validation, code, warm or not implements(e.net, "warm"), features)
     with _LOADING:
         world = make(task, *rest)
         if world.data.target_std and runs_user_code(e.net):

@@ -58,7 +58,7 @@ def reading_of(task: Arrays) -> Reading | None:
         return name
 
     source = located(source)
-    for argument in ("test", "validation"):
+    for argument in ("test", "validation", "table"):
         if origin and isinstance(keywords.get(argument), str) and keywords[argument] in origin.paths:
             keywords[argument] = located(keywords[argument])
     return Reading(reader, source, keywords, absent, origin is not None and origin.fields == dict(task))

@@ -11,7 +11,7 @@ SUPPLIED: dict[tuple[str, str], tuple[str, ...]] = {
     ("task", "arrays"): (), ("task", "texts"): (), ("task", "datasets"): (), ("task", "objective"): (),
     ("partition", "indices"): (), ("net", "torch_module"): (), ("local", "training_function"): ("batch",),
     ("aggregate", "aggregation_function"): ("weights",), ("aggregate", "flower_strategy"): (),
-    ("task", "site_tables"): (), ("net", "model_file"): (),
+    ("task", "site_tables"): (), ("net", "model_file"): (), ("net", "own_backbone"): (),
     ("task", "interactions"): ("k", "primary_metric"), ("partition", "flower_partitioner"): ("shuffle",)}
 
 

@@ -29,6 +29,7 @@ from ..core.tensor_file import PIECE
 from ..core.types import State, Stop, never
 from ..core.user_code.user_errors import UserFrames
 from ..core.user_code.user_objects import runs_user_code
+from ..engine import features
 from ..engine.build_world import _rows, forget_worlds, pick_device
 from ..engine.executors import Executor
 from ..engine.workers import inside, pool
@@ -125,7 +126,8 @@ class Runs:
         shipment = Shipment([base for base in bases if runs_user_code(*parts_in(base))],
                             [*bases, *(array for _, named in rows for array in named.values())])
         each = max(pool.BASE, psutil.Process().memory_info().rss) + 3 * shipment.size
-        begin = partial(_begin, shipment.key, rows, cluster.local() if cluster else self.executor, self.chunk)
+        blocks = features.blocks_for(bases, device)
+        begin = partial(_begin, shipment.key, rows, blocks, cluster.local() if cluster else self.executor, self.chunk)
         unsent, reason, shown = deque(waiting), "interrupted", dict[str, dict]()
         active: dict[pool.Worker, tuple[Job, RunFolder, ExitStack]] = {}
         with cluster.actors(count) if cluster else pool.borrowed(count, device, each) as workers:
@@ -218,12 +220,13 @@ class _Scratch(RunFolder):
         return ready
 
 
-def _begin(key: str, rows: list, executor: Executor | None, chunk: int | None, job: Job, files: dict[str, Any],
-           device: str) -> tuple:
+def _begin(key: str, rows: list, blocks: dict, executor: Executor | None, chunk: int | None, job: Job,
+           files: dict[str, Any], device: str) -> tuple:
     if inside.HERE.kept.get("key") != key:   # cached data refer to the user's objects of an earlier shipment
         forget_worlds()
         _rows.cache_clear()
-    held = []
+    features.hold(blocks)
+    held: list[Any] = [blocks]
     for task, named in rows:
         arrays.put_rows(task, named)
         held.append(arrays.rows_of(task))

@@ -472,8 +472,9 @@ class Run:
 
         Args:
             x: A data frame or file with the columns of the training table, features in the task's form (arrays, a
-                Dataset or a DataLoader), or a list of texts for a prompt. After a join, a list or dict of the tables.
-                Scale images for a built-in dataset first, with its `normalise`.
+                Dataset or a DataLoader), a list of texts, or image files, folders and PIL images. A folder's images
+                are sorted by path. After a join, a list or dict of the tables. Scale arrays of pixels for a built-in
+                dataset first, with its `normalise`.
             client: The ID or name of the client whose personalised model and thresholds are used.
             group: The name of each sample's group. Required with `fl.FairThresholds`, unless x has the sensitive
                 column.

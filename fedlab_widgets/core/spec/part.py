@@ -176,6 +176,7 @@ class Part(Spec):
     scenario: ClassVar[Any]    # a `Scenario` in which the part matters; the lab's menus feature it; not inherited
     in_menu: ClassVar[str]     # "first" to feature it without a scenario, "no" if it needs its recipe; not inherited
     needs_classes: ClassVar[bool] = False   # whether it works only on tasks with one class label per sample
+    needs_raw_inputs: ClassVar[Any] = False   # whether it changes or reconstructs inputs, so that features will not do
     uses_unlabelled: ClassVar[bool] = False   # whether it learns from the samples whose labels are hidden
     tag: ClassVar[str] = ""   # its group in the menu: one of the slot's `menu_groups`
     menu_groups: ClassVar[dict[str, str]] = {}   # the groups of a slot's menu, and when to use each

@@ -32,6 +32,7 @@ class Backdoor(Attack):
     Source: Bagdasaryan et al. (2020) (model replacement); Gu et al. (2017) (the trigger).
     """
 
+    needs_raw_inputs = True
     needs_classes = True
     access: ClassVar[str] = "own row"
     scenario = attack_on_mean(

@@ -5,15 +5,18 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import Callable
 from functools import wraps
-from typing import Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 import torch
 from torch import nn
 
 from ...core.data.client_data import Data
-from ...core.spec.part import Part
+from ...core.spec.part import Part, parts_in
 from ...core.user_code.fingerprint import PACKAGE
 from ...core.user_code.module_copy import own_copy
+
+if TYPE_CHECKING:
+    from .pretrained import Pretrained
 
 
 def _copying(build: Callable[..., Any]) -> Callable[..., Any]:
@@ -78,6 +81,11 @@ class Net(Part):
     def frozen_base(self) -> Net | None:
         """Return the model inside this one whose weights are never trained, if there is one."""
         return None
+
+    @property
+    def backbone(self) -> Pretrained | None:
+        """Return the frozen model whose features this one gets in place of the task's inputs, if there is one."""
+        return next((inner.backbone for inner in parts_in(self) if isinstance(inner, Net) and inner.backbone), None)
 
     def warm(self, module: nn.Module, data: Data) -> None:
         """Modify the module's weights in place before the first round. Torch is already seeded.

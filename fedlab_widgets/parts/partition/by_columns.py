@@ -36,6 +36,7 @@ class ByColumns(Partition):
     """
 
     label = "By columns (vertical)"
+    needs_raw_inputs = True
     tag = "other features"
     splits_columns = True
     needs_rows: ClassVar[bool] = True   # the trained model cannot be rebuilt without the data's column names

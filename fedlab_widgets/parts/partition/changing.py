@@ -118,6 +118,10 @@ class Drift(Changing):
     lag: int = Field(0, ge=0, le=100, title="largest lag", description="changes by which the last clients lag behind")
     of: Inner = auto_field(IID(clients=10))
 
+    @property
+    def needs_raw_inputs(self) -> bool:
+        return self.kind != "labels"
+
     def shards_in(self, phase: int, shards: Shards, data: Data, seed: int) -> Shards:
         owner = shards.owners()[0] if shards.holder is None else shards.holder
         changes = (phase - owner % (self.lag + 1)).clamp(min=0)

@@ -31,6 +31,7 @@ class Distorted(OtherFeatures):
 
     relabels = True
     label = "Mixed distortions"
+    needs_raw_inputs = True
 
     kinds: int = Field(3, ge=1, le=4, description="number of transformations per client, out of four")
     of: Inner = auto_field(IID(clients=10))

@@ -33,6 +33,7 @@ class Domains(OtherFeatures):
     adaptation benchmarks such as Digit-Five, whose domains are separate datasets.
     """
 
+    needs_raw_inputs = True
     target: Literal["plain", "inverted", "turned", "blurred", "noisy"] = Field(
         "turned", description="the domain of client 0 and of the test set")
     of: Inner = auto_field(IID(clients=5))

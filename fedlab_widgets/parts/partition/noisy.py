@@ -26,6 +26,7 @@ class Noisy(OtherFeatures):
     """
 
     label = "Feature noise"
+    needs_raw_inputs = True
 
     sigma: float = Field(1.0, ge=0, le=100, description="standard deviation of the last client's noise")
     of: Inner = auto_field(IID(clients=10))

@@ -24,6 +24,7 @@ class Rotated(OtherFeatures):
 
     in_menu = "first"
     label = "Rotated images"
+    needs_raw_inputs = True
 
     turns: int = Field(4, ge=2, le=4,
                        description="number of rotations: 2 for 0 and 90 degrees, 4 for all multiples of 90")

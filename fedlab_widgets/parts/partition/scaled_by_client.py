@@ -28,6 +28,7 @@ class ScaledByClient(OtherFeatures):
     """
 
     label = "Per-client scaling"
+    needs_raw_inputs = True
 
     of: Inner = auto_field(IID(clients=10))
 

@@ -36,6 +36,7 @@ class GradientInversion(Probe):
     Raises BadInput for fields out of range and for text models. Source: Geiping et al. (2020).
     """
 
+    needs_raw_inputs = True
     needs_classes = True
     when = "to test whether an update reveals a training sample"
     score = "rebuilt_psnr"

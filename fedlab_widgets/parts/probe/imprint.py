@@ -35,6 +35,7 @@ class Imprint(Probe):
     """
 
     label = "Imprint attack"
+    needs_raw_inputs = True
     when = "to show that large batches do not protect against a malicious server"
     score = "imprint_rows"
     score_words = ("samples recovered", "The number of the client's samples that were recovered from one update.")

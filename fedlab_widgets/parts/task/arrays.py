@@ -27,6 +27,7 @@ from ...readers import splits
 from ...readers.client_names import CLIENT_NAMES, names_as_arrays, names_for_spec, names_in_arrays
 from ...readers.dependent_samples import has_copies, has_windows, leak_note, split_keys
 from ...readers.held_out_clients import TEST_CLIENT, client_codes
+from ...readers.images.photos import DIGESTS, PhotoSet, photo_inputs
 from ...readers.report import REPORTS, Report
 from ...readers.unlabelled import is_unlabelled, links, marker_notes
 from . import array_fields, simulated_sites
@@ -45,6 +46,7 @@ class Rows(dict):
     # Each registers the rows that an earlier version made of the same input, and returns their fingerprint.
     read_as_earlier: tuple[Callable[[], str], ...] = ()
     earlier: dict[str, Rows] | None = None
+    photos: PhotoSet | None = None   # if this process has read them from image files
 
 
 _ROWS: WeakValueDictionary[str, Rows] = WeakValueDictionary()
@@ -95,6 +97,11 @@ class Arrays(Supervised):
                                 description="whether the IDs mark only equal samples, as with split_by_id=True")
     noisy_counts: bool = Field(False, title="noisy counts", json_schema_extra=OMIT_DEFAULT,
                                description="for simulated sites: whether each evaluation gets the noise of real ones")
+
+    image_bits: int = Field(0, ge=0, le=16, title="image bits", json_schema_extra=OMIT_DEFAULT,
+                            description="the bits in use in 16-bit image files; 0 if there were none")
+    byte_texts: bool = Field(False, title="byte texts", json_schema_extra=OMIT_DEFAULT,
+                             description="whether the features are the bytes of short texts")
 
     _own: _Own = PrivateAttr(_Own())
 
@@ -158,6 +165,32 @@ class Arrays(Supervised):
         if not held:
             return data
         return with_validation_samples(data, held | {"x": _floats(held["x"]), "y": self.scaled(held["y"]).to(y.dtype)})
+
+    @property
+    def has_byte_texts(self) -> bool:
+        return self.byte_texts
+
+    @property
+    def image_format(self) -> dict[str, Any] | None:
+        if len(self.shape) != 4 or not self.made_by.startswith("fl.from_folder"):
+            return None
+        return {"shape": [*self.shape[1:]], "bits": self.image_bits, "range": [-1, 1]}
+
+    def originals(self, data):
+        rows = rows_of(self)
+        if DIGESTS not in rows:
+            return super().originals(data)
+        return photo_inputs(rows[DIGESTS], self._test_mask().numpy(), self.image_bits, lambda: rows.photos)
+
+    @property
+    def caches_features(self) -> bool:
+        photos = rows_of(self).photos
+        return self.keep_rows or bool(photos and photos.may_cache)
+
+    def external_files(self) -> dict[str, str]:
+        """The fingerprint of any original images. The task's own covers only the resized ones."""
+        digests = _ROWS.get(self.sha256, {}).get(DIGESTS)
+        return {} if digests is None else {f"an image of task = {self.title!r}": hashlib.sha256(digests).hexdigest()}
 
     def table_schema(self):
         return schema_of(self)
@@ -443,7 +476,7 @@ def _floats(x: torch.Tensor) -> torch.Tensor:
     return x.float().div_(127.5).sub_(1) if x.dtype == torch.uint8 else x
 
 
-def rows_of(task: Arrays) -> dict[str, np.ndarray]:
+def rows_of(task: Arrays) -> Rows:
     """The rows behind a task, by field name. Raises BadInput when this process does not have them."""
     if not has_rows(task):
         raise BadInput(f"task = {task.title!r}: the data with fingerprint {task.sha256[:12]}… are not loaded; call "
@@ -482,6 +515,8 @@ def _keep(fingerprint: str, rows: dict[str, np.ndarray]) -> Rows:
         held[TEST_CLIENT] = rows[TEST_CLIENT]
     if CLIENT_NAMES in rows:   # the copy in an earlier release's run folder lacks them
         held[CLIENT_NAMES] = rows[CLIENT_NAMES]
+    if DIGESTS in rows and held.photos is None:
+        held[DIGESTS] = rows[DIGESTS]
     _LAST.append(held)
     return held
 

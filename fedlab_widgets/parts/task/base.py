@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from abc import abstractmethod
 from collections.abc import Callable, Hashable, Iterable
-from typing import Any, ClassVar, NamedTuple
+from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 
 from torch import Tensor, nn
 
@@ -15,8 +15,13 @@ from ...core.data.metrics import Metric, default_metrics, named
 from ...core.data.model_io import main_output
 from ...core.data.targets import widened
 from ...core.errors import BadInput
+from ...core.user_code.user_objects import runs_user_code
+from ...readers.text.byte_texts import as_texts
 from .needs_classes import incompatibilities
 from .output_checks import check_broadcasting, check_shape
+
+if TYPE_CHECKING:
+    from ...readers.features.raw_inputs import RawInputs
 
 # Units of privacy; the second with what it leaves unprotected.
 WINDOW = "window of a text"
@@ -65,7 +70,7 @@ class Task(LegacyTask):
 
     slot = "task"
     _for_users: ClassVar[tuple[str, ...]] = ("load", "download", "report", "normalise", "pairs")
-    has_byte_texts: ClassVar[bool] = False   # whether its features are short texts, as `byte_texts` encodes them
+    has_byte_texts: ClassVar[Any] = False   # whether its features are short texts, as `byte_texts` encodes them
     apart: ClassVar[bool] = False   # whether only parts that were made for it can learn it
     at_sites: ClassVar[bool] = False   # whether its samples are on other machines, as those of `SiteTables` are
 
@@ -87,7 +92,25 @@ class Task(LegacyTask):
 
     def decoded(self, x: Any) -> str:
         """The text behind one sample's features, for a client that is opened in the lab; "" if there is none."""
-        return ""
+        return as_texts(x[None])[0] if self.has_byte_texts else ""
+
+    @property
+    def image_format(self) -> dict[str, Any] | None:
+        """If samples are images: their "shape", the "bits" of 16-bit files or 0, and the "range" of black and white."""
+        return None
+
+    def originals(self, data: Data) -> RawInputs | None:
+        """The images or texts behind the inputs, for a pretrained backbone's own preprocessing."""
+        from ...readers.features import raw_inputs
+
+        if self.has_byte_texts:
+            return raw_inputs.of_texts([text for x in raw_inputs.input_sets(data) for text in as_texts(x)])
+        return raw_inputs.of_pixels(data, *self.image_format["range"]) if self.image_format else None
+
+    @property
+    def caches_features(self) -> bool:
+        """Whether a backbone's features may be written to disk. They reveal much of the samples."""
+        return not runs_user_code(self)
 
     @property
     def suggested_settings(self) -> dict[str, Any]:

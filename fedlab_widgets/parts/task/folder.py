@@ -20,18 +20,20 @@ from ...readers import splits
 from ...readers.held_out_clients import TEST_CLIENT, client_codes, named_sets
 from ...readers.images.cifar_binary import find_cifar, read_cifar, refuse_pickles
 from ...readers.images.idx_files import is_idx, read_idx
+from ...readers.images.image_files import KINDS
 from ...readers.images.image_parquet import has_images, read_parquet
 from ...readers.images.leaf_json import is_leaf, read_leaf
+from ...readers.images.photos import DIGESTS, Photo, PhotoSet
 from ...readers.images.picture_folder import files_in, read_pictures
-from ...readers.images.picture_layout import KINDS
 from ...readers.images.pictures import File, Pictures, ReadOptions, name_of
 from ...readers.report import REPORTS
 from ...readers.unlabelled import is_unlabelled, marker_notes
-from .array_fields import check_test_classes, class_index
+from .array_fields import check_test_classes, class_index, named_classes
 from .arrays import Arrays, earlier_read_as, rows_of, task_of, with_validation
 from .held_out_arrays import HeldOutArrays
 from .objective import Options
 from .origin import read_from
+from .photo_listing import PhotoListing
 from .supervised import NO_TARGETS
 
 FEWEST = 10          # pictures
@@ -41,9 +43,10 @@ TABLES = {".csv", ".tsv", ".data", ".xls", ".xlsx", ".parquet"}
 
 @keyword_hints("loss", "metrics", "positive")
 def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, colour: bool | None = None,
-                name: str | None = None, keep_rows: bool = False, *, test: Any = None,
+                name: str | None = None, keep_rows: bool | None = None, *, test: Any = None,
                 validation: Any = 0.2, label: Any = None, client: str | None = None, bits: int | None = None,
-                unlabelled: Any = None, **options: Any) -> Arrays:
+                unlabelled: Any = None, group: str | None = None, table: Any = None, favourable: Any = None,
+                **options: Any) -> Arrays:
     """Create a task from a folder of images with one subfolder per class, as in `cats/1.png`.
 
     With one more level, as in `hospital A/cats/1.png`, the upper folders are the clients. Folders with names such as
@@ -61,15 +64,20 @@ def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, col
             if all have the same and no side exceeds 64, otherwise 64.
         colour: False for one channel, True for three. By default one channel if all files are greyscale.
         name: Display name of the dataset; by default the folder's name.
-        keep_rows: Save a copy of the data in run folders if it is under 50 MB.
+        keep_rows: Save a copy of the data in run folders if it is under 50 MB. By default none is saved, but
+            `fl.Pretrained` caches its features in your cache folder; False prevents that too.
         test: A second folder with the same classes, and perhaps clients; {client: folder}; or the fraction to split
             off (default 0.2).
         validation: The fraction of each client's samples that is held out (may be 0), or folders as for `test`.
         label: The label column of Parquet files, or "coarse_label" for CIFAR-100. False for unlabelled images, whose
             folders are then clients; images that are in no subfolder are unlabelled anyway.
-        client: The column of Parquet files that names each image's client.
+        client: The column of Parquet files, or of `table`, that names each image's client.
         bits: The bits in use in 16-bit images, 8 to 16. By default, those that the brightest pixel needs.
         unlabelled: The label or folder name of images that have no class, such as -1. They are left out.
+        group: The column of `table` with each image's sensitive attribute.
+        table: A file or data frame with one row per image file, which a column names by its path or its unique name.
+            By default, the only table in the folder.
+        favourable: The class that fairness metrics count as positive; with groups, by default the second of two.
         **options: `loss`, `metrics`, `positive`, `higher_is_better`, `output`, `probabilities`; see `from_datasets`.
 
     Returns:
@@ -104,12 +112,16 @@ def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, col
     if bits is not None and not (isinstance(bits, int) and 8 <= bits <= 16):
         raise BadInput(f"bits = {bits!r} must be an integer from 8 to 16.")
     fields = Options("classification", **options).fields("classification", 0)
-    reading = ReadOptions(sides, colour, bits, label, client)
+    listing = PhotoListing.of(folder, table, group, client)
+    reading = ReadOptions(sides, colour, bits, label, None if listing else client)
     found = _labelled(_with_test_set(folder, reading, test, validation=validation), unlabelled)
-    validation_set = None
+    validation_set, validation_photos = None, list[Photo]()
     if not splits.is_share(validation):
-        found, validation_set = _held_out("validation", validation, found, reading)
-        validation_set = validation_set.only(~is_unlabelled(validation_set.y, unlabelled))
+        found, validation_set, validation_photos = _held_out("validation", validation, found, reading)
+        labelled = ~is_unlabelled(validation_set.y, unlabelled)
+        validation_set, validation_photos = validation_set.only(labelled), [*compress(validation_photos, labelled)]
+    if listing:
+        found, validation_set = listing.applied(found, validation_set, validation_photos)
     report = found.report()
     title = folder.name if name is None else name
     if not any(found.label):
@@ -118,29 +130,40 @@ def from_folder(path: str | Path, size: int | tuple[int, int] | None = None, col
         raise BadInput(f"path = {folder.name!r}: some files have no labels. Leave them out, or set label=False.")
     if len(found.x) < FEWEST or any(found.label) and len(set(found.label)) < 2:
         raise BadInput(f"path = {folder.name!r}: at least {FEWEST} images in two classes are needed. {report.text()}")
-    task = _task(found, title, keep_rows, validation_set, validation=0 if validation_set else validation,
-                 test_share=splits.share_of(test), **fields)
-    if validation_set is None:
+    task = _task(found, title, bool(keep_rows), validation_set, validation=0 if validation_set else validation,
+                 test_share=splits.share_of(test), image_bits=found.bits or 0, **fields)
+    if len(photos := [*found.photos, *validation_photos]) == len(found.x) + task.validation_samples:
+        _keep_originals(task, photos, may_cache=keep_rows is not False)
+    if validation_set is None and not listing:
         earlier_read_as(task, lambda: _task(_with_test_set(folder, reading, test, True), title, False).sha256)
     if not splits.is_share(test) and task.labels:
         check_test_classes(rows_of(task)["y"], rows_of(task)["test"], task.labels)
     if found.notes or found.left_out:
         warnings.warn(f"{title}: {report.text()}", stacklevel=3)
-    for note in (*alike("label", task.labels), *alike("client", task.clients)):
+    for note in (*alike("label", task.labels), *alike("client", task.clients), *alike("group", task.groups)):
         warnings.warn(f"{title}: {note}", stacklevel=3)
     REPORTS[task.sha256] = report
     given = {"size": size, "colour": colour, "name": name, "test": test, "label": label, "client": client, "bits": bits,
-             "validation": None if validation == 0.2 else validation, "unlabelled": unlabelled}
+             "validation": None if validation == 0.2 else validation, "unlabelled": unlabelled, "group": group,
+             "table": table, "favourable": favourable}
     how = "".join(f", {key}={_written(key, value)}" for key, value in given.items() if value is not None)
     how += "".join(f", {key}={key}" for key in options)
-    task = task.model_copy(update={"made_by": f"fl.from_folder({folder.name!r}{how})",
-                                   "positive": class_index("positive", options.get("positive"), task.labels)})
-    return read_from(task, folder, test, validation)
+    classes = {"positive": class_index("positive", options.get("positive"), task.labels)}
+    if group is not None or favourable is not None:
+        classes = named_classes(favourable, options.get("positive"), task.labels)
+    task = task.model_copy(update={"made_by": f"fl.from_folder({folder.name!r}{how})", **classes})
+    return read_from(task, folder, test, validation, table)
+
+
+def _keep_originals(task: Arrays, photos: Sequence[Photo], may_cache: bool) -> None:
+    rows = rows_of(task)
+    rows[DIGESTS] = np.stack([np.frombuffer(photo.digest, np.uint8) for photo in photos])
+    rows.photos = PhotoSet({photo.digest: photo for photo in photos}, may_cache)
 
 
 def _written(argument: str, value: Any) -> str:
     """An argument as the spec shows it: a folder by its name alone, and several folders as a variable."""
-    if argument not in ("test", "validation") or splits.is_share(value):
+    if argument not in ("test", "validation", "table") or splits.is_share(value):
         return repr(value)
     return repr(Path(value).name) if isinstance(value, (str, Path)) else argument
 
@@ -148,6 +171,7 @@ def _written(argument: str, value: Any) -> str:
 def _labelled(found: Pictures, unlabelled: Any) -> Pictures:
     if not (used := ~is_unlabelled(found.label, unlabelled)).all():
         found = replace(found, x=found.x[used], label=[*compress(found.label, used)],
+                        photos=[*compress(found.photos, used)],
                         client=None if found.client is None else [*compress(found.client, used)],
                         test=found.test[used] if found.test is not None and found.test[used].any() else None,
                         test_client=None if found.test_client is None else found.test_client[used],
@@ -182,22 +206,24 @@ def _is_readable(path: Path) -> bool:
 
 def _with_test_folder(train: Pictures, test: Any, options: ReadOptions) -> Pictures:
     """Append the images of `test=`."""
-    train, more = _held_out("test", test, train, options)
+    train, more, photos = _held_out("test", test, train, options)
     return replace(train, x=np.concatenate([train.x, more.x]), label=[*train.label, *more.y],
+                   photos=[*train.photos, *photos],
                    client=None if train.client is None else [*train.client, *[""] * len(more.x)],
                    test=np.arange(len(train.x) + len(more.x)) >= len(train.x),
                    test_client=np.concatenate([np.full(len(train.x), None), more.client]),
                    classes=tuple(dict.fromkeys([*train.classes, *more.y])) if train.classes else ())
 
 
-def _held_out(argument: str, given: Any, train: Pictures, options: ReadOptions) -> tuple[Pictures, HeldOutArrays]:
+def _held_out(argument: str, given: Any, train: Pictures,
+              options: ReadOptions) -> tuple[Pictures, HeldOutArrays, list[Photo]]:
     """Read further folders at the size and bit depth of the training images, to whose report their notes are added."""
     paths, shape = splits.entries(given), train.x.shape[1:]
     if not paths or not all(isinstance(path, (str, Path)) and _is_readable(Path(path).expanduser()) for path in paths):
         raise BadInput(f"{argument} = {str(given)!r:.80} must be a folder of images, or a fraction such as 0.2.")
     if len(shape) == 3:
         options = replace(options, size=(shape[1], shape[2]), colour=shape[0] == 3, bits=train.bits)
-    sets = []
+    sets, photos = [], list[Photo]()
     for client, path in named_sets(given if isinstance(given, Mapping) else paths, sorted({*(train.client or ())})):
         folder = Path(path).expanduser().resolve()
         more = _read_with_optional_clients(folder, options)
@@ -207,7 +233,8 @@ def _held_out(argument: str, given: Any, train: Pictures, options: ReadOptions) 
         left_out = {f"{folder.name}/{name}": why for name, why in more.left_out.items()}
         train = replace(train, notes=[*train.notes, *more.notes], left_out=train.left_out | left_out)
         sets.append(HeldOutArrays.of(more.x, np.array(more.label, dtype=object), client=more.client or client))
-    return train, HeldOutArrays.joined(sets)
+        photos += more.photos
+    return train, HeldOutArrays.joined(sets), photos
 
 
 def _read_with_optional_clients(folder: Path, options: ReadOptions) -> Pictures:
@@ -283,6 +310,9 @@ def _task(found: Pictures, title: str, keep_rows: bool, validation_set: HeldOutA
     rows, names = {"x": found.x, "group": np.zeros(len(found.x), dtype=np.int64)}, {}
     rows["y"], names["y"] = _numbered(found.label, found.label, found.classes)
     names["y"] = tuple(filter(None, names["y"]))   # unlabelled images are in the class ""
+    if found.group is not None:
+        rows["group"], names["group"] = _numbered(found.group, found.group)
+        fields["groups"] = names["group"]
     if found.client is not None:
         learnt = [who for who, held in zip(found.client, official, strict=True) if not held
                   ] if official is not None else found.client

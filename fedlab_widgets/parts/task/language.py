@@ -89,7 +89,7 @@ class TextTask(Classification):
 
     def micro_batches(self, x: Any, y: Tensor) -> Iterable[tuple[Any, Tensor, float]]:
         """Samples of similar length, without their padding, so that memory does not grow with the batch size."""
-        if not is_tokenised(self):
+        if not is_tokenised(self) or not self.models_language and isinstance(x, Tensor):   # a backbone's features
             yield x, y, 1.0
             return
         counted = (y != IGNORE if self.models_language else x.value["attention_mask"].bool()).cpu()
@@ -136,11 +136,13 @@ class TextTask(Classification):
         if not is_tokenised(self):
             return
         yield from incompatibilities(e, "language" if self.models_language else "classification")
+        if e.net.backbone and not self.models_language:
+            return
         if not runs_user_code(e.net) and all(net.name != "hugging_face" for net in (e.net, *parts_in(e.net))):
             name = getattr(self, "tokenizer", "") or "..."
             yield Problem(f"net = {e.net.name} cannot read the tokens of task = {self.name}",
-                          f"choose net=fl.HuggingFace(path={name!r}), or an adapter around it such as fl.Lora(of=...)",
-                          "net")
+                          f"choose net=fl.HuggingFace(path={name!r}), or an adapter around it such as fl.Lora(of=...)"
+                          + f"; fl.Pretrained({name!r}) is far quicker" * (not self.models_language), "net")
 
     def remarks(self, plan: Any) -> Iterable[str]:
         source = token_source(plan.world.data)

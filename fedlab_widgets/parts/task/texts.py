@@ -160,7 +160,7 @@ def from_texts(texts: Any, labels: Any = None, client: Any = None, name: str = "
     the tokenizer's chat template and a loss on the responses only. With `labels` it is classification. Every column,
     message key and file is either used or named in a warning. `task.report` lists them, with a sample and its targets.
 
-    Without a tokenizer, the texts are strings of 1 to 1,000 bytes and the labels are words, for the recipe `dp-opt`.
+    Without a tokenizer, the texts are strings of 1 to 1,000 bytes, for `fl.Pretrained` and the recipe `dp-opt`.
 
     Plain texts are read from a column `text`, `sentence` or `content`, and conversations from `messages` or
     `conversations`. An exchange is `prompt`, `instruction` or `question` with `completion`, `response`, `output`,
@@ -218,8 +218,7 @@ def from_texts(texts: Any, labels: Any = None, client: Any = None, name: str = "
         return tokenised_task(texts, tokenizer, columns, name, keep_rows, test, validation, context, **options)
     if labels is None or isinstance(labels, str) or any(value is not None for value in (responses, column, context)):
         raise BadInput('tokenizer is missing; give the hub name or folder of the model, as in '
-                       'tokenizer="distilbert/distilgpt2" (only short texts with a list of labels, for dp-opt, need '
-                       "none)")
+                       'tokenizer="distilbert/distilgpt2" (only short texts with a list of labels need none)')
     if isinstance(texts, str) or not isinstance(texts, Iterable) or len(texts := list(texts)) < 10:
         raise BadInput(f"texts = {texts!r:.40} has too few entries; pass a list of at least 10 strings, one per sample")
     held_out = {"test": test, "validation": validation}
@@ -234,4 +233,5 @@ def from_texts(texts: Any, labels: Any = None, client: Any = None, name: str = "
     x, *others = rows.split([*map(len, every.values())])
     for argument, inputs in zip(separate, others, strict=True):
         held_out[argument] = (inputs, *held_out[argument][1:])
-    return arrays.from_arrays(x, labels, client=client, name=name, keep_rows=keep_rows, **held_out, **options)
+    task = arrays.from_arrays(x, labels, client=client, name=name, keep_rows=keep_rows, **held_out, **options)
+    return task.model_copy(update={"byte_texts": True})

@@ -74,7 +74,7 @@ def read_parquet(folder: Path, files: Sequence[File], options: ReadOptions) -> P
         notes.append(f"{splits.count('validation'):,} validation images are used for training.")
     return Pictures(decoded.x, labels, clients if options.client else None, test if test.any() else None,
                     decoded.facts, notes, left_out, tuple(classes | dict.fromkeys(labels)) if classes else (),
-                    decoded.bits)
+                    decoded.bits, photos=decoded.photos)
 
 
 def read_table(path: Path, label: Any, client: str | None) -> ImageTable:

@@ -60,4 +60,5 @@ def read_pictures(folder: Path, files: Sequence[File], options: ReadOptions) -> 
     test = np.array([place.test for place in used], dtype=bool)
     client = [place.client for place in used]
     return Pictures(decoded.x, [place.label for place in used], client if any(client) else None,
-                    test if test.any() else None, decoded.facts, [*notes, *decoded.notes], left_out, bits=decoded.bits)
+                    test if test.any() else None, decoded.facts, [*notes, *decoded.notes], left_out, bits=decoded.bits,
+                    photos=decoded.photos)

@@ -11,9 +11,9 @@ from pathlib import Path
 
 from ...core.errors import BadInput
 from ..splits import held_out, split_of
+from .image_files import KINDS
 from .pictures import File, name_of, printable
 
-KINDS = frozenset(".bmp .gif .jfif .jpe .jpeg .jpg .pbm .pgm .png .pnm .ppm .tif .tiff .webp".split())
 USUAL = {"train", "training", "test", "testing", "val", "valid", "validation"}
 UNLABELLED = {"unknown", "unlabeled", "unlabelled"}
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 import warnings
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -14,13 +13,14 @@ import numpy as np
 
 from ...core.machine import processors
 from ...core.watched import watched
+from .image_files import opened, pixels
+from .photos import Photo
 from .pictures import ReadOptions, check_room
 
 if TYPE_CHECKING:
     from PIL import Image
 
 Source = Path | bytes   # an image file, or its content
-FORMATS = ("BMP", "GIF", "JPEG", "PNG", "PPM", "TIFF", "WEBP")   # for some others Pillow starts programs
 SIDE = 64       # default size of images that differ in size or are larger
 CHUNK = 64      # images per task of a decoding thread
 ORIENTATION = 0x0112   # EXIF tag; its values 5 to 8 swap height and width
@@ -36,6 +36,7 @@ class Decoded:
     bits: int | None
     facts: list[str]
     notes: list[str]
+    photos: list[Photo]
 
 
 @dataclass(frozen=True)
@@ -79,7 +80,7 @@ def decode(folder: Path, sources: Sequence[Source], options: ReadOptions) -> Dec
         notes.append(f"{_images_have(len(deep))} 16-bit values, of which {bits} bits are in use: {2 ** bits - 1:,} is "
                      "white. Set bits= to choose another range.")
     facts = ["They were resized to that size; set size= to choose another."] if sizes - {size} else []
-    return Decoded(x, used, failed, bits, facts, notes)
+    return Decoded(x, used, failed, bits, facts, notes, [Photo.of(sources[i]) for i in used])
 
 
 def fill(x: np.ndarray, sources: Sequence[Source], bits: int = 16) -> Iterator[dict[int, str]]:
@@ -88,7 +89,7 @@ def fill(x: np.ndarray, sources: Sequence[Source], bits: int = 16) -> Iterator[d
         broken = {}
         for i in range(first, min(first + CHUNK, len(sources))):
             try:
-                x[i] = _pixels(sources[i], x.shape[1:], bits)
+                x[i] = pixels(sources[i], x.shape[1:], bits)
             except Exception as error:   # Pillow raises many types for a broken file
                 broken[i] = _why(error)
         return broken
@@ -100,12 +101,6 @@ def fill(x: np.ndarray, sources: Sequence[Source], bits: int = 16) -> Iterator[d
         threads.shutdown(cancel_futures=True)
 
 
-def _open(source: Source) -> Image.Image:
-    from PIL import Image
-
-    return Image.open(io.BytesIO(source) if isinstance(source, bytes) else source, formats=FORMATS)
-
-
 def _header(source: Source) -> Header | str:
     """The header of an image, or why the image cannot be used."""
     from PIL import Image
@@ -113,7 +108,7 @@ def _header(source: Source) -> Header | str:
     if isinstance(source, Path) and not source.is_file():   # a pipe would never end
         return "a broken link or not a regular file"
     try:
-        with _open(source) as image:
+        with opened(source) as image:
             if image.width * image.height > (Image.MAX_IMAGE_PIXELS or float("inf")):
                 return f"more than {Image.MAX_IMAGE_PIXELS:,} pixels"
             if image.mode == "F" or image.mode == "I" and image.format == "TIFF":
@@ -133,30 +128,11 @@ def _bits_in_use(sources: Sequence[Source]) -> int:
     seen = 0
     for source in watched(sources, "Measuring the bit depth", len(sources)):
         try:
-            with _open(source) as image:
+            with opened(source) as image:
                 seen |= int(np.bitwise_or.reduce(np.asarray(image), axis=None))
         except Exception:   # reported when the image is decoded
             continue
     return min(max(seen.bit_length(), 8), 16) if seen & 0xFF else 16   # else 8-bit values are in the upper byte
-
-
-def _pixels(source: Source, shape: Sequence[int], bits: int) -> np.ndarray:
-    """uint8 [channels, height, width] of the first frame: upright, and white where it is transparent."""
-    from PIL import Image, ImageOps
-
-    channels, height, width = shape
-    with _open(source) as image:
-        image.draft(None, (2 * max(height, width),) * 2)   # decodes a JPEG at a lower resolution
-        ImageOps.exif_transpose(image, in_place=True)
-        whole: Image.Image = image
-        if image.mode.startswith("I"):
-            whole = Image.fromarray(np.minimum(np.asarray(image) >> (bits - 8), 255).astype(np.uint8))
-        elif image.has_transparency_data:
-            whole = Image.alpha_composite(Image.new("RGBA", image.size, "white"), image.convert("RGBA"))
-        whole = whole.convert("L" if channels == 1 else "RGB")
-        if whole.size != (width, height):
-            whole = whole.resize((width, height), Image.Resampling.BILINEAR)
-        return np.asarray(whole).reshape(height, width, channels).transpose(2, 0, 1)
 
 
 def _images_have(count: int) -> str:

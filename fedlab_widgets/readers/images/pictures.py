@@ -14,6 +14,7 @@ from ...core.errors import BadInput
 from ...core.machine import memory
 from ...core.text import size
 from ..report import Report
+from .photos import Photo
 
 File = tuple[str, ...]   # the path of a file below the folder that is read
 SOME = 3          # names of files in a sentence
@@ -60,6 +61,8 @@ class Pictures:
     classes: tuple[str, ...] = ()
     bits: int | None = None
     test_client: np.ndarray | None = None   # the names [rows] that a separate test folder gives, else None
+    photos: Sequence[Photo] = ()            # the originals, if x was decoded from image files
+    group: Sequence[str] | None = None
 
     def report(self) -> FolderReport:
         """What became of the files."""

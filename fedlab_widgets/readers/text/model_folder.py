@@ -5,8 +5,8 @@ from __future__ import annotations
 import glob
 import json
 import os
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from fnmatch import fnmatch
 from importlib.util import find_spec
 from pathlib import Path
@@ -15,7 +15,8 @@ from typing import Any, Literal
 from ...core.errors import BadInput
 from ...core.user_code.file_digest import digest_of
 
-Needs = Literal["config", "tokenizer", "weights"]
+Needs = Literal["config", "tokenizer", "image processor", "weights"]
+IMAGE_PROCESSOR = ("preprocessor_config.json", "processor_config.json")
 TOKENIZER = ("tokenizer*", "vocab*", "merges.txt", "special_tokens_map.json", "added_tokens.json", "*.model",
              "*.tiktoken", "chat_template*")
 WEIGHTS = ("model.safetensors", "model-*.safetensors", "model.safetensors.index.json")
@@ -28,10 +29,8 @@ def folder_of(field: str, path: str, needs: Needs = "config") -> Path:
     Weights are downloaded only if they are asked for, so that a model can be refused by its configuration first. Raises
     BadInput in the name of `field`.
     """
-    if not all(map(find_spec, ("transformers", "peft"))):
-        raise BadInput(f"{field} = {path!r} needs the libraries transformers and peft; install them with pip install "
-                       "'.[llm]' in a checkout")
-    folder = _on_disk(path, needs) or _downloaded(field, path, needs, _on_disk(path))
+    require_libraries(field, path)
+    folder = on_disk(path, needs) or _downloaded(field, path, needs, on_disk(path))
     if needs == "weights" and not _has(folder, needs):
         raise BadInput(f"{field} = {path!r} contains no readable model (its safetensors weights or their index are "
                        "missing or damaged; pickled weights are never loaded); check the network for a hub name, or "
@@ -39,17 +38,23 @@ def folder_of(field: str, path: str, needs: Needs = "config") -> Path:
     return folder
 
 
+def require_libraries(field: str, path: str) -> None:
+    if not all(map(find_spec, ("transformers", "peft"))):
+        raise BadInput(f"{field} = {path!r} needs the libraries transformers and peft; install them with pip install "
+                       "'.[llm]' in a checkout")
+
+
 def fingerprint(field: str, path: str, what: Needs) -> dict[str, str]:
     """The SHA-256 of a model's weights or tokenizer under the name `field`; nothing if they are not on this machine."""
-    if (folder := _on_disk(path, what)) is None:
+    if (folder := on_disk(path, what)) is None:
         return {}
     # Earlier versions stored the first digest only, so it keeps to the files that they knew.
     usual = files_in(folder, ("config.json", *WEIGHTS) if what == "weights" else TOKENIZER)
-    others = {*files_in(folder, (*_declared(folder, what), *(OPTIONAL if what == "tokenizer" else ())))} - {*usual}
+    others = {*files_in(folder, (*declared(folder, what), *(OPTIONAL if what == "tokenizer" else ())))} - {*usual}
     return {f"{field} = {path!r}": digest_of(usual), f"a file of {field} = {path!r}": digest_of(sorted(others))}
 
 
-def _on_disk(name: str, needs: Needs = "config") -> Path | None:
+def on_disk(name: str, needs: Needs = "config") -> Path | None:
     """The folder at a path, or that of a hub name in the cache if it has what is needed."""
     if os.path.isdir(folder := os.path.expanduser(name)):
         return Path(folder).resolve()
@@ -65,7 +70,7 @@ def files_in(folder: Path, patterns: tuple[str, ...]) -> list[Path]:
     return sorted({file for pattern in patterns for file in folder.glob(pattern) if file.is_file()})
 
 
-def _declared(folder: Path, needs: Needs, beyond: Sequence[str] = ()) -> list[str]:
+def declared(folder: Path, needs: Needs, beyond: Sequence[str] = ()) -> list[str]:
     """Patterns of the files that the configuration, the index or the tokenizer's class names, `beyond` some known."""
     def read(name: str) -> Any:
         return json.loads((folder / name).read_bytes()) if (folder / name).is_file() else {}
@@ -89,27 +94,40 @@ def _declared(folder: Path, needs: Needs, beyond: Sequence[str] = ()) -> list[st
 
 
 def _has(folder: Path, needs: Needs) -> bool:
-    names = _declared(folder, needs)
+    if needs == "image processor":
+        return bool(files_in(folder, IMAGE_PROCESSOR))
+    names = declared(folder, needs)
     if needs == "tokenizer":   # the usual vocabularies are alternatives, and a tokenizer of bytes declares none
         found = not names or files_in(folder, (*names, "tokenizer.json", "vocab*", "*.model", "*.tiktoken", *OPTIONAL))
-        return bool(found) and all(files_in(folder, (name,)) for name in _declared(folder, needs, TOKENIZER))
+        return bool(found) and all(files_in(folder, (name,)) for name in declared(folder, needs, TOKENIZER))
     return needs == "config" or bool(names) and all(files_in(folder, (name,)) for name in names)
 
 
 def _downloaded(field: str, name: str, needs: Needs, cached: Path | None) -> Path:
     """Download the missing files, of the revision that is cached if one is."""
-    from huggingface_hub import errors, snapshot_download
+    from huggingface_hub import snapshot_download
 
     more = ["config.json", "generation_config.json", *TOKENIZER, *OPTIONAL, *(WEIGHTS if needs == "weights" else ())]
+    more += IMAGE_PROCESSOR
     # The Hub's * also matches subfolders, which hold other formats of the model.
     ignored = ["*.py", "*.bin", "*.pt", "*.pkl", *(each.replace("*", "*/*") for each in more if "*" in each)]
     asked: list[str] = []
-    try:
+    with hub_errors(field, name):
         while more:   # the configuration can name an index, which names the shards
             asked += more
             folder = Path(str(snapshot_download(name, revision=cached.name if cached else None, allow_patterns=asked,
                                                 ignore_patterns=ignored)))
-            cached, more = folder, _declared(folder, needs, asked)
+            cached, more = folder, declared(folder, needs, asked)
+    return folder
+
+
+@contextmanager
+def hub_errors(field: str, name: str) -> Iterator[None]:
+    """Turn the errors of a request to the Hub into BadInput."""
+    from huggingface_hub import errors
+
+    try:
+        yield
     except errors.HFValidationError:
         raise BadInput(f"{field} = {name!r} is neither a folder on this machine nor a model's name on the Hugging Face "
                        "Hub; give a folder written by save_pretrained, or a name such as "
@@ -124,4 +142,3 @@ def _downloaded(field: str, name: str, needs: Needs, cached: Path | None) -> Pat
         raise BadInput(f"{field} = {name!r} is neither a folder on this machine nor a complete model in the Hugging "
                        f"Face cache, and it cannot be downloaded ({type(error).__name__}); check the name, the network "
                        f"and HF_HUB_OFFLINE, or copy the folder that hf download {name} --local-dir writes") from None
-    return folder

@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import Any
 
 from ...core.errors import BadInput
+from ..features.saved_backbone import LOCAL
 from .model_folder import folder_of
 
 OTHER = "any other token"   # the label of all tokens that have none of their own
-LOCAL: dict[str, Any] = {"local_files_only": True, "trust_remote_code": False}
 
 
 def portable_name(field: str, path: Any) -> str:

@@ -26,8 +26,10 @@ from ...parts.task.base import Task
 from ...parts.task.recommendation import Recommendation
 from ...parts.task.supervised import Supervised
 from ..store.run_folder import SNAPSHOT, RunFolder
+from .backbone import WholeModel
 
 if TYPE_CHECKING:
+    from ...parts.net.pretrained import Pretrained
     from ..run import Run
 
 EMULATOR = "clients' emulator"
@@ -50,6 +52,7 @@ class FinalModel:
     round: int
     custom: bool = False               # whether the model is the user's, and so may return probabilities
     unshared: bool = False             # whether some of its weights never leave the client, so that no epsilon applies
+    backbone: Pretrained | None = None   # if `net` is only its head, and `row_shape` that of its features
 
 
 def final_model(run: Run, client: int | str | None, best: bool, thresholds: bool, plugged_in: bool) -> FinalModel:
@@ -89,8 +92,12 @@ def final_model(run: Run, client: int | str | None, best: bool, thresholds: bool
     if e.distribute.pools and e.local.protected_unit and not e.personalised:
         unshared = not Change.PRIVATE_POOLED_TRAINING.applies_to(revision_of(start.settings))
     unshared |= offsets is not None and any(f.decides and f.stays for f in e.fairness)   # from exact histograms
-    return FinalModel(net, task, start.kind, start.labels, start.groups, row_shape(e), _selector(e), folder.schema(),
-                      offsets, description, round, runs_user_code(e.net), unshared)
+    backbone = e.net.backbone
+    shape = [start.settings["features"]] if backbone and backbone.reads_originals else row_shape(e)
+    if backbone and not backbone.reads_originals:
+        net, backbone = WholeModel(backbone, net), None
+    return FinalModel(net, task, start.kind, start.labels, start.groups, shape, _selector(e), folder.schema(),
+                      offsets, description, round, runs_user_code(e.net), unshared, backbone)
 
 
 def warn_if_behind(run: Run, checkpoint: str, round: int) -> None:
@@ -118,7 +125,7 @@ def client_id(run: Run, client: Any) -> int | None:
 def row_shape(e: Experiment) -> list[int]:
     """The shape of one sample's features; empty if it varies."""
     declared = e.task.shape if isinstance(e.task, Supervised) else ()   # other tasks may mean anything by `shape`
-    return list((declared or cpu_world(e).data.x.shape)[1:])
+    return list((declared or (rows_of(e.task) if e.net.backbone else cpu_world(e).data).x.shape)[1:])
 
 
 def _selector(e: Experiment) -> Callable[[Any], Tensor]:

@@ -2,6 +2,8 @@
 
     python new_rows.py people.csv > predictions.csv
 
+A model for images takes files or folders instead, and needs Pillow. One with a folder `backbone` needs transformers.
+
 In Python: `from new_rows import predict`. `run.save_model` copies this file beside the model, so it imports nothing of
 FedLab Widgets.
 """
@@ -22,20 +24,24 @@ HERE = Path(__file__).parent
 BATCH_VALUES = 2**20   # input values in one batch
 # The modules that are exported beside this file, and where they are in FedLab Widgets.
 IN_PACKAGE = {"label_scores": "...contrib.prompts.label_scores",
+              "image_files": "...readers.images.image_files",
               "table_reader.table_schema": "...readers.tables.table_schema",
               "table_reader.party_tables": "...readers.tables.party_tables",
               "table_reader.identifiers": "...core.identifiers"}
 
 
-def predict(x: Any, folder: str | Path = HERE, group: Any = None, probabilities: bool = False) -> np.ndarray:
+def predict(x: Any, folder: str | Path = HERE, group: Any = None, probabilities: bool = False,
+            transform: Any = None) -> np.ndarray:
     """Predict with a saved model.
 
     Args:
         x: A data frame or file with the columns of the training table, features in the form that the model was trained
-            on, or a list of texts for a prompt. After a join, the parties' tables as a list or as {party: table}.
+            on, a list of texts, or image files, folders and PIL images. After a join, the parties' tables as a list or
+            as {party: table}.
         folder: The folder that `run.save_model` wrote.
         group: The name of each sample's group, if the model has a threshold per group and x lacks that column.
         probabilities: Return the probability of each class instead.
+        transform: The one that your own backbone was trained with, if any. An export holds none of your functions.
 
     Returns:
         The class name or value of each sample. Example: `predict(pandas.read_csv("people.csv"))`.
@@ -54,7 +60,14 @@ def predict(x: Any, folder: str | Path = HERE, group: Any = None, probabilities:
         if probabilities:
             return scores.float().softmax(1).numpy()
         return np.array(about["labels"])[scores.float().argmax(1).numpy()]
-    x, group = prepared(x, about["schema"], group, about.get("groups"))
+    if "backbone" in about:
+        originals = originals_in(x, about.get("images"))
+        x = _helper("saved_backbone").exported_features(folder, about["backbone"], *originals)
+    elif about.get("needs_transform"):
+        if transform is None:
+            raise ValueError("this model needs your own preprocessing; call predict(images, transform=...) in Python")
+        x = np.stack([*map(transform, originals_in(x, about["images"])[0])])
+    x, group = prepared(with_pixels(x, about.get("images")), about["schema"], group, about.get("groups"))
     inputs = _tensors(x, about["dtype"])
     if "groups" in about:
         inputs += _tensors(group_indices(group, about["groups"], len(inputs[0])), "int64")
@@ -66,6 +79,25 @@ def predict(x: Any, folder: str | Path = HERE, group: Any = None, probabilities:
         return odds / odds.sum(1, keepdims=True)
     unnamed = map(str, range(len(about["labels"]), found.shape[1]))
     return np.array([*about["labels"], *unnamed])[found.argmax(1)]
+
+
+def with_pixels(x: Any, image_format: Any) -> Any:
+    """Image files, folders and PIL images, resized and scaled as in training. Other x is unchanged."""
+    sources = image_format and _helper("image_files").sources_in(x)
+    return _helper("image_files").scaled(sources, image_format) if sources else x
+
+
+def originals_in(x: Any, image_format: Any) -> tuple[Any, int]:
+    """The images or, without a format, the texts that a backbone preprocesses itself; and their number."""
+    if image_format:
+        if not (sources := _helper("image_files").sources_in(x)):
+            raise ValueError(f"x = {x!r:.60} must be an image file, a folder, a PIL image or a list of these")
+        return _helper("image_files").originals(sources, image_format["bits"]), len(sources)
+    texts = [x] if isinstance(x, str) or not np.iterable(x) else list(x)
+    parts = [part for text in texts for part in (text if isinstance(text, tuple) else [text])]
+    if hasattr(x, "columns") or not parts or not all(isinstance(part, str) and part.strip() for part in parts):
+        raise ValueError(f"x = {x!r:.60} must be a list of non-empty strings, or one column of a frame")
+    return texts, len(texts)
 
 
 def prepared(x: Any, schema: Any, group: Any, names: list[str] | None) -> tuple[Any, Any]:
@@ -146,17 +178,20 @@ def main() -> None:
     import pandas as pd
 
     parser = argparse.ArgumentParser(description="Write the rows of a file with a prediction each, as CSV in UTF-8.")
-    parser.add_argument("file", type=Path, help="a table; for a prompt, a text file with one text per line")
-    parser.add_argument("others", type=Path, nargs="*", help="after a join, the tables of the other parties")
+    parser.add_argument("file", type=Path, help="a table, an image, a folder of images, or a file with a text per line")
+    parser.add_argument("others", type=Path, nargs="*", help="more images or, after a join, the other parties' tables")
     parser.add_argument("--group", metavar="COLUMN", help="the column of groups, for a threshold per group")
     parser.add_argument("--probabilities", action="store_true", help="add the probability of each class")
     given, about = parser.parse_args(), json.loads((HERE / "model.json").read_text("utf-8"))
+    column = "file" if "images" in about else "text" if "prompt" in about or "backbone" in about else None
     try:
-        if given.others and "join" not in (about.get("schema") or ()):
+        if column == "file":
+            table = pd.DataFrame({"file": _helper("image_files").sources_in([given.file, *given.others])})
+        elif given.others and "join" not in (about.get("schema") or ()):
             raise ValueError("this model was not trained on joined tables; give one file")
-        if given.others:
+        elif given.others:
             table = _helper("table_reader.party_tables").read([given.file, *given.others], about["schema"])
-        elif "prompt" in about:
+        elif column == "text":
             table = pd.DataFrame({"text": given.file.read_text("utf-8-sig").splitlines()})
         elif about["schema"]:
             table = _helper("table_reader.table_schema").read(given.file, about["schema"])
@@ -164,7 +199,7 @@ def main() -> None:
             table = pd.read_csv(given.file, dtype={given.group: str})
         if given.group is not None and given.group not in table:
             raise ValueError(f"--group {given.group} is not a column of {given.file}")
-        x = table["text"] if "prompt" in about else table if about["schema"] else table.drop(columns=given.group or [])
+        x = table[column] if column else table if about["schema"] else table.drop(columns=given.group or [])
         group = None if given.group is None else table[given.group]
         columns = {"prediction": predict(x, group=group).tolist()}
         if given.probabilities:

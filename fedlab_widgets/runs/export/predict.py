@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Collection, Iterator, Mapping
+from functools import partial
 from itertools import chain
 from typing import Any
 
@@ -33,8 +34,9 @@ from ...readers.text.tokenizer import pad_id, tokenizer_of
 from ...readers.torch_data.batch_format import BatchFormat
 from ...readers.torch_data.dataset_reader import Reader, is_dataset, is_hugging_face
 from ...readers.torch_data.dataset_source import DatasetSource
+from .backbone import new_features
 from .final_model import FinalModel
-from .new_rows import group_indices, prepared
+from .new_rows import group_indices, prepared, with_pixels
 
 
 class Predictor(nn.Module):
@@ -91,11 +93,14 @@ def predict(model: FinalModel, x: Any, group: Any) -> np.ndarray:
     net, task, shape = model.net, model.task, model.row_shape
     if model.kind == "language":
         return _next_tokens(model, x)
-    if isinstance(net, TextReader) or task.has_byte_texts:
+    if isinstance(net, TextReader) or task.has_byte_texts and not model.backbone:
         shape = [] if isinstance(net, TextReader) else shape   # a language model reads texts of any length
         x = _encoded(x, shape)
     try:
-        if not is_tokenised(task):
+        if model.backbone:
+            x = new_features(model.backbone, task, x, partial(_from_texts, x, task))
+        elif not is_tokenised(task):
+            x = with_pixels(x, task.image_format)
             x, group = prepared(x, model.schema, group, None if model.offsets is None else model.groups)
     except ValueError as error:
         raise BadInput(str(error)) from None
@@ -104,7 +109,7 @@ def predict(model: FinalModel, x: Any, group: Any) -> np.ndarray:
     if samples and isinstance(x, list):   # tuples of numbers are rows of features
         samples = bool(x) and (isinstance(x[0], Mapping) or not all(map(np.isscalar, x[0])))
     with torch.no_grad(), seeded(0):
-        for batch in (_from_texts(x, task) if is_tokenised(task) else
+        for batch in (_from_texts(x, task) if is_tokenised(task) and not model.backbone else
                       _from_dataset(x, task) if samples else _from_arrays(x, shape, task)):
             twice = len(batch) == 1 and _is_indexable(batch)   # a bare squeeze() would drop the batch axis
             inputs = as_model_input(net, batch[[0, 0]] if twice else batch)

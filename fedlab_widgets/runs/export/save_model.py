@@ -29,6 +29,7 @@ from ..report.run_metrics import guarantee
 from ..run import Run
 from ..store.folder_lock import whole_folder
 from . import new_rows
+from .backbone import WholeModel, transformed_shape, write_backbone, write_image_reader
 from .final_model import EMULATOR, FinalModel
 from .predict import Predictor, as_model_input
 from .save_language_model import write_pretrained, write_tokenizer
@@ -89,13 +90,22 @@ def _write_language_model(model: FinalModel, folder: Path) -> dict[str, Any] | N
 
 def _write_graph(model: FinalModel, folder: Path) -> dict[str, Any]:
     """Write `model.pt2`, and return what `new_rows.py` must know about its inputs."""
+    if model.backbone and model.backbone.module:   # the graph holds the user's backbone, but cannot hold its transform
+        shape = transformed_shape(model.backbone, model.task)
+        whole = replace(model, net=WholeModel(model.backbone, model.net), row_shape=shape, backbone=None)
+        return _write_graph(whole, folder) | {"needs_transform": True}
     net = model.net
     if (inner := language_model(net)) and inner.quantisation:
         raise BadInput("a model with net.of.quantisation can be exported only as a peft adapter, which this one is "
                        "not; use run.model(), or train fl.Lora on a text task")
-    x = _example(model) if is_tokenised(model.task) else as_model_input(net, _example(model))
+    x = _example(model) if is_tokenised(model.task) and not model.backbone else as_model_input(net, _example(model))
     predictor, x = Predictor(model, x), x.value if isinstance(x, Inputs) else x
     about = {"dtype": map_tensors(lambda t: str(t.dtype).removeprefix("torch."), x), "schema": model.schema}
+    if model.task.image_format:
+        write_image_reader(folder)
+        about["images"] = model.task.image_format
+    if model.backbone:
+        about["backbone"] = write_backbone(model.backbone, model.task, folder)
     if predictor.probabilities and predictor.activation != "log_softmax":
         about["returns_probabilities"] = True
     if model.schema or model.offsets is not None:
@@ -113,7 +123,7 @@ def _write_graph(model: FinalModel, folder: Path) -> dict[str, Any]:
 
 def _example(model: FinalModel) -> Any:
     """A batch to trace the model with."""
-    if is_tokenised(model.task):   # not a client's text
+    if is_tokenised(model.task) and not model.backbone:   # not a client's text
         ids = torch.arange(8).view(2, 4)
         return ids if model.kind == "language" else Inputs({"input_ids": ids, "attention_mask": (ids < 7).long()})
     if model.row_shape or not isinstance(model.task, Datasets):

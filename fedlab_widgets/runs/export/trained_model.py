@@ -55,7 +55,8 @@ def trained_model(folder: RunFolder, e: Experiment, client: int | None, checkpoi
     needs_data = client is not None or e.own_models or any(getattr(part, "needs_rows", False) for part in parts_in(e))
     has_data = has_rows(e.task)
     # A user's model may be large, so it is loaded without trial batches and without the clients' state.
-    if not needs_data and (not has_data or isinstance(e.net, TorchModule) and isinstance(e.task, Supervised)):
+    is_costly = isinstance(e.net, TorchModule) or e.net.backbone is not None
+    if not needs_data and (not has_data or is_costly and isinstance(e.task, Supervised)):
         return _without_data(folder, e, checkpoint)
     with cpu_only(events):
         return _with_data(*restored(folder, e, checkpoint), client)
@@ -86,8 +87,9 @@ def _with_data(plan: Plan, state: State, client: int | None) -> nn.Module:
 def _without_data(folder: RunFolder, e: Experiment, checkpoint: str) -> nn.Module:
     task: Any = e.task
     flat, saved = folder.global_model(checkpoint)
+    shape = [last_settings(folder.events())["features"]] if e.net.backbone else task.shape[1:]
     with initialising(e.net, e.seed):
-        model = e.net.build(torch.Size(task.shape[1:]), getattr(task, "outputs", None) or len(task.labels))
+        model = e.net.build(torch.Size(shape), getattr(task, "outputs", None) or len(task.labels))
     move(model, flat.device, flat.dtype)
     _load(model, saved or Layout.of(model).views(flat))   # the oldest checkpoints do not name their tensors
     model.eval()

@@ -20,6 +20,7 @@ from ....core.errors import BadInput, DiskProblem
 from ....core.files import put_in_place, settle
 from ....core.machine import memory
 from ....core.text import size
+from ....readers.cache_folder import cache_folder
 from ....readers.download_sources import DOWNLOADING, Progress, Unreachable
 from ..base import Classification
 
@@ -32,14 +33,6 @@ class NotDownloaded(BadInput):
 
 class DownloadError(BadInput):
     """A named dataset could not be downloaded, or its files are not as expected."""
-
-
-def cache_folder() -> Path:
-    """Where named datasets are kept: FEDLAB_CACHE, else the system's cache folder for the user."""
-    from platformdirs import user_cache_path
-
-    chosen = os.environ.get("FEDLAB_CACHE")
-    return Path(chosen).expanduser() if chosen else user_cache_path("fedlab-widgets", appauthor=False)
 
 
 class Downloadable(Classification):

@@ -52,6 +52,10 @@ class ImageBenchmark(Downloadable):
     def select(self, arrays: Prepared) -> Data:
         return self._data(arrays, self.label_columns[0], ~arrays["test"], arrays["test"])
 
+    @property
+    def image_format(self) -> dict[str, Any]:
+        return {"shape": [*self.image_shape], "bits": 0, "range": [-1, 1]}
+
     def normalise(self, images: Any) -> torch.Tensor:
         """Scale new images as the dataset's own were scaled.
 

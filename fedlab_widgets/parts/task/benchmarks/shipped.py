@@ -94,6 +94,10 @@ class Mnist(Classification):
         pixels = unit_pixels(images)
         return pixels if self.pixels == "unit" else (pixels - readers.MNIST_MEAN) / readers.MNIST_STD
 
+    @property
+    def image_format(self) -> dict[str, Any]:
+        return {"shape": [1, 28, 28], "bits": 0, "range": self.normalise(torch.tensor([0.0, 1.0])).tolist()}
+
     def phrase(self):
         return ("MNIST (LeCun, Cortes & Burges) with its official split"
                 + ", with pixel values from 0 to 1" * (self.pixels == "unit"))

@@ -1,0 +1,80 @@
+"""A user's module as the backbone of `fl.Pretrained`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any, NamedTuple, Self
+
+import torch
+from pydantic import Field, model_validator
+from torch import Tensor, nn
+
+from ...core.data.model_io import Inputs, call
+from ...core.errors import BadInput
+from ...core.user_code.module_copy import own_copy
+from ...core.user_code.user_objects import UserObject
+from ...readers.features.saved_backbone import pooled
+
+
+class ModuleBackbone(NamedTuple):
+    """Like `SavedBackbone`, for a module and the function, if any, that turns a PIL image into its input."""
+
+    module: nn.Module
+    transform: Any = None
+
+    def prepared(self, samples: Iterable[Any]) -> Tensor:
+        return torch.stack([*map(self._transformed, samples)])
+
+    def _transformed(self, image: Any) -> Tensor:
+        x = self.transform(image.copy())
+        if not isinstance(x, Tensor):
+            raise BadInput(f"transform returned a {type(x).__name__}; return a tensor [channels, height, width]")
+        if not x.equal(self.transform(image)):
+            raise BadInput(
+                "transform is random, so the features cannot be computed once; remove its augmentation, or pass the "
+                "whole model as net"
+            )
+        return x
+
+    def __call__(self, inputs: Any) -> Tensor:
+        outputs = call(self.module, inputs if isinstance(inputs, Tensor) else Inputs(inputs))
+        if not (isinstance(outputs, Tensor) or isinstance(outputs, Mapping) and "last_hidden_state" in outputs):
+            fix = "pass a module without its head, which returns a tensor of features"
+            raise BadInput(f"the backbone returned a {type(outputs).__name__}; {fix}")
+        return pooled(outputs, inputs.get("attention_mask") if isinstance(inputs, Mapping) else None)
+
+
+class OwnBackbone(UserObject):
+    """Holds a `ModuleBackbone`. It lives inside `fl.Pretrained`, and appears in no menu."""
+
+    slot = "net"
+    name = "own_backbone"
+
+    has_transform: bool = Field(False, description="whether it reads original images")
+
+    @model_validator(mode="before")
+    @classmethod
+    def _without_name(cls, fields: Any) -> Any:
+        return {k: v for k, v in fields.items() if k != "part"} if isinstance(fields, dict) else fields
+
+    @classmethod
+    def of(cls, module: nn.Module, transform: Any = None) -> Self:
+        if transform is not None and not callable(transform):
+            raise BadInput(f"transform = {transform!r:.60} must be a function from a PIL image to a tensor")
+        title = type(module).__name__
+        return cls.holding(ModuleBackbone(module, transform), title=title, has_transform=transform is not None)
+
+    @classmethod
+    def snapshot(cls, value: ModuleBackbone) -> ModuleBackbone:
+        return value._replace(module=own_copy(value.module).float().eval().requires_grad_(False))
+
+    def restored(self, given: Any, strict: bool = True) -> Self:
+        other = self.of(given) if isinstance(given, nn.Module) else getattr(given, "module", None)
+        if not isinstance(other, OwnBackbone) or other.has_transform != self.has_transform:
+            raise BadInput(f"net is not the backbone {self.title}; pass net=fl.Pretrained(...), as for this run")
+        if other.sha256 != self.sha256:  # its features would be cached as those of the recorded one
+            raise BadInput(f"net = {other.title} has other weights or code than this run's backbone; pass the original")
+        return self.linked_like(other)
+
+    def phrase(self) -> str:
+        return self.title

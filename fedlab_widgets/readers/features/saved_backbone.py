@@ -1,0 +1,91 @@
+"""Turns images or texts into features, with a `transformers` model in a folder.
+
+Exports contain a copy of this file, so it imports nothing of FedLab Widgets.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import islice
+from pathlib import Path
+from typing import Any
+
+import torch
+from torch import Tensor
+
+LOCAL: dict[str, Any] = {"local_files_only": True, "trust_remote_code": False}
+BATCH, MOST_TOKENS = 16, 512
+
+
+class SavedBackbone:
+    """A model without its head, and its preprocessing. Raises ValueError if it would give meaningless features.
+
+    Args:
+        folder: What `save_pretrained` wrote.
+        reads_images: Whether the samples are PIL images, and not texts.
+        context: The most tokens of a text.
+    """
+
+    def __init__(self, folder: Path, reads_images: bool, context: int = MOST_TOKENS) -> None:
+        import transformers as hf
+
+        model, report = hf.AutoModel.from_pretrained(
+            folder, **LOCAL, dtype=torch.float32, use_safetensors=True, output_loading_info=True
+        )
+        if missing := sorted(name for name in report["missing_keys"] if "pooler" not in name):
+            raise ValueError(f"it lacks {len(missing)} of its weights, such as {missing[0]}")
+        self._has_pooler = not report["missing_keys"]  # the checkpoint of a classifier often has none
+        tower = getattr(model, "vision_model" if reads_images else "text_model", model)  # CLIP has both
+        self.module = (tower.get_encoder() if model.config.is_encoder_decoder else tower).eval()
+        self._reads_images, self._context = reads_images, context
+        loader: Any = hf.AutoImageProcessor if reads_images else hf.AutoTokenizer
+        self._preprocess = loader.from_pretrained(folder, **LOCAL)
+        if not reads_images:
+            self._preprocess.pad_token = self._preprocess.pad_token or self._preprocess.eos_token
+            self._preprocess.padding_side = "right"
+            self._context = min(context, self._preprocess.model_max_length)
+
+    def prepared(self, samples: Iterable[Any]) -> dict[str, Tensor]:
+        """The model's inputs. Images are reduced one at a time, since each may take 100 MB."""
+        if self._reads_images:
+            each = [self._preprocess(image, return_tensors="pt")["pixel_values"] for image in samples]
+            return {"pixel_values": torch.cat(each)}
+        options = {"padding": True, "truncation": True, "max_length": self._context, "return_tensors": "pt"}
+        return dict(self._preprocess([*samples], **options))
+
+    def __call__(self, inputs: Mapping[str, Tensor]) -> Tensor:
+        """The features [B, D]."""
+        return pooled(self.module(**inputs), inputs.get("attention_mask"), self._has_pooler)
+
+
+def pooled(outputs: Any, mask: Tensor | None, has_pooler: bool = True) -> Tensor:
+    """One vector per sample: the mean over a text's tokens, or an image's pooled output or else its first token."""
+    if isinstance(outputs, Mapping):
+        if mask is None and has_pooler and outputs.get("pooler_output") is not None:
+            return outputs["pooler_output"].flatten(1)
+        outputs = outputs["last_hidden_state"]
+        if mask is None:
+            return outputs[:, 0] if outputs.dim() == 3 else outputs.flatten(2).mean(2)
+    if mask is not None and outputs.dim() == 3:
+        return (outputs * mask[..., None]).sum(1) / mask.sum(1, keepdim=True)
+    return outputs.flatten(1)
+
+
+def with_norm(features: Tensor, norm: float | None) -> Tensor:
+    """Each sample's features scaled to a norm. No statistic of other samples enters, so it costs no privacy."""
+    return features if norm is None else norm * torch.nn.functional.normalize(features, dim=1)
+
+
+def batches_of(backbone: Any, samples: Iterable[Any], count: int) -> Iterator[Any]:
+    """`count` images or texts, prepared batch by batch."""
+    rest = iter(samples)
+    for _ in range(0, count, BATCH):
+        yield backbone.prepared(islice(rest, BATCH))
+
+
+@torch.no_grad()
+def exported_features(folder: Path, about: Mapping[str, Any], samples: Iterable[Any], count: int) -> Tensor:
+    """The inputs of an export's head. `about` is the entry "backbone" of its `model.json`."""
+    backbone = SavedBackbone(folder / "backbone", about["reads_images"], about["context"])
+    features = torch.cat([*map(backbone, batches_of(backbone, samples, count))])
+    return with_norm(features, about["norm"])

@@ -1,0 +1,68 @@
+"""The original images behind a task's resized ones."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from ...core.errors import BadInput
+from ..features.raw_inputs import RawInputs
+from .image_files import upright
+
+# A task's array [n, 32] with the SHA-256 of each original. Its fingerprint leaves it out, as earlier versions had none.
+DIGESTS = "photo_digests"
+
+
+@dataclass(frozen=True, slots=True)
+class Photo:
+    """An image file or its bytes, and the SHA-256 that it had when it was read."""
+
+    source: Path | bytes
+    digest: bytes
+
+    @classmethod
+    def of(cls, source: Path | bytes) -> Photo:
+        return cls(source, hashlib.sha256(_content(source)).digest())
+
+    def content(self) -> bytes:
+        """Its bytes. Raises BadInput if the file has changed."""
+        content = _content(self.source)
+        if hashlib.sha256(content).digest() != self.digest:
+            raise BadInput(f"{self.source!s} has changed since the task was made; call fl.from_folder again")
+        return content
+
+
+class PhotoSet(NamedTuple):
+    """A task's originals by their digests, and whether their features may be written to disk."""
+
+    by_digest: dict[bytes, Photo]
+    may_cache: bool
+
+
+def photo_inputs(
+    digests: np.ndarray, is_test: np.ndarray, bits: int, photos: Callable[[], PhotoSet | None]
+) -> RawInputs:
+    """The originals of a task. Those of its own validation set follow the ones that the mask `is_test` covers."""
+    is_test = np.pad(is_test, (0, len(digests) - len(is_test)))
+    ordered = [row.tobytes() for row in (*digests[~is_test], *digests[is_test])]
+
+    def read(positions: np.ndarray) -> Iterator[Any]:
+        if (known := photos()) is None:
+            raise BadInput("the features are not cached, and run folders hold no originals; call fl.from_folder first")
+        for i in positions:
+            yield upright(known.by_digest[ordered[i]].content(), bits)
+
+    return RawInputs("images", [digest + bytes([bits]) for digest in ordered], read)
+
+
+def _content(source: Path | bytes) -> bytes:
+    try:
+        return source if isinstance(source, bytes) else source.read_bytes()
+    except OSError as error:
+        fix = "restore it, or call fl.from_folder again"
+        raise BadInput(f"{source!s} can no longer be read ({error.strerror}); {fix}") from None
