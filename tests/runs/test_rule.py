@@ -124,3 +124,14 @@ def test_bytes_that_vary_with_the_sampled_clients_rarely_differ():
     upload = describe("upload_mb")
     assert share((of_totals(upload, *pair) for pair in totals), "better", "worse") <= MAX_FALSE
     assert share((of_totals(upload, first, first / 2) for first, _ in totals), "better") == 1
+
+
+def test_an_exploded_error_is_judged_by_its_ratio():
+    loss = describe("loss")
+    calm, exploded = [60, 62, 63], [9e3, 4e4, 1e5]
+    assert [over_seeds(loss, *pair).verdict for pair in ((calm, exploded), (exploded, calm))] == ["worse", "better"]
+    assert over_seeds(loss, calm, [55, 64, 1e5]).verdict == "undecided"
+    growing = [80 * 3.0**round for round in range(8)]
+    for samples, verdict in ((7, "worse"), (1, "undecided")):
+        errors = 80 / samples**0.5, growing[-1] / samples**0.5
+        assert of_single_runs(loss, [80] * 8, growing, errors, comparisons=10).verdict == verdict

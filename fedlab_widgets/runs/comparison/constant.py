@@ -60,6 +60,12 @@ def is_no_better(effect: Effect) -> bool:
     return effect.gain <= effect.tolerance
 
 
+def ties_with_constant(record: Record, round: int) -> bool:
+    """Whether the model has no lead over a constant, not even an uncertain one."""
+    effect = shortfall(record, round)
+    return is_no_better(effect) if effect else predicts_one_class(record, round)
+
+
 def likeness_to_constant(models: Sequence[tuple[Record, int]]) -> str:
     """How the models of some runs and rounds resemble a constant, as a predicate; empty unless half of them do."""
     shortfalls = [shortfall(*model) for model in models]

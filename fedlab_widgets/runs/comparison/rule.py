@@ -26,6 +26,7 @@ MIN_STEADY = 7  # evaluations; with fewer, noise alone too often puts the same r
 SETTLED = 3  # the last evaluations, whose range shows how much a short run's lead still moves
 # Two models err on mostly the same samples. Runs do not record on which, so a cautious correlation is assumed.
 CORRELATION = 0.5
+FAR_APART = 10.0  # the ratio from which two errors are also compared by their logarithms
 UNLIMITED = -math.inf, math.inf
 
 
@@ -139,6 +140,11 @@ def over_seeds(
     differences = second - first
     margin = quantile(seeds - 1, comparisons) * differences.std(ddof=1) / math.sqrt(seeds)
     effect = Effect(metric, *means, float(margin))
+    if _is_far_apart(effect, first, second):
+        logarithms = over_seeds(
+            replace(metric, higher_is_better=None), np.log(first), np.log(second), None, comparisons
+        )
+        effect = _with_least_ratio(effect, logarithms)
     return (
         with_least_error(effect, least_sampling_error(effect.difference, samples), comparisons) if samples else effect
     )
@@ -185,7 +191,33 @@ def of_single_runs(
     deviation, degrees = _variation(earlier[-window:])
     sampling_margin = quantile(math.inf, comparisons) * error
     margin = math.hypot(sampling_margin, quantile(degrees, comparisons) * deviation)
-    return Effect(metric, float(before[-1]), float(after[-1]), margin, _limits(differences, sampling_margin))
+    effect = Effect(metric, float(before[-1]), float(after[-1]), margin, _limits(differences, sampling_margin))
+    if not _is_far_apart(effect, before, after):
+        return effect
+    relative = errors[0] / effect.before, errors[1] / effect.after
+    if not max(relative) <= 0.5:  # as with under four samples, whose error may be near zero by chance
+        return effect
+    undirected = replace(metric, higher_is_better=None)
+    return _with_least_ratio(
+        effect, of_single_runs(undirected, np.log(before), np.log(after), relative, False, comparisons)
+    )
+
+
+def _is_far_apart(effect: Effect, before: Values, after: Values) -> bool:
+    """Whether an undecided error has exploded. Its margin then grows with it, and could hide any ratio."""
+    low, high = sorted((effect.before, effect.after))
+    is_error = effect.metric.higher_is_better is False and not effect.metric.unit
+    are_positive = all(0 < value < math.inf for value in (*before, *after))
+    return is_error and are_positive and high > FAR_APART * low and not effect.direction
+
+
+def _with_least_ratio(effect: Effect, logarithms: Effect) -> Effect:
+    """The effect, whose interval ends at the smallest ratio that the logarithms' interval allows."""
+    if logarithms.low > 0 and effect.difference > 0:
+        return replace(effect, limits=(min(effect.before * math.expm1(logarithms.low), effect.difference), math.inf))
+    if logarithms.high < 0 and effect.difference < 0:
+        return replace(effect, limits=(-math.inf, max(-effect.after * math.expm1(-logarithms.high), effect.difference)))
+    return effect
 
 
 def shows_variation(before: Values, after: Values) -> bool:

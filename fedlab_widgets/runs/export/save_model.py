@@ -26,6 +26,7 @@ from ...parts.task.language import is_tokenised
 from ...readers.tables import portable_reader
 from ..report.primary_metric import PrimaryMetric
 from ..report.run_metrics import guarantee
+from ..report.shortfalls import partial_mitigations
 from ..run import Run
 from ..store.folder_lock import whole_folder
 from . import new_rows
@@ -42,6 +43,8 @@ def save_model(model: FinalModel, folder: Path, run: Run) -> Path:
     about: dict[str, Any] = {}
     if positives := PrimaryMetric.of(run.events).positives:
         about["positive_class"] = dict(positives)
+    if shortfalls := [*partial_mitigations(run)]:
+        about["fairness"] = shortfalls
     if spent := guarantee(run):
         if run.experiment.evaluate.monitored and not run.experiment.task.has_noisy_counts:
             spent = replace(spent, covers=f"{spent.covers}, but not the choice of the round, which used exact metrics")

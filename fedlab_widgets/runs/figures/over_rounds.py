@@ -19,7 +19,6 @@ from ...drawing.theme import ATOMS, LINES
 from ..report.headline_metric import formatted, headline_of
 from ..report.primary_metric import PrimaryMetric, client_history
 from ..report.run_metrics import guarantee
-from ..report.wider_intervals import counts_persons
 from ..store.lineage import marker, parent_events
 
 if TYPE_CHECKING:
@@ -107,11 +106,14 @@ def convergence(run: Run, x: str = "rounds", clients: bool = True) -> Plot:
                                   value=formatted(each, last_of(y))))
         title = "" if headline.beside else headline.label
         return Plot(Chart(rounds.axis, Axis.around(_values(lines), title, headline.scale == "percent"), lines), columns)
-    marks = _clients(run, rounds, metric, columns) if clients and not run.experiment.partition.splits_columns else []
+    is_noisy = run.experiment.task.has_noisy_counts   # a client's value may then be all noise
+    has_clients = clients and not (is_noisy or run.experiment.partition.splits_columns)
+    marks = _clients(run, rounds, metric, columns) if has_clients else []
     marks += [Line(rounds.x, columns["always guessing"], 1.5, (9, 5), name=metric.baseline_label, colour="soft",
                    rank=4),
-              Line(rounds.x, columns["mean client"], 2, (7, 4), name="mean client", colour="blue", rank=1),
               Line(rounds.x, columns["test set"], 3, name="test set")]
+    if not is_noisy or headline.column == "mean_client":
+        marks.insert(-1, Line(rounds.x, columns["mean client"], 2, (7, 4), name="mean client", colour="blue", rank=1))
     marks = [replace(mark, value=formatted(headline, last_of(mark.y))) if isinstance(mark, Line) and mark.y else mark
              for mark in marks if not isinstance(mark, Line) or not mark.y or math.isfinite(last_of(mark.y))]
     up = Axis.around(_values(marks), metric.title, metric.in_percent)
@@ -141,11 +143,10 @@ def _clients(run: Run, rounds: _Rounds, metric: PrimaryMetric, columns: dict[str
         columns[f"{names[i]} (client {i})" if names[i] in columns else names[i]] = line
     lagging = min(last, key=lambda i: metric.sign * last[i])
     samples = next(client["held_out"] for client in started(run).clients if client["client"] == lagging)
-    size = "" if counts_persons(run.experiment) else f", n = {samples:,}"   # the record has only samples
     return [*(Line(rounds.x, line, 1, name=names[i], colour="sky", opacity=0.7, legend=False)
               for i, line in each.items()), Line([], [], 1, name="clients", colour="sky", rank=2),
             Line(rounds.x, rounds["worst_client"], colour="vermillion", rank=3,
-                 name=f"worst client (last: {names[lagging]}{size})")]
+                 name=f"worst client (last: {names[lagging]}, n = {samples:,})")]
 
 
 @_over_parent

@@ -87,8 +87,9 @@ def _sites(run):
         if run.experiment.local.protects_persons:
             yield "Each person counts once in them."
         if (margins := history.get(run.metric + NOISE_MARGIN)) is not None:
-            yield (f"With about 95% confidence, that noise changed the last {run.metric} by at most "
-                   f"{margins.dropna().iloc[-1]:.2g}.")
+            margin, metric = margins.dropna().iloc[-1], PrimaryMetric.of(run.events)
+            amount = f"{100 * margin:.1f} percentage points" if metric.in_percent else f"{margin:.2g}"
+            yield f"With about 95% confidence, that noise changed the last {metric.label} by at most {amount}."
 
 
 def _setup(run, start):
@@ -96,10 +97,6 @@ def _setup(run, start):
     if e.local.protected_unit and NOTHING_SENT in PrivacyRecord(run.experiment, run.events).caveats:
         e = e.model_copy(update={"local": without_noise(e.local)})
     yield f"We used {e.task.phrase()}; the test set has {start.test_rows:,} samples."
-    if "samples_per_id" in start.settings:
-        yield "The samples of one ID were held out together."
-    if persons := start.settings.get("persons"):
-        yield f"The clients trained on {sum(persons):,} persons in all, and on at least {min(persons):,} each."
     if len(start.groups) < 2:
         e = e.model_copy(update={"partition": e.partition.without_groups()})
     if start.pooled:
@@ -115,6 +112,10 @@ def _setup(run, start):
         everyone = len(start.clients) == clients or e.partition.splits_columns
         panel = "" if everyone else f" of a fixed evaluation subset of {len(start.clients):,}"
         yield f"Each client{panel} had {_held(start)}."
+    if "samples_per_id" in start.settings:
+        yield "The samples of one ID were held out together."
+    if persons := start.settings.get("persons"):
+        yield f"The clients trained on {sum(persons):,} persons in all, and on at least {min(persons):,} each."
     for whom, why in {"groups": "For group fairness,", "clients": "For fairness among clients,"}.items():
         if said := [fairness_phrase(f, e) for f in e.fairness if f.fair_between == whom]:
             yield f"{why} {listed(said)}."
@@ -239,7 +240,7 @@ def _results(runs, start):
                f"model, test accuracy was {_over(ends, 'plugged_in_accuracy', metric)} and the loss "
                f"{mean(end.plugged_in_loss for end in ends):.3f} (before tuning: "
                f"{_over(ends, 'zero_shot_accuracy', metric)} and {mean(end.zero_shot_loss for end in ends):.3f}).")
-    if _known(last, "worst_client") and clients > 1:
+    if _known(last, "worst_client") and clients > 1 and not run.experiment.task.has_noisy_counts:
         yield (f"The mean over clients was {_over(ends, 'mean_client', metric)}; the worst client reached "
                f"{_over(ends, 'worst_client', metric)} and the best {_over(ends, 'best_client', metric)}.")
     if groups := by_group(run, with_samples=not _known(last, "parity_gap")):   # the gap's sentence names them
@@ -273,13 +274,17 @@ def _disparity(run, start, last, private):
         method = told.gap.method + (" and a Bonferroni correction" if told.gap.comparisons > 1 else "")
         gap = widened(told.gap, start, event)
         method += f", widened for {caveat}" if caveat else ""
+        if run.experiment.task.has_noisy_counts:   # the rates have no margin, and may be all noise
+            yield (f"On {samples}, the demographic parity difference ({a.group} minus {b.group}) was between "
+                   f"{signed(gap.low)} and {signed(gap.high)} percentage points (95% CI, {method}).")
+            return
         in_labels = f"; the difference in the true labels is {told.data_gap.points:.1f}"
         yield (f"On {samples}, “{told.favourable}” was predicted for {100 * a.rate:.1f}% of {a.group} (n "
                f"= {a.n:,}) and {100 * b.rate:.1f}% of {b.group} (n = {b.n:,}): a demographic parity difference "
                f"of {told.gap.points:.1f} percentage points (95% CI {signed(gap.low)} to {signed(gap.high)}, "
-               f"{method}){'' if run.experiment.task.has_noisy_counts else in_labels}.")
+               f"{method}){in_labels}.")
         yield from () if caveat else other_pairs(told)
-    if _known(last, "unique"):
+    if _known(last, "unique") and not run.experiment.task.has_noisy_counts:
         parts = listed(f"{last[a]:.4f} {a}" for a in ATOMS)
         yield ("Disparity, measured as the mutual information between prediction and group (Hamman and Dutta, 2024), "
                f"was {last.global_disparity:.4f} bits globally and {last.local_disparity:.4f} bits locally: "

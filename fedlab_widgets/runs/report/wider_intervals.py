@@ -29,7 +29,7 @@ def count_caveat(e: Experiment, start: Started) -> str:
     """What rules out the usual intervals, as a noun phrase, or ""."""
     if e.task.has_noisy_counts:
         return "privacy noise"
-    return f"about {design_effect(start):.3g} samples per ID" if design_effect(start) > 1 else ""
+    return f"repeated IDs (design effect {design_effect(start):.3g})" if design_effect(start) > 1 else ""
 
 
 def widened(gap: Gap, start: Started, last: Evaluated, criterion: str = "parity") -> Gap:

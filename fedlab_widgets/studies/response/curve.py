@@ -12,7 +12,7 @@ from typing import Any
 import numpy as np
 
 from ...core.language import translate
-from ...runs.comparison.constant import likeness_to_constant
+from ...runs.comparison.constant import ties_with_constant
 from ...runs.comparison.record import Record
 from ...runs.report.run_metrics import BALANCED
 from ...runs.run import Run
@@ -70,9 +70,9 @@ class Point:
 
     @cached_property
     def is_like_constant(self) -> bool:
-        """Whether its models do no better than a constant prediction, whose gaps are small too."""
-        models = [(record, record.reported_round) for record in self.records.values()]
-        return bool(models and likeness_to_constant(models))
+        """Whether half of its models do no better than a constant prediction, whose gaps are small too."""
+        ties = [ties_with_constant(record, record.reported_round) for record in self.records.values()]
+        return any(ties) and 2 * sum(ties) >= len(ties)
 
 
 @dataclass(frozen=True)

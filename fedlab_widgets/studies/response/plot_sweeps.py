@@ -115,9 +115,12 @@ def _notes(plots: Sequence[Plot], curves: Sequence[Curve]) -> Iterator[str]:
 
 
 def _error_bars(plot: Plot, series: Series, at: Sequence[float]) -> list[tuple[Position, Position]]:
-    floor = plot.log_limits[0] if plot.log_limits else -math.inf
-    points = zip(at, series.mean, series.std, strict=True)
-    return [((x, max(mean - std, floor)), (x, mean + std)) for x, mean, std in points if math.isfinite(std)]
+    bars = []
+    for x, mean, std in zip(at, series.mean, series.std, strict=True):
+        if math.isfinite(std):  # on a logarithmic axis, it extends down by the same factor as up
+            low = mean**2 / (mean + std) if plot.log_limits else mean - std
+            bars.append(((x, low), (x, mean + std)))
+    return bars
 
 
 def _lines(plot: Plot, at: Sequence[float], is_joined: bool) -> Iterator[Mark]:

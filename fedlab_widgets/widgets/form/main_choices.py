@@ -271,12 +271,12 @@ class MainChoices:
         return changes
 
     def _suitable_privacy(self, epsilon: float) -> str:
-        """The entry that typing ε turns on: DP-SGD for few clients, if it runs with the other settings."""
-        e = self.host.experiment
-        if are_few(controls(e, self.clients)["clients"].value):
-            new = self.host.tried(self._plan("privatise", "private_sgd", epsilon)[0])[0]
+        """The entry that typing ε turns on: DP-SGD for few clients and else central DP, unless only the other runs."""
+        prefers_dp_sgd = are_few(controls(self.host.experiment, self.clients)["clients"].value)
+        for entry in ("private_sgd",) if prefers_dp_sgd else ("gaussian", "private_sgd"):
+            new = self.host.tried(self._plan("privatise", entry, epsilon)[0])[0]
             if new and self.checks.runs(new):
-                return "private_sgd"
+                return entry
         return "gaussian"
 
     def _number(self, key: str, value: float) -> None:

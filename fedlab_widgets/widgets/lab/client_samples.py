@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import numpy as np
 import torch
 from torch import Tensor
 
@@ -64,8 +65,12 @@ def _obstacle(e: Experiment) -> str:
 
 def _training_samples(world: World, client: int) -> Section:
     count = int(world.shards.train[client])
-    rows = world.shards.offsets[client] + torch.arange(min(count, IMAGES))  # their order is random already
-    inputs, targets = load(world, rows)
+    rows = world.shards.offsets[client] + torch.arange(count)  # their order is random already
+    if world.data.kind == "classification":  # the first of each class leads, so that a rare one is shown too
+        labels = world.shards.y[rows].flatten().numpy()
+        is_first = np.isin(np.arange(count), np.unique(labels, return_index=True)[1])
+        rows = torch.cat([rows[is_first], rows[~is_first]])
+    inputs, targets = load(world, rows[:IMAGES])
     if world.data.target_std:
         targets = [unscaled(y[None], world.data.target_mean, world.data.target_std)[0] for y in targets]
     shown = displayed(world, inputs, targets) or {"note": translate("They cannot be shown as images, rows or text.")}

@@ -232,4 +232,7 @@ def _amount(megabytes: float) -> str:
 
 def _interval(effect: Effect) -> str:
     metric = effect.metric
+    if effect.direction and effect.margin >= abs(effect.difference):  # the verdict rests on a limit
+        low, high = (numerals(metric.format(end, change=True)) for end in (effect.low, effect.high))
+        return translate("{low} to {high}", low=low, high=high)
     return numerals(f"{metric.format(effect.difference, change=True)} ± {metric.format(effect.margin)}")

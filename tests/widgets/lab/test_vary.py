@@ -148,7 +148,7 @@ def test_the_skew_slider_starts_where_clients_are_alike(screen):
 @pytest.mark.long
 def test_curves_are_named_after_what_they_trained(screen):
     s = screen(DIGITS.changed(aggregate="median"))
-    s.lab.vary("Malicious", [0, 0.2, 25], seeds=1)
+    s.lab.vary("Malicious", [0, 20.5], seeds=1)
     state = ended(s.lab)
     assert (state["curves"], state["values"]) == (["Median"], ["0", "20"])
     s.lab.vary("method", ["FedAvg", "FedProx"], seeds=1)
@@ -187,9 +187,10 @@ def test_the_chosen_entry_keeps_its_values(screen):
 def test_a_share_must_be_whole_clients_of_each_curve(screen, refused):
     s = screen(DIGITS)
     axis = Axis.of(s.lab.setup, "malicious").with_values([20, 40])
-    s.set(clients=4)
-    refused(lambda: axis.experiment("40", DraftChoices(s.lab.setup.choices)), "40", "4 clients")
+    refused(lambda: axis.check_clients(4), "40", "4 clients")
+    refused(lambda: axis.with_values("0; 0.2"), "0.2", "20")
     s.set(clients=51)
+    axis.check_clients(51)
     assert axis.experiment("40", DraftChoices(s.lab.setup.choices)).attack.liars == 0.4
 
 

@@ -39,7 +39,7 @@ class Axis:
     Attributes:
         key: That of the control. Without one, the values are whole experiments.
         entries: All that a menu offers, by name; empty for a number.
-        clients: Their number, if the values are shares of it. A share is rounded to whole clients, as in training.
+        clients: Their number, if the values are shares of it. A share must be whole clients.
     """
 
     key: str
@@ -62,7 +62,8 @@ class Axis:
         if control["unit"] == "%":
             axis = replace(axis, unit="%", clients=len(setup.preview.sizes) if setup.preview else 0)
         if control["kind"] != "menu":
-            return axis.with_values(_proposed_numbers(key, control, setup))
+            numbers = _proposed_numbers(key, control, setup)
+            return axis.with_values(_whole_share(each, axis.clients) if axis.clients else each for each in numbers)
         entries = {label: value for value, label, _ in setup.menus[key]}
         proposed = [value for value in entries.values() if value in (*setup.featured[key], control["value"])]
         return replace(axis, entries=entries).with_values(proposed[:MOST])
@@ -126,6 +127,7 @@ class Axis:
         except ValueError:
             number = math.nan
         if self.clients and 0 <= number <= 100:
+            _check_share(number, self.clients)
             return _whole_share(number, self.clients)
         if not self.clients and (0 <= number < math.inf or number == math.inf and self.key == "epsilon"):
             return number
@@ -138,10 +140,23 @@ class Axis:
             return self.values[name]
         if name == NO_PRIVACY:
             return choices.outcome("privatise", "")
-        value, clients = self.values[name], choices.clients
-        if self.clients and clients and abs(_whole_share(value, clients) - value) > ROUNDING:
-            raise BadInput(translate("{share}% of {n:,} clients is not a whole number.", share=name, n=clients))
-        return choices.outcome(self.key, value)
+        return choices.outcome(self.key, self.values[name])
+
+    def check_clients(self, clients: int | None) -> None:
+        """Raise BadInput unless a curve with so many clients can have every share."""
+        if self.clients and clients and not all(_is_whole(share, clients) for share in self.values.values()):
+            text = "The shares {values} are not whole numbers of {n:,} clients. Use a multiple of {first:,} clients."
+            raise BadInput(translate(text, values=self.text, n=clients, first=self.clients))
+
+
+def _check_share(percent: float, clients: int) -> None:
+    if not _is_whole(percent, clients):
+        text = "{share:g}% of {n:,} clients is not a whole number. Type percentages, such as {near:g}."
+        raise BadInput(translate(text, share=percent, n=clients, near=_whole_share(percent, clients)))
+
+
+def _is_whole(percent: float, clients: int) -> bool:
+    return abs(_whole_share(percent, clients) - percent) <= ROUNDING
 
 
 def _whole_share(percent: float, clients: int) -> float:

@@ -98,6 +98,8 @@ class Variation:
         kept = [each for each in kept if each.settings != new.settings and axis.title == self.axis.title]
         if len(kept) == MOST_CURVES:
             raise BadInput(translate("At most {n} curves fit. Remove one first; its runs are kept.", n=MOST_CURVES))
+        for each in (*kept, new):
+            axis.check_clients(each.choices.clients)
         self.axis, self.seeds = axis, seeds
         self._set_curves([*kept, new])
         self._train(patience)
@@ -164,6 +166,8 @@ class Variation:
             self._lab._check_settings()
             self.add(axis, seeds)
             return
+        for each in self._sweeps:
+            axis.check_clients(each.choices.clients)
         self.axis, self.seeds = axis, seeds
         self._set_curves(self._sweeps)
         self._train()

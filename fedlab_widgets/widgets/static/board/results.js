@@ -16,7 +16,8 @@ function makeResults(st, env) {
   menu.addEventListener("change", () => { picked = menu.value; env.redraw(); });
 
   const inPoints = () => isGap || st.inPercent();
-  const size = (v, digits) => minus(inPoints() ? (100 * v).toFixed(digits) : String(+v.toPrecision(2 + digits)));
+  const short = (v, digits) => (Math.abs(v) < 1e4 ? String(+v.toPrecision(2 + digits)) : v.toExponential(1).replace("+", ""));
+  const size = (v, digits) => minus(inPoints() ? (100 * v).toFixed(digits) : short(v, digits));
   function valueText({ value }, digits = 0) {
     if (isGap) return signed(100 * value, digits);
     return inPoints() ? translate("{value}%", { value: size(value, digits) }) : size(value, 1);
@@ -79,7 +80,7 @@ function makeResults(st, env) {
     fillKey([shades, changed.some(({ clear }) => clear || !shades) && translate("▲ gained ▼ lost"),
       !shades && changed.some(({ clear }) => !clear) && translate("△▽ could be chance"),
       changed.length && arrowRound && translate("in round {round}", { round: arrowRound }),
-      few && (shades ? translate("{n} with few samples", { n: few }) : translate("italic: few samples"))].filter(Boolean));
+      few && (shades ? translate("({n} have few samples)", { n: few }) : translate("italic: few samples"))].filter(Boolean));
   }
 
   // slots: the texts whose place a result takes. Without targets, the stage shows no run.
@@ -96,7 +97,7 @@ function makeResults(st, env) {
   function describe(id) {
     const result = found.get(id);
     if (!result) return [];
-    const margin = known(result.margin) ? ` (${translate("error up to {size}", { size: size(result.margin, 1) })})` : "";
+    const margin = known(result.margin) ? ` (${translate("95% margin {size}", { size: size(result.margin, 1) })})` : "";
     const name = env.view.rival?.run.name;
     const own = translate("{metric} {value}, on {n} validation samples", { n: count(result.samples),
       metric: isGap ? translate("Parity gap") : st.metricName(), value: valueText(result, 1) + margin });

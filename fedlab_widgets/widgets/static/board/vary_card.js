@@ -27,7 +27,8 @@ function makeVaryCard(place, env, vary) {
   const hasTicks = () => place === 2 || env.layout !== "columns" || !isSlanted();
   const isSlanted = () => 6.5 * zoom * Math.max(...state().values.map(({ length }) => length)) > (box.clientWidth - 50) / state().values.length;
   const xOf = (i, k) => state().places[i] + (isJoined() || plot.is_stacked ? 0 : 0.22 * (k - (state().curves.length - 1) / 2));
-  const ends = ([, means, deviations], sign) => means.map((mean, i) => (known(mean) ? mean + sign * (deviations[i] ?? 0) : null));
+  const end = (mean, deviation, sign) => (plot.log_limits ? mean * (1 + deviation / mean) ** sign : mean + sign * deviation);
+  const ends = ([, means, deviations], sign) => means.map((mean, i) => (known(mean) ? end(mean, deviations[i] ?? 0, sign) : null));
   const visibleEnds = (series, sign) => ends(series, sign).map((v) => (known(v) ? Math.min(Math.max(v, u.scales.y.min), u.scales.y.max) : v));
   const floor = (k, i) => plot.series.slice(0, k).reduce((sum, [, means]) => sum + means[i], 0);
   function format(v) {
@@ -73,7 +74,7 @@ function makeVaryCard(place, env, vary) {
       g.stroke(new Path2D(look.marker));
       g.restore();
       if (!isRanking() || place || u.bbox.width / means.length < 34 * zoom * dpr()) return;
-      const y = u.valToPos(mean, "y", true) - 12 * zoom * dpr();
+      const y = u.valToPos(visibleEnds(series, 1)[i], "y", true) - 10 * zoom * dpr();
       words(g, plot.unit ? plain(mean, 1) : format(mean), u.valToPos(xs[i], "x", true), y, env.colours.fg, env.colours.card, "center");
     });
   }
