@@ -112,6 +112,7 @@ from .disparity.limits import limits as limits
 from .disparity.pid import decompose as decompose
 from .engine.executors import OneByOne as OneByOne
 from .engine.executors import Stacked as Stacked
+from .engine.features import clear_features as clear_features
 from .engine.plan import Plan as Plan
 from .engine.privacy_record import PrivacyRecord as PrivacyRecord
 from .engine.ray_executor import Ray as Ray

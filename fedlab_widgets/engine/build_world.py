@@ -312,13 +312,13 @@ def world_on(experiment: Experiment, device: str | None, revision: int = REVISIO
     return replace(world, notices=(*world.notices, notice))
 
 
-def cpu_world(experiment: Experiment, events: Iterable[Event] = ()) -> World:
+def cpu_world(experiment: Experiment, events: Iterable[Event] = (), warm: bool = True) -> World:
     """The world for inspecting an experiment or its run, on the CPU even if the user's code names a GPU."""
     starts = [event for event in events if isinstance(event, Started)]
     earlier_split = any(not Change.SHARED_SAMPLES.applies_to(revision_of(event.settings)) for event in starts)
     revision = Change.SHARED_SAMPLES.previous_revision if earlier_split else REVISION
     with cpu_only(starts):
-        return world_of(experiment, torch.device("cpu"), revision)
+        return world_of(experiment, torch.device("cpu"), revision, warm)
 
 
 def forget_worlds() -> None:

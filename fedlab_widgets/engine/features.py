@@ -155,20 +155,27 @@ class _Pass:
 
     @cached_property
     def _backbone(self) -> Any:
-        backbone = self._net.loaded(self._raw.kind == "images")
+        with seeded(0):  # a missing pooler is drawn at random, but not from the user's generator
+            backbone = self._net.loaded(self._raw.kind == "images")
         move(backbone.module, self._device, torch.float32)
+        twice = [self._prepared(backbone, np.arange(1)) for _ in range(2)]
+        first, second = features_of(backbone, twice, self._device)
+        if not torch.allclose(first, second, rtol=1e-3, atol=1e-5):
+            raise BadInput("net: the backbone is random even in eval mode; pass training=self.training to its dropout")
         return backbone
 
     def block(self, rows: np.ndarray) -> Tensor:
         batches = self._raw.batches(rows)
-        with seeded(0):
-            features = features_of(self._backbone, (self._read(rows[batch]) for batch in batches), self._device)
+        features = features_of(self._backbone, (self._read(rows[batch]) for batch in batches), self._device)
         return features[torch.from_numpy(np.concatenate(batches).argsort())]
 
     def _read(self, rows: np.ndarray) -> Any:
         next(self._progress, None)
+        return self._prepared(self._backbone, rows)
+
+    def _prepared(self, backbone: Any, rows: np.ndarray) -> Any:
         samples = self._raw.read(rows)
-        return self._backbone.prepared(samples) if self._raw.kind in ("images", "texts") else samples
+        return backbone.prepared(samples) if self._raw.kind in ("images", "texts") else samples
 
     def close(self) -> None:
         self._progress.close()

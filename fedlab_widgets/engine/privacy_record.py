@@ -78,7 +78,7 @@ class PrivacyRecord:
             return {0: self.start.pooled}
         if self.start is not None and len(self.start.clients) == self.clients:
             return {client["client"]: client["train"] for client in self.start.clients}
-        return dict(enumerate(cpu_world(self.experiment, self.events).shards.train.tolist()))
+        return dict(enumerate(cpu_world(self.experiment, self.events, warm=False).shards.train.tolist()))
 
     def protected_counts(self) -> dict[int, int]:
         """The same, but in persons if DP-SGD protects those."""
@@ -87,7 +87,7 @@ class PrivacyRecord:
         if self.start is not None and self.start.settings.get("persons"):
             sizes = self.training_sizes()   # which the planned rounds need too
             return dict(zip(sizes, self.start.settings["persons"], strict=True))
-        return dict(enumerate(cpu_world(self.experiment).protected_counts.tolist()))
+        return dict(enumerate(cpu_world(self.experiment, warm=False).protected_counts.tolist()))
 
     @cached_property
     def repeated_rounds(self) -> list[int]:

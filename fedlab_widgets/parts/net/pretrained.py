@@ -15,7 +15,7 @@ from ...core.errors import BadInput
 from ...core.notes import PrivacyNote
 from ...core.spec.part import OMIT_DEFAULT, part, parts_in
 from ...core.spec.problem import Problem
-from ...readers.features import backbone_files, raw_inputs
+from ...readers.features import IMAGE_BACKBONE, backbone_files, raw_inputs
 from ...readers.features.raw_inputs import RawInputs
 from ...readers.features.saved_backbone import SavedBackbone
 from ...readers.text.token_source import token_source
@@ -128,7 +128,7 @@ class Pretrained(Net):
     def inputs(self, task: Task, data: Data) -> RawInputs:
         """What the backbone reads of a task. Raises BadInput if it cannot."""
         if not self.title:
-            raise BadInput(f"net.path is empty; give a model's folder or name, such as {backbone_files.IMAGE_BACKBONE}")
+            raise BadInput(f"net.path is empty; give a model's folder or name, such as {IMAGE_BACKBONE}")
         if data.kind not in ("classification", "regression", "multilabel"):
             raise BadInput(f"net = {self.name} predicts labels or numbers, but task.kind = {data.kind}; {WHOLE_MODEL}")
         source = token_source(data)

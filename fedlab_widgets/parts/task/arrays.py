@@ -26,6 +26,7 @@ from ...core.spec.spec_text import Call
 from ...readers import splits
 from ...readers.client_names import CLIENT_NAMES, names_as_arrays, names_for_spec, names_in_arrays
 from ...readers.dependent_samples import has_copies, has_windows, leak_note, split_keys
+from ...readers.features import IMAGE_BACKBONE
 from ...readers.held_out_clients import TEST_CLIENT, client_codes
 from ...readers.images.photos import DIGESTS, PhotoSet, photo_inputs
 from ...readers.report import REPORTS, Report
@@ -181,6 +182,10 @@ class Arrays(Supervised):
         if DIGESTS not in rows:
             return super().originals(data)
         return photo_inputs(rows[DIGESTS], self._test_mask().numpy(), self.image_bits, lambda: rows.photos)
+
+    @property
+    def default_backbone(self) -> str:
+        return IMAGE_BACKBONE if self.image_format and self.labels else ""
 
     @property
     def caches_features(self) -> bool:

@@ -108,6 +108,11 @@ class Task(LegacyTask):
         return raw_inputs.of_pixels(data, *self.image_format["range"]) if self.image_format else None
 
     @property
+    def default_backbone(self) -> str:
+        """The pretrained model that the lab chooses with these data, or ""."""
+        return ""
+
+    @property
     def caches_features(self) -> bool:
         """Whether a backbone's features may be written to disk. They reveal much of the samples."""
         return not runs_user_code(self)

@@ -61,6 +61,10 @@ class Texts(TextTask, arrays.Arrays):
         return self.kind == "language"
 
     @property
+    def default_backbone(self) -> str:
+        return "" if self.models_language else self.tokenizer
+
+    @property
     def input_columns(self) -> tuple[list[str], bool]:
         """The text columns that were named, and whether new samples are pairs if they have the columns of one."""
         return [self.text_column, *self.more_columns] if self.text_column else [], self.pairs

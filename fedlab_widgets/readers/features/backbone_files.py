@@ -9,9 +9,9 @@ from ...core.errors import BadInput
 from ...core.user_code.file_digest import digest_of
 from ..text import model_folder
 from ..text.model_folder import IMAGE_PROCESSOR, OPTIONAL, TOKENIZER, WEIGHTS, files_in
+from . import IMAGE_BACKBONE, TEXT_BACKBONE
 
 FIELD = "net.path"
-IMAGE_BACKBONE, TEXT_BACKBONE = "facebook/dinov2-small", "sentence-transformers/all-MiniLM-L6-v2"  # the lab's defaults
 
 
 def files_of(path: str) -> list[Path]:

@@ -19,6 +19,7 @@ from ...core.threads import one_thread
 from ...core.user_code.user_objects import runs_user_code
 from ...drawing.html_table import Cell, html_table, tag
 from ...engine.build_world import cpu_world, trains_privately
+from ...engine.features import lacks_features
 from ...engine.forecast import expected_bytes
 from ...engine.plan import begin, prepare
 from ...engine.privacy_record import PrivacyRecord
@@ -214,6 +215,8 @@ def _with_earlier(now: Sequence[Disclosure], earlier: Sequence[Disclosure], roun
 def _uploaded(e: Experiment, events: Sequence[Event]) -> Counter[str] | None:
     """The bytes that clients sent, by kind: recorded, or else forecast. None for a run that recorded only totals."""
     if not events:
+        if lacks_features(e):   # their number decides the bytes
+            return None
         with one_thread():
             plan = prepare(e, cpu_world(e), stored=True)
             return Counter({kind: round(total) for kind, total in expected_bytes(plan, begin(plan))[0].items()})

@@ -15,7 +15,7 @@ WORDS = {
         "The path of a file on the machine where the kernel runs. It is read directly rather than uploaded, so it may "
         "be large.",
         "/home/ada/patients.parquet, or patients.csv beside the notebook.",
-        "Use this for files above about 10 MB, or for a folder with one table per client."),
+        "Use this for files above about 10 MB, for a folder with one table per client, or for a folder of photos."),
     "column names": Word(
         "Names for the columns of a file without a header, in order and separated by commas. The saved model "
         "remembers them.",
@@ -25,6 +25,10 @@ WORDS = {
         "The target is the column that the model learns to predict.",
         "readmitted, hired, or income above 50,000.",
         "Choose a column with a few classes, or a numeric one for regression. For clustering, choose none."),
+    "text column": Word(
+        "The texts to classify. A pretrained model turns each into features, and the clients train a head on these.",
+        "review, or doctor's note.",
+        "To use the other columns instead, set Task to Classification."),
     "test split": Word(
         "How test and validation samples are chosen: at random, the latest ones, or all rows of some IDs.",
         "By time for daily measurements; by ID if a patient has several rows.",

@@ -105,10 +105,12 @@ class FileChooser(w.VBox):
 
     Several files, or a folder, are one table per client. on_read(frame, name) is called with what was read, on the
     thread that read it. `table`, `frame` and `name` hold it, and `files` what it was read from.
+    on_folder(path) may take a path that holds no tables, and says whether it did.
     """
 
-    def __init__(self, on_read: Callable[[pd.DataFrame, str], None]):
-        self.on_read, self.name = on_read, ""
+    def __init__(self, on_read: Callable[[pd.DataFrame, str], None],
+                 on_folder: Callable[[Path], bool] = lambda _: False):
+        self.on_read, self.on_folder, self.name = on_read, on_folder, ""
         self.table: Table | None = None
         self.frame: pd.DataFrame | None = None
         self.files: Files | None = None
@@ -140,6 +142,10 @@ class FileChooser(w.VBox):
         """Read a path or the content of a file and hand it on. Raises BadInput, and then shows what was there."""
         if isinstance(source, bytes):
             self._load(Files((source, name), name, uploads=((source, name),)), name)
+        elif self.on_folder(Path(source).expanduser()):
+            self.table = self.frame = self.files = None
+            self.path_when_read, self.preview.value, self._names.layout.display = self.path.value, "", "none"
+            self.status.say("")
         elif client_tables.is_several(source):
             folder = Path(source).expanduser().resolve().name
             sources, undivided = (client_tables.sources_of(source, as_earlier=then) for then in (False, True))

@@ -7,6 +7,7 @@ import threading
 import warnings
 from collections.abc import Callable
 from functools import partial
+from pathlib import Path
 
 import ipywidgets as w
 
@@ -22,13 +23,15 @@ from ...parts.task.origin import read_from
 from ..kit.controls import NOTHING
 from ..kit.explain import explained
 from ..kit.style import Names
-from . import data_html, guess_columns
+from . import data_html, guess_columns, text_table
 from .data_html import LOOK
 from .data_texts import HERE, WORDS
 from .file_chooser import FileChooser, Status, choice, chosen, offer
+from .photo_folder import PhotoFolder, has_photos
 
 OnTask = Callable[[Arrays, Partition | None], None]
-KINDS = [("Classification", "classification"), ("Regression", "regression"), ("Recommendation", "recommendation")]
+KINDS = [("Classification", "classification"), ("Regression", "regression"), ("Recommendation", "recommendation"),
+         ("Text classification", "texts")]
 MISSING = [("Impute", "category"), ("Drop the row", "drop")]
 UNCHOSEN = object()   # the target until the user has chosen; "none" is a choice, for clustering
 
@@ -53,13 +56,15 @@ class YourFile(w.VBox):
         wide = w.Layout(width="auto", min_width="0")
         self.wide = wide
         self.uploads_in_use: list[tuple[bytes, str]] = []
-        self.chooser = FileChooser(self._read)
+        self.chooser = FileChooser(self._read, self._read_photos)
+        self.chooser.path.placeholder = "A table, or a folder of photos"
+        self.photos: PhotoFolder | None = None
 
         self.outcome, self.favourable = choice("Target", wide), choice("Favourable label", wide)
         self.sensitive, self.client = choice("Sensitive attribute", wide), choice("Client column", wide)
         self.kind = choice("Task", wide, options=KINDS)
         self.missing = choice("Missing values", wide, options=MISSING)
-        self.split = choice("Test split", wide)
+        self.split, self.text = choice("Test split", wide), choice("Text column", wide)
         self.keep = w.Checkbox(False, description="Keep a copy of the data in the run folder", indent=False,
                                layout=wide)
         self.leave_out: dict[object, w.Checkbox] = {}
@@ -70,7 +75,7 @@ class YourFile(w.VBox):
                                tooltip="Train on this file", layout=w.Layout(width="auto", align_self="flex-start"))
         self.button.on_click(lambda _: self.status.work(self.use, "Preparing the columns …"))
         for control in (self.outcome, self.kind, self.favourable, self.sensitive, self.client, self.missing,
-                        self.split, self.keep):
+                        self.split, self.keep, self.text):
             control.observe(self._chosen, "value")
         named = {"target": self.outcome, "kind of task": self.kind, "favourable label": self.favourable,
                  "sensitive attribute": self.sensitive,
@@ -79,6 +84,8 @@ class YourFile(w.VBox):
         rows = {name: explained(c, WORDS[name], name=name).add_class("fl-field") for name, c in named.items()}
         self._rows = tuple(rows.values())
         self._ranking_rows = tuple(rows[name] for name in ("target", "kind of task", "client", "keeping a copy"))
+        text = explained(self.text, WORDS["text column"], name="text column").add_class("fl-field")
+        self._text_rows = (*self._rows[:2], text, *self._rows[2:5], rows["keeping a copy"])
         self.choices = w.VBox(self._rows, layout=wide).add_class("fl-roles")
         use = explained(self.button, WORDS["using these data"], name="using these data")
         self.below = w.VBox([self.choices, use, self.status, self.counts],
@@ -94,11 +101,14 @@ class YourFile(w.VBox):
             raise BadInput(translate("Your file is still being read. Try again when it has loaded."))
         if chooser.path.value.strip() and chooser.path.value != chooser.path_when_read:
             raise BadInput(translate("{path} is not loaded. Press Load, or clear the path.", path=chooser.path.value))
-        if chooser.frame is None:
+        if chooser.frame is None and self.photos is None:
             raise BadInput(translate("No file is loaded. Choose a file, or another dataset."))
 
     def use(self) -> None:
         """What the button does. Raises BadInput where the columns cannot be used, and what on_task raises."""
+        if self.photos is not None:
+            self._use_photos(self.photos.task())
+            return
         with self._mutex:
             if self.chooser.frame is None:
                 raise BadInput("no file is loaded; choose one first")
@@ -107,13 +117,15 @@ class YourFile(w.VBox):
             table, how, name, keep = self.chooser.table, self._roles(), self.chooser.name, self.keep.value
             frame, files = self.chooser.frame, self.chooser.files
             ranked = self._interactions() if self._ranks else None
+            text = self.text.value if self._classifies_texts else None
+        texts = None if text is None else text_table.text_task(frame, text, how, name, keep)
         earlier = None if table.client else partial(earlier_tables.of_frame, frame)
         if files and not files.undivided:
             earlier = partial(earlier_tables.of_file, files.sources[0])
         names = next(({"names": file["names"]} for file in table.files if file.get("names")), {})
         undivided = files and partial(files.load, names.get("names"), as_earlier=True)
-        task = ranked or from_table(lambda: table, earlier, how, name, keep, undivided=undivided)
-        if files and ranked is None:
+        task = texts or ranked or from_table(lambda: table, earlier, how, name, keep, undivided=undivided)
+        if files and ranked is None and texts is None:
             task = made_by(task, f"fl.from_file({files.path!r}, ", how | names, name)
         elif files and ranked is not None:
             task = ranked.model_copy(update={"made_by": ranked.made_by.replace("(frame,", f"({files.path!r},", 1)})
@@ -125,6 +137,27 @@ class YourFile(w.VBox):
             self.edited = table is not self.chooser.table or (how, keep) != (self._roles(), self.keep.value)
         is_shown = html.escape(str(task.report)) in self.counts.value
         self.status.say(f"In use: {name}." if is_shown else f"In use: {name}. {task.report}")
+
+    def _read_photos(self, path: Path) -> bool:
+        if not has_photos(path):
+            return False
+        photos = PhotoFolder(path, partial(setattr, self, "edited", True))
+        with self._mutex:
+            self.photos = self.plan = photos
+            self.choices.children, self.counts.value = (photos,), ""
+            self.edited, self.button.disabled, self.below.layout.display = True, False, None
+            self.status.say("")
+        return True
+
+    def _use_photos(self, task: Arrays) -> None:
+        self.uploads_in_use = []
+        self.on_task(task, Natural() if task.names_clients else None)
+        self.edited = False
+        self.status.say(f"In use: {task.title}.")
+
+    @property
+    def _classifies_texts(self) -> bool:
+        return self.kind.value == "texts"
 
     @property
     def _ranks(self) -> bool:
@@ -151,7 +184,7 @@ class YourFile(w.VBox):
     def _read(self, frame, name: str) -> None:
         """Offer the columns of a new table, with guesses of the sensitive attribute and the client column."""
         with self._mutex:
-            self._quiet = True
+            self._quiet, self.photos = True, None
             files = self.chooser.table.client
             group = guess_columns.guess(frame, "group", (files,))
             client = guess_columns.guess(frame, "client", (group,)) if files is None else files
@@ -174,6 +207,9 @@ class YourFile(w.VBox):
             if (user := guess_columns.user_column(frame)) is not None:
                 self.client.value = user
                 self.kind.value = "recommendation"
+            offer(self.text, frame.columns, prose := text_table.text_column(frame), none=False)
+            if prose is not None:
+                self.kind.value = "texts"
             self.below.layout.display = None
             self._quiet = False
             self._follow()
@@ -187,7 +223,7 @@ class YourFile(w.VBox):
             if change.owner is self.outcome or change.old == "recommendation" and change.owner is self.kind:
                 self._quiet, kind = True, self.kind.value
                 self._offer_values()
-                if kind == "recommendation" or change.owner is self.kind:
+                if kind in ("recommendation", "texts") or change.owner is self.kind:
                     self.kind.value = kind
                 self._quiet = False
             self._follow()
@@ -207,7 +243,8 @@ class YourFile(w.VBox):
         if self._boxes.children != tuple(free):
             self._boxes.children = free
         self.favourable.disabled = self.kind.value == "regression"
-        self.choices.children = self._ranking_rows if self._ranks else self._rows
+        self.choices.children = {"recommendation": self._ranking_rows, "texts": self._text_rows}.get(
+            self.kind.value, self._rows)
         self.outcome.description, self.client.description = (
             ("Item column", "User column") if self._ranks else ("Target", "Client column"))
         self.plan, self.edited = None, True
@@ -219,10 +256,15 @@ class YourFile(w.VBox):
         if self.outcome.value is UNCHOSEN:
             self.status.say(translate("Choose the target: the column to predict."))
             return
-        self.plan = self._interactions() if self._ranks else plan(self.chooser.table, **self._roles())
+        if self._classifies_texts:
+            self.plan = text_table.described(self.chooser.frame, self.text.value, chosen(self.outcome))
+        else:
+            self.plan = self._interactions() if self._ranks else plan(self.chooser.table, **self._roles())
         self.status.say("")
 
     def _counts(self) -> str:
+        if self._classifies_texts:
+            return f"<p>{html.escape(self.plan)}</p>"
         if self._ranks:
             return f"<p>{html.escape(str(self.plan.report))} Each user is a client.</p>"
         p, tables, notes = self.plan, [], []

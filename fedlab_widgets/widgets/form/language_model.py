@@ -1,4 +1,4 @@
-"""Settings that follow a text task in the form, so that the model's name is typed once."""
+"""Settings that follow photos or texts in the form, so that the model's name is typed once."""
 
 from __future__ import annotations
 
@@ -7,24 +7,31 @@ from typing import Any
 from ...core.spec.part import parts_in
 from ...experiments.experiment import Experiment
 from ...experiments.supplied import is_supplied, supplied_in
+from ...parts.task.base import Task
 
 LORA = {"part": "lora", "rank": 8, "alpha": 16}
 ADAMW = {"part": "adam_w", "lr": 1e-3, "steps": 8, "batch": 4}
 
 
 def following(e: Experiment, changes: dict[str, Any]) -> dict[str, Any]:
-    """The further changes that these bring: a language model for a text task, and one name for it and its tokenizer."""
+    """The further changes that these bring: a pretrained model for the data, and one name for it and its tokenizer."""
     task, tokenizer = changes.get("task"), changes.get("task.tokenizer")
     chosen = task.get("part") if isinstance(task, dict) else getattr(task, "name", task)
     path, model = _model_path(e)
     in_use = getattr(e.task, "tokenizer", None)
     more: dict[str, Any] = {}
-    if chosen in ("text_files", "texts") or tokenizer:
+    backbone = task.default_backbone if isinstance(task, Task) else ""
+    if backbone and not path and not supplied_in(e.net):
+        keeps_choice = e.net.backbone and backbone == e.task.default_backbone
+        more = {} if keeps_choice else {"net": {"part": "pretrained", "path": backbone}}
+    elif chosen in ("text_files", "texts") or tokenizer:
         name = tokenizer or getattr(task, "tokenizer", "")
         if not path and not supplied_in(e.net):
             more = {"net": LORA | {"of": {"part": "hugging_face", "path": name}}, "local": ADAMW}
         elif path and name and model in ("", in_use):
             more = {path: name}
+    elif task and e.net.backbone and e.task.default_backbone and not supplied_in(e.net):
+        more = {"net": Experiment.model_fields["net"].default}   # it leaves with its data
     elif path in changes and not is_supplied(e.task) and in_use == model:
         more = {"task.tokenizer": changes[path]}
     slots = {name.partition(".")[0] for name in changes}

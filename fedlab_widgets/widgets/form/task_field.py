@@ -67,7 +67,7 @@ class TaskField(PartField):
             self.tell(f"{self.told} <span role=status>{html.escape(why)}</span>")
         if self._opened:
             self._offer(FILE)
-            self.tell("Choose a file and its target. Then press Use these data, or Start.")
+            self.tell("Choose a table and its target, or a folder of photos. Then press Use these data, or Start.")
         if self._pending is not None:
             self._offer(self._pending.name)
             self.tell(told(type(self._pending)))

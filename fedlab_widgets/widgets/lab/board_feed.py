@@ -132,6 +132,8 @@ def _within_round(back: int, clients: int, loops: Sequence[Loop]) -> tuple[float
     """The finished share of a long round and a description of its state, or None if there is nothing to report."""
     if loops and loops[0].work != "training":
         work, done, total = loops[0]
+        if work == "computing features":
+            return 0.0, translate("computing features: {share:.0%}", share=done / total)
         texts = {"aggregating": translate("aggregating: {share:.0%}", share=done / total),
                  "evaluating": translate("evaluating: {share:.0%}", share=done / total),
                  "generating": translate("generating text: {share:.0%}", share=done / total)}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import numpy as np
@@ -14,7 +15,7 @@ from ...core.threads import one_thread
 from ...core.types import State
 from ...core.user_code.cpu_only import cpu_only
 from ...core.world import World
-from ...engine.build_world import world_of
+from ...engine.build_world import rows_of, world_of
 from ...engine.evaluation import predict_alike, scored_clients
 from ...engine.plan import Plan
 from ...experiments.experiment import Experiment
@@ -45,8 +46,9 @@ def sample_sections(e: Experiment, run: Run | None, client: int) -> list[Section
         if client >= world.clients:  # the page may still show earlier settings
             return []
         with torch.no_grad():
-            samples = _training_samples(world, client)
-            mistakes = _mistakes(*trained, client) if trained else None
+            shown = _with_inputs(e, world) if e.net.backbone else world
+            samples = _training_samples(shown, client)
+            mistakes = _mistakes(*trained, client, shown) if trained else None
             trigger = _trigger(e, world, client, trained)
     if trained and client in plan.liars:
         samples["about"] = translate("before this attacker alters anything")
@@ -63,6 +65,12 @@ def _obstacle(e: Experiment) -> str:
     return ""
 
 
+def _with_inputs(e: Experiment, world: World) -> World:
+    """The world with the task's images or texts in the place of their features."""
+    x = rows_of(e.task).x[world.shards.source]
+    return replace(world, data=replace(world.data, x=x), shards=replace(world.shards, x=x))
+
+
 def _training_samples(world: World, client: int) -> Section:
     count = int(world.shards.train[client])
     rows = world.shards.offsets[client] + torch.arange(count)  # their order is random already
@@ -77,7 +85,7 @@ def _training_samples(world: World, client: int) -> Section:
     return {"key": "samples", "title": translate("Some of its {n:,} training samples", n=count)} | shown
 
 
-def _mistakes(plan: Plan, state: State, client: int) -> Section | None:
+def _mistakes(plan: Plan, state: State, client: int, shown: World) -> Section | None:
     """Predicted as in the run's evaluation, with the client's own model and thresholds."""
     world = plan.world
     if world.data.kind not in ("classification", "regression"):
@@ -100,8 +108,8 @@ def _mistakes(plan: Plan, state: State, client: int) -> Section | None:
         wrong = errors.argsort(descending=True)
         title = translate("Largest errors among {n:,} validation samples", n=len(rows))
     wrong = wrong[:IMAGES]
-    inputs, _ = load(world, rows[wrong])
-    return {"key": "mistakes", "title": title} | displayed(world, inputs, [*targets[wrong]], [*predictions[wrong]])
+    inputs, _ = load(shown, rows[wrong])
+    return {"key": "mistakes", "title": title} | displayed(shown, inputs, [*targets[wrong]], [*predictions[wrong]])
 
 
 def _trigger(e: Experiment, world: World, client: int, trained: tuple[Plan, State] | None) -> Section | None:

@@ -40,6 +40,11 @@ class ForecastLine(w.HTML):
     def _measure(self, e: Experiment, settle: float) -> None:
         if ending(settle) or e is not self._wanted or not self._idle() or self.comm is None:
             return
+        from ...engine.features import lacks_features
+
+        if lacks_features(e):
+            self.value = "<p><b>Forecast</b>: available once a run has computed the features.</p>"
+            return
         try:
             text = f"<p><b>Forecast</b>: at full speed {escape(str(e.forecast(self._device())))}.</p>"
         except Exception as error:   # noqa: BLE001   the forecast runs the user's model and functions

@@ -50,6 +50,7 @@ from ..kit.style import Names
 from ..runs.baselines import BaselineFirst
 from ..runs.runner import AT_WORK, Phase, Runner
 from . import board_controls, board_feed, front_end, open_labs
+from .backbone_notice import BackboneNotice
 from .board import Board
 from .branching import Branching
 from .client_panel import ClientPanel
@@ -149,6 +150,7 @@ class Lab(Panels):
                              tooltip=translate("Every setting, in the order of a round")).add_class("fl-opens")
         self.more.on_click(lambda _: self.settings(not self.opened))
         self._problem, self._warned, self._point = w.HTML(), w.HTML(), w.HTML().add_class("fedlab-point")
+        self._backbone = BackboneNotice()
         self.screen = w.Box(layout=w.Layout(width="100%")).add_class("fedlab-screen")
         self._tools, self._plain = w.HBox().add_class("fedlab-tools"), self.lesson or projector
         self._views = RunViews(self, self.screen, self._arrange)
@@ -162,7 +164,7 @@ class Lab(Panels):
 
         head = w.HBox([self.setup] if self.lesson else [self.setup, self.examples]).add_class("fedlab-head")
         super().__init__([*([w.HTML(f"<p class=fedlab-question>{escape(question)}</p>")] if question else []),
-                          head, self._tools, self._problem, self.screen, self._warned,
+                          head, self._tools, self._problem, self._backbone, self.screen, self._warned,
                           *([] if self._plain else [self.pages]), self.names])
         self.add_class("fedlab-lab")
         if projector:
@@ -425,7 +427,7 @@ class Lab(Panels):
 
     def _fetch(self) -> None:
         """Read the rows and begin a round, for two seconds at most: the first run would else begin a second later."""
-        if runs_user_code(*parts_in(self.experiment)):   # it may print, log or take long: it runs on Start only
+        if runs_user_code(*parts_in(self.experiment)) or self.experiment.net.backbone:   # these run on Start only
             return
         end = time.monotonic() + 2
         busy = lambda: self.busy or self._view_closed or time.monotonic() > end  # noqa: E731
@@ -645,6 +647,7 @@ class Lab(Panels):
             self._changed()
         self._feed.flush(settings, lambda: self.say_problem(""))
         self.client_panel.follow()
+        self._backbone.follow(self.experiment, self.busy or bool(self.variation and self.variation.busy))
         self._branching.follow()
         with self.form.host.mutex:
             self._choose_scene()

@@ -14,7 +14,6 @@ from ...core.language import numerals, translate
 from ...core.world import World
 from ...drawing.numbers import significant
 from ...readers.tables.original_columns import original_columns
-from ...readers.text.byte_texts import as_texts
 from ...readers.text.token_source import token_source
 from ...readers.text.tokenizer import tokenizer_of
 
@@ -120,15 +119,8 @@ def _texts(world: World, inputs: list[Tensor]) -> list[str]:
     if source := token_source(data):
         tokenizer = tokenizer_of("task.tokenizer", source.tokenizer)
         return [tokenizer.decode(x.long().tolist(), skip_special_tokens=True) for x in inputs]
-    if all(texts := [world.task.decoded(x) for x in inputs]):
-        return [text.replace("\n", "↵") for text in texts]
-    # `from_texts` without a tokenizer gives plain arrays, which do not say that they hold bytes.
-    codes = 256 * torch.cat(inputs)
-    if not codes.equal(codes.round().clamp(0, 255)):
-        return []
-    texts = [as_texts(x[None])[0] for x in inputs]
-    is_text = all(text and text.isprintable() and "\N{REPLACEMENT CHARACTER}" not in text for text in texts)
-    return texts if is_text else []
+    texts = [world.task.decoded(x).replace("\n", "↵") for x in inputs]
+    return texts if all(texts) else []
 
 
 def _columns(world: World, inputs: list[Tensor]) -> dict[str, list[str]]:

@@ -101,7 +101,9 @@ class Runner:
 
     @property
     def loops(self) -> list[Loop]:
-        """The steps or batches in progress in a round that takes long; empty in all others."""
+        """The steps or batches in progress in a round that takes long, or before the first; else empty."""
+        if self.phase is Phase.PREPARING:
+            return self._activity.loops
         return self._activity.loops if self.phase is Phase.RUNNING and time.monotonic() - self._began > LONG else []
 
     @property
@@ -131,9 +133,14 @@ class Runner:
         exists. sizes: workers and chunk."""
         experiment = cut(experiment)
 
-        def opened() -> Opened:
+        def opened() -> Opened | None:
             current = refreshed(experiment)
-            plan, settled = ready(current, executor, device, **sizes)
+            try:
+                with watching(self._activity):   # a backbone's features can take minutes
+                    plan, settled = ready(current, executor, device, **sizes)
+            except Interrupted:
+                self.phase = Phase.IDLE
+                return None
             folder = RunFolder.create(folder_for(current, out), current, numbered=numbered or out is None)
             self.path = folder.path.resolve()
             return folder, plan, begin(plan), settled

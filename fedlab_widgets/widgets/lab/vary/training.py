@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+from ....core.activity import Activity, watching
 from ....core.errors import BadInput
 from ....core.language import language, speaking
 from ....core.threads import aside, ending
@@ -21,6 +22,7 @@ class Training:
     Attributes:
         is_waiting: Whether it ended before training, because that would take more than `patience` seconds.
         problem: The error that ended it.
+        activity: Has the progress of a backbone's features, which are computed first.
     """
 
     def __init__(
@@ -35,6 +37,7 @@ class Training:
         self._is_stopped = self.is_waiting = False
         self._seconds_per_run = 0.0
         self.problem = ""
+        self.activity = Activity(self._should_stop)
         if previous:
             previous.stop()
         self._thread = aside(self._work, previous, language(), name="fedlab curves")
@@ -66,11 +69,11 @@ class Training:
         if previous:
             previous._thread.join()
         try:
-            with speaking(spoken):
+            with speaking(spoken), watching(self.activity):
                 for curve in self._curves:
                     self._plan(curve, self._should_stop)
                     self._complete(curve, self._seeds, train=False)
-            self._seconds_per_run = self._forecast()
+                self._seconds_per_run = self._forecast()
             self.is_waiting = self.seconds_left > self._patience
             if not self.is_waiting:
                 self._train()

@@ -265,6 +265,9 @@ class Variation:
         text = "" if self.training.problem else translate("{done:,} of {n:,} runs", done=done, n=total)
         if seconds := self.training.seconds_left:
             text += ", " + translate("about {time} left", time=span(seconds))
+        for work, batches, all_batches in self.training.activity.loops:
+            if work == "computing features":
+                text = translate("computing features: {share:.0%}", share=batches / all_batches)
         start = ""
         if self.is_edited:
             start = translate("Add a curve") if self.axis.key in self._lab.setup.axes else translate("Start")

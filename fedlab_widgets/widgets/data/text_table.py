@@ -1,0 +1,52 @@
+"""A table of labelled texts, in the panel for the user's own data."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+from ...core.errors import BadInput
+from ...parts.task.arrays import Arrays
+from ...parts.task.frame import MOST_LABELS
+from ...parts.task.texts import from_texts
+from ...readers.features import TEXT_BACKBONE
+
+if TYPE_CHECKING:
+    import pandas as pd
+
+FEWEST_WORDS, SAMPLE = 5, 1000  # of a typical text; and the rows that are looked at
+
+
+def text_column(frame: pd.DataFrame) -> Any:
+    """The column with the longest texts, if they are sentences and not repeated categories; else None."""
+    words = {}
+    for name, column in frame.head(SAMPLE).items():
+        texts = column.dropna().astype(str)
+        if 2 * texts.nunique() > len(column):
+            words[name] = texts.str.split().str.len().median()
+    return max((name for name in words if words[name] >= FEWEST_WORDS), key=words.__getitem__, default=None)
+
+
+def described(frame: pd.DataFrame, text: Any, target: Any) -> str:
+    """What will be trained. Raises BadInput if these columns cannot be classified."""
+    if target is None or target == text:
+        raise BadInput("choose different columns as the Text column and the Target")
+    classes = frame[target].nunique()
+    if not 2 <= classes <= MOST_LABELS:
+        raise BadInput(f"the target {target!r} has {classes:,} values; choose a column with 2 to {MOST_LABELS} classes")
+    return (
+        f"{frame[text].count():,} texts in {classes} classes; no other column is an input. They are read with the "
+        f"tokenizer of {TEXT_BACKBONE}, a download of about 1 MB."
+    )
+
+
+def text_task(frame: pd.DataFrame, text: Any, roles: Mapping[str, Any], name: str, keep_rows: bool) -> Arrays:
+    """The task, tokenised for the default backbone. `roles` are the panel's arguments for `from_frame`."""
+    described(frame, text, roles["outcome"])
+    given = {"column": text, "labels": roles["outcome"], "client": roles["client"], "group": roles["sensitive"]}
+    columns: dict[str, Any] = {role: str(column) for role, column in given.items() if column is not None}
+    used = frame.rename(columns=str)[[*dict.fromkeys(columns.values())]]
+    options = {"name": name, "keep_rows": keep_rows, "tokenizer": TEXT_BACKBONE, "favourable": roles["favourable"]}
+    with warnings.catch_warnings(action="ignore"):  # the lab shows the report
+        return from_texts(used, **columns, **options)

@@ -1,0 +1,230 @@
+"""A head on cached features equals a plain loop through the frozen backbone, and never sees stale ones."""
+
+import json
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import pandas as pd
+import pytest
+import torch
+from PIL import Image
+from torch import nn
+
+import fedlab_widgets as fl
+from fedlab_widgets.engine import features
+from fedlab_widgets.engine.build_world import cpu_world, forget_worlds
+from fedlab_widgets.readers.features import cache
+from tests.tiny_language import tiny_model, tiny_texts
+from tests.tiny_photos import corner, tiny_module, tiny_photos, tiny_vit
+
+pytestmark = pytest.mark.filterwarnings("ignore")
+long = pytest.mark.long
+
+
+@pytest.fixture(autouse=True)
+def passed(tmp_path, monkeypatch):
+    """An empty cache, and the size of each block that goes through a backbone."""
+    monkeypatch.setenv("FEDLAB_CACHE", str(tmp_path / "cache"))
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(cache, "BLOCK", 16)
+    fl.clear_features()
+    sizes, block = [], features._Pass.block
+    monkeypatch.setattr(features._Pass, "block", lambda self, rows: (sizes.append(len(rows)), block(self, rows))[1])
+    return sizes
+
+
+@pytest.fixture
+def files(tmp_path):
+    return tiny_photos(tmp_path / "photos")
+
+
+def experiment(task=None, net=None, **more):
+    fields = {"partition": fl.IID(clients=2), "local": fl.SGD(lr=0.05, epochs=1, batch=64), "rounds": 3} | more
+    net = net or fl.Pretrained(tiny_module(), transform=corner)
+    return fl.Experiment(task=task or fl.from_folder("photos", size=4), net=net, **fields)
+
+
+def restart():
+    features._RECENT.clear()
+    features._BLOCKS.clear()
+    forget_worlds()
+
+
+def plain(kind, files, folder):
+    """A task, its model, its samples, and the features that plain PyTorch gives one sample."""
+    if kind in ("transform", "module"):
+        module = tiny_module().eval()
+        task = fl.from_folder("photos", size=9)
+        if kind == "transform":
+            return (
+                task,
+                fl.Pretrained(tiny_module(), transform=corner),
+                files,
+                lambda f: module(corner(Image.open(f))[None]),
+            )
+
+        def resized(file):
+            return module(
+                (corner(Image.open(file).resize((9, 9), Image.Resampling.BILINEAR))[None] + 2) * 64 / 127.5 - 1
+            )
+
+        return task, fl.Pretrained(tiny_module()), files, resized
+    import transformers as hf
+
+    path = tiny_vit(folder) if kind == "images" else tiny_model(folder, "bert")
+    model = hf.AutoModel.from_pretrained(path)
+    if kind == "images":
+        process = hf.AutoImageProcessor.from_pretrained(path)
+        task = fl.from_folder("photos", size=4)
+        return task, fl.Pretrained(path), files, lambda f: model(**process(Image.open(f), return_tensors="pt"))[0][:, 0]
+    tokenizer, texts = hf.AutoTokenizer.from_pretrained(path), [" ".join(text.split()) for text in tiny_texts()]
+    task = fl.from_texts(texts, ["day"] * 20 + ["night"] * 20, tokenizer=None if kind == "strings" else path)
+    net = fl.Pretrained(model if kind == "text module" else path)
+    return task, net, texts, lambda text: model(**tokenizer(text, return_tensors="pt"))[0].mean(1)
+
+
+@long
+@pytest.mark.parametrize("kind", ["transform", "module", "images", "tokens", "strings", "text module"])
+def test_weights_predictions_and_exports_equal_plain_pytorch(kind, files, tmp_path, passed):
+    task, net, samples, backbone = plain(kind, files, tmp_path / "model")
+    e = experiment(task, net, evaluate=fl.Evaluation(validation=0))
+    run = fl.run(e, progress=False)
+    head, y, trained = nn.Linear(16, 2), torch.arange(40) // 20, ~task._test_mask()
+    head.load_state_dict(cpu_world(e).net[1].state_dict())
+    optimiser = torch.optim.SGD(head.parameters(), lr=0.05)
+    for _ in range(3):  # with full batches, FedAvg is gradient descent
+        x = 10 * nn.functional.normalize(torch.cat([*map(backbone, samples)]).flatten(1)).detach()
+        optimiser.zero_grad()
+        nn.functional.cross_entropy(head(x[trained]), y[trained]).backward()
+        optimiser.step()
+    torch.testing.assert_close(run.model()[1].state_dict(), head.state_dict(), atol=1e-6, rtol=1e-5)
+    assert run.predict(samples).tolist() == head(x).argmax(1).tolist() and sum(passed) == 40
+    if kind == "text module":  # its export takes tokens
+        return
+    script = f"""
+import sys
+sys.modules["fedlab_widgets"] = None
+from new_rows import predict
+from tests.tiny_photos import corner
+print(predict({[*map(str, samples)]}, probabilities=True, transform=corner).tolist())"""
+    printed = subprocess.check_output([sys.executable, "-c", script], cwd=run.save_model("export"))
+    torch.testing.assert_close(torch.tensor(json.loads(printed)), head(x).softmax(1), atol=1e-5, rtol=0)
+
+
+def test_the_cache_follows_weights_preprocessing_and_data(files, passed):
+    def computed(e):
+        restart()
+        passed.clear()
+        cpu_world(e)
+        return sum(passed)
+
+    assert computed(experiment()) == 40
+    assert computed(experiment(fl.from_folder("photos", size=5, test=0.5), seed=3).changed(**{"net.hidden": [4]})) == 0
+    assert computed(experiment(net=fl.Pretrained(tiny_module(1), transform=corner))) == 40
+    assert computed(experiment(net=fl.Pretrained(tiny_module(), transform=lambda image: 2 * corner(image)))) == 40
+    before = experiment()
+    image = Image.open(files[0])
+    image.putpixel((0, 0), tuple(value + 1 for value in image.getpixel((0, 0))))
+    image.save(files[0])
+    assert experiment() == before and 0 < computed(experiment()) < 30
+
+
+def test_an_interrupted_pass_and_a_damaged_block_are_completed(files, tmp_path, passed, refused):
+    e, content = experiment(), files[0].read_bytes()
+    files[0].write_bytes(files[1].read_bytes())
+    refused(lambda: cpu_world(e), files[0].name, "from_folder")
+    files[0].write_bytes(content)
+    del passed[-1]
+    restart()
+    whole = cpu_world(e).data.x
+    assert sum(passed) == 40
+    first, second, *_ = (tmp_path / "cache").rglob("*.safetensors")
+    first.write_bytes(first.read_bytes()[:-8] + bytes(8))
+    second.write_bytes(second.read_bytes()[:50])
+    restart()
+    passed.clear()
+    assert cpu_world(e).data.x.equal(whole) and len(passed) == 2
+
+
+def test_concurrent_passes_compute_each_block_once(files, passed):
+    wanted = features.Features.of(experiment())
+    with ThreadPoolExecutor(3) as pool:
+        first, _, last = pool.map(wanted.blocks, [torch.device("cpu")] * 3)
+    assert sum(passed) == 40 and all(first[name].equal(last[name]) for name in first)
+
+
+def test_only_data_that_may_be_kept_reach_the_disk(files, tmp_path):
+    x, y, net = torch.rand(20, 3, 6, 6), torch.arange(20) % 2, fl.Pretrained(tiny_module())
+    cpu_world(experiment(fl.from_folder("photos", keep_rows=False)))
+    cpu_world(experiment(fl.from_arrays(x, y, keep_rows=False), net))
+    cpu_world(experiment(fl.from_datasets([*zip(x + 1, y, strict=True)]), net))
+    assert not (tmp_path / "cache").exists()
+    cpu_world(experiment(fl.from_arrays(x, y), net))
+    assert fl.clear_features() > 20 * 16 * 4 and not [*(tmp_path / "cache" / "features").iterdir()]
+
+
+def test_whatever_needs_the_inputs_is_refused(files, refused):
+    class Flipped(torch.utils.data.TensorDataset):
+        def __getitem__(self, i):
+            x, y = super().__getitem__(i)
+            return x.flip(2) if torch.rand(()) < 0.5 else x, y
+
+    e = experiment()
+    for slot, part in [("attack", fl.Backdoor()), ("partition", fl.Noisy()), ("partition", fl.Drift(kind="features"))]:
+        refused(lambda changes={slot: part}: e.changed(**changes), part.name, "pretrained")
+    refused(lambda: e.changed(probe=[fl.GradientInversion()]), "gradient_inversion", "pretrained")
+    refused(lambda: e.changed(net=fl.Lora(of=e.net)), "lora")
+    noisy = fl.Pretrained(tiny_module(), transform=lambda image: corner(image) + torch.rand(()))
+    refused(lambda: fl.run(e.changed(net=noisy)), "transform")
+    augmented = fl.from_datasets(Flipped(torch.rand(30, 3, 6, 6), torch.arange(30) % 2))
+    refused(lambda: fl.run(experiment(augmented, fl.Pretrained(tiny_module()))), "augmentation")
+
+
+def test_each_set_gets_its_own_originals_and_the_tables_values(files, tmp_path, refused):
+    tested, validated = (tiny_photos(tmp_path / name, 6, seed) for seed, name in enumerate("tv", 1))
+    every = [*files, *validated, *tested]
+    table = pd.DataFrame({"image": [file.stem for file in every], "tone": [*"aab" * 18][:52], "site": [*"xy"] * 26})
+    table.sample(frac=1, random_state=0).to_csv("photos/metadata.csv")
+    task = fl.from_folder("photos", size=1, test="t", validation="v", group="tone", client="site")
+    data = task.load()
+    assert [task.groups[i] for i in torch.cat([data.group, data.test_group])] == [*table.tone]
+    assert [task.clients[i] for i in torch.cat([data.client, data.test_client])] == [*table.site]
+    assert [image.tobytes() for image in task.originals(data).read(range(52))] == [
+        Image.open(f).tobytes() for f in every
+    ]
+    refused(lambda: fl.from_folder("photos", group="tone", table=table[1:]), "tone", files[0].name)
+
+
+def test_any_model_predicts_images_as_it_was_trained(files, refused):
+    e = experiment(net=fl.Logistic())
+    run, data = fl.run(e, progress=False), e.task.load()
+    tested = [files[i] for i in data.test_index]
+    expected = run.predict(data.test_x).tolist()
+    assert run.predict(tested).tolist() == run.predict([*map(Image.open, tested)]).tolist() == expected
+    assert run.predict("photos")[data.test_index].tolist() == expected and {*expected} == {0, 1}
+    files[0].write_text("broken")
+    refused(lambda: run.predict(files), files[0].name)
+
+
+@long
+def test_a_new_kernel_resumes_without_loading_the_backbone(files, tmp_path):
+    e = experiment(net=fl.Pretrained(tiny_vit(tmp_path / "model")), local=fl.PrivateSGD(noise_multiplier=1))
+    fl.run(e.changed(rounds=2), "run", progress=False)
+    script = """
+import sys, fedlab_widgets as fl
+from fedlab_widgets.readers.features import cache
+cache.BLOCK = 16
+assert fl.open_run("run").model()[1].in_features == 16
+task = fl.from_folder("photos", size=4)
+fl.open_run("run").resume(rounds=3)
+assert "transformers" not in sys.modules"""
+    subprocess.run([sys.executable, "-c", script], check=True)
+    assert fl.open_run("run").tensor("model").equal(fl.run(e, progress=False).tensor("model"))
+
+
+@long
+def test_worker_processes_get_the_features(files, passed):
+    e = experiment(fl.from_folder("photos", size=4, keep_rows=False))
+    here, there = (fl.sweep(e, {"aggregate": ["mean", "median"]}, seeds=1, out=f"s{n}", workers=n) for n in (1, 2))
+    assert here.data.loss.tolist() == there.data.loss.tolist() and sum(passed) == 40

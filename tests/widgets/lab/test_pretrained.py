@@ -1,0 +1,42 @@
+"""Photos and texts bring a pretrained backbone into the lab, and only Start runs it."""
+
+import pandas as pd
+import pytest
+
+import fedlab_widgets as fl
+from fedlab_widgets.engine.features import lacks_features
+from fedlab_widgets.widgets.form.task_field import FILE
+from fedlab_widgets.widgets.lab import backbone_notice
+from fedlab_widgets.widgets.lab.client_samples import sample_sections
+from tests.tiny_language import tiny_model, tiny_texts
+from tests.tiny_photos import tiny_photos, tiny_vit
+
+pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore")]
+
+
+@pytest.mark.parametrize("shown", ["images", "rows"])
+def test_own_data_bring_a_backbone_that_leaves_with_them(shown, screen, tmp_path, monkeypatch):
+    model = tiny_vit(tmp_path / "model") if shown == "images" else tiny_model(tmp_path / "model", "bert")
+    monkeypatch.setattr("fedlab_widgets.parts.task.arrays.IMAGE_BACKBONE", model)
+    monkeypatch.setattr("fedlab_widgets.widgets.data.text_table.TEXT_BACKBONE", model)
+    monkeypatch.setenv("FEDLAB_CACHE", str(tmp_path / "cache"))
+    fl.clear_features()
+    s = screen(fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=2), rounds=2))
+    s.set(task=FILE)
+    panel = s.lab.form.upload
+    if shown == "images":
+        tiny_photos(tmp_path / "photos")
+        panel.chooser.read(tmp_path / "photos")
+    else:
+        panel.chooser.read(pd.DataFrame({"note": tiny_texts(), "y": [*"ab"] * 20}).to_csv().encode(), "notes.csv")
+        panel.outcome.value = "y"
+    panel.use()
+    e = s.set(epsilon=3)
+    assert e.net == fl.Pretrained(model) and e.local.protected_unit == "sample"
+    s.lab.pages.chosen = "Privacy"
+    assert sample_sections(e, None, 0)[0][shown] and lacks_features(e)
+    monkeypatch.setattr("fedlab_widgets.readers.features.backbone_files.download_bytes", lambda _: 88_000_000)
+    assert "88" in backbone_notice._work_ahead(e)
+    run = s.start()
+    assert sample_sections(e, run, 0)[0] == sample_sections(e, None, 0)[0] and not backbone_notice._work_ahead(e)
+    assert s.set(task="digits").net == fl.MLP()
