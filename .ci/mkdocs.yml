@@ -58,6 +58,7 @@ nav:
       - tutorials/5_from_the_lab_to_three_sites.md
       - tutorials/6_fairness_audit.md
       - tutorials/7_fine_tune_a_language_model.md
+      - tutorials/8_from_photos_to_a_private_model.md
   - Course and gallery:
       - The course: course/lessons.md
       - teaching.md
@@ -87,6 +88,7 @@ nav:
       - compression.md
       - personalisation.md
   - Other models:
+      - pretrained-models.md
       - language-models.md
       - adapters-and-prompts.md
       - k-means-and-trees.md

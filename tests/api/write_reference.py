@@ -22,7 +22,7 @@ END = "<!-- End of the generated text. -->"
 TOPICS = {"experiments.methods": "Named methods", "experiments": "Experiments", "runs": "Runs",
           "contrib.capacity.search_space": "Runs", "contrib.clustering.client_explorer": "Runs",
           "studies": "Runs", "sites": "Runs", "course": "Widgets",
-          "parts.task": "Loading data",
+          "parts.task": "Loading data", "engine.features": "Loading data",
           "parts.net": "Experiments", "engine.plan": "Extension API",
           "engine.privacy_record": "Extension API", "engine": "Executors", "disparity": "Disparity",
           "parts.privatise": "Mechanisms without a run", "contrib.incentives": "Mechanisms without a run",

@@ -17,5 +17,6 @@ def test_outputs_are_current(page, tmp_path, monkeypatch):
     if reason := missing_requirement(page):
         pytest.skip(reason)
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("FEDLAB_CACHE", str(tmp_path / "cache"))
     stale = stale_results(page, monkeypatch)
     assert not stale, "\n\n".join([*stale, f"To store these: python -m tests.regenerate manual --only {page.stem}"])

@@ -26,7 +26,7 @@ LESSONS = [*lessons(COURSE), *notebooks(COURSE / "de")]
 OLDER = sorted(Path(__file__).with_name("older").glob("*.ipynb"))
 # They need a model or Flower, and run only in `python -m tests.regenerate`.
 DOWNLOADS = {"requests", "search_by_language_model", "lora_in_less_memory",
-             "7_fine_tune_a_language_model", "5_from_the_lab_to_three_sites"}
+             "7_fine_tune_a_language_model", "5_from_the_lab_to_three_sites", "8_from_photos_to_a_private_model"}
 RUNNABLE = [path for path in (*NOTEBOOKS, *OLDER) if path.stem not in DOWNLOADS]
 # The lessons run on every commit, with these of the tutorials, the seminar, the gallery and the earlier lessons.
 REPRESENTATIVES = {"2_your_own_pytorch_model", "1_tour_of_the_lab", "masks", "private_over_time",
