@@ -87,6 +87,7 @@ class Change(Enum):
     PRIVATE_POOLED_TRAINING = 9, "centralised training ignored DP-SGD, as local-only training does"
     UNIT_CAVEATS = 9, "no caveat was recorded for persons with several samples, or for sites that split by rank"
     FEW_NOISY_EVALUATIONS = 9, "noisy counts were spent on every round and on any AUC"
+    FROZEN_BACKBONES = 9, "adapters updated pretrained BatchNorm statistics, and froze the head of a user's module"
 
     def __init__(self, revision: int, before: str) -> None:
         self.revision = revision

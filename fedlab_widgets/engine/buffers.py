@@ -21,6 +21,7 @@ from ..core.stages import Point
 from ..core.types import Memory, State, Table, payload_bytes
 from ..core.world import World
 from ..experiments.experiment import Experiment
+from .fixed_statistics import pretrained_norms
 
 if TYPE_CHECKING:
     from .plan import Plan
@@ -84,12 +85,14 @@ def incompatibilities(plan: Plan) -> Iterator[str]:
         return
     model = f"net = {getattr(e.net, 'title', e.net.name)} has running statistics ({world.layout.buffer_names[0]})"
     fix = "replace BatchNorm with GroupNorm, as fl.replace_batch_norm(model) does"
+    if pretrained := pretrained_norms(world):   # GroupNorm would discard what the weights rely on
+        fix = "freeze the pretrained BatchNorm layers with .requires_grad_(False).eval()"
     if e.local.protected_unit:
         yield Problem(f"{model}, which the privacy guarantee of local = {e.local.name} does not cover", fix,
                       "local")
     elif not e.local.updates_buffers:
         yield Problem(f"{model}, which local = {e.local.name} does not update",
-                      f"{fix}, or freeze these layers in eval mode", "local")
+                      fix if pretrained else f"{fix}, or freeze these layers in eval mode", "local")
     elif plan.shared_buffers.width and (protection := _protection(plan)):
         yield Problem(f"{model}, which would reach the server unprotected by {protection}",
                       f"{fix}, or keep them local with distribute=fl.KeepLayers(layers=['@norm'])")

@@ -85,7 +85,7 @@ def probed(world: World, custom: bool) -> World:
             LARGE: custom and world.layout.total > LARGEST,
         }
         why = next((reason for reason, holds in reasons.items() if holds), "")
-        min_batch = _min_batch(world, model) if custom or why else 1
+        min_batch = smallest_batch(world, model) if custom or why else 1
         why = why or "the model cannot train on a single sample" * (min_batch > 1)
         traceable = learns and not (shared or world.mixed or min_batch > 1) and not any(
             holds for reason, holds in reasons.items() if reason not in (RANDOM, LARGE, SINGLE_LOGIT, CUSTOM_LOSS))
@@ -216,7 +216,7 @@ def _has_changed(original: nn.Module, trained: nn.Module, tensors: bool = True) 
                    for before, after in pairs for name, value in after.items())
 
 
-def _min_batch(world: World, model: nn.Module) -> int:
+def smallest_batch(world: World, model: nn.Module) -> int:
     """2 if a training batch of one sample raises an error, as it does with BatchNorm1d; else 1."""
     with suppress(Exception), torch.no_grad():
         plain_path.objective(world, model, *world.trial_batch(1))

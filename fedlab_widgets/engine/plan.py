@@ -48,6 +48,7 @@ from ..parts.schedule.lockstep import Lockstep
 from ..parts.schedule.participation import Participation
 from ..parts.task.noisy_evaluation import evaluates_once
 from . import buffers, gap_samples, transfers, wire
+from .fixed_statistics import with_fixed_statistics
 from .pipeline import Pipeline
 from .scoring import Samples, score
 
@@ -283,6 +284,7 @@ def prepare(experiment: Experiment, world: World, stored: bool = False) -> Plan:
 
     spell_out_missing_characters()   # for its reports, if the output was redirected after the import
     e, N = experiment, world.clients
+    world = with_fixed_statistics(e, world)
     eligible = world.eligible
     if eligible[-1] >= N:
         raise BadInput(Problem(f"schedule.clients = {eligible[-1]} is not a valid client ID: IDs range from 0 to "

@@ -110,6 +110,10 @@ class AdapterPool(Net):
     def public_rows(self) -> int:
         return self.of.public_rows
 
+    @property
+    def frozen_base(self) -> Net:
+        return self.of
+
     def warm(self, module: Any, data: Data) -> None:
         self.of.warm(module.net, data)
         module.net.requires_grad_(False)

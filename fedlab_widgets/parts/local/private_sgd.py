@@ -282,8 +282,8 @@ class PrivateSGD(Optimiser):
         if plan.world.min_batch > 1:
             yield Problem("local = private_sgd needs per-sample gradients, and the model cannot train on a single "
                           "sample",
-                          "replace BatchNorm with GroupNorm, as fl.replace_batch_norm(model) does, and let the model, "
-                          "the loss and collate_fn accept a batch of one")
+                          "replace untrained BatchNorm with GroupNorm, as fl.replace_batch_norm(model) does, and let "
+                          "the model, the loss and collate_fn accept a batch of one")
         shards = plan.world.shards
         if self.protects_persons and (limit := plan.world.task.privacy_unit(lambda: plan.world.data)[1]):
             yield Problem(f"local.unit = 'person' would not hold for these data: {limit}", "use unit='sample'",

@@ -13,7 +13,8 @@ from ...core.user_code.module_copy import copy_module
 def replace_batch_norm(model: nn.Module, groups: int = 2) -> nn.Module:
     """Copy a model with GroupNorm in place of every BatchNorm layer.
 
-    GroupNorm normalises each sample separately and keeps no statistics of the data.
+    GroupNorm normalises each sample separately and keeps no statistics of the data. Use it on untrained models only:
+    pretrained weights need their statistics, which a private run keeps fixed.
 
     Args:
         model: The model; it is not modified.
