@@ -42,6 +42,9 @@ def earlier_row(cell: Experiment, folders: Iterable[Path], tuned: Collection[str
 def with_earlier_defaults(cell: Experiment, folders: Collection[Path]) -> Experiment:
     """A combination with the defaults that its stored runs had, where these have changed since."""
     cell = _with_former_clip(_with_former_noise(cell, folders), folders)
+    if dict(cell.net).get("head", ()) is None and any(
+            dict(stored.net).get("head") == () for stored in earlier_specs(folders, before=Change.FROZEN_BACKBONES)):
+        cell = cell.changed(**{"net.head": ()})
     earlier = {f"{path}.{name}": value for path, part in paths_of(cell) for name, value in part.earlier_defaults.items()
                if getattr(part, name) == type(part).model_fields[name].default}
     earlier |= _former_settings(cell)

@@ -9,25 +9,29 @@ from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 from fnmatch import fnmatchcase
 from functools import partial
-from typing import Annotated, Any
+from typing import Annotated, Any, Self
 
 import torch
-from pydantic import Field
+from pydantic import Field, ValidationInfo, model_serializer, model_validator
 from torch import Tensor, nn
 from torch.utils.hooks import RemovableHandle
 
 from ...core.data.client_data import Data
 from ...core.data.model_io import call
 from ...core.errors import BadInput
-from ...core.spec.part import slot
+from ...core.spec.part import OMIT_DEFAULT, slot
+from ...core.spec.problem import Problem
+from ...core.spec.saved_spec import SavedSpec
 from ...core.types import Cohort, State, View
 from ...core.user_code.module_copy import copy_module
+from ...core.user_code.user_objects import is_custom_class, runs_user_code
 from ..net.base import Net
 from ..net.classifier_head import classifier_head
 from ..net.hugging_face import LanguageModel, language_model
 from ..net.quantised_base import quantised_weights
 from ..net.random_start import frozen_base_warnings
 from ..net.warm_start import WarmStart
+from .own_head import found_head, named_head
 
 READ = 512   # test rows, at most, of the live reading of the loss
 Shapes = dict[str, tuple[int, int]]   # inputs and outputs of linear layers, by name
@@ -112,6 +116,30 @@ class Adapter(Net):
 
     of: slot(Net) = Field(   # type: ignore[valid-type]
         WarmStart(), description="the pretrained model, which is frozen")
+    head: tuple[str, ...] | None = Field(
+        None, json_schema_extra=OMIT_DEFAULT,
+        description="names of the layers to train in full beside the adapter; by default, the head of your own module")
+
+    @property
+    def _finds_head(self) -> bool:
+        """Whether the head may be new. A built-in model's head is as trained as its other layers."""
+        return self.head is None and runs_user_code(self.of) and not self.of.pretrained
+
+    @model_serializer(mode="wrap")
+    def _with_name(self, inner: Any) -> dict[str, Any]:
+        return super()._with_name(inner) | ({"head": None} if self._finds_head else {})
+
+    @model_validator(mode="after")
+    def _as_saved(self, info: ValidationInfo) -> Self:
+        """A spec from before `Change.FROZEN_BACKBONES` has no such field, and trained no head."""
+        if isinstance(info.context, SavedSpec) and self._finds_head and "head" not in self.model_fields_set:
+            vars(self)["head"] = ()
+        return self
+
+    def misfits(self, e: Any) -> Iterator[str]:
+        if self.of.pretrained and not (self.of.takes_adapters or is_custom_class(self.of)):
+            yield Problem(f"net.of = {self.of.name} cannot take an adapter such as {self.name}",
+                          "use it without one, or set net.of to hugging_face or your own module", "net.of")
 
     def aimed_metric(self) -> str:
         return "upload_mb"
@@ -147,13 +175,27 @@ class Adapter(Net):
         if not all(p.requires_grad or p in quantised for p in module.net.parameters()):
             raise BadInput(f"net.of = {self.of.name} already has frozen weights, and {self.name} would freeze its "
                            "trainable ones too; choose a plain model, such as warm_start")
+        if self.head and language_model(module.net):
+            raise BadInput(f"net.head = {self.head} is not supported with net.of = {self.of.name}, whose new layers "
+                           "are always trained; set it to None")
+        head = found_head(module.net, data) if self._finds_head else named_head(module.net, self.head or ())
         module.net.requires_grad_(False)
+        for weight in head:
+            weight.requires_grad_()
+        if head:   # which needs no adapter
+            module.adapter = self.adapter(module.net)
         for name in classifier_head(module.net):
             module.net.get_submodule(name).requires_grad_()
         self.prepare(module, data)
 
     def remarks(self, plan: Any) -> Iterator[str]:
-        return frozen_base_warnings(self, self.of)
+        yield from frozen_base_warnings(self, self.of)
+        tuned = plan.world.net
+        if isinstance(tuned, Tuned) and isinstance(tuned.adapter, AtLayers) and not _frozen(
+                tuned.net, tuned.adapter.shapes):
+            yield Problem(f"net = {self.name} adapts linear layers, and net.layers = {dict(self).get('layers')} "
+                          "matches only the head, so nothing else is trained",
+                          "match other linear layers, or name further layers to train in net.head", "net.layers")
 
     def views(self, plan: Any, state: State, cohort: Cohort) -> dict[str, View]:
         world, quantised = plan.world, quantised_weights(plan.world.net)
@@ -200,11 +242,15 @@ def linear_layers(net: nn.Module, patterns: tuple[str, ...]) -> Shapes:
     for pattern in patterns:
         # As in peft, "q_proj" stands for every layer whose name ends so.
         matches = _matching(found, ROLES.get(pattern, (pattern,))) or _matching(found, (f"*.{pattern}",))
-        chosen |= matches
+        chosen |= _frozen(net, matches) or matches
         if not matches:
             names = list(found) if len(found) < 9 else [*list(found)[:7], "…", list(found)[-1]]
             raise BadInput(f"net.layers = {pattern!r} matches no linear layer; choose from {', '.join(names)}")
     return {name: shape for name, shape in found.items() if name in chosen}
+
+
+def _frozen(net: nn.Module, layers: Iterable[str]) -> set[str]:
+    return {name for name in layers if not any(p.requires_grad for p in net.get_submodule(name).parameters())}
 
 
 def _matching(names: Iterable[str], patterns: tuple[str, ...]) -> set[str]:

@@ -33,6 +33,7 @@ class AustenTransformer(Net):
 
     label = "Pretrained transformer"
     pretrained = True
+    takes_adapters = True
 
     layers: int = Field(LAYERS, ge=1, le=LAYERS,
                         description="number of blocks used, from the first; fewer are faster but much less accurate")

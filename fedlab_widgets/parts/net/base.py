@@ -37,6 +37,7 @@ class Net(Part):
     client_nets: ClassVar[Any] = ()   # the models that clients get in turn, if they do not all have this one
     needs_rows: ClassVar[bool] = False   # whether the trained weights are unusable without `warm`
     pretrained: ClassVar[bool] = False   # whether the initial weights have been trained already
+    takes_adapters: ClassVar[bool] = False   # whether it may hold pretrained layers that an adapter can fine-tune
     makes: ClassVar[tuple[str, ...]] = ()   # the views that are the run's result, which the lab always shows
     undoes_feature_scaling: ClassVar[Any] = False   # whether it works in a table's own units, not its scaled ones
     own_task: ClassVar[Any] = None   # a task whose loss and metrics replace the experiment's, if targets play no part

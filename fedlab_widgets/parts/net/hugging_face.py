@@ -185,6 +185,7 @@ class HuggingFace(Net):
     label = "Hugging Face model"
     needs_rows = True
     pretrained: ClassVar[bool] = True
+    takes_adapters = True
     earlier_defaults: ClassVar[dict[str, Any]] = {"softmax": "labels", "numeric_labels": "text"}
 
     path: str = Field("", max_length=1000,
@@ -216,7 +217,7 @@ class HuggingFace(Net):
                            "and the same as task.tokenizer")
         if len(inputs) > 1:
             raise BadInput(f"net = {self.name} needs token sequences, but samples have shape {list(inputs)}; "
-                           f"{self._way_out}")
+                           "for images, pass the module that AutoModelForImageClassification.from_pretrained returns")
         folder, context = folder_of("net.path", self.path, "tokenizer"), inputs[0] if inputs else 1
         from transformers import AutoConfig
 

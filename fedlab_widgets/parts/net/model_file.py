@@ -43,6 +43,7 @@ class ModelFile(UserObject, Net):
     """
 
     label = "Your model file"
+    takes_adapters = True
 
     sha256: str = Field("", pattern="^[0-9a-f]{0,64}$", description="SHA-256 of the file, with Unix line endings")
     keeps_defaults: bool = Field(False, title="keeps defaults", json_schema_extra=OMIT_DEFAULT, description=(

@@ -47,6 +47,7 @@ class TorchModule(UserObject, Net):
     """
 
     label = "Your model"
+    takes_adapters = True
 
     @classmethod
     def of(cls, model: nn.Module | Callable[..., nn.Module]) -> Self:

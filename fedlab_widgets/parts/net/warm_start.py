@@ -41,6 +41,7 @@ class WarmStart(Net):
 
     needs_classes = True
     pretrained = True
+    takes_adapters = True
 
     of: slot(Net) = Field(MLP(), description="the model to pretrain")
     rows: int = Field(150, ge=1, le=1_000_000,
