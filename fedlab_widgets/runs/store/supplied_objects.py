@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
@@ -17,21 +18,30 @@ from ...core.spec.part import parts_in
 from ...core.user_code.fingerprint import code_fingerprint, fingerprint
 from ...core.user_code.user_objects import UserObject, map_objects
 from ...experiments.experiment import Experiment
+from ...parts.net.base import Net
 from ...parts.net.torch_module import TorchModule
 from ...parts.task.arrays import same_data
 from .external_files import check_unchanged
+from .named_weights import referenced, references
 from .run_folder import INITIAL, RunFolder
 
 SLOTS = ("net", "task", "local", "aggregate", "partition")
+BY_NAME = ".by_name"   # the JSON of a module's `references`, as a tensor so that the file's digest covers it
 
 
 def keep_initial_weights(folder: RunFolder, experiment: Experiment) -> None:
     """Save the initial weights of module instances: unlike a factory's, the seed cannot reproduce them."""
     if (folder.path / INITIAL).exists():
         return
-    tensors = {f"{part.sha256}/{name}": tensor.detach().contiguous() for part in parts_in(experiment)
-               if isinstance(part, TorchModule) and isinstance(part.value, nn.Module)
-               for name, tensor in _unfrozen(part.value).items()}
+    frozen = [part.frozen_base for part in parts_in(experiment) if isinstance(part, Net)]
+    tensors: dict[str, Tensor] = {}
+    for part in parts_in(experiment):
+        if isinstance(part, TorchModule) and isinstance(part.value, nn.Module):
+            by_name = references(part.value) if part in frozen else {}
+            own = {name: tensor for name, tensor in _unfrozen(part.value).items() if name not in by_name}
+            if by_name:
+                own[BY_NAME] = torch.tensor(list(json.dumps(by_name).encode()), dtype=torch.uint8)
+            tensors |= {f"{part.sha256}/{name}": tensor.detach().contiguous() for name, tensor in own.items()}
     if tensors:
         folder.write(INITIAL, tensor_file.pieces(tensors, {"digest": fingerprint(sorted(tensors.items()))}))
 
@@ -95,6 +105,9 @@ def _with_initial_weights(folder: RunFolder, part: TorchModule, model: Any) -> A
                            "pass an instance")
         return model
     model = TorchModule.snapshot(model)
+    if BY_NAME in initial:
+        by_name = json.loads(bytes(initial.pop(BY_NAME).tolist()))
+        initial |= referenced(by_name, _unfrozen(model))
     shapes = [{name: list(t.shape) for name, t in tensors.items()} for tensors in (_unfrozen(model), initial)]
     if shapes[0] and not initial:
         raise BadInput(f"net = {type(model).__name__} is a module, but this run has no {INITIAL} for one; pass the "
