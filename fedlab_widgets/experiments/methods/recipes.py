@@ -19,6 +19,7 @@ from .algorithm import METHOD_SLOTS, Algorithm, as_method
 from .swap import METHOD, separate
 
 if TYPE_CHECKING:
+    from ...parts.net.base import Net
     from ..recipes import Recipe
 
 DEFAULT = Experiment()
@@ -73,6 +74,20 @@ def defining(name: str) -> dict[str, Any]:
     if setting.local.protected_unit:
         found["local"] = setting.local
     return found | {path: value_at(setting, path) for path in _book()[name].defines.split()}
+
+
+def is_adapter_recipe(name: str) -> bool:
+    """Whether a recipe fine-tunes the experiment's model, which should therefore be pretrained."""
+    return name in _book() and "net" in _book()[name].defines.split() and not _setting(name).partition.splits_columns
+
+
+def untrained_base(e: Experiment) -> Net | None:
+    """The model inside a recipe's adapter, if it takes no adapters. A user's class may hold any weights."""
+    if "of" not in dict(e.net):
+        return None
+    base = _unadapted(e)
+    is_suitable = base.takes_adapters or base.frozen_base or not built_in_name(base)
+    return None if is_suitable or base == separate(e)[1].net else base
 
 
 def is_users_own(part: Part) -> bool:
@@ -151,8 +166,12 @@ def without_recipe(e: Experiment, name: str) -> dict[str, Any]:
 def _unadapted(e: Experiment) -> Any:
     """The setting's model, without an adapter that a recipe would bring."""
     net = separate(e)[1].net
-    adapters = {type(_setting(name).net) for name, entry in _book().items() if "net" in entry.defines.split()}
-    return getattr(net, "of", net) if type(net) in adapters else net
+    return getattr(net, "of", net) if built_in_name(net) in adapter_names() else net
+
+
+def adapter_names() -> set[str]:
+    """The names of the parts that recipes put around the experiment's model."""
+    return {_setting(name).net.name for name in _book() if is_adapter_recipe(name)}
 
 
 def _method(name: str) -> Algorithm:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
 from ...core.spec.part import Part, catalogue
 from ..changes import draft
 from ..labels import field_label
-from ..methods.recipes import without_recipe
+from ..methods.recipes import is_adapter_recipe, without_recipe
 from ..paths import slot_path
 from ..recipes import BOOK
 from ..supplied import is_supplied
@@ -25,19 +26,25 @@ HOMES = {"epsilon": "privatise.gaussian", "noise_multiplier": "privatise.gaussia
          "alpha": "partition.dirichlet", "skew": "partition.by_group", "mu": "correct.proximal",
          "up": "network.access_lines", "down": "network.access_lines", "latency": "network.access_lines",
          "levels": "encode.quantise", "rank": "encode.low_rank", "q": "sampler.poisson"}
+PERSONAL = re.compile(r"personali|locally|local fine|then fine", re.IGNORECASE)
 BETWEEN = ("", "OF", "TO", "WITH", "UPDATE", "AMOUNT", "SLOT")   # a field and its number
 
 
 def read_names(sentence: Sentence, s: Settings) -> None:
-    """Recipes first, since parts change them."""
+    """Recipes first, since parts change them. Adapters are the last recipes, since others may bring a model."""
     found = [(word, meant) for word in sentence.words if not word.used and (meant := _meant(sentence, word))]
     if any(word.meaning.names == ["mnist"] for word, _ in found):   # "MNIST digits"
         for pair in [pair for pair in found if "digits" in pair[0].meaning.names]:
             pair[0].used = True
             found.remove(pair)
     matches = [(sentence.use([word]), word, meant) for word, meant in found]
-    for match, word, meant in sorted(matches, key=lambda m: (not isinstance(m[2], str), not m[0].negated)):
+    adapters = [meant for match, _, meant in matches
+                if isinstance(meant, str) and is_adapter_recipe(meant) and not match.negated]
+    matches.sort(key=lambda m: (not isinstance(m[2], str), not m[0].negated, m[2] in adapters))
+    for match, word, meant in matches:
         s.why, word.is_name = f"“{match.quote}”", True
+        if adapters and word.text.startswith("fine") and not match.negated and not PERSONAL.search(sentence.text):
+            continue   # "fine-tune with LoRA" asks for no personalisation
         if isinstance(meant, str) and is_supplied(s.start.task):   # a dataset's recipe would keep the user's data
             meant = catalogue("task").get(meant, meant)
         left = sentence.beside(word, -1).tag == "FROM" and sentence.beside(word, 1).tag == "TO"

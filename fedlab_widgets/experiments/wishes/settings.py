@@ -22,7 +22,7 @@ from ..conflicts import BOUNDED_MEAN, Resolution, resolutions
 from ..editing import renamed, replace
 from ..experiment import Evaluation, Experiment, Unchecked
 from ..methods.algorithm import METHOD_SLOTS, combined, named
-from ..methods.recipes import is_method, recipe_changes
+from ..methods.recipes import adapter_names, is_adapter_recipe, is_method, recipe_changes
 from ..methods.swap import METHOD, replaced, separate, swap
 from ..paths import NESTED_SLOTS, slot_path
 from ..privacy_choice import are_few, budget_of, with_dp_sgd, without_dp_sgd
@@ -69,10 +69,14 @@ class Settings:
 
     def set(self, path: str, value: Any) -> None:
         if self.asked.get(path, value) != value and not isinstance(value, list) and self.reasons[path] != self.why:
-            self.notes.append(f"{self.reasons[path]} and {self.why} both set {path}.")
-            self.contested += [self.reasons[path].strip("“”"), self.why.strip("“”")]
+            self._contest(path)
         self.asked[path] = deepcopy(value)
         self.bring(path, value)
+
+    def _contest(self, path: str) -> None:
+        earlier = self.reasons.get(path, self.why)
+        self.notes.append(f"{earlier} and {self.why} both set {path}.")
+        self.contested += [earlier.strip("“”"), self.why.strip("“”")]
 
     def bring(self, path: str, value: Any) -> None:
         """Set what gives way to anything that the wish asks for."""
@@ -128,11 +132,15 @@ class Settings:
             homes = (draft(getattr(book.experiment, owner)) for book in BOOK.values())
             self.bring(owner, next(home for home in homes if last in home))
             self.chosen.append(catalogue(owner)[self.get(owner)["part"]])
+        base = self._base_path() if path == "net" and cls.name not in adapter_names() else ""
+        path = base or path   # a model goes inside the adapter
         old = self.get(path)
         new = {"part": cls.name, **{name: draft(info.get_default(call_default_factory=True))
                                     for name, info in cls.model_fields.items() if not info.is_required()}}
         if automatic := {name for name in auto_fields(cls) - {"of"} if new[name] is not None}:
             new[AUTO_NAMES] = automatic
+        if base and "of" in new:   # "warm start" pretrains the present model
+            new["of"] = old
         if isinstance(old, list):
             names = [part["part"] for part in old]
             self.set(path, old if cls.name in names else [*old, new])
@@ -163,6 +171,10 @@ class Settings:
             self._swap({METHOD: method, "name": self.fields["name"]})
         return path
 
+    def _base_path(self) -> str:
+        """The path of the model inside an adapter; "" without one."""
+        return next((f"{path}.of" for path in ("net", "net.of") if self.get(f"{path}.part") in adapter_names()), "")
+
     def suggest(self, slot: str, name: str, **fields: Any) -> None:
         """What vague words mean, unless the wish names another part or a number there."""
         path = slot_path(slot)
@@ -178,7 +190,9 @@ class Settings:
         changes = recipe_changes(now, name, whole)
         added = {slot: getattr(now, slot) for slot in METHOD_SLOTS if slot in self.asked}
         if "name" in self.asked:
-            if name != self.asked["name"] and is_method(name) and is_method(self.asked["name"]):
+            if name != self.asked["name"] and is_adapter_recipe(name) and is_adapter_recipe(self.asked["name"]):
+                self._contest("net")
+            elif name != self.asked["name"] and is_method(name) and is_method(self.asked["name"]):
                 self.notes.append(f"{self.asked['name']} and {name} make one method together, not two runs.")
             changes[METHOD] = named(combined(changes[METHOD].parts, separate(now)[0])[0])
         self._swap({path: value for path, value in changes.items() if path == "name" or path not in self.asked} | added)

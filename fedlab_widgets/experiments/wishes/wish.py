@@ -16,6 +16,7 @@ from ...core.printing import spell_out_missing_characters
 from ...core.spec.part import Part, parts_in
 from ..experiment import Experiment
 from ..labels import part_label, path_label, value_label
+from ..methods.recipes import untrained_base
 from ..paths import differences, value_at
 from . import language_model
 from .clauses import Clause, clauses, doubtful, unclear
@@ -245,6 +246,9 @@ def _finished(settings: Settings, unknown: tuple[str, ...] = (), skipped: tuple[
                                _why(path, [*settings.reasons.items()]) or otherwise)
                         for path, value in _differences(settings.start, new))
         notes = tuple(dict.fromkeys([*settings.notes, *rising_epsilon(settings.start, new)]))
+        if new.net != settings.start.net and untrained_base(new):
+            notes += (translate("{choice} freezes an untrained model. Add “warm start”, or choose a pretrained one.",
+                                choice=part_label(type(new.net))),)
         return Wish(new, changes, unknown, notes, skipped, settings.device, baseline=settings.baseline)
 
     try:
