@@ -102,6 +102,16 @@ def method_conflict(now: Experiment, new: Experiment, reason: str) -> Conflict:
     return Conflict("privatise", text, reason, [(way, new)])
 
 
+def pretraining_conflict(now: Experiment, warm: Experiment | None, problems: Sequence[Problem],
+                         runs: Callable[[Experiment], bool]) -> Conflict:
+    """An adapter has no pretrained model. The way out is `warm`, which pretrains it, or else the recipe's model."""
+    choice = controls(now, None)["method"].text
+    text = translate("{choice} needs a pretrained model. Choose one under All settings → Model.", choice=choice)
+    if warm and runs(warm):
+        return Conflict("method", text, str(problems[0]), [(translate("Pretrain on public samples"), warm)])
+    return conflict_of(now, problems, "method", runs)._replace(text=text)
+
+
 def _slot_of(e: Experiment, key: str) -> str:
     """The field of the experiment that holds the choice of a control."""
     path = next(iter(remedies(e)), key) if key == "fairness" else controls(e, None)[key].path

@@ -23,14 +23,14 @@ from ...experiments.privacy_choice import are_few, budget_of, with_dp_sgd, witho
 from ...experiments.remedies import remedies, taken_out
 from ...parts.local.base import Local
 from ...parts.schedule.samplers import Fixed, InTurn, Poisson
-from .conflict import Conflict, conflict_of, loss_of, method_conflict, parties, slots_text
+from .conflict import Conflict, conflict_of, loss_of, method_conflict, parties, pretraining_conflict, slots_text
 from .fields import begun
 from .form import Form
 from .form_state import DATA, USUAL
 from .main_controls import CONTROLS, clients_path, controls, entry_of, privacy_part, sampling
 from .method import choose
 from .remedies import place_of
-from .verdict import Checks, awaits_download, is_light
+from .verdict import Checks, awaits_download, is_light, lacks_pretraining
 from .ways_out import unchecked
 
 Changes = dict[str, Any]
@@ -100,6 +100,8 @@ class MainChoices:
         new, problems = self._preview(key, entry)
         if new is not None and awaits_download(new):
             return translate("needs a download")
+        if new is not None and key == METHOD and lacks_pretraining(new):
+            return translate("needs a pretrained model")
         if new is not None and new.task == now.task and is_light(new):   # other data would take long to load
             problems = [found for found in self.checks.adjusted(new)[1].problems
                         if found not in self.checks.verdict.problems]
@@ -142,6 +144,9 @@ class MainChoices:
     def _find_conflict(self) -> Conflict:
         now, runs = self.host.experiment, self.checks.runs
         if not (key := self.conflicting):
+            if base := lacks_pretraining(now):
+                warm = self.host.tried({"net.of": {"part": "warm_start", "of": base}})[0]
+                return pretraining_conflict(now, warm, self.checks.verdict.problems, runs)
             return conflict_of(now, self.checks.verdict.problems, self.checks.cause, runs)
         changes, reason = self.host.waiting[key]
         if key == "privatise" and (plain := self._without_method()):

@@ -17,7 +17,7 @@ from ...experiments.experiment import Experiment, Unchecked
 from ...experiments.labels import method_description, method_group_label, method_label
 from ...experiments.methods.algorithm import as_method
 from ...experiments.methods.named import FedAvg
-from ...experiments.methods.recipes import defining, is_method, recipe_changes, without_recipe
+from ...experiments.methods.recipes import defining, is_adapter_recipe, is_method, recipe_changes, without_recipe
 from ...experiments.methods.swap import METHOD, separate
 from ...experiments.paths import differences, has_path, value_at
 from ...experiments.recipes import BOOK, GROUPS
@@ -47,6 +47,8 @@ def choose(host: FormState, name: str, brought: Brought | None) -> Brought:
             if has_path(setting, path) and value_at(setting, path) == value}
     if "privatise" in brought and "privatise" not in back:   # the user has edited it, and it needs its mean
         back = {}
+    if is_adapter_recipe(now_chosen := host.experiment.name) and "of" in dict(setting.net):
+        back["net"] = without_recipe(host.experiment, now_chosen).get("net", setting.net)   # its model may be new
     bare = replace(setting, back, Unchecked)
     changes = {slot: as_written(bare)[slot] for slot, part in bare if part != getattr(setting, slot)}
     if name.startswith(OWN):
@@ -68,7 +70,7 @@ def _loaded(e: Experiment) -> Brought:
     if not is_method(e.name) or BOOK[e.name].experiment.is_private:
         return {}
     recipe = separate(BOOK[e.name].experiment)[1]
-    return {path: (e.net if path == "net" and type(e.net) is type(recipe.net) else value_at(recipe, path), default)
+    return {path: (value_at(recipe, path), default)
             for path, default in without_recipe(e, e.name).items() if path != "encode"}
 
 

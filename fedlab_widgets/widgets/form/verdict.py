@@ -15,8 +15,10 @@ from ...core.user_code.user_objects import implements, runs_user_code
 from ...engine.build_world import rows_of
 from ...engine.plan import examined
 from ...experiments.experiment import Experiment
+from ...experiments.methods.recipes import is_adapter_recipe, untrained_base
 from ...experiments.no_effect import warnings_of
 from ...experiments.paths import has_path, value_at
+from ...parts.net.base import Net
 from ...parts.task.benchmarks.downloadable import Downloadable
 from .form_state import USUAL, FormState
 from .main_controls import controls
@@ -115,12 +117,20 @@ def lacks_data(e: Experiment) -> bool:
     return False
 
 
+def lacks_pretraining(e: Experiment) -> Net | None:
+    """The untrained model that the adapter in the Method menu would freeze, if any."""
+    return untrained_base(e) if "of" in dict(e.net) and is_adapter_recipe(e.name) else None
+
+
 def verdict_of(e: Experiment) -> Verdict:
     """Check an experiment as Start would, but on the CPU, so that no GPU is opened before a run.
 
     Calibrating the noise and pretraining the model can take seconds, and few problems depend on them. They are done
     only to confirm a problem that may.
     """
+    if base := lacks_pretraining(e):
+        return Verdict((Problem(f"net = {e.net.name} would freeze {base.name}, which is not pretrained",
+                                "set net.of to a pretrained model", "net.of"),))
     low, high = ORDINARY_EPSILON
     local = e.privatise if e.privatise and not e.privatise.central else None   # its calibration is quick
     targets = [path for path, part in paths_in(e) if "noise_multiplier" in dict(part) and part is not local

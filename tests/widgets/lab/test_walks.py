@@ -12,7 +12,6 @@ from ...grids import slow_except
 NUMBERS = {"clients": (1, 2, 3, 5, 20, 50, 200), "participation": (10, 30, 50, 100), "epsilon": (0.5, 3, 8),
            "malicious": (0, 10, 30, 50, 70), "epochs": (1, 2), "rounds": (1, 2, 3)}
 STEPS = 6
-UNSTABLE = {298}   # LoRA on an untrained model diverges on MNIST at the default learning rate, as the lab warns
 
 
 def is_bundled(value):
@@ -59,6 +58,4 @@ def test_a_walk_ends_in_a_run(screen, seed):
     if s.lab.experiment.rounds > 3:   # a method may bring hundreds
         s.set(rounds=1)
         resolve(s, draw, walked)
-    if seed in UNSTABLE:
-        s.lab.form.show(s.lab.experiment.changed(**{"local.lr": 0.01}))
     assert s.start().status == "finished", walked
