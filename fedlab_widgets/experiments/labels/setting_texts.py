@@ -33,6 +33,8 @@ def setting_text(key: str, label: str, value: Any) -> str:
             return malicious_text(value)
         case "attack.malicious_count", int():
             return malicious_text(value)
+        case "net.path", str() if value:
+            return value
         case "rounds", int():
             return translate("1 round") if value == 1 else translate("{n:,} rounds", n=value)
         case "partition.clients", int():

@@ -24,7 +24,7 @@ from ...core.spec.problem import Problem
 from ...core.spec.saved_spec import SavedSpec
 from ...core.types import Cohort, State, View
 from ...core.user_code.module_copy import copy_module
-from ...core.user_code.user_objects import is_custom_class, runs_user_code
+from ...core.user_code.user_objects import runs_user_code
 from ..net.base import Net
 from ..net.classifier_head import classifier_head
 from ..net.hugging_face import LanguageModel, language_model
@@ -135,11 +135,6 @@ class Adapter(Net):
         if isinstance(info.context, SavedSpec) and self._finds_head and "head" not in self.model_fields_set:
             vars(self)["head"] = ()
         return self
-
-    def misfits(self, e: Any) -> Iterator[str]:
-        if self.of.pretrained and not (self.of.takes_adapters or is_custom_class(self.of)):
-            yield Problem(f"net.of = {self.of.name} cannot take an adapter such as {self.name}",
-                          "use it without one, or set net.of to hugging_face or your own module", "net.of")
 
     def aimed_metric(self) -> str:
         return "upload_mb"

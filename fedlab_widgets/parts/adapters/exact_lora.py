@@ -99,7 +99,6 @@ class ExactLora(Adapter, RoundPart):
         return WithResidual(linear_layers(net, self.layers), self.rank, self.alpha / self.rank, self.residual_rank)
 
     def misfits(self, e: Experiment) -> Iterator[str]:
-        yield from super().misfits(e)
         plain_mean = isinstance(e.aggregate, Mean) and e.aggregate.denominator == "cohort"
         needs = [
             (e.net == self, f"must not be wrapped in net = {e.net.name}", "use it directly"),

@@ -10,7 +10,7 @@ from torch import Tensor, nn
 
 from ...core.errors import BadInput
 from ...core.user_code.fingerprint import fingerprint
-from ...readers.text.model_folder import WEIGHTS, _on_disk, files_in
+from ...readers.text.model_folder import WEIGHTS, files_in, on_disk
 
 
 def references(module: nn.Module) -> dict[str, tuple[str, str]]:
@@ -42,7 +42,7 @@ def referenced(wanted: Mapping[str, tuple[str, str]], given: Mapping[str, Tensor
 
 
 def _tensors_of(model: str) -> Iterator[Tensor]:
-    folder = _on_disk(model, "weights")  # nothing is downloaded
+    folder = on_disk(model, "weights")  # nothing is downloaded
     for path in files_in(folder, WEIGHTS) if folder else ():
         with suppress(SafetensorError, OSError), safe_open(path, "pt") as file:
             yield from map(file.get_tensor, file.keys())

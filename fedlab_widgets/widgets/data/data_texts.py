@@ -2,7 +2,7 @@
 
 from ..kit.field_texts import Word, explain
 
-HERE = "Your data stay in this kernel's memory and are not sent anywhere."
+HERE = "Your data stay on this kernel's machine, and are not sent anywhere."
 NO_HEADER = "The file has no header, so the columns are numbered. You can enter their names above."
 
 WORDS = {

@@ -144,7 +144,7 @@ class YourFile(w.VBox):
         photos = PhotoFolder(path, partial(setattr, self, "edited", True))
         with self._mutex:
             self.photos = self.plan = photos
-            self.choices.children, self.counts.value = (photos,), ""
+            self.choices.children, self.counts.value = photos.rows, photos.about
             self.edited, self.button.disabled, self.below.layout.display = True, False, None
             self.status.say("")
         return True

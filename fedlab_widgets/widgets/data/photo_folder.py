@@ -26,7 +26,7 @@ def has_photos(path: Path) -> bool:
     return 2 * sum(suffix in KINDS for suffix in suffixes) >= len(suffixes) > 3 * sum(s in ENDINGS for s in suffixes)
 
 
-class PhotoFolder(w.VBox):
+class PhotoFolder:
     """What was read from a folder, and the columns of a table in it. Raises BadInput as `from_folder` does."""
 
     def __init__(self, path: Path, on_edit: Callable[[], None]) -> None:
@@ -35,13 +35,20 @@ class PhotoFolder(w.VBox):
         self.sensitive = choice("Sensitive attribute", {"width": "auto"})
         self.client = choice("Client column", {"width": "auto"})
         columns = PhotoTable(None, path).columns if len(tables_in(path)) == 1 else []
-        rows = []
+        self.rows: list[w.Widget] = []
         for name, control in {"sensitive attribute": self.sensitive, "client": self.client}.items():
             offer(control, columns, None, none=True)
             control.observe(lambda _: on_edit(), "value")
-            rows.append(explained(control, WORDS[name], name=name).add_class("fl-field"))
-        about = f"Classes: {some(self._plain.labels)}. {self._plain.report} A pretrained model reads the originals."
-        super().__init__([w.HTML(f"<p>{html.escape(about)}</p>"), *(rows if columns else ())])
+            if columns:
+                self.rows.append(explained(control, WORDS[name], name=name).add_class("fl-field"))
+
+    @property
+    def about(self) -> str:
+        """What was read, as HTML."""
+        task = self._plain
+        classes = f"{len(task.labels):,} classes: {some(task.labels)}." if task.labels else "No class folders."
+        model = "A pretrained model reads the originals, and caches their features on this machine."
+        return f"<p>{html.escape(f'{classes} {task.report} {model}')}</p>"
 
     def task(self) -> Arrays:
         group, client = chosen(self.sensitive), chosen(self.client)

@@ -17,7 +17,7 @@ from ..kit.explain import explained
 from ..kit.field_texts import Word
 
 LARGEST_DOWNLOAD = 5_000_000   # bytes; the link holds the archive, and a notebook may be saved with it
-SAVE = Word("Exports the global model and its preprocessing to a folder that needs only PyTorch, NumPy and pandas.",
+SAVE = Word("Exports the global model and its preprocessing to a folder that works without FedLab Widgets.",
             "python model/new_rows.py patients.csv adds a prediction to each row.",
             "In code, run.save_model(\"model\", client=0) exports a personalised model.")
 

@@ -17,6 +17,7 @@ from ..data.file_chooser import Status
 from ..kit.explain import explained
 from ..kit.field_texts import Word
 from .model_export import ModelExport
+from .new_sample import NewSample
 from .page_export import page_button
 
 if TYPE_CHECKING:
@@ -129,7 +130,9 @@ class Keep(w.VBox):
                                layout=w.Layout(width="auto", align_self="flex-start"))
         self.button.on_click(lambda _: self.status.work(self._work, "Drawing …"))
         self.model, self.page = ModelExport(), page_button(self.save_page, self.status)
-        super().__init__([explained(w.HTML("<b>Methods text</b>"), METHODS, name="the methods text"), self.text,
+        self.new_sample = NewSample()
+        super().__init__([self.new_sample,
+                          explained(w.HTML("<b>Methods text</b>"), METHODS, name="the methods text"), self.text,
                           explained(self.button, SAVE, name="Save the figures"), self.page, self.status, self.model])
 
     def show(self, run: Run) -> None:
@@ -138,6 +141,7 @@ class Keep(w.VBox):
         self.status.say("")   # it may link to the previous run's page
         self.text.value = paragraphs(run.methods_text())
         self.model.show(run)
+        self.new_sample.show(run)
 
     def save(self) -> None:
         """Write every figure there is; PDF where a browser can draw it, else HTML. Raises BadInput as they do."""

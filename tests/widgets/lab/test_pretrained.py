@@ -39,4 +39,8 @@ def test_own_data_bring_a_backbone_that_leaves_with_them(shown, screen, tmp_path
     assert "88" in backbone_notice._work_ahead(e)
     run = s.start()
     assert sample_sections(e, run, 0)[0] == sample_sections(e, None, 0)[0] and not backbone_notice._work_ahead(e)
+    box = s.lab.keep.new_sample
+    box.sample.value = str(tmp_path / "photos/day/s0-000.png")  # or a text
+    box.predict()
+    assert f": {e.task.labels[run.predict([box.sample.value])[0]]}<" in box.status.value
     assert s.set(task="digits").net == fl.MLP()

@@ -22,7 +22,10 @@ function clientImages({ images, box }) {
     if (box) frame.appendChild(tag("i")).style.inset = box.map((margin) => `${100 * margin}%`).join(" ");
     return tag("li", {}, frame, caption);
   };
-  return tag("ul", { class: "flb-client-images" }, ...images.map(figure));
+  const list = tag("ul", { class: "flb-client-images" }, ...images.map(figure));
+  const longestWord = Math.max(...images.flatMap(({ caption }) => caption.split(" ").map(({ length }) => length)));
+  list.style.setProperty("--flb-word", `${Math.min(longestWord, 14)}ch`);
+  return list;
 }
 
 function clientRows({ title, head, rows, outcomes, prose }) {
