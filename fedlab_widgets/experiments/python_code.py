@@ -22,7 +22,8 @@ from .reading_code import reading_of
 from .supplied import is_supplied, settings_of
 
 WIDTH = 100   # columns that a call may take on one line
-OBJECTS = {"task": ("task", "task"), "partition": ("indices", "index lists"), "net": ("model", "model"),
+OBJECTS = {"own_backbone": ("backbone", "fl.Pretrained(...), with any transform, of the module"),
+           "task": ("task", "task"), "partition": ("indices", "index lists"), "net": ("model", "model"),
            "local": ("train", "training function"), "aggregate": ("rule", "aggregation function"),
            "flower_strategy": ("strategy", "Flower strategy"),
            "flower_partitioner": ("partitioner", "Flower partitioner")}   # by the part's name, or else its slot

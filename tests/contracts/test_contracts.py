@@ -19,7 +19,7 @@ from .wrapped import MADE
 SUBJECTS = [(slot, name, MADE.get(name, cls)) for slot, shelf in fl.catalogue().items() for name, cls in shelf.items()
             if not name.startswith("flower_")   # see tests/flower
             and name != "site_tables"   # it has no samples; see tests/sites
-            and name not in ("hugging_face", "texts", "text_files", "text_metrics")]   # they need a model's folder
+            and name not in ("hugging_face", "pretrained", "texts", "text_files", "text_metrics")]   # they need a model
 # What takes seconds with its defaults runs with fewer steps, where a contract runs them.
 SHORT = {"austen_transformer": fl.AustenTransformer(layers=1),
          "offsite": fl.Offsite(of=fl.CharTransformer(width=4, layers=3, heads=1), kept=1, rows=20),

@@ -187,6 +187,7 @@ def test_every_part_of_the_house_runs_with_its_defaults(slot):
         said = outcome(fields)
         # these want rows of their own
         assert said == "finished" or cls.name in ("char_transformer", "hugging_face", "soft_prompt", "text_files",
+                                                  "pretrained",
                                                   "web_visits", "row_noise"), said
 
 

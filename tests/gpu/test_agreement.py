@@ -22,6 +22,7 @@ from fedlab_widgets.experiments.recipes import BOOK
 from ..engine import architectures
 from ..grids import slow_except
 from ..tiny_language import tiny_model, tiny_texts
+from ..tiny_photos import tiny_photos, tiny_vit
 from .stand_in import Card
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -32,7 +33,8 @@ DISCONTINUOUS = {"diloco", "streaming-diloco", "fedcac-top-k", "fedkseed-trimmed
 NEED_FLOAT64 = {"heavy-hitters", "heavy-hitters-dropped", "fedpem", "private-bandits", "private-gsd",
                 "private-gsd-adaptive", "dp-opt", "taps"}
 PARTS = [cls for slot, shelf in fl.catalogue().items() if slot not in ("task", "partition") for cls in shelf.values()
-         if cls.__module__.startswith("fedlab_widgets.") and cls not in (fl.HuggingFace, fl.TextMetrics)   # need files
+         if cls.__module__.startswith("fedlab_widgets.")
+         and cls not in (fl.HuggingFace, fl.Pretrained, fl.TextMetrics)   # need files
          and not issubclass(cls, UserObject) and cls not in (fl.ResNet18, fl.CharLSTM)]   # see test_own_models
 
 
@@ -167,3 +169,14 @@ def test_text_tasks_train_evaluate_and_generate(gpu, run, tmp_path, kind, model,
     assert_same(found, expected := run(e, "cpu"))
     texts = [[shown.views.get("writing") for shown in of_kind(each, events.Shown)] for each in (found, expected)]
     assert texts[0] == texts[1]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kind", ["cuda", "mps"])
+def test_a_backbone_computes_its_features_on_the_gpu(kind, tmp_path):
+    tiny_photos(tmp_path / "photos")
+    e = fl.Experiment(task=fl.from_folder(tmp_path / "photos", keep_rows=False), partition=fl.IID(clients=2),
+                      net=fl.Pretrained(tiny_vit(tmp_path / "model")), rounds=2)
+    expected = run_on(e, "cpu", tmp_path)
+    fl.clear_features()
+    repeat_on_gpu(expected, tmp_path, kind)

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 
 import torch
-from pydantic import Field, model_validator
+from pydantic import Field, field_validator, model_validator
 from torch import nn
 
 from ...core.data.client_data import Data
@@ -90,6 +90,14 @@ class Pretrained(Net):
         super().__init__(**fields)
 
     __init__.__pydantic_base_init__ = True  # type: ignore[attr-defined]  # as in `Spec`
+
+    @field_validator("module", mode="before")
+    @classmethod
+    def _held(cls, given: Any) -> Any:
+        """Exported code passes the user's own part, which has the transform too."""
+        if isinstance(given, nn.Module):
+            return OwnBackbone.of(given)
+        return given.module if isinstance(given, Pretrained) else given
 
     @model_validator(mode="after")
     def _has_one_backbone(self) -> Pretrained:

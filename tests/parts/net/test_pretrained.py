@@ -228,3 +228,10 @@ def test_worker_processes_get_the_features(files, passed):
     e = experiment(fl.from_folder("photos", size=4, keep_rows=False))
     here, there = (fl.sweep(e, {"aggregate": ["mean", "median"]}, seeds=1, out=f"s{n}", workers=n) for n in (1, 2))
     assert here.data.loss.tolist() == there.data.loss.tolist() and sum(passed) == 40
+
+
+def test_the_code_of_an_own_backbone_keeps_its_transform(files):
+    e = experiment().changed(**{"net.hidden": [4]})
+    cell = {"backbone": fl.Pretrained(tiny_module(), transform=corner)}
+    exec(e.to_python(), cell)
+    assert cell["experiment"] == e
