@@ -84,18 +84,19 @@ class Features:
         if seen.x is not loaded.x or seen.test_x is not loaded.test_x:  # a user's partition, which did not declare it
             raise BadInput("partition changes the inputs, but their features are computed once; train a whole model")
         sizes = [*map(len, input_sets(loaded))]
-        values = torch.zeros(sum(sizes), PLACEHOLDER_WIDTH) if self.are_zeros else self._values(sum(sizes))
+        values = torch.zeros(sum(sizes), PLACEHOLDER_WIDTH) if self.are_zeros else self._values(loaded)
         x, test_x, *rest = values.split(sizes)
         fields: dict[str, Any] = {"x": x, "test_x": test_x, "window": None, "integer_inputs": False}
         fields |= dict.fromkeys(("features", "columns", "feature_scales"), ())
         unlabelled = loaded.unlabelled and replace(loaded.unlabelled, x=rest[0])
         return replace(loaded, **fields, unlabelled=unlabelled), replace(seen, **fields)
 
-    def _values(self, count: int) -> Tensor:
+    def _values(self, data: Data) -> Tensor:
         blocks = self.blocks(torch.device("cpu"))
+        count = sum(map(len, input_sets(data)))
         values = torch.empty(count, next(iter(blocks.values())).shape[1])
         for name, rows in self._layout().items():
-            values[torch.from_numpy(rows)] = with_norm(blocks[name], self.backbone.norm)
+            values[torch.from_numpy(rows)] = with_norm(blocks[name], self.backbone.norm_for(data.kind))
         return values
 
     def _layout(self) -> dict[str, np.ndarray]:
@@ -127,7 +128,7 @@ def _inputs(features: Features) -> RawInputs:
 @lru_cache(maxsize=4)
 def _layout(features: Features, backbone_digest: str) -> dict[str, np.ndarray]:
     raw = _inputs(features)
-    return cache.blocks_of(f"{backbone_digest} {raw.kind}", raw.digests)
+    return cache.blocks_of(f"{backbone_digest} {raw.kind}", raw.digests, is_text=raw.kind in ("texts", "tokens"))
 
 
 def _known(name: str) -> Tensor | None:

@@ -30,6 +30,7 @@ def isolated(name: str) -> Iterator[pytest.MonkeyPatch]:
     with (tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as monkeypatch,
           patch.dict(_CATALOGUE, {slot: dict(parts) for slot, parts in _CATALOGUE.items()})):
         monkeypatch.chdir(folder)
+        monkeypatch.setenv("FEDLAB_CACHE", str(Path(folder, ".cache")))
         for shortcut in ("FEDLAB_SHORT", "FEDLAB_ROUNDS"):
             monkeypatch.delenv(shortcut, raising=False)
         yield monkeypatch

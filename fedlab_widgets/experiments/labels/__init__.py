@@ -38,7 +38,7 @@ def capitalised(text: str) -> str:
     ['Trimmed mean', 'signSGD', 'q-FFL', 'ε']
     """
     first = text.partition(" ")[0]
-    return text[0].upper() + text[1:] if first.isascii() and first.islower() else text
+    return text[0].upper() + text[1:] if first.isascii() and first.islower() and "/" not in first else text
 
 
 def method_label(name: str) -> str:

@@ -362,7 +362,8 @@ class PrivateSGD(Optimiser):
 
     def phrase(self):
         count, unit = (self.epochs, "epoch") if self.epochs else (self.steps, "step")
-        batches = f"Poisson-sampled batches of expected size {self.batch:,}" if self.batch else "full batches"
+        batches = (f"Poisson-sampled batches of expected size {self.batch:,} (full batches at smaller clients)"
+                   if self.batch else "full batches")
         gradients = "per-sample gradients"
         if self.protects_persons:
             batches, gradients = f"{batches}, made of whole persons", "each person's mean gradient"

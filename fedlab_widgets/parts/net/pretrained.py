@@ -20,6 +20,7 @@ from ...readers.features.raw_inputs import RawInputs
 from ...readers.features.saved_backbone import SavedBackbone
 from ...readers.text.token_source import token_source
 from ...readers.text.tokenizer import portable_name, reading, tokenizer_of
+from ..task.language import is_tokenised
 from .base import Net
 from .logistic import Logistic
 from .mlp import MLP
@@ -29,6 +30,8 @@ if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
     from ..task.base import Task
 
+# The squared error's curvature is up to 2 (norm² + 1), so SGD at the default rate of 0.1 needs a norm below 3.
+NORM, REGRESSION_NORM = 5.0, 2.0
 WHOLE_MODEL = "train a whole model instead, such as fl.CNN() or your own nn.Module"
 
 
@@ -61,11 +64,11 @@ class Pretrained(Net):
         (), max_length=8, description="width of each hidden layer of the head; empty means a linear head"
     )
     norm: float | None = Field(
-        10.0,
+        None,
         gt=0,
         le=1000,
         title="feature norm",
-        description="each sample's features are scaled to this norm, so that one learning rate suits all backbones",
+        description="each sample's features are scaled to this norm; empty means 5, or 2 for regression",
     )
     module: OwnBackbone | None = Field(
         None, title="own backbone", json_schema_extra=OMIT_DEFAULT, description="your own backbone, in place of a path"
@@ -124,6 +127,10 @@ class Pretrained(Net):
         """Whether it has its own preprocessing, which replaces the task's."""
         return self.module is None or self.module.has_transform
 
+    def norm_for(self, kind: str) -> float:
+        """The norm of each sample's features, for a kind of task."""
+        return self.norm or (REGRESSION_NORM if kind == "regression" else NORM)
+
     def external_files(self) -> dict[str, str]:
         """Fingerprints of what is read from outside the run folder; see `file_fingerprints`."""
         digest = self.path and self.digest
@@ -156,7 +163,8 @@ class Pretrained(Net):
         if portable_name("task.tokenizer", name) == portable_name("net.path", self.path):
             return
         if tokenizer_of("task.tokenizer", name).get_vocab() != tokenizer_of("net.path", self.path).get_vocab():
-            raise BadInput(f"task.tokenizer = {name!r} is not the backbone's; read them with tokenizer={self.path!r}")
+            fix = f"read the texts with tokenizer={self.path!r} (in the lab: Dataset, Your file…, Pretrained model)"
+            raise BadInput(f"task.tokenizer = {name!r} is not the backbone's; {fix}")
 
     def loaded(self, reads_images: bool) -> SavedBackbone | ModuleBackbone:
         """A new copy of the backbone, on the CPU."""
@@ -174,7 +182,9 @@ class Pretrained(Net):
         for net in (each for each in parts_in(e) if isinstance(each, Net)):
             if net.frozen_base and net.frozen_base.backbone:
                 fix = "train the head alone, or adapt fl.HuggingFace or your own nn.Module"
-                yield Problem(f"net = {net.name} cannot adapt a backbone whose features are computed once", fix, "net")
+                whole = [{"net.of": {"part": "hugging_face", "path": self.path}}] if is_tokenised(e.task) else []
+                text = f"net = {net.name} cannot adapt a backbone whose features are computed once"
+                yield Problem(text, fix, "net", whole)
         if any(net.backbone != self.backbone for net in e.net.client_nets):
             yield Problem("the clients' models must share one backbone", "let only their heads differ", "net")
 
@@ -184,5 +194,6 @@ class Pretrained(Net):
 
     def phrase(self) -> str:
         head = MLP(hidden=self.hidden).phrase() if self.hidden else "a linear head"
-        scale = "" if self.norm is None else f", scaled to a norm of {self.norm:g} per sample"
-        return f"{head} on the features of the frozen backbone {self.title}{scale}"
+        norm = f"{self.norm:g}" if self.norm else f"{NORM:g} ({REGRESSION_NORM:g} for regression)"
+        inputs = " with its own preprocessing of the original samples" if self.reads_originals else ""
+        return f"{head} on features of norm {norm} from the frozen backbone {self.title}{inputs}"

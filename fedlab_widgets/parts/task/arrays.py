@@ -119,7 +119,7 @@ class Arrays(Supervised):
 
     @property
     def default_epochs(self) -> int:
-        if self.kind == "classification" and len(self.shape) == 2:
+        if self.kind == "classification" and len(self.shape) == 2 and not self.byte_texts:
             return epochs_for_table(self.shape[0])
         return 1
 

@@ -24,12 +24,13 @@ from ...core.user_code.fingerprint import checksum
 from ..cache_folder import cache_folder
 
 FORMAT = 1  # raise it if the same backbone and sample come to give other features
-BLOCK = 256  # samples in the average block, at most
+BLOCK = 32  # samples in the average block, at most
+TEXT_BLOCK = 512  # texts are quicker, and are batched by length within a block
 
 
-def blocks_of(backbone: str, digests: Sequence[bytes]) -> dict[str, np.ndarray]:
+def blocks_of(backbone: str, digests: Sequence[bytes], is_text: bool) -> dict[str, np.ndarray]:
     """The positions of the samples in each block, by the block's name."""
-    bits = (len(digests) // BLOCK).bit_length()
+    bits = (len(digests) // (TEXT_BLOCK if is_text else BLOCK)).bit_length()
     groups = defaultdict(list)
     for position in sorted(range(len(digests)), key=digests.__getitem__):
         groups[int.from_bytes(digests[position][:4]) >> (32 - bits)].append(position)

@@ -71,9 +71,9 @@ def pooled(outputs: Any, mask: Tensor | None, has_pooler: bool = True) -> Tensor
     return outputs.flatten(1)
 
 
-def with_norm(features: Tensor, norm: float | None) -> Tensor:
+def with_norm(features: Tensor, norm: float) -> Tensor:
     """Each sample's features scaled to a norm. No statistic of other samples enters, so it costs no privacy."""
-    return features if norm is None else norm * torch.nn.functional.normalize(features, dim=1)
+    return norm * torch.nn.functional.normalize(features, dim=1)
 
 
 def batches_of(backbone: Any, samples: Iterable[Any], count: int) -> Iterator[Any]:

@@ -79,7 +79,8 @@ def decode(folder: Path, sources: Sequence[Source], options: ReadOptions) -> Dec
     if deep and bits and not options.bits:
         notes.append(f"{_images_have(len(deep))} 16-bit values, of which {bits} bits are in use: {2 ** bits - 1:,} is "
                      "white. Set bits= to choose another range.")
-    facts = ["They were resized to that size; set size= to choose another."] if sizes - {size} else []
+    resized = "They were resized to that size; set size= to choose another. fl.Pretrained reads the originals."
+    facts = [resized] if sizes - {size} else []
     return Decoded(x, used, failed, bits, facts, notes, [Photo.of(sources[i]) for i in used])
 
 

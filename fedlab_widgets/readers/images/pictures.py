@@ -38,6 +38,7 @@ class FolderReport(Report):
 
     said: str
     left_out: dict[str, str]
+    notes: tuple[str, ...] = ()
 
     def text(self) -> str:
         return self.said
@@ -80,7 +81,7 @@ class Pictures:
         for reason, names in by_reason.items():
             files = f"{len(names):,} {'file is' if len(names) == 1 else 'files are'} left out"
             said.append(f"{files}: {reason} ({', '.join(names[:SOME])}{', …' if len(names) > SOME else ''}).")
-        return FolderReport(" ".join([*said, *self.notes]), self.left_out)
+        return FolderReport(" ".join([*said, *self.notes]), self.left_out, tuple(self.notes))
 
 
 def check_room(folder: Path, rows: int, shape: Sequence[int], way_out: str) -> None:

@@ -26,9 +26,9 @@ if TYPE_CHECKING:
 class WholeModel(nn.Module):
     """A user's backbone, followed by the head."""
 
-    def __init__(self, net: Pretrained, head: nn.Module) -> None:
+    def __init__(self, net: Pretrained, head: nn.Module, kind: str) -> None:
         super().__init__()
-        self._features, self._norm = net.loaded(reads_images=True), net.norm
+        self._features, self._norm = net.loaded(reads_images=True), net.norm_for(kind)
         self.backbone = self._features.module.to(next(head.parameters()).dtype)
         self.head = head
 
@@ -41,7 +41,7 @@ def reads_images(task: Task) -> bool:
     return task.image_format is not None
 
 
-def new_features(net: Pretrained, task: Task, x: Any, tokenised: Callable[[], Iterator[Any]]) -> Tensor:
+def new_features(net: Pretrained, task: Task, kind: str, x: Any, tokenised: Callable[[], Iterator[Any]]) -> Tensor:
     """The head's inputs for new images or texts. Raises ValueError."""
     if is_tokenised(task):
         batches = tokenised()
@@ -50,10 +50,10 @@ def new_features(net: Pretrained, task: Task, x: Any, tokenised: Callable[[], It
         samples, count = originals_in(x, task.image_format)
         backbone = net.loaded(reads_images(task))
         batches = batches_of(backbone, samples, count)
-    return with_norm(features_of(backbone, batches, torch.device("cpu")), net.norm)
+    return with_norm(features_of(backbone, batches, torch.device("cpu")), net.norm_for(kind))
 
 
-def write_backbone(net: Pretrained, task: Task, folder: Path) -> dict[str, Any]:
+def write_backbone(net: Pretrained, task: Task, kind: str, folder: Path) -> dict[str, Any]:
     """Copy a named backbone into an export, and return its entry of `model.json`."""
     backbone_files.complete_folder(net.path, reads_images(task))
     (folder / "backbone").mkdir()
@@ -61,7 +61,7 @@ def write_backbone(net: Pretrained, task: Task, folder: Path) -> dict[str, Any]:
         shutil.copyfile(file, folder / "backbone" / file.name)
     shutil.copyfile(saved_backbone.__file__, folder / "saved_backbone.py")
     context = dict(task)["context"] if is_tokenised(task) else MOST_TOKENS
-    return {"reads_images": reads_images(task), "context": context, "norm": net.norm}
+    return {"reads_images": reads_images(task), "context": context, "norm": net.norm_for(kind)}
 
 
 def transformed_shape(net: Pretrained, task: Task) -> list[int]:

@@ -95,7 +95,7 @@ def final_model(run: Run, client: int | str | None, best: bool, thresholds: bool
     backbone = e.net.backbone
     shape = [start.settings["features"]] if backbone and backbone.reads_originals else row_shape(e)
     if backbone and not backbone.reads_originals:
-        net, backbone = WholeModel(backbone, net), None
+        net, backbone = WholeModel(backbone, net, start.kind), None
     return FinalModel(net, task, start.kind, start.labels, start.groups, shape, _selector(e), folder.schema(),
                       offsets, description, round, runs_user_code(e.net), unshared, backbone)
 

@@ -94,9 +94,11 @@ def originals_in(x: Any, image_format: Any) -> tuple[Any, int]:
             raise ValueError(f"x = {x!r:.60} must be an image file, a folder, a PIL image or a list of these")
         return _helper("image_files").originals(sources, image_format["bits"]), len(sources)
     texts = [x] if isinstance(x, str) or not np.iterable(x) else list(x)
-    parts = [part for text in texts for part in (text if isinstance(text, tuple) else [text])]
-    if hasattr(x, "columns") or not parts or not all(isinstance(part, str) and part.strip() for part in parts):
-        raise ValueError(f"x = {x!r:.60} must be a list of non-empty strings, or one column of a frame")
+    if hasattr(x, "columns") or not texts:
+        raise ValueError(f"x = {x!r:.60} must be a list of strings, or one column of a frame")
+    for i, text in enumerate(texts):
+        if not all(isinstance(part, str) and part.strip() for part in (text if isinstance(text, tuple) else [text])):
+            raise ValueError(f"x[{i}] = {text!r:.40} is empty or not a string; pass a text for every sample")
     return texts, len(texts)
 
 

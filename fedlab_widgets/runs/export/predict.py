@@ -98,7 +98,7 @@ def predict(model: FinalModel, x: Any, group: Any) -> np.ndarray:
         x = _encoded(x, shape)
     try:
         if model.backbone:
-            x = new_features(model.backbone, task, x, partial(_from_texts, x, task))
+            x = new_features(model.backbone, task, model.kind, x, partial(_from_texts, x, task))
         elif not is_tokenised(task):
             x = with_pixels(x, task.image_format)
             x, group = prepared(x, model.schema, group, None if model.offsets is None else model.groups)

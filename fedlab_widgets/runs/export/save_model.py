@@ -95,7 +95,7 @@ def _write_graph(model: FinalModel, folder: Path) -> dict[str, Any]:
     """Write `model.pt2`, and return what `new_rows.py` must know about its inputs."""
     if model.backbone and model.backbone.module:   # the graph holds the user's backbone, but cannot hold its transform
         shape = transformed_shape(model.backbone, model.task)
-        whole = replace(model, net=WholeModel(model.backbone, model.net), row_shape=shape, backbone=None)
+        whole = replace(model, net=WholeModel(model.backbone, model.net, model.kind), row_shape=shape, backbone=None)
         return _write_graph(whole, folder) | {"needs_transform": True}
     net = model.net
     if (inner := language_model(net)) and inner.quantisation:
@@ -108,7 +108,7 @@ def _write_graph(model: FinalModel, folder: Path) -> dict[str, Any]:
         write_image_reader(folder)
         about["images"] = model.task.image_format
     if model.backbone:
-        about["backbone"] = write_backbone(model.backbone, model.task, folder)
+        about["backbone"] = write_backbone(model.backbone, model.task, model.kind, folder)
     if predictor.probabilities and predictor.activation != "log_softmax":
         about["returns_probabilities"] = True
     if model.schema or model.offsets is not None:

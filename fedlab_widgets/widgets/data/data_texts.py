@@ -29,6 +29,10 @@ WORDS = {
         "The texts to classify. A pretrained model turns each into features, and the clients train a head on these.",
         "review, or doctor's note.",
         "To use the other columns instead, set Task to Classification."),
+    "pretrained model": Word(
+        "The Hugging Face name or the folder of the model that turns texts into features. The default reads English.",
+        "sentence-transformers/paraphrase-multilingual-MiniLM-L12-v2, for other languages.",
+        "Choose a model that was trained to embed sentences."),
     "test split": Word(
         "How test and validation samples are chosen: at random, the latest ones, or all rows of some IDs.",
         "By time for daily measurements; by ID if a patient has several rows.",

@@ -20,6 +20,7 @@ from ...parts.task.arrays import Arrays
 from ...parts.task.frame import from_table, made_by, plan
 from ...parts.task.interactions import from_interactions
 from ...parts.task.origin import read_from
+from ...readers.features import TEXT_BACKBONE
 from ..kit.controls import NOTHING
 from ..kit.explain import explained
 from ..kit.style import Names
@@ -65,6 +66,7 @@ class YourFile(w.VBox):
         self.kind = choice("Task", wide, options=KINDS)
         self.missing = choice("Missing values", wide, options=MISSING)
         self.split, self.text = choice("Test split", wide), choice("Text column", wide)
+        self.model = w.Text(TEXT_BACKBONE, description="Pretrained model", layout=wide, style={"description_width": ""})
         self.keep = w.Checkbox(False, description="Keep a copy of the data in the run folder", indent=False,
                                layout=wide)
         self.leave_out: dict[object, w.Checkbox] = {}
@@ -75,7 +77,7 @@ class YourFile(w.VBox):
                                tooltip="Train on this file", layout=w.Layout(width="auto", align_self="flex-start"))
         self.button.on_click(lambda _: self.status.work(self.use, "Preparing the columns …"))
         for control in (self.outcome, self.kind, self.favourable, self.sensitive, self.client, self.missing,
-                        self.split, self.keep, self.text):
+                        self.split, self.keep, self.text, self.model):
             control.observe(self._chosen, "value")
         named = {"target": self.outcome, "kind of task": self.kind, "favourable label": self.favourable,
                  "sensitive attribute": self.sensitive,
@@ -85,7 +87,8 @@ class YourFile(w.VBox):
         self._rows = tuple(rows.values())
         self._ranking_rows = tuple(rows[name] for name in ("target", "kind of task", "client", "keeping a copy"))
         text = explained(self.text, WORDS["text column"], name="text column").add_class("fl-field")
-        self._text_rows = (*self._rows[:2], text, *self._rows[2:5], rows["keeping a copy"])
+        model = explained(self.model, WORDS["pretrained model"], name="pretrained model").add_class("fl-field")
+        self._text_rows = (*self._rows[:2], text, model, *self._rows[2:5], rows["keeping a copy"])
         self.choices = w.VBox(self._rows, layout=wide).add_class("fl-roles")
         use = explained(self.button, WORDS["using these data"], name="using these data")
         self.below = w.VBox([self.choices, use, self.status, self.counts],
@@ -118,7 +121,7 @@ class YourFile(w.VBox):
             frame, files = self.chooser.frame, self.chooser.files
             ranked = self._interactions() if self._ranks else None
             text = self.text.value if self._classifies_texts else None
-        texts = None if text is None else text_table.text_task(frame, text, how, name, keep)
+        texts = None if text is None else text_table.text_task(frame, text, self.model.value.strip(), how, name, keep)
         earlier = None if table.client else partial(earlier_tables.of_frame, frame)
         if files and not files.undivided:
             earlier = partial(earlier_tables.of_file, files.sources[0])

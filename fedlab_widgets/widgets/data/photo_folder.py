@@ -14,6 +14,7 @@ from ...parts.task.folder import from_folder
 from ...readers.images.image_files import KINDS
 from ...readers.images.photo_table import ENDINGS, PhotoTable, tables_in
 from ...readers.images.picture_folder import files_in
+from ...readers.images.pictures import FolderReport
 from ...readers.splits import some
 from ..kit.explain import explained
 from .data_texts import WORDS
@@ -47,8 +48,14 @@ class PhotoFolder:
         """What was read, as HTML."""
         task = self._plain
         classes = f"{len(task.labels):,} classes: {some(task.labels)}." if task.labels else "No class folders."
-        model = "A pretrained model reads the originals, and caches their features on this machine."
-        return f"<p>{html.escape(f'{classes} {task.report} {model}')}</p>"
+        report = task.report
+        assert isinstance(report, FolderReport)
+        unread = [f"{name} ({why})" for name, why in report.left_out.items() if Path(name).suffix not in ENDINGS]
+        sentences = [f"{task.shape[0]:,} images.", classes, *report.notes]
+        if unread:
+            sentences.append(f"Left out: {some(unread)}.")
+        sentences.append("A pretrained model reads them, and caches their features on this machine.")
+        return f"<p>{html.escape(' '.join(sentences))}</p>"
 
     def task(self) -> Arrays:
         group, client = chosen(self.sensitive), chosen(self.client)

@@ -10,7 +10,6 @@ from ...core.errors import BadInput
 from ...parts.task.arrays import Arrays
 from ...parts.task.frame import MOST_LABELS
 from ...parts.task.texts import from_texts
-from ...readers.features import TEXT_BACKBONE
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -37,16 +36,20 @@ def described(frame: pd.DataFrame, text: Any, target: Any) -> str:
         raise BadInput(f"the target {target!r} has {classes:,} values; choose a column with 2 to {MOST_LABELS} classes")
     return (
         f"{frame[text].count():,} texts in {classes} classes; no other column is an input. They are read with the "
-        f"tokenizer of {TEXT_BACKBONE}, a download of about 1 MB."
+        "pretrained model's tokenizer, usually a download of a few MB."
     )
 
 
-def text_task(frame: pd.DataFrame, text: Any, roles: Mapping[str, Any], name: str, keep_rows: bool) -> Arrays:
-    """The task, tokenised for the default backbone. `roles` are the panel's arguments for `from_frame`."""
+def text_task(
+    frame: pd.DataFrame, text: Any, model: str, roles: Mapping[str, Any], name: str, keep_rows: bool
+) -> Arrays:
+    """The task, tokenised for a model. `roles` are the panel's arguments for `from_frame`."""
     described(frame, text, roles["outcome"])
     given = {"column": text, "labels": roles["outcome"], "client": roles["client"], "group": roles["sensitive"]}
     columns: dict[str, Any] = {role: str(column) for role, column in given.items() if column is not None}
     used = frame.rename(columns=str)[[*dict.fromkeys(columns.values())]]
-    options = {"name": name, "keep_rows": keep_rows, "tokenizer": TEXT_BACKBONE, "favourable": roles["favourable"]}
+    options = {"name": name, "keep_rows": keep_rows, "tokenizer": model, "favourable": roles["favourable"]}
     with warnings.catch_warnings(action="ignore"):  # the lab shows the report
-        return from_texts(used, **columns, **options)
+        task = from_texts(used, **columns, **options)
+    arguments = ", ".join(f"{key}={value!r}" for key, value in (columns | options).items())
+    return task.model_copy(update={"made_by": f"fl.from_texts(frame[{[*used]}], {arguments})"})

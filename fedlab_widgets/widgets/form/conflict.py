@@ -59,7 +59,10 @@ def conflict_of(wanted: Experiment, problems: Sequence[Problem], key: str, runs:
     if key and shown[key].value == "":
         choice = f"{translate(CONTROLS[key][0])} → {choice}"
     rivals = sorted(named, key=lambda other: _slot_of(wanted, other) == _slot_of(wanted, key))
-    if others := [named[other] for other in rivals if named[other] != choice]:
+    others = [named[other] for other in rivals if named[other] != choice]
+    if choice and wanted.net.backbone and "net" in problem.paths:   # the model has no control of its own
+        others = [field_texts.title(wanted.net.backbone)]
+    if others:
         text = translate("{choice} cannot be combined with {other}.", choice=choice, other=others[0])
     else:
         text = translate("{choice} cannot run with these settings.", choice=choice) if choice else str(problem)

@@ -31,7 +31,9 @@ class NewSample(w.VBox):
         start = next((event for event in run.events if isinstance(event, Started)), None)
         self._labels = start.labels if start and start.kind == "classification" else []
         takes_samples = e.task.image_format or e.net.backbone and e.net.backbone.path
-        self.sample.description = "Image file or folder" if e.task.image_format else "New text"
+        description = "Image file or folder" if e.task.image_format else "New text"
+        if description != self.sample.description:
+            self.sample.description, self.sample.value = description, ""
         self.status.say("")
         self.children = (self._row, self.status) if takes_samples and self._labels else ()
 

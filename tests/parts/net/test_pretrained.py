@@ -94,7 +94,7 @@ def test_weights_predictions_and_exports_equal_plain_pytorch(kind, files, tmp_pa
     head.load_state_dict(cpu_world(e).net[1].state_dict())
     optimiser = torch.optim.SGD(head.parameters(), lr=0.05)
     for _ in range(3):  # with full batches, FedAvg is gradient descent
-        x = 10 * nn.functional.normalize(torch.cat([*map(backbone, samples)]).flatten(1)).detach()
+        x = 5 * nn.functional.normalize(torch.cat([*map(backbone, samples)]).flatten(1)).detach()
         optimiser.zero_grad()
         nn.functional.cross_entropy(head(x[trained]), y[trained]).backward()
         optimiser.step()
@@ -235,3 +235,9 @@ def test_the_code_of_an_own_backbone_keeps_its_transform(files):
     cell = {"backbone": fl.Pretrained(tiny_module(), transform=corner)}
     exec(e.to_python(), cell)
     assert cell["experiment"] == e
+
+
+def test_regression_is_stable_even_on_nearly_equal_features():
+    x = 5 + torch.linspace(0, 1, 800).view(200, 4)
+    run = fl.run(fl.Experiment(task=fl.from_arrays(x, x[:, 0]), net=fl.Pretrained(nn.Identity())), progress=False)
+    assert run.history.r2.iloc[-1] > -0.5

@@ -18,7 +18,6 @@ pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore")]
 def test_own_data_bring_a_backbone_that_leaves_with_them(shown, screen, tmp_path, monkeypatch):
     model = tiny_vit(tmp_path / "model") if shown == "images" else tiny_model(tmp_path / "model", "bert")
     monkeypatch.setattr("fedlab_widgets.parts.task.arrays.IMAGE_BACKBONE", model)
-    monkeypatch.setattr("fedlab_widgets.widgets.data.text_table.TEXT_BACKBONE", model)
     monkeypatch.setenv("FEDLAB_CACHE", str(tmp_path / "cache"))
     fl.clear_features()
     s = screen(fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=2), rounds=2))
@@ -29,8 +28,11 @@ def test_own_data_bring_a_backbone_that_leaves_with_them(shown, screen, tmp_path
         panel.chooser.read(tmp_path / "photos")
     else:
         panel.chooser.read(pd.DataFrame({"note": tiny_texts(), "y": [*"ab"] * 20}).to_csv().encode(), "notes.csv")
-        panel.outcome.value = "y"
+        panel.outcome.value, panel.model.value = "y", model
     panel.use()
+    monkeypatch.chdir(tmp_path)
+    task = s.lab.experiment.task
+    assert eval(task.made_by, {"fl": fl, "frame": panel.chooser.frame}).sha256 == task.sha256
     e = s.set(epsilon=3)
     assert e.net == fl.Pretrained(model) and e.local.protected_unit == "sample"
     s.lab.pages.chosen = "Privacy"
