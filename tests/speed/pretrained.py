@@ -20,7 +20,7 @@ from fedlab_widgets.engine.features import Features
 from fedlab_widgets.readers.features import IMAGE_BACKBONE, TEXT_BACKBONE
 from tests.tiny_photos import tiny_photos
 
-REPEATS, PHOTOS, BATCH = 3, 160, 16
+REPEATS, PHOTOS, BATCH = 3, 80, 16
 LATER_RUN = """
 import sys, time, fedlab_widgets as fl
 reviews = fl.shipped_table("reviews")

@@ -12,7 +12,6 @@ from torch import nn
 
 from ...core.data.client_data import Data
 from ...core.errors import BadInput
-from ...core.notes import PrivacyNote
 from ...core.spec.part import OMIT_DEFAULT, part, parts_in
 from ...core.spec.problem import Problem
 from ...readers.features import IMAGE_BACKBONE, backbone_files, raw_inputs
@@ -187,10 +186,6 @@ class Pretrained(Net):
                 yield Problem(text, fix, "net", whole)
         if any(net.backbone != self.backbone for net in e.net.client_nets):
             yield Problem("the clients' models must share one backbone", "let only their heads differ", "net")
-
-    def remarks(self, plan: Any) -> Iterator[str]:
-        if plan.experiment.is_private:
-            yield PrivacyNote(f"ε does not protect any sample on which {self.title} was pretrained")
 
     def phrase(self) -> str:
         head = MLP(hidden=self.hidden).phrase() if self.hidden else "a linear head"
