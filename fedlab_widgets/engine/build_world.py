@@ -255,7 +255,7 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
         simulated = world_of(e.model_copy(update={"task": sites.stand_in()}), torch.device("cpu"), revision)
         return sites.placed(replace(simulated, planned_rounds=None))
     features = None
-    if e.net.backbone:   # outside the lock, since it can take minutes
+    if e.net.cached_backbone:   # outside the lock, since it can take minutes
         from .features import ready_features
 
         features = ready_features(e, torch.device(device), warm)

@@ -20,7 +20,7 @@ def client_samples(e: Experiment, client: int | str, split: str) -> tuple[Any, T
         raise BadInput("the samples of real sites stay at the sites; read the site's table there")
     if split not in ("train", "validation"):
         raise BadInput(f"split = {split!r:.60} must be 'train' or 'validation'")
-    world = world_of(e, torch.device("cpu"), warm=e.net.backbone is not None)
+    world = world_of(e, torch.device("cpu"), warm=e.net.cached_backbone is not None)
     shards = world.shards
     if isinstance(client, str) and client in (names := client_names(e.partition, world.data)):
         client = names.index(client)

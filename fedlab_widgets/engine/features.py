@@ -50,8 +50,8 @@ class Features:
 
     @classmethod
     def of(cls, e: Experiment) -> Features:
-        assert e.net.backbone is not None
-        return cls(e.net.backbone, e.task, data_version(e.task))
+        assert e.net.cached_backbone is not None
+        return cls(e.net.cached_backbone, e.task, data_version(e.task))
 
     @property
     def missing(self) -> int:
@@ -115,7 +115,7 @@ def ready_features(e: Experiment, device: torch.device, compute: bool) -> Featur
 def lacks_features(e: Experiment) -> bool:
     """Whether building its world would run a backbone, or fail to. Only a run should do that."""
     try:
-        return e.net.backbone is not None and Features.of(e).missing > 0
+        return e.net.cached_backbone is not None and Features.of(e).missing > 0
     except BadInput:
         return True
 
@@ -197,7 +197,7 @@ def features_of(backbone: Any, batches: Iterable[Any], device: torch.device) -> 
 
 def blocks_for(experiments: Iterable[Experiment], device: torch.device) -> dict[str, Tensor]:
     """The features that worker processes need, since they have no original images."""
-    every = {Features.of(e) for e in experiments if e.net.backbone}
+    every = {Features.of(e) for e in experiments if e.net.cached_backbone}
     return {name: block for features in every for name, block in features.blocks(device).items()}
 
 
@@ -217,5 +217,7 @@ def clear_features() -> int:
     """
     _RECENT.clear()
     _BLOCKS.clear()
+    _inputs.cache_clear()
+    _layout.cache_clear()
     forget_worlds()
     return cache.delete_all()

@@ -138,7 +138,7 @@ class PrivacyRecord:
                  for part in parts_in(self.experiment) for guarantee in type(part).guarantees(part, self)]
         found = [replace(each, caveats=tuple(c for c in self.caveats if each.spent or c.kind == SIDE_CHANNEL))
                  for each in found]
-        if self.experiment.net.backbone:
+        if self.experiment.net.cached_backbone:
             public = "the samples on which the backbone was pretrained are public"
             found = [replace(each, assumes=f"{each.assumes}; {public}") if each.spent else each for each in found]
         return tuple(sorted(found, key=lambda each: ORDER.index(each.slot) if each.slot in ORDER else len(ORDER)))

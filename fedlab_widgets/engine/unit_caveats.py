@@ -40,7 +40,7 @@ def unit_caveats(e: Experiment) -> Iterator[Caveat]:
         if not e.local.protects_persons:
             if rows_of(e.task).ids is not None and not e.task.has_ids_of_copies:
                 yield SAMPLES_ONLY
-        elif (most := cpu_world(e, warm=e.net.backbone is None).shards.persons.most_clients) > 1:
+        elif (most := cpu_world(e, warm=e.net.cached_backbone is None).shards.persons.most_clients) > 1:
             finding = f"a person has samples at up to {most} clients, and so up to {most} times this ε and δ"
             fix = "to avoid this, give each person one client, with the client= of your data"
             yield Caveat(SEVERAL_CLIENTS, Problem(finding, fix))

@@ -364,7 +364,7 @@ def settings(plan: Plan, executor: Executor) -> dict:
                            if metric.function is None},
             "metrics": [metric.name for metric in world.task.scoring(world.data)],
             **scoring_record(plan),
-            **({"features": world.data.x.shape[1]} if plan.experiment.net.backbone else {}),   # to rebuild the head
+            **({"features": world.data.x.shape[1]} if plan.experiment.net.cached_backbone else {}),
             **({"activation": world.data.activation} if world.data.activation else {}),
             **({"targets": [world.data.target_mean, world.data.target_std]} if world.data.target_std else {}),
             "code": code_versions(plan.experiment), "privacy_accounting": ACCOUNTING, "revision": world.revision}

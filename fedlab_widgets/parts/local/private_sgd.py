@@ -367,7 +367,6 @@ class PrivateSGD(Optimiser):
         gradients = "per-sample gradients"
         if self.protects_persons:
             batches, gradients = f"{batches}, made of whole persons", "each person's mean gradient"
-            batches += " (all of them at a smaller client)" * bool(self.batch)
         span = f" over the first {self.budget_rounds:,} rounds" if self.budget_rounds else ""
         noise = (f"a noise multiplier of {self.noise_multiplier:g}" if self.epsilon is None else
                  f"noise calibrated to an epsilon of at most {self.epsilon:g} for every client{span}")

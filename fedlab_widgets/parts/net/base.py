@@ -84,9 +84,10 @@ class Net(Part):
         return None
 
     @property
-    def backbone(self) -> Pretrained | None:
+    def cached_backbone(self) -> Pretrained | None:
         """Return the frozen model whose features this one gets in place of the task's inputs, if there is one."""
-        return next((inner.backbone for inner in parts_in(self) if isinstance(inner, Net) and inner.backbone), None)
+        backbones = (inner.cached_backbone for inner in parts_in(self) if isinstance(inner, Net))
+        return next(filter(None, backbones), None)
 
     def warm(self, module: nn.Module, data: Data) -> None:
         """Modify the module's weights in place before the first round. Torch is already seeded.

@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple, Self
 
+import numpy as np
 import torch
 from pydantic import Field, model_validator
 from torch import Tensor, nn
 
 from ...core.data.model_io import Inputs, call
 from ...core.errors import BadInput
+from ...core.user_code.fingerprint import fingerprint
 from ...core.user_code.module_copy import own_copy
 from ...core.user_code.user_objects import UserObject
 from ...readers.features.saved_backbone import pooled
@@ -24,6 +26,15 @@ class ModuleBackbone(NamedTuple):
 
     def prepared(self, samples: Iterable[Any]) -> Tensor:
         return torch.stack([*map(self._transformed, samples)])
+
+    def signature(self) -> Tensor | None:
+        """What the transform makes of a fixed image. A fingerprint of code misses the settings of library objects."""
+        from PIL import Image
+
+        if self.transform is None:
+            return None
+        noise = np.random.RandomState(0).randint(256, size=(300, 400, 3), dtype=np.uint8)
+        return self._transformed(Image.fromarray(noise)).half()  # machines round the last digits differently
 
     def _transformed(self, image: Any) -> Tensor:
         x = self.transform(image.copy())
@@ -63,6 +74,10 @@ class OwnBackbone(UserObject):
             raise BadInput(f"transform = {transform!r:.60} must be a function from a PIL image to a tensor")
         title = type(module).__name__
         return cls.holding(ModuleBackbone(module, transform), title=title, has_transform=transform is not None)
+
+    @classmethod
+    def holding(cls, value: ModuleBackbone, /, **fields: Any) -> Self:
+        return super().holding(value, **fields, sha256=fingerprint((cls.snapshot(value), value.signature())))
 
     @classmethod
     def snapshot(cls, value: ModuleBackbone) -> ModuleBackbone:

@@ -108,7 +108,7 @@ class Pretrained(Net):
         return self
 
     @property
-    def backbone(self) -> Pretrained:
+    def cached_backbone(self) -> Pretrained:
         return self.model_copy(update={"hidden": ()})
 
     @property
@@ -150,7 +150,7 @@ class Pretrained(Net):
             self._check_tokenizer(source.tokenizer)
         if source and self.path or not self.reads_originals:
             return raw_inputs.of_model_inputs(data)
-        originals = task.originals(data)
+        originals = task.backbone_inputs(data)
         if originals is None or self.module and originals.kind != "images":
             raise BadInput(
                 f"net = {self.title} preprocesses original images or texts, which task = {task.name} does not have; "
@@ -179,12 +179,12 @@ class Pretrained(Net):
                 text = f"{other.slot} = {other.name} works on the inputs, but net = {self.name} trains on features"
                 yield Problem(f"{text} that are computed once", f"remove it, or {WHOLE_MODEL}", (other.slot, "net"))
         for net in (each for each in parts_in(e) if isinstance(each, Net)):
-            if net.frozen_base and net.frozen_base.backbone:
+            if net.frozen_base and net.frozen_base.cached_backbone:
                 fix = "train the head alone, or adapt fl.HuggingFace or your own nn.Module"
                 whole = [{"net.of": {"part": "hugging_face", "path": self.path}}] if is_tokenised(e.task) else []
                 text = f"net = {net.name} cannot adapt a backbone whose features are computed once"
                 yield Problem(text, fix, "net", whole)
-        if any(net.backbone != self.backbone for net in e.net.client_nets):
+        if any(net.cached_backbone != self.cached_backbone for net in e.net.client_nets):
             yield Problem("the clients' models must share one backbone", "let only their heads differ", "net")
 
     def phrase(self) -> str:

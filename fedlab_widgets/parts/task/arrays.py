@@ -172,20 +172,20 @@ class Arrays(Supervised):
         return self.byte_texts
 
     @property
-    def image_format(self) -> dict[str, Any] | None:
+    def image_file_schema(self) -> dict[str, Any] | None:
         if len(self.shape) != 4 or not self.made_by.startswith("fl.from_folder"):
             return None
         return {"shape": [*self.shape[1:]], "bits": self.image_bits, "range": [-1, 1]}
 
-    def originals(self, data):
+    def backbone_inputs(self, data):
         rows = rows_of(self)
         if DIGESTS not in rows:
-            return super().originals(data)
+            return super().backbone_inputs(data)
         return photo_inputs(rows[DIGESTS], self._test_mask().numpy(), self.image_bits, lambda: rows.photos)
 
     @property
     def default_backbone(self) -> str:
-        return IMAGE_BACKBONE if self.image_format and self.labels else ""
+        return IMAGE_BACKBONE if self.image_file_schema and self.labels else ""
 
     @property
     def caches_features(self) -> bool:

@@ -95,17 +95,17 @@ class Task(LegacyTask):
         return as_texts(x[None])[0] if self.has_byte_texts else ""
 
     @property
-    def image_format(self) -> dict[str, Any] | None:
+    def image_file_schema(self) -> dict[str, Any] | None:
         """If samples are images: their "shape", the "bits" of 16-bit files or 0, and the "range" of black and white."""
         return None
 
-    def originals(self, data: Data) -> RawInputs | None:
+    def backbone_inputs(self, data: Data) -> RawInputs | None:
         """The images or texts behind the inputs, for a pretrained backbone's own preprocessing."""
         from ...readers.features import raw_inputs
 
         if self.has_byte_texts:
             return raw_inputs.of_texts([text for x in raw_inputs.input_sets(data) for text in as_texts(x)])
-        return raw_inputs.of_pixels(data, *self.image_format["range"]) if self.image_format else None
+        return raw_inputs.of_pixels(data, *self.image_file_schema["range"]) if self.image_file_schema else None
 
     @property
     def default_backbone(self) -> str:

@@ -136,7 +136,7 @@ class TextTask(Classification):
         if not is_tokenised(self):
             return
         yield from incompatibilities(e, "language" if self.models_language else "classification")
-        if e.net.backbone and not self.models_language:
+        if e.net.cached_backbone and not self.models_language:
             return
         if not runs_user_code(e.net) and all(net.name != "hugging_face" for net in (e.net, *parts_in(e.net))):
             name = getattr(self, "tokenizer", "") or "..."

@@ -38,7 +38,7 @@ class WholeModel(nn.Module):
 
 
 def reads_images(task: Task) -> bool:
-    return task.image_format is not None
+    return task.image_file_schema is not None
 
 
 def new_features(net: Pretrained, task: Task, kind: str, x: Any, tokenised: Callable[[], Iterator[Any]]) -> Tensor:
@@ -47,7 +47,7 @@ def new_features(net: Pretrained, task: Task, kind: str, x: Any, tokenised: Call
         batches = tokenised()
         backbone = net.loaded(reads_images=False)
     else:
-        samples, count = originals_in(x, task.image_format)
+        samples, count = originals_in(x, task.image_file_schema)
         backbone = net.loaded(reads_images(task))
         batches = batches_of(backbone, samples, count)
     return with_norm(features_of(backbone, batches, torch.device("cpu")), net.norm_for(kind))
@@ -68,8 +68,8 @@ def transformed_shape(net: Pretrained, task: Task) -> list[int]:
     """The shape that a user's transform gives to an image."""
     from PIL import Image
 
-    assert task.image_format and net.module
-    _, height, width = task.image_format["shape"]
+    assert task.image_file_schema and net.module
+    _, height, width = task.image_file_schema["shape"]
     return [*net.module.value.transform(Image.new("RGB", (width, height))).shape]
 
 

@@ -92,7 +92,7 @@ def final_model(run: Run, client: int | str | None, best: bool, thresholds: bool
     if e.distribute.pools and e.local.protected_unit and not e.personalised:
         unshared = not Change.PRIVATE_POOLED_TRAINING.applies_to(revision_of(start.settings))
     unshared |= offsets is not None and any(f.decides and f.stays for f in e.fairness)   # from exact histograms
-    backbone = e.net.backbone
+    backbone = e.net.cached_backbone
     shape = [start.settings["features"]] if backbone and backbone.reads_originals else row_shape(e)
     if backbone and not backbone.reads_originals:
         net, backbone = WholeModel(backbone, net, start.kind), None
@@ -125,7 +125,7 @@ def client_id(run: Run, client: Any) -> int | None:
 def row_shape(e: Experiment) -> list[int]:
     """The shape of one sample's features; empty if it varies."""
     declared = e.task.shape if isinstance(e.task, Supervised) else ()   # other tasks may mean anything by `shape`
-    return list((declared or (rows_of(e.task) if e.net.backbone else cpu_world(e).data).x.shape)[1:])
+    return list((declared or (rows_of(e.task) if e.net.cached_backbone else cpu_world(e).data).x.shape)[1:])
 
 
 def _selector(e: Experiment) -> Callable[[Any], Tensor]:

@@ -100,7 +100,7 @@ def predict(model: FinalModel, x: Any, group: Any) -> np.ndarray:
         if model.backbone:
             x = new_features(model.backbone, task, model.kind, x, partial(_from_texts, x, task))
         elif not is_tokenised(task):
-            x = with_pixels(x, task.image_format)
+            x = with_pixels(x, task.image_file_schema)
             x, group = prepared(x, model.schema, group, None if model.offsets is None else model.groups)
     except ValueError as error:
         raise BadInput(str(error)) from None

@@ -104,9 +104,9 @@ def _write_graph(model: FinalModel, folder: Path) -> dict[str, Any]:
     x = _example(model) if is_tokenised(model.task) and not model.backbone else as_model_input(net, _example(model))
     predictor, x = Predictor(model, x), x.value if isinstance(x, Inputs) else x
     about = {"dtype": map_tensors(lambda t: str(t.dtype).removeprefix("torch."), x), "schema": model.schema}
-    if model.task.image_format:
+    if model.task.image_file_schema:
         write_image_reader(folder)
-        about["images"] = model.task.image_format
+        about["images"] = model.task.image_file_schema
     if model.backbone:
         about["backbone"] = write_backbone(model.backbone, model.task, model.kind, folder)
     if predictor.probabilities and predictor.activation != "log_softmax":

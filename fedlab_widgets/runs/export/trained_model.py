@@ -55,7 +55,7 @@ def trained_model(folder: RunFolder, e: Experiment, client: int | None, checkpoi
     needs_data = client is not None or e.own_models or any(getattr(part, "needs_rows", False) for part in parts_in(e))
     has_data = has_rows(e.task)
     # A user's model may be large, so it is loaded without trial batches and without the clients' state.
-    is_costly = isinstance(e.net, TorchModule) or e.net.backbone is not None
+    is_costly = isinstance(e.net, TorchModule) or e.net.cached_backbone is not None
     if not needs_data and (not has_data or is_costly and isinstance(e.task, Supervised)):
         return _without_data(folder, e, checkpoint)
     with cpu_only(events):
@@ -87,7 +87,7 @@ def _with_data(plan: Plan, state: State, client: int | None) -> nn.Module:
 def _without_data(folder: RunFolder, e: Experiment, checkpoint: str) -> nn.Module:
     task: Any = e.task
     flat, saved = folder.global_model(checkpoint)
-    shape = [last_settings(folder.events())["features"]] if e.net.backbone else task.shape[1:]
+    shape = [last_settings(folder.events())["features"]] if e.net.cached_backbone else task.shape[1:]
     with initialising(e.net, e.seed):
         model = e.net.build(torch.Size(shape), getattr(task, "outputs", None) or len(task.labels))
     move(model, flat.device, flat.dtype)

@@ -60,8 +60,8 @@ def conflict_of(wanted: Experiment, problems: Sequence[Problem], key: str, runs:
         choice = f"{translate(CONTROLS[key][0])} → {choice}"
     rivals = sorted(named, key=lambda other: _slot_of(wanted, other) == _slot_of(wanted, key))
     others = [named[other] for other in rivals if named[other] != choice]
-    if choice and wanted.net.backbone and "net" in problem.paths:   # the model has no control of its own
-        others = [field_texts.title(wanted.net.backbone)]
+    if choice and wanted.net.cached_backbone and "net" in problem.paths:   # the model has no control of its own
+        others = [field_texts.title(wanted.net.cached_backbone)]
     if others:
         text = translate("{choice} cannot be combined with {other}.", choice=choice, other=others[0])
     else:

@@ -22,7 +22,7 @@ def following(e: Experiment, changes: dict[str, Any]) -> dict[str, Any]:
     more: dict[str, Any] = {}
     backbone = task.default_backbone if isinstance(task, Task) else ""
     if backbone and not path and not supplied_in(e.net):
-        keeps_choice = e.net.backbone and backbone == e.task.default_backbone
+        keeps_choice = e.net.cached_backbone and backbone == e.task.default_backbone
         more = {} if keeps_choice else {"net": {"part": "pretrained", "path": backbone}}
     elif chosen in ("text_files", "texts") or tokenizer:
         name = tokenizer or getattr(task, "tokenizer", "")
@@ -30,7 +30,7 @@ def following(e: Experiment, changes: dict[str, Any]) -> dict[str, Any]:
             more = {"net": LORA | {"of": {"part": "hugging_face", "path": name}}, "local": ADAMW}
         elif path and name and model in ("", in_use):
             more = {path: name}
-    elif task and e.net.backbone and e.task.default_backbone and not supplied_in(e.net):
+    elif task and e.net.cached_backbone and e.task.default_backbone and not supplied_in(e.net):
         more = {"net": Experiment.model_fields["net"].default}   # it leaves with its data
     elif path in changes and not is_supplied(e.task) and in_use == model:
         more = {"task.tokenizer": changes[path]}

@@ -99,7 +99,7 @@ class Checks:
 
 def is_light(e: Experiment) -> bool:
     """Whether it may be checked unasked: no user's code runs and no model is pretrained or loaded."""
-    has_placeholders = bool(e.net.backbone and e.net.backbone.title)   # checks use zeros for missing features
+    has_placeholders = bool(e.net.cached_backbone and e.net.cached_backbone.title)   # zeros, for missing features
     return not (e.net.pretrained and not has_placeholders or _pretrains(e) or runs_user_code(*parts_in(e)))
 
 
@@ -138,7 +138,7 @@ def verdict_of(e: Experiment) -> Verdict:
     quick = _examine(e, {f"{path}.noise_multiplier": 1.0 for path in targets}, warm=False)
     paths = [at for problem in quick.problems for at in problem.paths or ["net"]]
     if any(at.startswith(f"{path}.") for at in paths for path in targets) or "net" in paths and _pretrains(e):
-        return _examine(e, {}, warm=e.net.backbone is None)
+        return _examine(e, {}, warm=e.net.cached_backbone is None)
     return quick._replace(warnings=tuple(found for found in quick.warnings if not {*found.paths} & {*targets}))
 
 

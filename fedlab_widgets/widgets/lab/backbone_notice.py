@@ -22,7 +22,7 @@ class BackboneNotice(w.HTML):
         self._wanted: object = None
 
     def follow(self, e: Experiment, is_busy: bool) -> None:
-        wanted = (e.net.backbone, e.task) if e.net.backbone and not is_busy else None
+        wanted = (e.net.cached_backbone, e.task) if e.net.cached_backbone and not is_busy else None
         if wanted == self._wanted:
             return
         self._wanted = wanted

@@ -46,7 +46,7 @@ def sample_sections(e: Experiment, run: Run | None, client: int) -> list[Section
         if client >= world.clients:  # the page may still show earlier settings
             return []
         with torch.no_grad():
-            shown = _with_inputs(e, world) if e.net.backbone else world
+            shown = _with_inputs(e, world) if e.net.cached_backbone else world
             samples = _training_samples(shown, client)
             mistakes = _mistakes(*trained, client, shown) if trained else None
             trigger = _trigger(e, world, client, trained)

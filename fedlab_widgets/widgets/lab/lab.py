@@ -427,8 +427,8 @@ class Lab(Panels):
 
     def _fetch(self) -> None:
         """Read the rows and begin a round, for two seconds at most: the first run would else begin a second later."""
-        if runs_user_code(*parts_in(self.experiment)) or self.experiment.net.backbone:   # these run on Start only
-            return
+        if runs_user_code(*parts_in(self.experiment)) or self.experiment.net.cached_backbone:
+            return   # these may print, log or take long, so they run on Start only
         end = time.monotonic() + 2
         busy = lambda: self.busy or self._view_closed or time.monotonic() > end  # noqa: E731
         try:

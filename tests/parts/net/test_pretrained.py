@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pandas as pd
 import pytest
 import torch
-from PIL import Image
+from PIL import Image, ImageFilter
 from torch import nn
 
 import fedlab_widgets as fl
@@ -123,6 +123,9 @@ def test_the_cache_follows_weights_preprocessing_and_data(files, passed):
     assert computed(experiment(fl.from_folder("photos", size=5, test=0.5), seed=3).changed(**{"net.hidden": [4]})) == 0
     assert computed(experiment(net=fl.Pretrained(tiny_module(1), transform=corner))) == 40
     assert computed(experiment(net=fl.Pretrained(tiny_module(), transform=lambda image: 2 * corner(image)))) == 40
+    blur = ImageFilter.BoxBlur(1)
+    for blur.radius in (1, 2):
+        assert computed(experiment(net=fl.Pretrained(tiny_module(), transform=lambda i: corner(i.filter(blur))))) == 40
     before = experiment()
     image = Image.open(files[0])
     image.putpixel((0, 0), tuple(value + 1 for value in image.getpixel((0, 0))))
@@ -175,8 +178,7 @@ def test_whatever_needs_the_inputs_is_refused(files, refused):
         refused(lambda changes={slot: part}: e.changed(**changes), part.name, "pretrained")
     refused(lambda: e.changed(probe=[fl.GradientInversion()]), "gradient_inversion", "pretrained")
     refused(lambda: e.changed(net=fl.Lora(of=e.net)), "lora")
-    noisy = fl.Pretrained(tiny_module(), transform=lambda image: corner(image) + torch.rand(()))
-    refused(lambda: fl.run(e.changed(net=noisy)), "transform")
+    refused(lambda: fl.Pretrained(tiny_module(), transform=lambda image: corner(image) + torch.rand(())), "transform")
     augmented = fl.from_datasets(Flipped(torch.rand(30, 3, 6, 6), torch.arange(30) % 2))
     refused(lambda: fl.run(experiment(augmented, fl.Pretrained(tiny_module()))), "augmentation")
 
@@ -190,7 +192,7 @@ def test_each_set_gets_its_own_originals_and_the_tables_values(files, tmp_path, 
     data = task.load()
     assert [task.groups[i] for i in torch.cat([data.group, data.test_group])] == [*table.tone]
     assert [task.clients[i] for i in torch.cat([data.client, data.test_client])] == [*table.site]
-    assert [image.tobytes() for image in task.originals(data).read(range(52))] == [
+    assert [image.tobytes() for image in task.backbone_inputs(data).read(range(52))] == [
         Image.open(f).tobytes() for f in every
     ]
     refused(lambda: fl.from_folder("photos", group="tone", table=table[1:]), "tone", files[0].name)

@@ -53,7 +53,7 @@ class ImageBenchmark(Downloadable):
         return self._data(arrays, self.label_columns[0], ~arrays["test"], arrays["test"])
 
     @property
-    def image_format(self) -> dict[str, Any]:
+    def image_file_schema(self) -> dict[str, Any]:
         return {"shape": [*self.image_shape], "bits": 0, "range": [-1, 1]}
 
     def normalise(self, images: Any) -> torch.Tensor:

@@ -95,7 +95,7 @@ class Mnist(Classification):
         return pixels if self.pixels == "unit" else (pixels - readers.MNIST_MEAN) / readers.MNIST_STD
 
     @property
-    def image_format(self) -> dict[str, Any]:
+    def image_file_schema(self) -> dict[str, Any]:
         return {"shape": [1, 28, 28], "bits": 0, "range": self.normalise(torch.tensor([0.0, 1.0])).tolist()}
 
     def phrase(self):
