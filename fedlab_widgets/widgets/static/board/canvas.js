@@ -103,8 +103,8 @@ function edge(u, g, xs, low, high, colour) {
 const level = (u, g, y, colour) => line(u, g, [u.scales.x.min, u.scales.x.max], [y, y], colour, 1, [7, 4]);
 const fontOf = (r) => `500 ${11 * zoom * r}px system-ui, sans-serif`;
 
-// A run keeps its colour; the first five are those of drawing/chart.py. The selected one is solid, and every other has a dash pattern.
-const RUN_LINES = [["blue", 5, 4], ["vermillion", 7, 3], ["green", 2, 3], ["purple", 9, 3, 2, 3], ["orange", 4, 2], ["fg", 1, 3]];
+// A run keeps its colour, in the order of drawing/chart.py. The selected one is solid, and every other has a dash pattern.
+const RUN_LINES = [["blue", 5, 4], ["vermillion", 7, 3], ["green", 2, 3], ["purple", 9, 3, 2, 3], ["orange", 4, 2], ["sky", 12, 2]];
 const leadOf = ({ style }) => ({ colour: RUN_LINES[style][0], width: 2.5 });
 const lineOf = ({ style }) => ({ colour: RUN_LINES[style][0], width: 1.8, dash: RUN_LINES[style].slice(1) });
 
