@@ -4,6 +4,7 @@ import json
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pandas as pd
 import pytest
@@ -105,6 +106,7 @@ def test_weights_predictions_and_exports_equal_plain_pytorch(kind, files, tmp_pa
     script = f"""
 import sys
 sys.modules["fedlab_widgets"] = None
+sys.path.append({str(Path(__file__).parents[3])!r})
 from new_rows import predict
 from tests.tiny_photos import corner
 print(predict({[*map(str, samples)]}, probabilities=True, transform=corner).tolist())"""
