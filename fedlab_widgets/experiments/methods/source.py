@@ -19,6 +19,8 @@ from .named import FedAvg
 from .recipes import method_named, recipe_named
 
 IMPORT = Statement.of("import fedlab_widgets as fl")
+SLOTS = {"fl.Method": "local", "fl.Aggregate": "aggregate", "fl.Encode": "encode", "fl.Privatise": "privatise",
+         "fl.Fairness": "fairness"}   # by a plain version's base class
 NAMING = re.compile(r"^    (catalogue_name|label) = .*\n", re.M)
 
 
@@ -34,10 +36,10 @@ class Source(str):
 
 
 class Code(NamedTuple):
-    """Definitions, and the call that makes a part from them."""
+    """Definitions, and by slot the call that makes a part from them."""
 
     statements: list[Statement]
-    call: str = ""
+    calls: dict[str, str]
 
 
 @one_namespace()
@@ -72,15 +74,13 @@ def source(method: Any) -> str:
         method = MyFedProx()
         <BLANKLINE>
     """
-    codes = {}   # by the variable that each is assigned to
+    codes = []
     if mechanism := _mechanism(method):
-        codes["privatise"] = _plain_code(mechanism, dict(mechanism))
+        codes.append(_plain_code(mechanism, dict(mechanism)))
     if not mechanism or isinstance(method, Experiment):
-        algorithm = _named(method)
-        needs_built_in_mean = mechanism and algorithm == FedAvg()
-        codes["method"] = Code([], "fl.FedAvg()") if needs_built_in_mean else _method_code(algorithm)
-    text = joined([IMPORT, *(each for code in codes.values() for each in code.statements)])
-    assignments = "".join(f"{variable} = {code.call}\n" for variable, code in codes.items())
+        codes.append(_method_code(_named(method), is_private=bool(mechanism)))
+    text = joined([IMPORT, *(each for code in codes for each in code.statements)])
+    assignments = "".join(f"{variable} = {call}\n" for code in codes for variable, call in code.calls.items())
     return Source(f"{text}\n\n\n{assignments}")
 
 
@@ -98,15 +98,16 @@ def _mechanism(value: Any) -> Part | None:
     return value if type(value) in PLAIN_VERSIONS and isinstance(value, Part) and value.slot == "privatise" else None
 
 
-def _method_code(method: Algorithm) -> Code:
-    by_slot = [("local", _own_code(method)), *((slot, _code_of(part)) for slot, part in method._added().items())]
-    found = [(slot, code) for slot, code in by_slot if code]
+def _method_code(method: Algorithm, is_private: bool) -> Code:
+    found = [code for code in (_own_code(method), *map(_code_of, method._added().values())) if code]
     if not found:
         short = ", ".join(sorted(f"fl.{cls.__name__}" for cls in _with_plain_version()))
         raise BadInput(f"method = {method.label} has no short version in plain PyTorch; choose one of {short}, or any "
                        "fl.Method. To change a named method without its code, subclass it and add hooks")
-    calls = {slot: code.call for slot, code in found if code.call}
-    return Code([each for _, code in found for each in code.statements], _expression(method, calls))
+    calls = {slot: call for code in found for slot, call in code.calls.items()}
+    if is_private and method == FedAvg():   # the accountant needs the built-in mean
+        del calls["aggregate"]
+    return Code([each for code in found for each in code.statements], {"method": _expression(method, calls)})
 
 
 def _named(value: Any) -> Algorithm:
@@ -129,7 +130,7 @@ def _with_plain_version() -> list[type]:
 def _own_code(method: Algorithm) -> Code | None:
     """The code of a named method itself, without the parts that were added to it."""
     if is_custom_class(method):
-        return Code(definition(type(method)))
+        return Code(definition(type(method)), {})
     if type(method) not in PLAIN_VERSIONS or type(method) is FedAvg and method._added():   # which is another method
         return None
     return _plain_code(method, {name: value for name, value in method if name not in Algorithm.model_fields})
@@ -149,9 +150,11 @@ def _code_of_several(parts: tuple[Part, ...]) -> Code | None:
     """The code of a slot that holds several parts. Those without a short version are only named."""
     if not any(type(part) in PLAIN_VERSIONS for part in parts):
         return None
-    codes = [_code_of(part) or Code([], source_of(part, 0)) for part in parts]
-    calls = ", ".join(code.call for code in codes)
-    return Code([each for code in codes for each in code.statements], calls if len(parts) == 1 else f"[{calls}]")
+    slot = parts[0].slot
+    codes = [_code_of(part) or Code([], {slot: source_of(part, 0)}) for part in parts]
+    calls = ", ".join(code.calls[slot] for code in codes)
+    definitions = [each for code in codes for each in code.statements]
+    return Code(definitions, {slot: calls if len(parts) == 1 else f"[{calls}]"})
 
 
 def _plain_code(spec: Spec, values: dict[str, Any]) -> Code:
@@ -163,8 +166,9 @@ def _plain_code(spec: Spec, values: dict[str, Any]) -> Code:
             raise BadInput(f"the short version of fl.{cls.__name__} has no {name} = {value!r}; start from "
                            f"fl.source(fl.{cls.__name__}()), and make that change in its code")
     defaults = {version.renamed.get(name, name): source_of(value, 0) for name, value in values.items()}
-    [call] = [f"{each.node.name}()" for each in found if isinstance(each.node, ast.ClassDef)]
-    return Code([each.with_defaults(defaults) for each in found], call)
+    calls = {SLOTS[ast.unparse(each.node.bases[0])]: f"{each.node.name}()"
+             for each in found if isinstance(each.node, ast.ClassDef)}
+    return Code([each.with_defaults(defaults) for each in found], calls)
 
 
 def _written_code(part: Part) -> Code:
@@ -179,7 +183,7 @@ def _written_code(part: Part) -> Code:
         own = Statement.of(NAMING.sub("", own.text).replace(f"class {name}(", f"class My{name}(", 1))
         name = f"My{name}"
     inherited = ", ".join(f"{field}={code}" for field, code in changed.items() if field not in own.defaults)
-    return Code([*found[:at], own, *found[at + 1:]], f"{name}({inherited})")
+    return Code([*found[:at], own, *found[at + 1:]], {part.slot: f"{name}({inherited})"})
 
 
 def _expression(method: Algorithm, calls: dict[str, str]) -> str:

@@ -85,6 +85,17 @@ def test_a_plain_version_gives_the_same_result_on_a_gpu(train, method, tmp_path)
 
 
 @pytest.mark.long
+@pytest.mark.parametrize(("parts", "setting"), [
+    ({}, {"local": fl.SGD(batch=8).private(noise_multiplier=1)}), ({}, {"local": fl.AdamW(batch=16)}),
+    ({"correct": fl.Proximal(mu=0.5)}, {}), ({}, CENTRAL)], ids=["DP-SGD", "AdamW", "correction", "central DP"])
+def test_the_two_classes_of_fedavg_combine_with_other_parts(train, parts, setting):
+    cell = run_cell(fl.source(fl.FedAvg()))
+    mean = {} if "privatise" in setting else {"aggregate": cell.MyMean()}
+    ours = train(fl.FedAvg(local=cell.MyFedAvg(), **mean, **parts), **setting)
+    torch.testing.assert_close(weights(ours), weights(train(fl.FedAvg(**parts), **setting)), rtol=0, atol=1e-9)
+
+
+@pytest.mark.long
 def test_dittos_personal_models_are_equal_where_batches_are_not_drawn(train):
     method, local = fl.Ditto(mu=0.5), fl.SGD(batch=None, epochs=3, momentum=0.5)
     ours, built_in = train(plain(method), local=local), train(method, local=local)
@@ -126,7 +137,7 @@ def test_a_privacy_mechanism_is_never_passed_off_as_the_method():
     assert fl.source("DP-FedAvg") == fl.source(recipe.privatise)
     assert not hasattr(run_cell(fl.source("DP-FedAvg")), "method")
     cell = run_cell(fl.source(recipe))
-    assert dict(cell.privatise) == dict(recipe.privatise) and cell.method == fl.FedAvg()
+    assert dict(cell.privatise) == dict(recipe.privatise) and cell.method == cell.MyFedAvg()
     assert plain(recipe.changed(method=fl.FedProx(mu=0.5))).mu == 0.5
 
 

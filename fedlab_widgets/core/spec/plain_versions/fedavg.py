@@ -4,15 +4,15 @@ import fedlab_widgets as fl
 
 
 class MyFedAvg(fl.Method):
-    """Each client trains a copy of the global model, and the server averages them.
+    """In every round, each sampled client trains a copy of the global model.
 
-    In every round:
-        Each sampled client i, with n_i samples:  w_i = w
-            On each batch (`train`):              w_i = w_i - lr * gradient
-        Server (`aggregate`):  w = w + sum(n_i * (w_i - w)) / sum(n_i)
+    Client i starts from:     w_i = w
+    Client i, on each batch:  w_i = w_i - lr * gradient
     """
 
     def train(self, model, loader, client):
+        if self.optimiser_in_force.protected_unit or self.corrections:
+            return self.sgd(model, loader)   # DP-SGD and corrections need the built-in loop
         parameters = [p for p in model.parameters() if p.requires_grad]
         optimiser = fl.Stepper(self, parameters, client)   # the experiment's optimiser
         losses = []
@@ -23,5 +23,20 @@ class MyFedAvg(fl.Method):
             losses.append(loss.detach())
         return torch.stack(losses).mean()
 
-    def aggregate(self, updates, weights):   # for each client: w_i - w and n_i / sum(n_i)
-        return weights @ updates
+
+class MyMean(fl.Aggregate):
+    """The server then averages the updates, weighted by the sample counts n_i.
+
+    Server:  w = w + sum(n_i * (w_i - w)) / sum(n_i)
+    """
+
+    @property
+    def equal_weights(self):   # tells other parts that the weights differ
+        return False
+
+    def weigh(self, sizes):
+        return sizes.double()
+
+    def finish(self, total, weights, expected):
+        updates = torch.cat(total)   # w_i - w, as [clients, parameters]
+        return weights.to(updates) @ updates / weights.sum()
