@@ -76,4 +76,8 @@ def my_krum(answer: Callable) -> str | None:
     updates = torch.tensor([[9.0, 0.0], [1.0, 0.0], [2.0, 0.0], [4.0, 0.0]])
     if not close(with_invalid(updates, 0, 1), [2, 0]):
         return "it fails if more than f updates are not finite; discard them all, and do not lower f below 0"
-    return None
+    try:
+        finish(updates, 1, 1)
+    except ValueError:
+        return None
+    return "it accepts 4 updates with f = 1, and might select an attacker; raise a ValueError unless n > 2f + 2"

@@ -66,6 +66,11 @@ def test_the_chained_solutions_equal_the_built_in_methods(learner):
 
 
 @pytest.mark.long
+def test_the_mean_declares_its_weights(learner):
+    assert "terms" in fl.check_part(written("Mean")).kept
+
+
+@pytest.mark.long
 def test_a_missed_week_joins_the_later_ones(learner):
     learner.add(written("Ditto"))
     assert learner.Ditto.__base__ is fl.FedAvg

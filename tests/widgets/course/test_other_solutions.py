@@ -121,7 +121,7 @@ WRONG = {
     "my-top-k": [("totals.abs()", "totals"), ("updates + residuals", "updates"), ("totals.scatter", "updates.scatter")],
     "my-gaussian": [(" * self.clip", ""), ("randn_like", "rand_like"), ("total + ", ""),
                     ("updates * (self.clip / norms).clamp(max=1)", "updates.clamp(-self.clip, self.clip)")],
-    "my-krum": [("self.f - discarded", "self.f"), (".all(", ".any("), (", self.select", "")],
+    "my-krum": [("self.f - discarded", "self.f"), (".all(", ".any("), (", self.select", ""), ("<= 2", "< 2")],
     "my-parity-penalty": [("logits[real], groups[real]", "logits, groups"), ("(penalties)", "(penalties).detach()")],
     "my-ditto": [("self.mu / 2", "self.mu"), ("- anchor", "- flat(model).detach()"), ('"own" in client.state', "False"),
                  ("self.personal(copy.deepcopy(model), loader, client)", "copy.deepcopy(model)")],
