@@ -27,9 +27,10 @@ def sweep_text(sweep: Sweep) -> str:
     runs = [run for its in cells.values() for run in its]
     said = {names: _sentences(Run(its[0].path, its[1:])) for names, its in cells.items()}
     shared = [line for line in next(iter(said.values())) if all(line in lines for lines in said.values())]
-    choices = " with every ".join(f"{_spoken(axis)} ({listed(names)})" for axis, names in sweep.axes.items())
+    choices = " with every choice of ".join(f"{_spoken(axis)} ({listed(names)})" for axis, names in sweep.axes.items())
     lost = len(sweep.data) + len(sweep.missing) - len(runs)
-    first = f"We ran every {choices}: {len(runs):,} runs{f', and {lost:,} that did not finish' * bool(lost)}."
+    unfinished = f", and {lost:,} that did not finish" if lost else ""
+    first = f"We ran every choice of {choices}: {len(runs):,} runs{unfinished}."
     apart = _apart(said, shared, [*map(_spoken, sweep.axes)])
     paragraphs = [first, *sweep.notes, *shared], *apart, _software(runs, _started(runs[0]))
     return with_references("\n\n".join(map(" ".join, paragraphs)), (its[0].experiment for its in cells.values()))

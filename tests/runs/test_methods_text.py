@@ -142,4 +142,4 @@ def test_a_part_of_ones_own_is_named_with_its_fields():
         def build(self, inputs, outputs):
             raise NotImplementedError
 
-    assert Narrow(width=5).phrase() == "the custom net Narrow (width = 5)"
+    assert Narrow(width=5).phrase() == "the custom part Narrow (width = 5)"

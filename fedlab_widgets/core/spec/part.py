@@ -263,7 +263,7 @@ class Part(Spec):
         """A clause that describes the part in a methods section, such as "the server averaged them"."""
         cls = type(self)
         fields = ", ".join(f"{name} = {shown(getattr(self, name), cls, name)}" for name in cls.model_fields)
-        return f"{self.lead}the custom {self.slot} {type(self).__name__}" + (f" ({fields})" if fields else "")
+        return f"{self.lead}the custom part {type(self).__name__}" + (f" ({fields})" if fields else "")
 
     def misfits(self, e) -> Iterable[str]:
         """Yield a `Problem`, or a message, for each incompatibility with the other settings of experiment `e`."""

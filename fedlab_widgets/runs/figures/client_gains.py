@@ -10,6 +10,7 @@ from ...drawing.chart import Axis, Chart, Label, Line, Points
 from ...drawing.figure import Figure
 from ...drawing.plotly_figure import plotly_figure
 from ...drawing.short_names import elided, shortened
+from ...drawing.text_width import text_width
 from ...parts.distribute.base import Distribute
 from ..report.primary_metric import PrimaryMetric
 from .over_rounds import client_names
@@ -81,7 +82,7 @@ def gains(run, against=None) -> Figure:
                      (8, 0)) for c in shown.itertuples()]
     chart = Chart(Axis((left, right), _words(table, len(shown)), percent=True),
                   Axis.rows(shortened(shown.client, TICK)), [*lines, rings, *ends, *changes],
-                  height=19 * len(shown) + 40, right=74)
+                  height=19 * len(shown) + 40, right=16 + round(max(text_width(label.text) for label in changes)))
     return Figure("gains", plotly_figure(chart), table)
 
 

@@ -110,8 +110,7 @@ def _disparity(run: Run) -> Panel | None:
     try:
         chart, columns = over_rounds.disparity(run)
     except BadInput:   # no groups, or no classes
-        hint = translate("For the disparity decomposition, choose a classification task with a sensitive attribute.")
-        return _spread(run, label, value, hint if label else text) if label or text else None
+        return _spread(run, label, value, "" if label else text) if label or text else None
     bands = []
     for band in (mark for mark in chart.marks if isinstance(mark, Band)):
         bits = last_of(columns[band.name])
