@@ -52,6 +52,8 @@ def api_topics() -> dict[str, list[str]]:
 
 def api_index() -> Iterator[str]:
     for title, names in api_topics().items():
+        if title.startswith("Slot: "):   # reference/parts.md lists these
+            continue
         yield f"## {title}"
         yield ", ".join(f"`fl.{name}`" for name in names)
 
