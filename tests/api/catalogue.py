@@ -11,7 +11,6 @@ from statistics import mode
 from typing import NamedTuple
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.spec.auto import as_written, written_alike
 from fedlab_widgets.experiments import labels
 from fedlab_widgets.experiments.recipes import BOOK, GROUPS
 from fedlab_widgets.runs.comparison.rule import Effect
@@ -44,6 +43,8 @@ PROBLEMS = {
 # Attacks and partitions are conditions, which neither win nor lose.
 CONDITIONS = {BOOK["alie"].tag, BOOK["pid-iid"].tag}
 VERDICTS = {"better": "beats", "worse": "**trails**", "equal": "equals", "undecided": "undecided against"}
+# The beginnings of sentences in the leaderboards' captions that their introduction covers.
+EXPLAINED = ("A run's score is", "The rows are numbered", "A row is on the frontier")
 
 
 class Result(NamedTuple):
@@ -76,12 +77,6 @@ def table(records: list[dict[str, str]]) -> str:
     head = [column for column in records[0] if any(record[column] for record in records)]
     lines = [head, ["---"] * len(head), *([record[column] for column in head] for record in records)]
     return "\n".join(f"| {' | '.join(line)} |" for line in lines)
-
-
-def changes(before: fl.Experiment, after: fl.Experiment) -> str:
-    old = as_written(before) | {"name": after.name}
-    new = {slot: part for slot, part in as_written(after).items() if not written_alike(part, old[slot])}
-    return ", ".join(f"`{slot}={part!r}`" for slot, part in new.items())
 
 
 def problem_index() -> str:
@@ -144,15 +139,28 @@ def group_table(group: list[Comparison], store: Store) -> str:
     return table(records)
 
 
-def entry(name: str, results: list[Result]) -> Iterator[str]:
+def facts(name: str) -> dict[str, str]:
+    """A recipe's paper and differences, with a link in place of what another entry says."""
     recipe = BOOK[name]
-    facts = {"Paper": linked(recipe.source, "reference/bibliography.md"), "Differences": recipe.differences}
-    for each in comparisons():
-        if each.recipe == name and each.setting:   # printing the recipe does not show these
-            facts[f'Changes for "{each.setting}"'] = changes(fl.recipe(name), each.experiment)
+    if base := re.match(r"Not a published algorithm\. As in ([\w-]+):", recipe.differences):
+        return {"Paper": f"none; our combination, with the differences of {link(f'`{base[1]}`')}"}
+    if recipe.source == "baseline":
+        return {}
+    paper = {"Paper": linked(recipe.source, "reference/bibliography.md")}
+    if recipe.differences == "None known.":
+        return paper
+    first = next(key for key, other in BOOK.items()
+                 if (other.source, other.differences) == (recipe.source, recipe.differences))
+    if first != name:
+        return {"Paper and differences": f"see {link(f'`{first}`')}"}
+    return paper | {"Differences": recipe.differences}
+
+
+def entry(name: str, results: list[Result]) -> Iterator[str]:
     yield f"### `{name}`"
     yield f"**{labels.method_label(name)}.** {labels.method_description(name)}"
-    yield "\n".join(f"- {kind}: {fact}" for kind, fact in facts.items() if fact)
+    if listed := facts(name):
+        yield "\n".join(f"- {kind}: {fact}" for kind, fact in listed.items())
     for result in results:
         if result.title or name not in result.recipes:
             continue
@@ -166,11 +174,15 @@ def leaderboards() -> Iterator[str]:
     common = [sentence for sentence in first if all(sentence in other for other in others)]
     yield "## Leaderboards"
     yield " ".join(common)
+    yield ("The guide explains [how runs are scored](leaderboards.md#how-methods-are-scored-and-tuned) and "
+           "[the frontier](leaderboards.md#trade-offs). Tables with a frontier are numbered by falling cost, not by "
+           "merit.")
     for problem, board in boards.items():
         yield f"### {problem.capitalize()} leaderboard"
         yield f"![The leaderboard for {problem}; the table below has its values](assets/methods/{problem}.png)"
         yield table(board.table(formatted=True).to_dict("records"))
-        yield " ".join(sentence for sentence in captions[problem] if sentence not in common)
+        yield " ".join(sentence for sentence in captions[problem]
+                       if sentence not in common and not sentence.startswith(EXPLAINED))
 
 
 def method_catalogue() -> Iterator[str]:
