@@ -39,6 +39,7 @@ def page_of(notebook: Path) -> str:
 
 # Files outside the manual's folder that become pages of the site.
 INCLUDED = {ROOT / "data" / "SOURCES.md": "data-sources.md", COURSE / "README.md": "course/lessons.md",
+            COURSE / "gallery" / "recipes.md": "gallery/recipes.md",
             COURSE / "gallery" / "README.md": "gallery/index.md"} | {path: page_of(path) for path in notebooks(COURSE)}
 # Classes that public functions return, although `fl` does not export them.
 RETURNED = {"Runs": ["studies.sweep.Sweep", "drawing.figure.Figure", "studies.comparison_figure.ComparisonFigure"],
@@ -174,6 +175,8 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
     pages = {f"api/{slug(title)}.md": api_page(title, names) for title, names in api_topics().items()}
     for source, page in INCLUDED.items():
         text = notebook_page(source) if source.suffix == ".ipynb" else source.read_text(encoding="utf-8")
+        if page == "gallery/recipes.md":
+            text = link_public_names(text)
         pages[page] = relink(text, source, page)
     pages["aggregators.html"] = interactive_page()
     for page, text in pages.items():

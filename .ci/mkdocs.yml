@@ -63,6 +63,7 @@ nav:
       - The course: course/lessons.md
       - teaching.md
       - The gallery: gallery/index.md
+      - gallery/recipes.md
   - Data and models:
       - your-own-data.md
       - datasets.md

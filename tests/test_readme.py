@@ -103,8 +103,9 @@ def test_no_page_is_outside_the_manual():
 
 
 def test_results_name_the_tests_that_measure_them():
-    files = {file for page in ("results.md", "methods.md", "fairness.md", "client-value.md")
-             for file in re.findall(r"\btests/[\w/]+(?:\.py)?", PAGES[MANUAL + page])}
+    pages = [MANUAL + page for page in ("results.md", "methods.md", "fairness.md", "client-value.md")]
+    files = {file for page in (*pages, "notebooks/gallery/recipes.md")
+             for file in re.findall(r"\btests/[\w/]+(?:\.py)?", PAGES[page])}
     assert files and not [file for file in files if not (ROOT / file).exists()]
 
 

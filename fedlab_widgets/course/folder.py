@@ -16,7 +16,7 @@ _INSTALLED = Path(__file__).parents[1] / "notebooks"
 _CHECKOUT = Path(__file__).parents[2] / "notebooks"
 FIRST = "00_the_lab.ipynb"
 # What notebooks link to. The teaching notes are left out, because they discuss the answers.
-PAGES = ("README.md", "gallery/README.md", "docs/**/*.md", "docs/assets/**/*.png", "docs/assets/*.gif")
+PAGES = ("README.md", "gallery/*.md", "docs/**/*.md", "docs/assets/**/*.png", "docs/assets/*.gif")
 # In a copy, the page on the data's sources and licences stands beside the manual's pages.
 MOVED_LINKS = {"](../../data/SOURCES.md": "](data-sources.md", "](../notebooks/docs/": "]("}
 # JupyterLab fetches no news and looks for no updates: nothing here needs a network.

@@ -40,6 +40,15 @@ PROBLEMS = {
     "The model is not a neural classifier": ("austen dp-opt k-means federated-mf", ""),
     "You need a starting point": ("fedavg fedfix-scaffold", ""),
 }
+CATALOGUE, GALLERY = "methods.md", "../gallery/recipes.md"   # relative to the manual
+# The gallery's page has these groups, each named by one of its recipes, and single recipes from other groups.
+SPECIALISED_GROUPS = {BOOK[name].tag for name in (
+    "hierarchical", "fedkseed", "diloco", "heavy-hitters", "dp-opt", "fedka", "fedfix-scaffold", "federated-mf",
+    "hiring-agents")}
+SPECIALISED = {name for name in BOOK if BOOK[name].tag in SPECIALISED_GROUPS} | {
+    "pcb-merging", "fedamd", "fedamd-sequential", "fed-pub", "fed-pub-gcn", "functional-similarity", "fedins", "fedcac",
+    "stable-rps", "bag-labels", "multiwinner", "equitable-sampling", "aranyani", "flag", "frl", "rffl", "sybilwall",
+    "modest", "learned-links", "fedd2s", "offsite", "crash", "mos", "mhr", "scalearn", "mixture-of-supernets"}
 # Attacks and partitions are conditions, which neither win nor lose.
 CONDITIONS = {BOOK["alie"].tag, BOOK["pid-iid"].tag}
 VERDICTS = {"better": "beats", "worse": "**trails**", "equal": "equals", "undecided": "undecided against"}
@@ -67,9 +76,12 @@ def read_results() -> list[Result]:
     return [Result(**entry) for entry in entries]
 
 
+def anchor(heading: str) -> str:
+    return re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-")
+
+
 def link(heading: str) -> str:
-    anchor = re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-")
-    return f"[{heading}](#{anchor})"
+    return f"[{heading}](#{anchor(heading)})"
 
 
 def table(records: list[dict[str, str]]) -> str:
@@ -185,16 +197,18 @@ def leaderboards() -> Iterator[str]:
                        if sentence not in common and not sentence.startswith(EXPLAINED))
 
 
-def method_catalogue() -> Iterator[str]:
+def groups(chosen: set[str]) -> Iterator[str]:
     results, store = read_results(), load()
-    yield from leaderboards()
-    yield "## Find a method by problem"
-    yield problem_index()
     for tag, when in GROUPS.items():
-        names = [name for name in BOOK if BOOK[name].tag == tag]
+        members = [name for name in BOOK if BOOK[name].tag == tag]
+        names = [name for name in members if name in chosen]
+        if not names:
+            continue
         yield f"## {labels.method_group_label(tag)}"
         yield f"Use {'these recipes' if len(names) > 1 else 'this recipe'} {when}."
         yield group_table([each for each in comparisons() if each.recipe in names], store)
+        if elsewhere := [link(f"`{name}`") for name in members if name in SPECIALISED - chosen]:
+            yield f"In the gallery: {', '.join(elsewhere)}."
         for result in results:
             if result.title and set(result.recipes) & set(names):
                 yield f"See also {link(result.title)}."
@@ -204,3 +218,20 @@ def method_catalogue() -> Iterator[str]:
             if result.title and result.recipes[0] in names:
                 yield f"### {result.title}"
                 yield result.markdown()
+
+
+def with_links_to(other_page: str, blocks: list[str]) -> Iterator[str]:
+    """Point links to headings that these blocks lack at the other page."""
+    here = {anchor(block.lstrip("# ")) for block in blocks if block.startswith("#")}
+    for block in blocks:
+        yield re.sub(r"(?<=\]\()#([\w-]+)", lambda to: to[0] if to[1] in here else other_page + to[0], block)
+
+
+def method_catalogue() -> Iterator[str]:
+    return with_links_to(GALLERY, [*leaderboards(), "## Find a method by problem", problem_index(),
+                                   *groups(set(BOOK) - SPECIALISED)])
+
+
+def specialised_recipes() -> Iterator[str]:
+    for block in with_links_to(CATALOGUE, [*groups(SPECIALISED)]):
+        yield re.sub(r"\]\((?!#|\.\./|https?:)", "](../docs/", block).replace("](../gallery/", "](")

@@ -7,7 +7,7 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.experiments.recipes import BOOK
 
-from .catalogue import read_results
+from .catalogue import CATALOGUE, GALLERY, read_results
 from .write_reference import DOCS, GENERATORS, page_text
 
 
@@ -26,7 +26,8 @@ def test_every_result_names_its_recipes_and_how_it_was_measured():
 
 
 def test_every_recipe_is_listed_and_prints_the_settings_that_rebuild_it():
-    names = re.findall(r"^### `(.+)`$", (DOCS / "methods.md").read_text(encoding="utf-8"), re.M)
+    text = "".join((DOCS / page).read_text(encoding="utf-8") for page in (CATALOGUE, GALLERY))
+    names = re.findall(r"^### `(.+)`$", text, re.M)
     assert sorted(names) == sorted(BOOK)
     public = {name: getattr(fl, name) for name in fl.__all__}
     for name in names:

@@ -1,4 +1,4 @@
-"""Write the method catalogue (`methods.md`) and the list of public names (`api.md`), below each page's introduction.
+"""Write the method catalogue, the gallery's recipes and the list of public names, below each page's introduction.
 
     python -m tests.regenerate reference
 """
@@ -13,7 +13,7 @@ from pathlib import Path
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.part import Part
 
-from .catalogue import method_catalogue
+from .catalogue import CATALOGUE, GALLERY, method_catalogue, specialised_recipes
 
 DOCS = Path(__file__).resolve().parents[2] / "notebooks" / "docs"
 MARKER = "<!-- Generated from here on by tests/api/write_reference.py. -->"
@@ -58,7 +58,7 @@ def api_index() -> Iterator[str]:
         yield ", ".join(f"`fl.{name}`" for name in names)
 
 
-GENERATORS = {"methods.md": method_catalogue, "api.md": api_index}
+GENERATORS = {CATALOGUE: method_catalogue, GALLERY: specialised_recipes, "api.md": api_index}
 
 
 def page_text(page: str) -> str:
