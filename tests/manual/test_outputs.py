@@ -7,7 +7,7 @@ from .examples import PAGES, missing_requirement, stale_results
 
 # The other pages train for longer, and run before a release.
 EVERY_COMMIT = [page for page in PAGES if page.stem in (
-    "README", "architecture", "coming-from-flower", "compression", "contributing", "getting-started",
+    "README", "architecture", "coming-from-flower", "compression", "getting-started",
     "predict-and-export", "privacy", "runs", "teaching", "writing-a-part")]
 
 
