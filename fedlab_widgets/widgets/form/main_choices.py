@@ -30,6 +30,7 @@ from .form_state import DATA, USUAL
 from .main_controls import CONTROLS, clients_path, controls, entry_of, privacy_part, sampling
 from .method import choose
 from .remedies import place_of
+from .shared_numbers import chosen_part, kept_numbers
 from .verdict import Checks, awaits_download, is_light, lacks_pretraining
 from .ways_out import unchecked
 
@@ -262,6 +263,9 @@ class MainChoices:
         path = place_of(cls)
         if key == "privatise" and path == "local":
             return _with_private_optimiser(e, fields)
+        if replaced := chosen_part(self.host.experiment, key):
+            at, part = replaced
+            fields |= kept_numbers(part, cls, {*fields, *self.checks.followers(at)})
         held = value_at(e, path)
         return _beneath_method(e, path, [*held, fields] if isinstance(held, tuple) else fields)
 

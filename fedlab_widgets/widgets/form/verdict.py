@@ -76,6 +76,12 @@ class Checks:
                 self.host.experiment = new
                 self.host.accept()
 
+    def followers(self, owner: str) -> list[str]:
+        """The fields of the part at a path whose values have followed other choices, and were not edited since."""
+        e = self.host.experiment
+        paths = [at for at, (_, value) in self._followed.items() if has_path(e, at) and value_at(e, at) == value]
+        return [path.removeprefix(f"{owner}.") for path in paths if path.startswith(f"{owner}.")]
+
     def runs(self, e: Experiment) -> bool:
         """Whether an experiment keeps the fixed settings and can run, once its dependent settings have followed."""
         try:

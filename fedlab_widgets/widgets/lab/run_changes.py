@@ -21,11 +21,13 @@ from ...parts.partition.base import unpooled
 from ...runs.report.differences import settings
 from ...runs.report.run_names import method_name
 from ..form.main_controls import CONTROLS, control_at, controls, value_text
+from ..form.shared_numbers import chosen_part, shared_numbers
 from ..kit import field_texts
 
 NAMED = 3   # changes that a sentence lists
 # Fields that stay when a menu replaces their part, so that a change of one is a change of its own.
 KEPT = {"partition": ("clients",), "local": ("lr", "epochs", "steps", "batch")}
+NAMED_BY_ENTRY = ("fairness", "privatise")   # menus whose change is stated without the parts' settings
 
 
 class Change(NamedTuple):
@@ -123,8 +125,20 @@ def _paths(former: Experiment, e: Experiment, at: str) -> Iterator[str]:
             yield from (inner for i in range(len(now)) for inner in _paths(former, e, f"{path}.{i}"))
         else:
             yield path
+        if path in NAMED_BY_ENTRY:
+            yield from _edited_numbers(former, e, path)
         for name in KEPT.get(path, ()):
             if len({dict(each).get(name) for each in (before, now)} - {None}) == 2:
+                yield f"{path}.{name}"
+
+
+def _edited_numbers(former: Experiment, e: Experiment, slot: str) -> Iterator[str]:
+    """The paths of the numbers that differ, although the menu keeps them when it replaces the slot's part."""
+    before, after = chosen_part(former, slot), chosen_part(e, slot)
+    if before and after:
+        path, part = after
+        for name, value in shared_numbers(before[1], type(part)).items():
+            if getattr(part, name) != value:
                 yield f"{path}.{name}"
 
 
@@ -135,7 +149,7 @@ def _are_parts(value: Any) -> bool:
 def _change(former: Experiment, e: Experiment, path: str) -> Change:
     value, (holder, field) = value_at(e, path), _holder(e, path)
     menus = controls(former, None), controls(e, None)
-    for key in ("fairness", "privatise"):   # their entries may stand in other slots, as DP-SGD does
+    for key in NAMED_BY_ENTRY:   # their entries may stand in other slots, as DP-SGD does
         then, now = (each[key] for each in menus)
         is_entry = isinstance(value, (Part, tuple)) or path == key   # and not one of its fields
         if is_entry and then.value != now.value and key in _menus_at(former, e, path):

@@ -1,0 +1,53 @@
+"""Replacing a part in a menu changes one thing, and the lab names any number that differs as well."""
+
+import pytest
+from pydantic import Field
+
+import fedlab_widgets as fl
+from fedlab_widgets.widgets.form.form import Form
+from fedlab_widgets.widgets.form.main_choices import MainChoices
+from fedlab_widgets.widgets.form.shared_numbers import kept_numbers
+from fedlab_widgets.widgets.lab.run_changes import changes
+
+from ...cells import run_cell
+
+SETTING = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=20), rounds=2)
+PRIVATE = SETTING.changed(aggregate=fl.Mean(weights="uniform", denominator="expected"))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("cls", "numbers", "setting"),
+    [
+        (fl.Krum, {"f": 4, "select": 12}, SETTING),
+        (fl.TopK, {"fraction": 0.01}, SETTING),
+        (fl.Gaussian, {"clip": 0.5, "epsilon": 8}, PRIVATE),
+    ],
+)
+def test_a_users_version_and_the_built_in_keep_each_others_numbers(cls, numbers, setting):
+    own = getattr(run_cell(fl.source(cls)), f"My{cls.__name__}")(**numbers)
+    choices = MainChoices(Form(setting.changed(**{cls.slot: own})))
+    for part in (cls(**numbers), own):
+        before = choices.host.experiment
+        choices.set(cls.slot, part.name)
+        assert getattr(choices.host.experiment, cls.slot) == part
+        assert len(changes(before, choices.host.experiment)) == 1
+
+
+def test_a_number_with_another_default_or_beyond_the_limits_is_dropped():
+    class Limited(fl.TopK):
+        fraction: float = Field(0.1, le=0.2)
+
+    class Rescaled(fl.TopK):
+        fraction: float = 0.9
+
+    assert kept_numbers(fl.TopK(fraction=0.15), Limited, ()) == {"fraction": 0.15}
+    assert kept_numbers(fl.TopK(fraction=0.5), Limited, ()) == {}
+    assert kept_numbers(fl.TopK(fraction=0.5), Rescaled, ()) == {}
+    assert kept_numbers(fl.Gaussian(noise_multiplier=2), fl.Gaussian, ["epsilon"]) == {}
+
+
+def test_an_edited_number_counts_beside_the_new_entry():
+    own = run_cell(fl.source(fl.Gaussian)).MyGaussian(clip=0.5)
+    found = changes(PRIVATE.changed(privatise=own), PRIVATE.changed(privatise=fl.Gaussian()))
+    assert [change.key for change in found] == ["privatise", "privatise.clip"]
