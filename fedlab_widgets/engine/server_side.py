@@ -21,6 +21,7 @@ from ..core.user_code.user_objects import user_defines
 from ..parts.network.running_sum import RunningSum
 from . import buffers, wire
 from .client_side import ClientResults
+from .declared_bytes import miscounted_bytes
 from .plan import Plan
 from .row_blocks import block_size, blocks
 from .update_recorder import UpdateRecorder
@@ -54,6 +55,7 @@ def receive(round: Round, arriving: Iterable[ClientResults], results: list[Clien
             for kind, (values,) in result.sent.items():
                 round.sent.setdefault(kind, []).append(values)
                 log.record(kind, nbytes({kind: values[:1]}), round.cohort.ids[count - len(values):count])
+            round.warnings += miscounted_bytes(round, result.payload)
             yield Upload(result.payload, decode)
         sizes = torch.cat([torch.zeros(0, dtype=torch.int64), *(result.payload.bytes.cpu() for result in results)])
         log.record_default(UPDATE, sizes)

@@ -184,6 +184,16 @@ def test_clients_are_compared_only_if_they_are_the_same(plain, train):
         assert len(Pair(Record.of(plain), Record.of(other)).client_effects()) == 4 * same
 
 
+@pytest.mark.long
+@pytest.mark.parametrize(("clients", "is_clear"), [(200, False), (5, True)])
+def test_a_sample_or_two_give_a_client_no_verdict(tmp_path, clients, is_clear):
+    setting = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=clients), rounds=12)
+    runs = [fl.run(setting.changed(local=fl.SGD(lr=lr)), out=tmp_path / str(lr)) for lr in (1e-4, 0.5)]
+    effects = Pair(*map(Record.of, runs)).client_effects().values()
+    assert max(effect.difference for effect in effects) > 0.7
+    assert {bool(effect.direction) for effect in effects} == {is_clear}
+
+
 def test_a_model_that_is_no_better_than_a_constant_earns_nothing_for_its_gap(plain, train):
     found = fl.difference(plain, train(attack=fl.SignFlip(liars=(0, 1))))
     assert [bool(side) for side in found.constant] == [False, True]

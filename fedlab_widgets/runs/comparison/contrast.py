@@ -24,6 +24,7 @@ from ..report.run_metrics import (
     column_of,
     describe,
 )
+from ..report.shortfalls import marks
 from ..report.wider_intervals import design_effect
 from .changes import aimed_metrics, changed_settings
 from .constant import likeness_to_constant
@@ -128,6 +129,10 @@ class Contrast:
         return effect
 
     def _notes(self, pairs: Sequence[Pair], effects: dict[str, Effect], withheld: dict[str, str]) -> Iterator[str]:
+        for mark in marks(event for pair in pairs for event in pair.before.events):
+            yield f"The first run {mark}."
+        for mark in marks(event for pair in pairs for event in pair.after.events):
+            yield f"The second run {mark}."
         if any(pair.is_cut_short for pair in pairs):
             yield translate("A run has not finished, so both are compared in the last round that they share.")
         if any(pair.has_selected_model for pair in pairs):

@@ -14,7 +14,7 @@ from ...disparity.gap_sources import GapSource
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS
 from ..report.run_metrics import DISPARITIES, GAPS, HELD_OUT_BALANCED, TEST_BALANCED, TOTALS, Metric, describe
 from .record import Curve, Record
-from .rule import RECENT, Effect, of_single_runs, of_totals, shows_variation
+from .rule import RECENT, Effect, of_single_runs, of_totals, shows_variation, with_sign_test
 from .same_groups import on_same_groups
 from .same_samples import mismatch_of_test_sets, same_clients, same_features
 from .sampling_error import OF_GROUPS, client_scores, least_error, sampling_error
@@ -120,11 +120,14 @@ class Pair:
         metric = describe(self.after.metric.name, self.after.metric)
         first, second = client_scores(self.before, self.rounds[0]), client_scores(self.after, self.rounds[1])
         clients = [client for client in first if client in second]
+        samples = {client["client"]: client.get("held_out") or 1 for client in self.after.start.clients}
         effects = {}
         for client in clients:
             series = _aligned(self.before.client_curves[client], self.after.client_curves[client], self.rounds)
             errors = first[client][1], second[client][1]
             effects[client] = of_single_runs(metric, *series, errors, comparisons=len(clients))
+            if self.after.metric.is_class_accuracy:
+                effects[client] = with_sign_test(effects[client], samples[client], len(clients))
         return effects
 
     def scores_same_model(self, name: str) -> bool:

@@ -282,6 +282,17 @@ def least_sampling_error(difference: float, samples: float) -> float:
     return math.sqrt(changed * (1 - changed) / (samples + 4))
 
 
+def with_sign_test(effect: Effect, samples: int, comparisons: int = 1) -> Effect:
+    """The effect on an accuracy, without a direction if too few samples have changed to show one.
+
+    Even if all k changed samples go the same way, chance does that with probability 2 / 2^k.
+    """
+    least = math.log2(2 * comparisons / LEVEL) / samples
+    if effect.direction and abs(effect.difference) < least:
+        return replace(effect, margin=max(effect.margin, least), limits=UNLIMITED)
+    return effect
+
+
 def quantile(degrees: float, comparisons: int = 1) -> float:
     """The factor from a standard error with these degrees of freedom to the margin of its interval."""
     probability = 1 - LEVEL / (2 * comparisons)

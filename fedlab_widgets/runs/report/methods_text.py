@@ -36,7 +36,7 @@ from ..store.placement import moved
 from .headline import by_group, early_stop
 from .predictions import favourable_of, gap_population, group_counts, last_of_groups, private_of
 from .primary_metric import PrimaryMetric
-from .shortfalls import absences, partial_mitigations
+from .shortfalls import absences, departures, partial_mitigations
 from .wider_intervals import count_caveat, counts_persons, widened
 
 ATOMS = ("redundant", "unique", "masked")
@@ -50,8 +50,8 @@ def methods_text(run) -> str:
         return f"The run in {run.path} has not started, so there is nothing to report."
     runs = [run, *run.replicates]
     start = replace(start, clients=next(e.clients for e in reversed(run.events) if isinstance(e, Started)))
-    paragraphs = (_earlier(run), _setup(run, start), _guarded(run, start), _sites(run), _results(runs, start),
-                  _software(runs, start))
+    paragraphs = (_earlier(run), [*_setup(run, start), *departures(run)], _guarded(run, start), _sites(run),
+                  _results(runs, start), _software(runs, start))
     return with_references("\n\n".join(filter(None, (" ".join(lines) for lines in paragraphs))), [run.experiment])
 
 

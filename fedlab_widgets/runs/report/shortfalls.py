@@ -2,15 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from ...core.events import Warned
+from ...core.events import Event, Warned
 from ...core.text import listed
-from ...parts.fairness.base import PARTIAL
+from ...parts.fairness.base import PARTIAL, VARIANT
 
 if TYPE_CHECKING:
     from ..run import Run
+
+
+def marks(events: Iterable[Event]) -> list[str]:
+    """The clauses with which warnings mark a run in a comparison, such as "ignores the optimiser"; one per topic."""
+    by_topic = {event.topic: event.mark for event in events if isinstance(event, Warned) and event.mark}
+    return list(by_topic.values())
+
+
+def departures(run: Run) -> Iterator[str]:
+    """A sentence for each mark but those of mitigations, which have fuller ones."""
+    for mark in marks(run.events):
+        if mark not in (PARTIAL, VARIANT):
+            yield f"Note that this run {mark}."
 
 
 def partial_mitigations(run: Run) -> Iterator[str]:
