@@ -71,7 +71,7 @@ def setting_that_fits(e: Experiment, alternatives: Sequence[Changes]) -> Experim
         warnings.warn(
             f'with these changes, the recipe "{origin.recipe}" uses its setting of an earlier release: '
             f"{', '.join(effects)}. To change only what you name, start from "
-            f'fl.Experiment(method=fl.recipe("{origin.recipe}").method)',
+            f'fl.Experiment(**dict(fl.recipe("{origin.recipe}")))',
             stacklevel=3,
         )
     return with_origin(former, origin)

@@ -537,7 +537,8 @@ def _between(e: Experiment):
         if implements(f, "penalty", "rows") and not all(
                 local.heeds_fairness for local in (e.local, e.local.optimiser_in_force)):
             yield Problem(f"fairness = {f.name} changes the clients' loss, which local = {e.local.name} does not "
-                          "support", "set local to 'sgd' or 'adam'", "fairness local")
+                          "support", "use SGD or Adam, and a method without its own local training, such as "
+                          "fl.FedAvg()", "fairness local")
     yield from fairness_conflicts(e)
     if e.privatise is not None and e.privatise.central:
         if e.aggregate.sensitivity is None:

@@ -152,7 +152,7 @@ def _verdict(evidence: Evidence, lower: float, claim: float) -> tuple[Verdict, s
     if lower > claim:
         return "contradicted", "the lower bound exceeds the claim, so check the clipping and the noise"
     if evidence.estimate(standard_errors=3) > claim:
-        return "inconclusive", "the estimate clearly exceeds the claim, but the audit is too weak to prove it"
+        return "inconclusive", "the estimate exceeds the claim, but the audit is too weak to prove it"
     if evidence.with_noise_divided(4).best_attack().epsilon <= claim:
         return "inconclusive", "the audit is too weak to catch a quarter of the noise; try ε = 3, or more clients"
     return "consistent", "these canaries found no leak, and would have caught a quarter of this noise"

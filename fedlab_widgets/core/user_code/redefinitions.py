@@ -39,11 +39,21 @@ def rebound(value: Any) -> Any:
     """What the name of a top-level function or class of the user's refers to now; any other value unchanged."""
     if not (inspect.isfunction(value) or inspect.isclass(value)) or not is_user_code(value.__module__):
         return value
-    namespace = getattr(inspect.unwrap(value), "__globals__", None) or getattr(
-        sys.modules.get(value.__module__), "__dict__", {})
-    now = namespace.get(value.__qualname__)
+    now = _namespace(value).get(value.__qualname__)
     is_class = inspect.isclass(value) and inspect.isclass(now) and now.__qualname__ == value.__qualname__
     return now if is_class or redefines(now, value) else value
+
+
+def _namespace(value: Any) -> dict[str, Any]:
+    """The variables among which a function or class was defined. A learner's file has its own, but is no module."""
+    functions = [value]
+    if inspect.isclass(value):
+        members = filter(inspect.isfunction, vars(value).values())
+        functions = [member for member in members if member.__qualname__.startswith(f"{value.__qualname__}.")]
+    for function in functions:
+        if value.__qualname__ in (variables := getattr(inspect.unwrap(function), "__globals__", {})):
+            return variables
+    return getattr(sys.modules.get(value.__module__), "__dict__", {})
 
 
 def redefines(new: Any, old: Any) -> bool:

@@ -25,7 +25,8 @@ class SamplesExposed(BadInput):
 
 def refuse(use: str = "reading the client's loader") -> NoReturn:
     raise SamplesExposed(f"{use} is not protected by DP-SGD, so epsilon would not hold; use the samples only in the "
-                         "loss of one self.sgd(parameters, loader, loss) in `train`, or choose another optimiser")
+                         "loss of one self.sgd(parameters, loader, loss) in `train`, without overriding `sgd`, or "
+                         "choose another optimiser")
 
 
 class SealedLoss(Tensor):

@@ -15,7 +15,7 @@ from ...core.round_state import RoundContext
 from ...core.stages import ModelState, Order, Point, Stage
 from ...core.text import listed
 from ...core.types import Cohort
-from ...core.user_code.user_objects import implements
+from ...core.user_code.user_objects import implements, user_defines
 from ..encode.update import Update
 from ..local.client import has_batches
 from ..local.sgd import SGD
@@ -146,11 +146,13 @@ def _report_ignored(method: Method, _: None, ctx: RoundContext) -> None:
     if ctx.round == ctx.world.rounds and outcomes and not _only_computes(method, ctx):
         found.append(set.intersection(*(outcome.ignored for outcome in outcomes)))
     unused = set().union(*found) - ctx.scratch.get("used", set())
+    fix = "train with self.sgd(model, loader, loss) once, and count its steps with client.steps"
+    if user_defines(method, "sgd"):
+        fix = "choose an optimiser that your own `sgd` implements, or delete that function to use the built-in one"
     for name in sorted(unused.union(*(outcome.replaced for outcome in outcomes))):
         what = name if name == OPTIMISER else f"local.{name}"
         value = method.optimiser_in_force.phrase() if name == OPTIMISER else getattr(method.optimiser_in_force, name)
-        ctx.warn(f"{method.label}.train ignores {what} = {value}; train with self.sgd(model, loader, loss) once, "
-                 "and count its steps with client.steps", f"ignores {what}")
+        ctx.warn(f"{method.label}.train ignores {what} = {value}; {fix}", f"ignores {what}")
 
 
 def _only_computes(method: Method, ctx: RoundContext) -> bool:
