@@ -84,6 +84,8 @@ def test_a_tagged_lesson_shows_only_what_is_tagged_and_its_questions():
 def test_a_coding_question_shows_its_starter_code():
     cells = [code("def one_round(w, numbers): return w"), code("x = 1"), code('fl.ask("one-round", one_round)')]
     assert [slide.task for slide in deck({"cells": cells}, asked_in)] == [cells[0]["source"]]
+    cells[0]["source"] += "\n    pass" * 16
+    assert [slide.task for slide in deck({"cells": cells}, asked_in)] == [""]
 
 
 def test_a_page_needs_no_other_file_and_hides_answers(lesson, monkeypatch):

@@ -67,7 +67,10 @@ def my_krum(answer: Callable) -> str | None:
     def with_invalid(updates: torch.Tensor, f: int, select: int) -> torch.Tensor:
         invalid = torch.zeros_like(updates[:2])
         invalid[:, 0] = torch.tensor([torch.nan, torch.inf])
-        return finish(torch.cat([invalid, updates]), f, select)
+        try:
+            return finish(torch.cat([invalid, updates]), f, select)
+        except ValueError:  # enough updates remain, so a refusal is a wrong result
+            return invalid[0]
 
     if wrong := krum(finish):
         return wrong
@@ -80,4 +83,4 @@ def my_krum(answer: Callable) -> str | None:
         finish(updates, 1, 1)
     except ValueError:
         return None
-    return "it accepts 4 updates with f = 1, and might select an attacker; raise a ValueError unless n > 2f + 2"
+    return "it accepts 4 updates with f = 1, and might select an attacker; refuse the round unless n > 2f + 2"

@@ -11,6 +11,7 @@ from .shown import Shown, shown
 from .typeset import html
 
 TAG = "slide"
+MAX_CODE_LINES = 16  # longer starter code could not be read in a lecture hall
 COMMENT = re.compile(r"^<!-- *slide(?::(?P<title>[^\n]*?))? *(?P<text>\n.*?)??-->", re.M | re.S)
 HIDDEN = re.compile(r"</?details>|<summary>.*?</summary>|<!--.*?-->", re.S)
 HEADING = re.compile(r"#+ +(.+)")
@@ -118,6 +119,7 @@ def _is_free(slide: Slide, slides: list[Slide]) -> bool:
 
 
 def _starter_code(question: Question, cells: list[dict]) -> str:
-    """The last of the cells that defines what the question asks for."""
+    """The last of the cells that defines what the question asks for, if it fits on a slide."""
     definition = re.compile(rf"^(?:def|class) {re.escape(question.wanted)}\b", re.M)
-    return next((cell["source"] for cell in reversed(cells) if definition.search(cell["source"])), "")
+    code = next((cell["source"] for cell in reversed(cells) if definition.search(cell["source"])), "")
+    return code if len(code.splitlines()) <= MAX_CODE_LINES else ""

@@ -37,6 +37,8 @@ def drawn(slides: list[list[Shown]]) -> tuple[dict[int, str], str]:
 def _plot(one: Shown, height: int) -> go.Figure:
     assert one.figure is not None
     figure = go.Figure({"data": one.figure["data"], "layout": one.figure["layout"]})
+    if figure.layout.margin.r is None and figure.layout.template.layout.margin.r is None:
+        figure.update_layout(margin={"l": 8, "r": 10, "b": 8})   # Plotly's wide defaults would wrap the legend's rows
     return figure.update_layout(height=figure.layout.height or height)
 
 

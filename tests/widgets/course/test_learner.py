@@ -8,6 +8,8 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.events import Warned
+from fedlab_widgets.core.user_code.redefinitions import outdated
 from fedlab_widgets.course.learner import QUESTIONS
 from fedlab_widgets.course.questions import find
 
@@ -66,8 +68,9 @@ def test_the_chained_solutions_equal_the_built_in_methods(learner):
 
 
 @pytest.mark.long
-def test_the_mean_declares_its_weights(learner):
-    assert "terms" in fl.check_part(written("Mean")).kept
+@pytest.mark.parametrize("name", ["Mean", "TopK", "ParityPenalty"])
+def test_a_solution_keeps_the_contracts_of_its_slot(learner, name):
+    assert "repeat" in fl.check_part(written(name)).kept
 
 
 @pytest.mark.long
@@ -76,6 +79,31 @@ def test_a_missed_week_joins_the_later_ones(learner):
     assert learner.Ditto.__base__ is fl.FedAvg
     learner.add(written("FedAvg"))
     assert Path(learner.Ditto.sgd.__code__.co_filename).name == "MyFedAvg.py"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("name", "old", "new", "local"),
+    [
+        ("TopK", "(self.k(space), dtype)", "(self.k(space), torch.float16)", fl.SGD()),
+        ("TopK", '"values": values}', '"values": values.half()}', fl.SGD()),
+        ("FedAvg", "", "", fl.Adam()),
+    ],
+    ids=["declared only", "cast only", "Adam"],
+)
+def test_reports_say_when_a_class_does_not_do_what_the_settings_state(learner, name, old, new, local):
+    setting = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), local=local, rounds=2)
+    with pytest.warns(UserWarning, match=f"My{name}"):
+        run = fl.run(setting.changed(method=written(name, old, new)()))
+    [mark] = [event.mark for event in run.events if isinstance(event, Warned)]
+    assert mark and mark in run.methods_text()
+    assert sum(mark in note for note in fl.difference(fl.run(setting), run).notes) == 1
+
+
+def test_a_notebooks_class_of_the_same_name_does_not_outdate_the_saved_one(learner, monkeypatch):
+    learner.add(written("Mean"))
+    monkeypatch.setattr("__main__.MyMean", written("Mean", MEAN, "updates.mean(0)"), raising=False)
+    assert outdated(learner.Mean) == []
 
 
 def test_what_other_cells_define_is_saved_too(learner):

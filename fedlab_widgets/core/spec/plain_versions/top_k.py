@@ -9,6 +9,8 @@ class MyTopK(fl.Encode):
     Client i:  sent_i = top_k(update_i + e_i),  e_i = update_i + e_i - sent_i
     """
 
+    smooth = False   # rounding can decide between two equal coordinates
+
     fraction: float = 0.1
     feedback: bool = True
 
