@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from torch import Tensor
+
 from ..core.events import Warned
 from ..core.round_state import Round
 from ..core.spec.problem import Problem
@@ -18,8 +20,11 @@ def miscounted_bytes(round: Round, payload: Payload) -> Iterator[Warned]:
     has_own_format = codec.sums or not codec.certain or user_defines(codec, "payload", "pack", "price")
     if has_own_format or not user_defines(codec, "wire", "encode") or wire.native(plan.space):
         return
+    arrays = payload.tensors.values()
+    if not all(isinstance(array, Tensor) and not array.is_sparse for array in arrays):
+        return
     declared = int(payload.bytes[0])
-    sent = sum(array.numel() * array.element_size() for array in payload.tensors.values()) // len(payload.bytes)
+    sent = sum(array.numel() * array.element_size() for array in arrays) // len(payload.bytes)
     if sent != declared:
         problem = Problem(
             f"{type(codec).__name__}.encode returns {sent:,} bytes per client, but the run counts the {declared:,} "

@@ -73,6 +73,8 @@ def _numbers(e: Experiment, path: str, taken: set[str]) -> Iterator[str]:
             continue
         rivals = {name for names in part.alternatives for name in names
                   if any(f"{place}.{other}" in taken for other in names)}
+        if path == "method":   # apart from its setting, a method has only the defaults of these
+            rivals.update(part.from_setting or ())
         paths = (f"{place}.{name}" for name, value in part if name not in rivals and value is not None)
         yield from [at for at in paths if at not in taken and _is_number(e, at)][:NUMBERS]
 

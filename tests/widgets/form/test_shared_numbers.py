@@ -5,7 +5,9 @@ from pydantic import Field
 
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.form.form import Form
+from fedlab_widgets.widgets.form.lesson_controls import lesson_controls
 from fedlab_widgets.widgets.form.main_choices import MainChoices
+from fedlab_widgets.widgets.form.main_controls import controls
 from fedlab_widgets.widgets.form.shared_numbers import kept_numbers
 from fedlab_widgets.widgets.lab.run_changes import changes
 
@@ -45,6 +47,12 @@ def test_a_number_with_another_default_or_beyond_the_limits_is_dropped():
     assert kept_numbers(fl.TopK(fraction=0.5), Limited, ()) == {}
     assert kept_numbers(fl.TopK(fraction=0.5), Rescaled, ()) == {}
     assert kept_numbers(fl.Gaussian(noise_multiplier=2), fl.Gaussian, ["epsilon"]) == {}
+
+
+def test_a_lesson_shows_a_methods_own_numbers_and_not_its_unused_learning_rate():
+    e = SETTING.changed(local=fl.AdamW(lr=0.01), method=run_cell(fl.source(fl.FedProx(mu=0.3))).method)
+    shown = lesson_controls(e, ("method",), controls(e, None))
+    assert {key: each.value for key, each in shown.items() if each.kind == "number"} == {"method.mu": 0.3}
 
 
 def test_an_edited_number_counts_beside_the_new_entry():
