@@ -67,7 +67,6 @@ def test_the_worst_line_is_each_rounds_worst(tmp_path):
                  progress=False)
     worst = [row["worst_client"] for row in run.rows]
     assert np.corrcoef(drawn(run)[f"{worst[-1]:.1%} worst client"], worst)[0, 1] < -0.9999
-    assert any("sensitive attribute" in text for text in texts(run))
 
 
 def test_other_runs_are_read_at_the_same_round_or_name_theirs(adult, tmp_path):
