@@ -89,6 +89,11 @@ class Change(Enum):
     FEW_NOISY_EVALUATIONS = 9, "noisy counts were spent on every round and on any AUC"
     FROZEN_BACKBONES = 9, "adapters updated pretrained BatchNorm statistics, and froze the head of a user's module"
 
+    SAMPLE_GRADIENTS = 10, "DP-SGD drew other dropout masks, and accepted a loss that couples samples"
+    FAST_NOISE = 10, "on a CPU, the seeded noise of DP-SGD came from a slower generator"
+    INDEPENDENT_EVALUATION = 10, "a method's own training also chose how models were evaluated, with other rounding"
+    AUTOMATIC_RATE = 10, "the learning rate and weight decay had fixed defaults, and AdamW had those of DiLoCo"
+
     def __init__(self, revision: int, before: str) -> None:
         self.revision = revision
         self.before = before
