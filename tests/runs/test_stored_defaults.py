@@ -48,6 +48,7 @@ def script():
 def experiment(name, script, tmp_path, monkeypatch):
     """Unpacks the archive. The experiment holds the frames and functions that run folders do not keep."""
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("FEDLAB_CACHE", str(tmp_path / "cache"))
     monkeypatch.setattr(user_objects, "_LISTED", {})
     shutil.unpack_archive(ARCHIVES[name], tmp_path, filter="data")
     makers = script["RUNS"] | script["REPLICATED"]
