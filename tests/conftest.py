@@ -337,7 +337,7 @@ def some():
         # Eight of ten clients: chunks of 2, 3 and 5 leave nobody alone.
         return fl.Experiment(**{
             "task": digits, "net": fl.MLP(hidden=(16,)), "partition": fl.Dirichlet(clients=10, alpha=0.4), "seed": 5,
-            "schedule": fl.Lockstep(sampler=fl.Fixed(m=8)), "local": fl.SGD(batch=16, momentum=0.5, lr=0.05),
+            "schedule": fl.Lockstep(sampler=fl.Fixed(m=8)), "local": fl.SGD(epochs=1, batch=16, momentum=0.5, lr=0.05),
             "rounds": 2,
         } | fields)
 

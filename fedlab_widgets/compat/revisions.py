@@ -92,7 +92,7 @@ class Change(Enum):
     SAMPLE_GRADIENTS = 10, "DP-SGD drew other dropout masks, and accepted a loss that couples samples"
     FAST_NOISE = 10, "on a CPU, the seeded noise of DP-SGD came from a slower generator"
     INDEPENDENT_EVALUATION = 10, "a method's own training also chose how models were evaluated, with other rounding"
-    AUTOMATIC_RATE = 10, "the learning rate and weight decay had fixed defaults, and AdamW had those of DiLoCo"
+    AUTOMATIC_RATE = 10, "the learning rate defaulted to 0.1, and AdamW had the defaults of DiLoCo"
 
     def __init__(self, revision: int, before: str) -> None:
         self.revision = revision

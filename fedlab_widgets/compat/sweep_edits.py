@@ -18,6 +18,7 @@ from ..experiments.paths import has_path, value_at
 from ..parts.distribute.keep_layers import KeepLayers
 from ..parts.partition.by_group import ByGroup
 from ..parts.partition.iid import IID
+from .former_optimiser import former_epochs
 from .moved_recipes import MOVED, REVISED, former_recipe, present_recipe
 from .recipe_fallback import on_former_setting, origin_of, setting_that_fits, with_origin
 from .revisions import Change
@@ -79,7 +80,7 @@ def with_stored_values(
     values = {}
     for path, now in auto_values(cell):
         then = {value_at(run, path) for run in runs if has_path(run, path)} - {None}
-        is_former = len(then) == 1 and then <= {*FORMER_VALUES[path.rpartition(".")[2]], cell.task.default_epochs}
+        is_former = len(then) == 1 and then <= {*FORMER_VALUES.get(path.rpartition(".")[2], ()), former_epochs(cell)}
         values[path] = then.pop() if is_former else now
     if cell.distribute.pools:
         values |= _former_pooling(cell, own, runs)

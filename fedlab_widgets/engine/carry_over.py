@@ -12,6 +12,7 @@ from ..core.errors import BadInput
 from ..core.language import translate
 from ..core.spec.part import Part, paths_in
 from ..core.types import Memory, State, Table, chunks_of
+from ..experiments.editing import continued
 from ..experiments.experiment import Experiment
 from ..experiments.paths import value_at
 from ..experiments.supplied import display_name
@@ -63,7 +64,7 @@ def with_budget_rounds(e: Experiment) -> Experiment:
         settings = dict(part)
         open_ended = part.protected_unit and settings.get("budget_rounds", 0) is None
         if open_ended and (settings.get("epsilon") or demands_of(releases_of(e))):
-            e = e.changed(**{f"{path}.budget_rounds": e.rounds})
+            e = continued(e, {f"{path}.budget_rounds": e.rounds})
     return e
 
 

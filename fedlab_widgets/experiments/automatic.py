@@ -1,4 +1,4 @@
-"""What "auto" means: the clients, local epochs and batch size that follow from an experiment's data."""
+"""What "auto" means: the clients and the optimiser's settings that follow from the rest of an experiment."""
 
 from __future__ import annotations
 
@@ -6,9 +6,10 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from ..core.errors import BadInput
-from ..core.spec.auto import auto_names, with_computed
+from ..core.spec.auto import auto_fields, auto_names, auto_values, set_auto, with_computed
 from ..core.spec.part import built_in_name
 from ..parts.local.base import Local
+from ..parts.local.holds_optimiser import is_implied
 from ..parts.local.sgd import SGD
 from ..parts.partition.base import Partition, unpooled
 from ..parts.partition.by_group import ByGroup
@@ -16,28 +17,35 @@ from ..parts.partition.iid import IID
 from ..parts.partition.natural import Natural
 from ..parts.partition.pooled import Pooled
 from ..parts.task.base import Task
+from .changes import OPTIMISER
 from .supplied import is_supplied
 
 if TYPE_CHECKING:
     from .experiment import Experiment
 
 PLAIN_SGD = SGD()
+LOCAL_WORK = {"epochs", "steps"}  # if one is "auto", the rule also decides which of them counts
 
 
 def resolve(e: Experiment, slot: str) -> Any:
     """The part in the slot "local" or "partition", with the values that the data give to whatever is "auto"."""
     if slot == "local":
-        # In vertical FL, one epoch already passes over the whole table, and every step is transmitted.
-        return _optimiser(e.local, e.task, 1 if e.local.needs_columns else e.task.default_epochs)
+        return _optimiser(e.local, e)
     partition = usual_partition(e.task) if slot in auto_names(e) else _wrapper(e.partition, e.task)
     if e.distribute.pools and dict(partition).get("clients") != 1:
         return Pooled(of=unpooled(partition))
     return partition
 
 
-def usual_optimiser(task: Task) -> Local:
-    """The default optimiser on a task."""
-    return _optimiser(PLAIN_SGD, task, task.default_epochs)
+def automatic_changes(first: Experiment, second: Experiment) -> dict[str, tuple[float, float]]:
+    """By path, the numbers of the optimiser that are "auto" in two experiments, and came out differently."""
+    before, after = (dict(auto_values(e.local.optimiser_in_force, "local.")) for e in (first, second))
+    return {path: (value, after[path]) for path, value in before.items() if after.get(path, value) != value}
+
+
+def usual_optimiser(e: Experiment) -> Local:
+    """The default optimiser on an experiment's task and model."""
+    return _optimiser(PLAIN_SGD, with_computed(e, local=PLAIN_SGD))
 
 
 def usual_partition(task: Task) -> Partition:
@@ -60,11 +68,29 @@ def can_wrap(wrapper: Partition, inner: Partition, task: Task) -> bool:
     return bool(built_in_name(wrapper)) and not inner.splits_columns and wrapper.can_wrap(count)
 
 
-def _optimiser(local: Local, task: Task, epochs: int) -> Local:
-    computed = {"epochs": epochs, "batch": task.batching.size or PLAIN_SGD.batch}
-    values: dict[str, Any] = {name: computed[name] for name in auto_names(local)}
-    values |= {name: _optimiser(held, task, epochs) for name, held in local if isinstance(held, Local)}
-    return with_computed(local, **values) if values else local
+def _optimiser(local: Local, e: Experiment) -> Local:
+    if local.holds_setting == OPTIMISER:
+        return _holder(local, _optimiser(local.optimiser_in_force, e))
+    values: dict[str, Any] = {name: _optimiser(inner, e) for name, inner in local if isinstance(inner, Local)}
+    names = auto_names(local)
+    if names & LOCAL_WORK:
+        names |= LOCAL_WORK & auto_fields(type(local))
+    if names:
+        settings = local._automatic_settings(e)
+        values |= {name: settings.get(name) for name in names}
+    return set_auto(local.model_copy(update=values), names) if values else local
+
+
+def _holder(local: Local, optimiser: Local) -> Local:
+    """A method's part with this optimiser, which its own fields mirror. It is stored only if they cannot say it all."""
+    settings = dict(optimiser)
+    if "steps" not in dict(local):
+        settings["epochs"] = settings.get("epochs") or 1
+    mirrored = {name: settings[name] for name in local.from_setting if name in settings} | {OPTIMISER: None}
+    # Copying marks a field as chosen, so equal ones are left alone.
+    changes = {name: mirrored[name] for name, value in local if mirrored.get(name, value) != value}
+    bare = set_auto(local.model_copy(update=changes), auto_names(optimiser))
+    return bare if is_implied(optimiser, bare.optimiser_in_force) else with_computed(bare, **{OPTIMISER: optimiser})
 
 
 def _wrapper(partition: Partition, task: Task) -> Partition:

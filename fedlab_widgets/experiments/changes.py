@@ -70,6 +70,7 @@ def _through_method(here: Any, path: str) -> str:
         shared = {field: local.get(field, cls.model_fields[field].default)
                   for field in cls.model_fields.keys() & set(cls.from_setting or ())}
         automatic = {*local.get(AUTO_NAMES, ()), *auto_fields(cls) - local.keys()}
+        automatic |= {"weight_decay"} - shared.keys()
         here[slot] = local | {OPTIMISER: {"part": catalogue_key(SGD), AUTO_NAMES: automatic, **shared}}
     return f"{slot}.{OPTIMISER}.{rest}"
 

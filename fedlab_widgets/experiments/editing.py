@@ -11,15 +11,15 @@ from contextlib import suppress
 from typing import Any
 
 from ..core.errors import BadInput
-from ..core.spec.auto import auto_values
+from ..core.spec.auto import AUTO, auto_values
 from ..core.spec.part import is_current, parts_in
 from ..core.spec.problem import refuse
 from ..core.spec.sharing import in_setting, setting_of, with_method_of
 from ..core.user_code.user_objects import UserObject, map_objects
 from ..parts.local.base import Local
 from ..parts.partition.base import nested, unpooled
-from .automatic import can_wrap
-from .changes import draft, fields_of, put
+from .automatic import can_wrap, resolve
+from .changes import OPTIMISER, draft, fields_of, put
 from .experiment import FOLLOWS, Experiment, Unchecked, misfits, validated
 from .paths import has_path, value_at, within
 
@@ -100,7 +100,7 @@ def replace(e: Experiment, changes: Changes, cls: type[Experiment] = Experiment)
         changes = {**former_partition(e, changes), **changes, **_wrapped_clients(e, changes)}
     for path in sorted(changes, key=lambda path: path.count(".")):
         put(fields, path, changes[path], changes)
-    new = validated(fields, cls, context=slots)
+    new = validated(fields, cls, context=_outdated(e, changes))
     # Wrapped objects that were rebuilt from their fields must still follow later edits of the user's object.
     linked = {(part.title, part.sha256): part for part in parts_in(e) if isinstance(part, UserObject)}
 
@@ -108,6 +108,30 @@ def replace(e: Experiment, changes: Changes, cls: type[Experiment] = Experiment)
         return part if part.has_source else part.linked_like(linked.get((part.title, part.sha256), part))
 
     return map_objects(new, relinked) if linked else new
+
+
+def _outdated(e: Experiment, changes: Changes) -> set[str]:
+    """The slots whose automatic values an edit computes anew.
+
+    An optimiser that was saved under another rule keeps its numbers, until it or the data are replaced.
+    """
+    edited = {path.partition(".")[0] for path in changes}
+    slots = {slot for slot, inputs in FOLLOWS.items() if inputs & edited}
+    asks_for_auto = any(isinstance(value, str) and value == AUTO for value in changes.values())
+    if "local" not in slots or "task" in edited or changes.keys() & {"local", f"local.{OPTIMISER}"} or asks_for_auto:
+        return slots
+    return slots if resolve(e, "local") == e.local else slots - {"local"}
+
+
+def continued(e: Experiment, changes: Changes) -> Experiment:
+    """Apply changes to a run that has begun. An automatic number that they would move is fixed at its present value."""
+    new = Experiment.changed(e, **changes)  # never a recipe's former setting
+    if "local" in changes and type(new.local.optimiser_in_force) is not type(e.local.optimiser_in_force):
+        return new
+    numbers = {path: value for path, value in e.automatic.items() if within(path, "local") and path not in changes}
+    if all(new.automatic.get(path, value) == value for path, value in numbers.items()):
+        return new
+    return replace(new, {path: value for path, value in numbers.items() if path in new.automatic})
 
 
 def _keeping_method(e: Experiment, changes: Changes) -> Changes:

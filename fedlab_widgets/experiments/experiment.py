@@ -72,7 +72,10 @@ SCHEMA = 1
 ADAPT_STEPS = 10
 TEST = "test"   # as `monitor`, the primary metric on the test set. Saved specs mean it by an empty one.
 VALIDATION = "validation"   # so a spec's JSON has this for today's default
-FOLLOWS = {"local": {"task", "local"}, "partition": {"task", "partition", "distribute"}}   # what "auto" depends on
+FOLLOWS = {   # what "auto" depends on, in the order in which it is computed
+    "partition": {"task", "partition", "distribute"},
+    "local": {"task", "local", "net", "partition", "distribute", "rounds"},
+}
 MIGRATIONS: dict[int, Any] = {}   # version -> a function from that version's dictionary to the next one's
 
 
@@ -147,7 +150,8 @@ class Experiment(Spec):
     It holds everything that determines the results. The device and the executor are arguments of `fl.run`. The argument
     `method` takes `fl.FedProx(mu=0.1)` or another named method, a recipe's `.method` or an `fl.Method`, and fills the
     slots that belong to a method. The data, model, partition, sampling, optimiser and privacy are the setting.
-    By default, the partition and the optimiser's `epochs` and `batch` are "auto": `automatic` has their values.
+    By default, the partition and the optimiser's `lr`, `epochs`, `batch` and `weight_decay` are "auto": `automatic`
+    has their values.
 
     Raises:
         BadInput: If a value is invalid or two parts are incompatible. The message names each field and the fix.
@@ -245,9 +249,9 @@ class Experiment(Spec):
 
     @model_validator(mode="after")
     def _automatic_values(self, info):
-        """After an edit, the context is the set of edited slots. Other automatic values keep their saved numbers."""
-        for name, inputs in FOLLOWS.items():
-            if not isinstance(info.context, set) or inputs & info.context:
+        """After an edit, the context is the set of slots to compute. Other automatic values keep their numbers."""
+        for name in FOLLOWS:
+            if not isinstance(info.context, set) or name in info.context:
                 vars(self)[name] = resolve(self, name)
         return self
 

@@ -9,8 +9,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from ..core.errors import BadInput
-from ..core.spec.auto import AUTO, S, auto_names, auto_values, with_auto, with_computed
-from ..core.spec.part import Spec
+from ..core.spec.auto import AUTO, S, auto_names, auto_values, has_flag, with_auto, with_computed
+from ..core.spec.part import OMIT_DEFAULT, Spec
+from ..parts.local.base import Local
+from .changes import OPTIMISER
 
 if TYPE_CHECKING:
     from .experiment import Experiment
@@ -26,11 +28,16 @@ def with_saved_auto(spec: S, saved: Any, prefix: str = "") -> S:
     """A loaded spec in which the fields that match the entry `saved` are "auto" again."""
     if not isinstance(saved, dict):
         raise BadInput(f'{AUTO} = {saved!r:.60} must map paths to values, as in {{"local.epochs": 1}}; or remove it')
-    if not any(path.startswith(prefix) for path in saved):
+    if not any(auto_values(spec)) and not any(path.startswith(prefix) for path in saved):
         return spec
+    if isinstance(spec, Local) and f"{prefix}{OPTIMISER}.lr" in saved and dict(spec).get(OPTIMISER, ...) is None:
+        # It was stored only for its chosen weight decay of zero, and validation took it for plain SGD.
+        spec = with_computed(spec, **{OPTIMISER: with_auto(spec.optimiser_in_force, ())})
     names = {name for name, value in spec if prefix + name in saved and saved[prefix + name] == _plain(value)}
     parts = {name: with_saved_auto(part, saved, f"{prefix}{name}.") for name, part in spec if isinstance(part, Spec)}
-    return with_auto(with_computed(spec, **parts), names | auto_names(spec))
+    # A field that the JSON lacks is "auto" too, unless it is one that is left out at its default number.
+    absent = {name for name in auto_names(spec) if not has_flag(type(spec).model_fields[name], *OMIT_DEFAULT)}
+    return with_auto(with_computed(spec, **parts), names | absent)
 
 
 def _plain(value: Any) -> Any:

@@ -23,6 +23,7 @@ from ..engine.federation_record import federation_record
 from ..engine.plan import Plan, begin
 from ..engine.privacy_record import BRANCH, PrivacyRecord
 from ..engine.round import Driver
+from ..experiments.editing import continued
 from ..experiments.experiment import Experiment
 from .session import folder_for, placed
 from .store import event_log
@@ -128,7 +129,7 @@ def with_changes(parent: Run, round: int, changes: Mapping[str, Any], device: st
         with suppress(BadInput):   # `create` says why a run cannot continue
             resized = with_same_noise if changes["rounds"] in range(base.rounds) else extended
             base = resized(base, changes["rounds"], events)   # keeps the noise of a target epsilon
-    return lineage, Experiment.changed(base, **changes) if changes else base   # never a recipe's former setting
+    return lineage, continued(base, changes) if changes else base
 
 
 def create(lineage: Lineage, round: int, new: Experiment, out: str | Path | None, by: str | None = None,

@@ -14,6 +14,7 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from ..compat.former_optimiser import specs_with_fixed_rate, with_former_optimiser
 from ..compat.full_text import full_text
 from ..compat.sweep_edits import specs_without_auto, with_stored_setting, with_stored_values
 from ..compat.sweep_split import (
@@ -128,6 +129,7 @@ class Grid:
         root = None if out is None else Path(out).expanduser()
         older = earlier_experiments(root) if root else []
         stored = specs_without_auto([root] if root else [])
+        with_fixed_rate = specs_with_fixed_rate([root] if root else [])
         experiment = with_stored_setting(experiment, axes, stored)
         experiment = without_varied_method(experiment, axes)
         methods, tune = axes.get(METHOD, {}), [*tune]
@@ -139,7 +141,8 @@ class Grid:
             with blaming(names):
                 cells[names] = marked = _cell(experiment, each, methods.values(), executor, device)
                 if root:
-                    cells[names], marked = _as_stored(marked, experiment, each, root, names, tune, older, stored)
+                    cells[names], marked = _as_stored(marked, experiment, each, root, names, tune, older, stored,
+                                                      with_fixed_rate)
                 if methods:
                     marks[names] = _marks(experiment, each, marked, methods.values(), tune)
                 elif removed_slots(experiment, each, cells[names]):
@@ -322,18 +325,21 @@ def _marks(e: Experiment, changes: Mapping[str, Any], cell: Experiment, methods:
 
 
 def _as_stored(cell: Experiment, experiment: Experiment, changes: dict[str, Any], out: Path, names: Names,
-               tuned: Collection[str], older: Collection[Experiment],
-               stored: Collection[Experiment]) -> tuple[Experiment, Experiment]:
+               tuned: Collection[str], older: Collection[Experiment], stored: Collection[Experiment],
+               with_fixed_rate: Collection[Experiment]) -> tuple[Experiment, Experiment]:
     """A combination as an earlier version began it, if `out` has such runs (`older`).
 
-    The second result is for its marks. It has today's samples and clients, since all rows get the stored ones alike.
+    The second result is for its marks. It has today's data and defaults, since all rows get the stored ones alike.
     """
     folder = Path(*map(slug, names))
     folders = out / folder, out / FOLDER / folder
     own = specs_without_auto(folders if stored else ())
 
     def on_stored_data(e: Experiment) -> Experiment:
-        e = with_stored_values(with_stored_split(e, out), changes, own, stored)
+        e = with_stored_split(e, out)
+        if with_fixed_rate:
+            e = with_former_optimiser(e, specs_with_fixed_rate(folders) or with_fixed_rate)
+        e = with_stored_values(e, changes, own, stored)
         return with_stored_clients(e, changes, folders, older)
 
     if has_earlier_public_samples(cell, folders):
@@ -354,7 +360,7 @@ def _as_stored(cell: Experiment, experiment: Experiment, changes: dict[str, Any]
     slots = ", ".join(slot for slot, value in cell if value != getattr(earlier, slot))
     warnings.warn(f"{' with '.join(names)} continues as an earlier version stored it, which differs from today's "
                   f"in {slots}; choose a new folder for out to train that", stacklevel=4)
-    alike = [slot for slot in ("task", "partition") if getattr(earlier, slot) == getattr(restored, slot)]
+    alike = [slot for slot in ("task", "partition", "local") if getattr(earlier, slot) == getattr(restored, slot)]
     return earlier, earlier.model_copy(update={slot: getattr(cell, slot) for slot in alike})
 
 

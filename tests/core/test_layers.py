@@ -17,12 +17,14 @@ LAYERS = ("core", "drawing", "readers", "disparity", "parts", "experiments", "en
 # Each module of compat/ imports, and is imported, as if it were in the layer that it serves.
 COMPAT = {
     "__init__": "core",
+    "earlier_adamw": "core",
     "earlier_custom_parts": "runs",
     "earlier_gaps": "disparity",
     "earlier_scores": "core",
     "earlier_tables": "readers",
     "earlier_texts": "readers",
     "former_default": "core",
+    "former_optimiser": "studies",
     "full_text": "core",
     "former_partitions": "experiments",
     "legacy": "parts",

@@ -44,7 +44,7 @@ COMPOSITIONS = {
 @pytest.mark.cases(1)
 @pytest.mark.parametrize("changes", COMPOSITIONS.values(), ids=COMPOSITIONS)
 def test_functions_compose_like_the_built_in_parts(some, changes, tmp_path):
-    e = some(local=fl.SGD(), precision="float64", schedule=fl.Lockstep())
+    e = some(local=fl.SGD(epochs=1), precision="float64", schedule=fl.Lockstep())
     built_in = fl.run(e.changed(**changes), tmp_path / "built-in")
     own = fl.run(e.changed(**{"local": sgd, "aggregate": mean} | changes), tmp_path / "own")
     torch.testing.assert_close(own.tensor("model"), built_in.tensor("model"), atol=1e-9, rtol=0)

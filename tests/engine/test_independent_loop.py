@@ -125,7 +125,7 @@ def experiment(net=MLP[0], method="fedavg", clients=7, asked=4, **local):
     return fl.Experiment(
         task=DIGITS, net=net, partition=fl.Dirichlet(clients=clients, alpha=0.3), rounds=ROUNDS, seed=11,
         schedule=fl.Lockstep(sampler=fl.Fixed(m=asked)), precision="float64",
-        local=fl.SGD(correct=correct, **{"lr": 0.1, "batch": 16} | local),
+        local=fl.SGD(correct=correct, **{"lr": 0.1, "batch": 16, "epochs": None if "steps" in local else 1} | local),
         aggregate=fl.Mean(weights="uniform" if method == "scaffold" else "samples"),
         evaluate=fl.Evaluation(every=100))
 

@@ -154,7 +154,8 @@ def test_scaffold_and_fednova_with_momentum(method, plain, tmp_path):
 
 @pytest.mark.cases(1)
 @pytest.mark.parametrize("changes", [
-    {"local": fl.AdamW(steps=5, batch=BATCH, clip=0.3)}, {"local": fl.PrivateSGD(batch=4, noise_multiplier=1.0)},
+    {"local": fl.AdamW(steps=5, batch=BATCH, clip=0.3, keep=True)},
+    {"local": fl.PrivateSGD(batch=4, noise_multiplier=1.0)},
     {"local.correct": [fl.Contrastive()], "local.clip": 0.3}, {"fairness": [fl.Reweigh(), fl.ParityPenalty()]},
     {"fairness": fl.QFFL()}, {"attack": fl.LabelFlip(liars=(1,))}, {"personalise": fl.OwnModel(), "local": fl.Adam()},
     {"local": fl.HeadThenBody(), "distribute": fl.KeepLayers(layers=["3.*"])}], ids=lambda changes: ",".join(changes))

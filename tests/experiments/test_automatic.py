@@ -8,6 +8,7 @@ import torch
 from torch.utils.data import DataLoader, TensorDataset
 
 import fedlab_widgets as fl
+from fedlab_widgets.parts.local import auto_rule
 
 
 def arrays(samples=600, **options):
@@ -18,13 +19,13 @@ def arrays(samples=600, **options):
 @pytest.mark.cases("all")
 @pytest.mark.parametrize(
     "local",
-    [fl.SGD(lr=0.1), fl.Adam(), fl.AdamW(epochs="auto"), fl.PrivateSGD(), fl.FedLC(), fl.HeadThenBody()],
+    [fl.SGD(lr=0.1), fl.Adam(), fl.AdamW(), fl.Adam().private(), fl.FedLC(), fl.HeadThenBody()],
     ids=repr,
 )
 def test_every_optimiser_gets_the_epochs_of_the_data(local):
     e = fl.Experiment(task=arrays(), local=local, distribute=fl.KeepLayers(layers=("@head",)))
     assert type(e.local.epochs) is int
-    assert e.automatic == {"partition": fl.IID(), "local.epochs": 10, "local.batch": 32}
+    assert e.automatic.items() >= {"partition": fl.IID(), "local.epochs": 10, "local.batch": 32}.items()
     assert e.changed(task=arrays(2000)).local.optimiser_in_force.epochs == 5
     assert e.changed(**{"local.epochs": e.local.epochs}).changed(task=arrays(2000)).local.epochs == 10
 
@@ -37,7 +38,7 @@ def test_the_batch_size_and_the_clients_follow_data_loaders():
 
 def test_a_saved_spec_keeps_its_numbers_until_the_data_change(monkeypatch):
     text = fl.Experiment(task=arrays()).to_json()
-    monkeypatch.setattr(fl.Arrays, "default_epochs", 7)  # as if a later release had another rule
+    monkeypatch.setattr(auto_rule, "STEPS", 28)  # as if a later release had another rule
     loaded = fl.Experiment.from_json(text)
     assert loaded.to_json() == text
     assert loaded.changed(rounds=50, seed=1).local.epochs == 10
@@ -49,7 +50,8 @@ def test_numbers_that_were_edited_in_the_file_or_saved_without_auto_are_chosen(r
     spec["local"]["epochs"] = 3
     spec["partition"]["clients"] = 4
     e = fl.Experiment.from_json(json.dumps(spec)).changed(task=arrays())
-    assert (e.local.epochs, e.partition.clients, e.automatic) == (3, 4, {"local.batch": 32})
+    assert (e.local.epochs, e.partition.clients) == (3, 4)
+    assert e.automatic == {"local.lr": 0.1, "local.batch": 32, "local.weight_decay": 0}
     refused(lambda: fl.Experiment.from_json(json.dumps(spec | {"auto": True})), "auto")
     del spec["auto"]
     assert fl.Experiment.from_json(json.dumps(spec)).automatic == {}

@@ -204,7 +204,7 @@ def test_a_part_named_in_the_same_call_has_its_fields(changes, due):
 
 @pytest.mark.cases("all")
 @pytest.mark.parametrize("changes, words", [
-    ({"local.lr": 0}, ["local.lr = 0", "above 0", "at most 100", "0.1"]),
+    ({"local.lr": 0}, ["local.lr = 0", "above 0", "at most 100", "auto"]),
     ({"local.lr": "fast"}, ["local.lr = 'fast'", "a number"]),
     ({"local.lr": math.nan}, ["local.lr = nan"]),
     ({"local.lr": math.inf}, ["local.lr = inf"]),

@@ -145,7 +145,7 @@ def test_own_models(compare, name):
 
 @pytest.mark.long
 @pytest.mark.parametrize("changes", [
-    architectures.FUNCTIONS, {"local": fl.AdamW(epochs=1, correct=[fl.Proximal()]), "fairness": fl.TERM()},
+    architectures.FUNCTIONS, {"local": fl.AdamW(epochs=1, correct=[fl.Proximal()], keep=True), "fairness": fl.TERM()},
     {"distribute": fl.KeepLayers(layers=["@norm"])},
     pytest.param({"net": fl.ResNet18(width=2), "rounds": 1}, marks=pytest.mark.slow)],
     ids=["functions", "adam", "fedbn", "resnet"])

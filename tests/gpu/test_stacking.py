@@ -119,7 +119,7 @@ WITH_STATE = {
     "SCAFFOLD": {"local": fl.SGD(batch=4, correct=fl.ControlVariate()), "aggregate": fl.Mean(weights="uniform")},
     "FedBN, kept momentum": {"local": fl.SGD(batch=4, momentum=0.5, keep_momentum=True),
                              "distribute": fl.KeepLayers(layers=["@norm"])},
-    "AdamW": {"local": fl.AdamW(batch=4, steps=3, eps=1e-3, clip=0.5)},
+    "AdamW": {"local": fl.AdamW(batch=4, steps=3, eps=1e-3, clip=0.5, keep=True)},
     "Adam": {"local": fl.Adam(batch=4, eps=1e-3, weight_decay=0.1, correct=fl.Proximal())}}
 
 

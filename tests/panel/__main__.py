@@ -1,138 +1,47 @@
-"""Print how the defaults of privacy, fairness and regression do on ordinary tables: `python -m tests.panel`.
-
-All figures are means over seeds, computed by scikit-learn and Fairlearn from the predictions for the test set.
-"""
+"""Print how the defaults do on real data, with and without DP-SGD: `python -m tests.panel`. See `scores.py`."""
 
 import argparse
 import tempfile
 import warnings
 from contextlib import chdir
+from pathlib import Path
 
-import numpy as np
 import pandas as pd
-import torch
-from fairlearn.metrics import demographic_parity_difference, equalized_odds_difference, true_positive_rate_difference
-from fairlearn.postprocessing import ThresholdOptimizer
-from sklearn import metrics
-from sklearn.base import BaseEstimator
-from sklearn.linear_model import LinearRegression
 
-import fedlab_widgets as fl
-from fedlab_widgets.engine.build_world import cpu_world
+from .cases import groups
+from .scores import PRIVACY, scores
 
-from .tables import TABLES, TUNING
-
-PRIVATE = fl.SGD().private(epsilon=8)
-CONSTRAINTS = {"parity": "demographic_parity", "opportunity": "true_positive_rate_parity", "odds": "equalized_odds"}
-MITIGATIONS = {
-    "thresholds": fl.FairThresholds(),
-    "opportunity thresholds": fl.FairThresholds(gap="opportunity"),
-    "odds thresholds": fl.FairThresholds(gap="odds"),
-    "reweighing": fl.Reweigh(),
-    "FedFB": fl.FairBatch(),
-    "FedFB on rates": fl.FairBatch(signal="rate"),
-    "prices": fl.ParityPrices(),
-    "steering": fl.Steer(),
-}
+NEAR = 0.05
+HARMFUL = -0.1
 
 
-class GivenScores(BaseEstimator):
-    """Hands Fairlearn the scores of a trained model."""
-
-    def fit(self, x, y):
-        return self
-
-    def __sklearn_is_fitted__(self):
-        return True
-
-    def predict(self, x):
-        return x[:, 0]
-
-
-def scores(metric, test, predictions=None):
-    """The task's metric and, for classes, recall and any gaps. Log loss is the model's own, before thresholds."""
-    y, is_own = test.targets, predictions is None
-    predictions = test.predictions if is_own else predictions
-    found = {metric: getattr(metrics, f"{metric}_score")(y, predictions)}
-    if test.probabilities is None:
-        return found
-    found["recall"] = metrics.recall_score(y, predictions, average="binary" if len(test.labels) == 2 else "macro")
-    found["log loss"] = metrics.log_loss(y, test.probabilities) if is_own else np.nan
-    if len(set(test.groups)) > 1:
-        found["parity gap"] = demographic_parity_difference(y, predictions, sensitive_features=test.groups)
-        found["opportunity gap"] = true_positive_rate_difference(y, predictions, sensitive_features=test.groups)
-        found["odds gap"] = equalized_odds_difference(y, predictions, sensitive_features=test.groups)
-    return found
-
-
-def pooled_training_samples(world):
-    shards = world.shards
-    rows = torch.cat([first + torch.arange(size) for first, size in zip(shards.offsets, shards.train, strict=False)])
-    return shards.x[rows], shards.y[rows].numpy(), np.array(world.data.groups)[shards.group[rows]]
-
-
-def least_squares(run):
-    world = cpu_world(run.experiment)
-    x, y, _ = pooled_training_samples(world)
-    return {"r2": LinearRegression().fit(x.numpy(), y).score(world.data.test_x.numpy(), world.data.test_y.numpy())}
-
-
-def pooled_thresholds(run, test, gap):
-    """Fairlearn's predictions with the same model and training samples. It cannot maximise F1."""
-    x, y, groups = pooled_training_samples(cpu_world(run.experiment))
-    objective = "balanced_accuracy_score" if run.metric == "balanced_accuracy" else "accuracy_score"
-    optimiser = ThresholdOptimizer(
-        estimator=GivenScores(), constraints=CONSTRAINTS[gap], objective=objective, prefit=True
-    )
-    optimiser.fit(run.model()(x).softmax(1)[:, 1:].detach().double().numpy(), y, sensitive_features=groups)
-    return optimiser.predict(test.probabilities[:, 1:].astype(float), sensitive_features=test.groups, random_state=0)
-
-
-def results(e, mitigations):
-    """Yield the name and the scores of each row for one seed."""
-
-    def trained(**changes):
-        try:
-            run = fl.run(e.changed(**changes), progress=False, workers=1)
-        except fl.BadInput:
-            return {"refused": 1}
-        return scores(run.metric, run.predict(on="test")) if run.status == "finished" else {"failed": 1}
-
-    plain = fl.run(e, progress=False, workers=1)
-    test = plain.predict(on="test")
-    yield "default", scores(plain.metric, test)
-    if test.probabilities is None:
-        yield "linear model", trained(net=fl.Logistic())
-        yield "least squares", least_squares(plain)
-        return
-    yield "majority class", scores(plain.metric, test, np.full_like(test.targets, np.bincount(test.targets).argmax()))
-    yield "ε = 8", trained(local=PRIVATE)
-    if len(set(test.groups)) < 2:
-        return
-    for name in mitigations:
-        yield f"ε = 8, {name}", trained(local=PRIVATE, fairness=MITIGATIONS[name])
-    for gap in CONSTRAINTS:
-        yield f"{gap}: thresholds", trained(fairness=fl.FairThresholds(gap=gap))
-        yield f"{gap}: Fairlearn", scores(plain.metric, test, pooled_thresholds(plain, test, gap))
+def report(cases, seeds):
+    """Print each case's means over the seeds and its lowest score of any run, and then a summary."""
+    runs = pd.DataFrame({(name, seed): scores(case(seed)) for name, case in cases.items() for seed in seeds}).T
+    by_case = runs.groupby(level=0, sort=False)
+    means = by_case.mean()
+    score = means["score"]
+    means["score", "lowest"] = by_case.min()["score"][[*PRIVACY]].min(axis=1)
+    print(means.round(3).to_string(na_rep="–"))
+    print("Medians:", score.median().round(2).to_dict())
+    is_near = score.default >= score.linear - NEAR
+    print(f"At most {NEAR} below the linear model: {is_near.sum()} of {score.linear.count()}")
+    print(f"Below {HARMFUL}:", (score[[*PRIVACY]] < HARMFUL).sum().to_dict(), flush=True)
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--tables", nargs="+", choices=TABLES, default=TABLES)
-    parser.add_argument("--seeds", nargs="+", type=int, default=[1, 2, 3])
-    parser.add_argument("--mitigations", nargs="*", choices=MITIGATIONS, default=MITIGATIONS)
+    parser.add_argument("--groups", nargs="+", choices=groups(), default=groups())
+    parser.add_argument("--seeds", nargs="+", type=int, default=[1, 2, 3, 4, 5])
+    parser.add_argument("--photos", type=lambda path: Path(path).resolve(), help="a folder with a subfolder per class")
     options = parser.parse_args()
-    for name in options.tables:
-        evaluation = fl.Evaluation(every=30, record_updates=False, readings=[fl.Accuracy()])
-        e = fl.Experiment(task=TABLES[name](), evaluate=evaluation)
-        rows = [row for seed in options.seeds for row in results(e.changed(seed=seed), options.mitigations)]
-        labels, values = zip(*rows, strict=True)
-        means = pd.DataFrame(values, index=labels).groupby(level=0, sort=False).mean()
-        print(f"\n{name}{' (used for tuning)' if name in TUNING else ''}")
-        print(means.round(3).to_string(na_rep="–"), flush=True)
+    cases = groups(options.photos)
+    for group in options.groups:
+        print(f"\n{group}")
+        with tempfile.TemporaryDirectory() as folder, chdir(folder):
+            report(cases[group], options.seeds)
 
 
 if __name__ == "__main__":
-    warnings.simplefilter("ignore", UserWarning)
-    with tempfile.TemporaryDirectory() as folder, chdir(folder):
-        main()
+    warnings.simplefilter("ignore")
+    main()

@@ -95,11 +95,9 @@ def test_a_small_table_comes_close_to_pooled_logistic_regression(name, tmp_path)
         e = fl.Experiment(task=fl.from_frame(train.assign(y=y_train), "y", test=test.assign(y=y_test)), seed=seed,
                           evaluate=fl.Evaluation(**QUIET))
         models = (fl.run(e, tmp_path / f"{seed}", progress=False),
-                  fl.run(e.changed(local=fl.SGD(epochs=1)), tmp_path / f"{seed}-one-epoch", progress=False),
                   make_pipeline(StandardScaler(), LogisticRegression(max_iter=500)).fit(train, y_train))
         scores.append([100 * balanced_accuracy_score(y_test, model.predict(test)) for model in models])
-    default, one_epoch, pooled = np.mean(scores, 0)
-    print(f"\n| {name} | {len(x):,} | {one_epoch:.1f} | {default:.1f} | {pooled:.1f} |")
+    default, pooled = np.mean(scores, 0)
     assert default > pooled - 3
 
 
@@ -114,10 +112,11 @@ def test_only_automatic_epochs_follow_the_table():
                 default.changed(task=task).changed(task=fl.Digits()).changed(task=task)]
     assert [e.local.epochs for e in followed] == [20] * len(followed)
     regression = fl.from_frame(datasets.load_diabetes(as_frame=True).frame, "target", kind="regression")
+    assert fl.Experiment(task=regression).local.epochs == 20
     kept = [fl.Experiment(task=task, local=fl.SGD(epochs=1)), fl.Experiment(local=fl.SGD(epochs=1)).changed(task=task),
             default.changed(task=task, **{"local.epochs": 1}), fl.Experiment(task=task).changed(method=Own()),
             fl.Experiment.from_json(fl.Experiment(task=task, local=fl.SGD(epochs=1)).to_json()),
-            fl.Experiment(task=task).changed(task=fl.Digits()), fl.Experiment(task=regression)]
+            fl.Experiment(task=task).changed(task=fl.Digits())]
     assert [e.local.epochs for e in kept] == [1] * len(kept)
 
 
@@ -136,7 +135,7 @@ def test_exported_code_keeps_the_epochs(local):
     (0.2, False, "mean_client"), (0.0, False, "accuracy"), (0.2, True, "accuracy")])
 def test_the_best_model_is_chosen_on_validation_samples_if_there_are_any(validation, saved_earlier, column, some,
                                                                          tmp_path):
-    e = some(local=fl.SGD(lr=1.0), rounds=8,
+    e = some(local=fl.SGD(lr=1.0, epochs=1), rounds=8,
              evaluate=fl.Evaluation(keep_best=True, validation=validation, readings=(fl.Accuracy(),)))
     spec = json.loads(e.to_json())
     if saved_earlier:

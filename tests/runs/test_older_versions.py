@@ -218,6 +218,7 @@ def test_a_run_of_a_later_release_opens_as_it_was(scripts, unpacked, name):
         if not (name.startswith("0.5") and run.experiment.name == "fedper"):   # its recipe then named the layer "3.*"
             # Code that states no noise now gets the default target epsilon.
             code = then["code"].replace("PrivateSGD(", "PrivateSGD(epsilon=None, ")
+            code = code.replace("AdamW(", "AdamW(steps=30, keep=True, ")   # it now has the defaults of Adam
             assert dict(with_former_default(built(code, scripts[LATER]))) == dict(run.experiment)
         if name >= "0.6":   # the JSON has not changed since
             assert json.loads(run.experiment.to_json()) == json.loads(Path(folder, "spec.json").read_text("utf-8"))

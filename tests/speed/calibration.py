@@ -11,7 +11,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.cli.bench.private import round_times
 from fedlab_widgets.engine.build_world import cpu_world
 
-from ..panel.tables import rare
+from .rare_outcomes import rare
 
 EPSILONS = (2.9, 3.1, 3.2)  # they differ, since an account is cached
 

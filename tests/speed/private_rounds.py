@@ -10,7 +10,7 @@ from torch import nn
 import fedlab_widgets as fl
 from fedlab_widgets.cli.bench.private import round_times
 
-from ..panel.tables import with_positives
+from .rare_outcomes import with_positives
 
 REPEATS = 10
 

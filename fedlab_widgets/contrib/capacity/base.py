@@ -93,12 +93,12 @@ class PartialTraining(fl.HoldsOptimiser):
     widths: tuple[Annotated[float, Field(gt=0, le=1)], ...] = Field(
         (1.0, 0.5, 0.25), min_length=1, max_length=10_000,
         description="fraction of each hidden layer that a client can afford; clients 0, 1, ... take these in turn")
-    lr: float = Field(0.1, gt=0, le=100, description="learning rate")
+    lr: float = _like_sgd("lr")
     epochs: int | None = _like_sgd("epochs")
     steps: int | None = Field(None, ge=1, le=100_000, description="local steps per round, instead of epochs")
     batch: int | None = _like_sgd("batch")
     momentum: float = Field(0.0, ge=0, lt=1, description="momentum factor")
-    weight_decay: float = Field(0.0, ge=0, le=10, description="weight decay (L2 penalty)")
+    weight_decay: float = _like_sgd("weight_decay")
     clip: float | None = Field(None, gt=0, description="maximum gradient norm; no clipping if empty")
     lr_decay: float = Field(1.0, gt=0, le=1, description="factor applied to the learning rate after every round")
 

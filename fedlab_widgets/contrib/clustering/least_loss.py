@@ -40,7 +40,7 @@ class LeastLoss(HoldsOptimiser):
     heeds_fairness = True
     chooses: ClassVar = True   # one of the branches
 
-    lr: float = Field(0.1, gt=0, le=100, description="learning rate")
+    lr: float = auto_field(0.1, gt=0, le=100, description="learning rate")
     epochs: int = auto_field(1, ge=1, le=1000, description="local epochs per round")
     batch: int | None = auto_field(32, ge=1, le=1_000_000,
                                    description="batch size; if empty, all of the client's samples")

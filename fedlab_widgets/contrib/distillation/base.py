@@ -38,7 +38,7 @@ class Distillation(ServerStep):
     updates_buffers = False
     sends_answers = True
 
-    lr: float = Field(0.1, gt=0, le=100, description="learning rate")
+    lr: float = auto_field(0.1, gt=0, le=100, description="learning rate")
     epochs: int = auto_field(1, ge=1, le=1000, description="local epochs on the client's own samples per round")
     batch: int | None = auto_field(32, ge=1, le=1_000_000, description="batch size; if empty, all samples")
     temperature: float = Field(2.0, ge=0.1, le=100,

@@ -14,7 +14,7 @@ from .offsite import Offsite
 # Six clients, a novel each; windows are short and far apart, since every reading is of two nets.
 enter = partial(
     group("text"), task=Austen(context=16, stride=120), partition=ByGroup(clients=6, skew=1.0),
-    distribute=FrozenOnce(), local=AdamW(lr=0.005, steps=8, schedule="linear", lr_end=0.1),
+    distribute=FrozenOnce(), local=AdamW(lr=0.005, steps=8, keep=True, schedule="linear", lr_end=0.1),
     evaluate=Evaluation(every=2, readings=(Accuracy(),)), rounds=10)
 
 enter(

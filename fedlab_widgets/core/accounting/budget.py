@@ -11,6 +11,7 @@ import math
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from enum import Enum
+from functools import lru_cache
 from typing import NamedTuple
 
 from .accountant import HOPELESS, LEAST_NOISE, Everyone, Ledger
@@ -63,6 +64,7 @@ class StatisticsNoise:
         return {demand.name: StatisticsNoise(((demand, z),)) for demand, z in self.multipliers}
 
 
+@lru_cache(maxsize=64)
 def single_release(epsilon: float, delta: float) -> float:
     """The noise multiplier of one Gaussian mechanism that spends epsilon, which is limited to a useful range."""
     from dp_accounting import get_sigma_gaussian

@@ -117,7 +117,8 @@ def with_target(workloads: tuple[Workload, ...], participations: tuple[int, ...]
 
     left, multipliers, correction = once**-2 - statistics.cost(max(participations)), dict[int, float](), 1.0
     for level in _levels(workloads):
-        guess, worst = max((_approximate(work.rate, work.steps * rounds[work], left), work) for work in level)
+        guess, worst = max((approximate_multiplier(work.rate, work.steps * rounds[work], left), work)
+                           for work in level)
         start = guess * correction
         tolerance = UNEVEN_TOLERANCE if multipliers and min(participations) < max(participations) else TOLERANCE
         if is_quick:   # one size usually decides, so the search over all only has to confirm it
@@ -132,8 +133,8 @@ def _in_all(workloads: Iterable[Workload], rounds: int) -> list[tuple[float, int
     return [(work.rate, work.steps * rounds) for work in workloads]
 
 
-def _approximate(rate: float, steps: int, cost: float) -> float:
-    """The noise multiplier by the central limit theorem of Gaussian DP. It is no bound, and only starts the search."""
+def approximate_multiplier(rate: float, steps: float, cost: float) -> float:
+    """The noise multiplier by the central limit theorem of Gaussian DP. It is an estimate, and no bound."""
     return math.log1p(cost / (rate**2 * steps)) ** -0.5
 
 

@@ -18,23 +18,28 @@ AUTO_NAMES = "_auto"  # the key of these fields' names, in a spec's `vars` and i
 S = TypeVar("S", bound=BaseModel)
 
 
-def auto_field(default: Any, **options: Any) -> Any:
+def auto_field(default: Any, json_schema_extra: dict[str, Any] | None = None, **options: Any) -> Any:
     """Declare a field that accepts "auto", and has it by default unless `default` is None.
 
     Outside an experiment, no data can decide the value, so it reads as `default`.
     """
-    return Field(default, json_schema_extra={AUTO: True}, **options)
+    return Field(default, json_schema_extra={AUTO: True, **(json_schema_extra or {})}, **options)
+
+
+def has_flag(field: FieldInfo, flag: str) -> bool:
+    """Whether a field was declared with this key in its `json_schema_extra`."""
+    return isinstance(field.json_schema_extra, dict) and flag in field.json_schema_extra
 
 
 @lru_cache(maxsize=1024)
 def auto_fields(cls: type[BaseModel]) -> frozenset[str]:
     """The fields of a class that accept "auto". A subclass that declares one again has fixed its value."""
-    return frozenset(name for name, field in cls.model_fields.items() if field.json_schema_extra == {AUTO: True})
+    return frozenset(name for name, field in cls.model_fields.items() if has_flag(field, AUTO))
 
 
 def declared_default(field: FieldInfo) -> Any:
     """A field's default as one would write it."""
-    return AUTO if field.json_schema_extra == {AUTO: True} and field.default is not None else field.default
+    return AUTO if has_flag(field, AUTO) and field.default is not None else field.default
 
 
 def written_default(cls: type[BaseModel], name: str) -> Any:

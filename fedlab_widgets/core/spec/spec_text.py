@@ -34,7 +34,7 @@ def non_default_fields(spec: Spec) -> Iterator[tuple[str, Any]]:
     """Yield the name and value of each argument that the constructor needs to make an equal spec.
 
     >>> import fedlab_widgets as fl
-    >>> dict(non_default_fields(fl.SGD(lr=0.1, steps=5)))
+    >>> dict(non_default_fields(fl.SGD(momentum=0, steps=5)))
     {'steps': 5}
     """
     values = {name: value for name, value in vars(spec).items() if name in type(spec).model_fields}

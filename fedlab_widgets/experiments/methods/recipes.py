@@ -129,7 +129,7 @@ def centralised_decay(setting: Experiment) -> dict[str, Any]:
     No average follows the steps of a single client. At a constant rate its last batch, which may hold one sample,
     would decide the result.
     """
-    if setting.local != usual_optimiser(setting.task):
+    if setting.local != usual_optimiser(setting):
         return {}
     decay = DECAY ** (DECAY_ROUNDS / max(setting.rounds, DECAY_ROUNDS))
     return {"local.schedule": "exponential", "local.lr_decay": round(decay, 6)}
@@ -138,7 +138,7 @@ def centralised_decay(setting: Experiment) -> dict[str, Any]:
 def has_centralised_decay(e: Experiment) -> bool:
     """Whether the optimiser is the default with such a decay, which other methods should not inherit."""
     constant = e.local.with_settings(schedule="constant", lr_decay=DEFAULT.local.lr_decay)
-    return dict(e.local).get("schedule") == "exponential" and constant in (usual_optimiser(e.task), DEFAULT.local)
+    return dict(e.local).get("schedule") == "exponential" and constant in (usual_optimiser(e), DEFAULT.local)
 
 
 def has_recipe(e: Experiment, name: str) -> bool:

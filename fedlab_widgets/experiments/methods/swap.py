@@ -191,8 +191,8 @@ def _method_in(changes: Mapping[str, Any], e: Experiment) -> Algorithm:
 
 def _lost(method: Algorithm, setting: Experiment, kept: Experiment) -> Iterator[Problem]:
     for path, now in setting_differences(setting, kept):
-        if path == "local.epochs" and path in setting.automatic and setting.task.default_epochs > 1:
-            continue   # a method's own number replaces a small table's, which nobody chose
+        if _gives_way(setting, kept, path):
+            continue
         text = f"method = {method.label} cannot keep {path} = {value_label(value_at(setting, path))}"
         if loses_privacy(setting, kept, path):
             yield PrivacyProblem(f"{text}, so it would run without that protection", "choose another method, or "
@@ -202,9 +202,16 @@ def _lost(method: Algorithm, setting: Experiment, kept: Experiment) -> Iterator[
                           [{path: now}])
 
 
+def _gives_way(setting: Experiment, kept: Experiment, path: str) -> bool:
+    """Whether a number of the optimiser was computed for the setting, so that the method's may replace it."""
+    if path not in setting.automatic.keys() & {"local.epochs", "local.lr", "local.weight_decay"}:
+        return False
+    return path in kept.automatic or value_at(setting, path) != value_at(DEFAULTS["local"], path.removeprefix("local."))
+
+
 def _default(e: Experiment, slot: str) -> Any:
-    """What a slot holds where nobody has chosen: the optimiser depends on the task."""
-    return usual_optimiser(e.task) if slot == "local" else DEFAULTS[slot]
+    """What a slot holds where nobody has chosen: the optimiser depends on the task and the model."""
+    return usual_optimiser(e) if slot == "local" else DEFAULTS[slot]
 
 
 def _central(e: Experiment) -> bool:

@@ -32,7 +32,7 @@ FS_LLM = "Kuang et al. (2024)"
 def novels(lr: float) -> dict:
     """Six clients, a novel each. The net has yet to learn capitals and marks: loss and text show it, accuracy not."""
     return {"task": Austen(context=16, stride=200), "partition": ByGroup(clients=6, skew=1.0), "rounds": 10,
-            "local": AdamW(lr=lr, steps=8, batch=16, schedule="linear", lr_end=0.1),
+            "local": AdamW(lr=lr, steps=8, batch=16, keep=True, schedule="linear", lr_end=0.1),
             "evaluate": Evaluation(every=2, readings=(Accuracy(), Writing()))}
 
 
@@ -91,7 +91,7 @@ enter(
                  "the transfer to unseen clients. Written from summaries of its abstract and code."),
     task=Digits(), partition=Rotated(turns=4, of=IID(clients=12)), distribute=KeepLayers(layers=(ROUTING,)),
     net=MultiHeadRouting(of=WarmStart(of=MLP(hidden=(64,)), rows=300, steps=200)),
-    local=AdamW(lr=0.01, steps=10, batch=16), rounds=20,
+    local=AdamW(lr=0.01, steps=10, batch=16, keep=True), rounds=20,
 )
 
 enter(
@@ -101,5 +101,5 @@ enter(
                  "text tasks and AdapterFusion baseline are missing."),
     task=Digits(), partition=Distorted(kinds=1, of=IID(clients=12)), distribute=KeepLayers(),
     net=ScaledAdapters(of=WarmStart(of=MLP(hidden=(64,)), rows=100), steps=200),
-    local=AdamW(lr=0.02, steps=5, batch=16), rounds=10,
+    local=AdamW(lr=0.02, steps=5, batch=16, keep=True), rounds=10,
 )

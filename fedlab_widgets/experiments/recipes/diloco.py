@@ -40,6 +40,6 @@ enter(
     "diloco", "Workers take 30 AdamW steps between synchronisations with outer momentum: a thirtieth of the bytes.",
     "Douillard et al. (2023)",
     label="DiLoCo", differences="30 inner steps at a constant learning rate instead of 500 with a schedule.",
-    **NOVELS, **OUTER, local=AdamW(lr=3e-3, steps=30, batch=16),
+    **NOVELS, **OUTER, local=AdamW(lr=3e-3, steps=30, batch=16, keep=True),
     evaluate=Evaluation(every=2, clients=2, readings=READINGS), rounds=10,
 )

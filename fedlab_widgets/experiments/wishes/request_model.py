@@ -90,7 +90,7 @@ class RequestModel:
             net={"part": "lora", "of": {"part": "hugging_face", "path": base}, "rank": 8, "alpha": 16},
             partition={"part": "iid", "clients": 1}, evaluate={"every": 5, "readings": ["accuracy"]},
             local={"part": "adam_w", "lr": 2e-3, "steps": 12, "batch": 3, "schedule": "linear", "lr_end": 0.2,
-                   "clip": 1.0})
+                   "clip": 1.0, "keep": True})
 
     def answers(self, requests: Sequence[str], timeout: float = 600.0) -> list[str]:
         """Answer requests in batches, with greedy decoding.

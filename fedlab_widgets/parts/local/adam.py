@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from pydantic import Field
 
-from ...core.spec.auto import auto_field
 from ...core.spec.part import part
 from .adamw import AdamW
 
@@ -22,10 +21,7 @@ class Adam(AdamW):
     when = "where a model trains poorly with SGD, as recurrent and attention models often do"
     decoupled = False
 
-    epochs: int | None = auto_field(1, ge=1, le=1000, description="local epochs per round")
-    steps: int | None = Field(None, ge=1, le=100_000, description="local steps per round, instead of epochs")
     weight_decay: float = Field(0.0, ge=0, le=10, description="L2 penalty on the weights")
-    keep: bool = Field(False, description="keep the moment estimates between rounds instead of resetting them")
 
     def phrase(self) -> str:
         return f"{self.phrase_of_steps()}, with moments {'kept between rounds' if self.keep else 'reset every round'}"

@@ -13,6 +13,7 @@ from ...core.spec.part import inserted
 from ...core.text import listed
 from ...core.types import Cohort, Memory, Stop, Table, Tamper
 from ...core.world import World
+from .auto_rule import ADAM_RATE
 from .corrected import Corrections
 from .flat_loop import FlatRound
 from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
@@ -26,7 +27,7 @@ class Adam(Optimiser):
 
     decoupled: ClassVar[bool] = True   # whether weight decay shrinks the weights (AdamW) or joins the gradient (Adam)
 
-    lr: float = Field(1e-3, gt=0, le=10, description="learning rate")
+    lr: float = Field(ADAM_RATE, gt=0, le=10, description="learning rate")
     steps: int = Field(30, ge=1, le=100_000, description="local steps per round, regardless of client size")
     batch: int | None = auto_field(32, ge=1, le=1_000_000,
                                    description="batch size; if empty, all of the client's samples")

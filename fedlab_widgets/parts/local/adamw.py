@@ -1,12 +1,17 @@
 
-from pydantic import Field
+from typing import Any
 
+from pydantic import Field, model_validator
+
+from ...compat.earlier_adamw import restore_diloco_defaults, with_former_steps
+from ...core.imports import is_parts_module
 from ...core.spec.auto import auto_field
 from ...core.spec.part import part, slots
 from ...core.spec.problem import Problem
 from ...core.types import Memory
 from ..correct.base import Correct
 from .adam_loop import Adam
+from .auto_rule import for_adam
 from .flat_loop import FlatRound
 from .plain_loop import client_by_client
 from .stacked_loop import StackedRound
@@ -15,12 +20,13 @@ from .weighted_loop import WeightedRound
 
 @part
 class AdamW(Adam):
-    """Train each client with AdamW, keeping its moment estimates between rounds (DiLoCo).
+    """Train each client with AdamW: Adam with decoupled weight decay.
 
     Maps weights [C, P] to trained weights [C, P] and sends their difference. Each client reshuffles its samples every
     epoch. Steps equal those of `torch.optim.AdamW`, with bias correction by the client's total step count. The moments
     [P] and the step count never leave the client: they are not averaged and, with `keep`, not reset when it starts from
-    a new model. Corrections such as FedProx modify the gradient.
+    a new model, as in DiLoCo. Corrections such as FedProx modify the gradient. In language modelling, a round has 30
+    steps unless `epochs` or `steps` is set.
 
     Raises BadInput if a field is out of range.
 
@@ -35,10 +41,24 @@ class AdamW(Adam):
     when = "when workers synchronise rarely, and for transformers"
     alternatives = (("epochs", "steps"),)
 
-    steps: int | None = Field(30, ge=1, le=100_000, description="local steps per round, regardless of client size")
-    epochs: int | None = auto_field(None, ge=1, le=1000, description="local epochs per round, instead of steps")
-    keep: bool = Field(True, description="keep the moment estimates between rounds instead of resetting them")
+    steps: int | None = auto_field(None, ge=1, le=100_000, description="local steps per round, instead of epochs")
+    epochs: int | None = auto_field(1, ge=1, le=1000, description="local epochs per round")
+    keep: bool = Field(False, description="keep the moment estimates between rounds instead of resetting them")
     correct: slots(Correct) = Field((), description="corrections for client drift")
+
+    @classmethod
+    def __pydantic_init_subclass__(cls, **options: Any) -> None:
+        super().__pydantic_init_subclass__(**options)
+        if AdamW in cls.__bases__ and not is_parts_module(cls.__module__):
+            restore_diloco_defaults(cls)
+
+    @model_validator(mode="before")
+    @classmethod
+    def _with_former_steps(cls, fields: Any) -> Any:
+        return with_former_steps(fields) if cls is AdamW else fields
+
+    def _automatic_settings(self, e: Any) -> dict[str, Any]:
+        return for_adam(super()._automatic_settings(e), e)
 
     def misfits(self, e):
         for correct in self.correct:
@@ -67,5 +87,5 @@ class AdamW(Adam):
         return [f"the updates of Adam{'W' * self.decoupled} (moments {moments})", *decay, *super()._step_phrases()]
 
     def phrase(self):
-        moments = "each client kept between rounds" if self.keep else "were reset every round"
-        return f"{self.phrase_of_steps()}, with moments that {moments} (DiLoCo, Douillard et al., 2023)"
+        kept = "each client kept between rounds (DiLoCo, Douillard et al., 2023)"
+        return f"{self.phrase_of_steps()}, with moments that {kept if self.keep else 'were reset every round'}"

@@ -17,6 +17,7 @@ from ...core.spec.part import Part
 from ...core.types import Cohort, Kind, Memory, Space, State, Stop, Tamper, Trained
 from ...core.world import World
 from ..correct.base import Correct
+from .auto_rule import automatic_settings
 
 POLL = 8   # steps between two calls of `stop`
 
@@ -48,7 +49,7 @@ class Local(LegacyLocal):
 
     @model_validator(mode="after")
     def _auto_like_optimiser(self) -> Self:
-        """A method's epochs and batch size are automatic if those of the optimiser that it holds are."""
+        """A method's settings are automatic if those of the optimiser that it holds are."""
         held = vars(self).get(self.holds_setting)
         return self if held is None else set_auto(self, auto_names(held))
 
@@ -86,6 +87,15 @@ class Local(LegacyLocal):
     def is_whole_method(self) -> bool:
         """Whether `Experiment.method` is this part itself, as for an `fl.Method`, and not a named method around it."""
         return bool(self.holds_setting or self.method_parts)
+
+    @property
+    def _takes_weight_decay(self) -> bool:
+        """Whether it can train with the weight decay that "auto" gives to SGD."""
+        return not (self.has_own_steps or self.needs_columns)
+
+    def _automatic_settings(self, e: Any) -> dict[str, Any]:
+        """The values that "auto" stands for in an experiment, by field."""
+        return automatic_settings(self, e)
 
     def trial_problems(self, plan: Any) -> Iterator[str]:
         """Yield a `Problem` for each that only a trial of the training shows."""

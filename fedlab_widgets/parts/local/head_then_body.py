@@ -38,7 +38,7 @@ class HeadThenBody(HoldsOptimiser):
     heeds_fairness = True
     phase_epochs = ("head_epochs",)
 
-    lr: float = Field(0.1, gt=0, le=100, description="learning rate")
+    lr: float = auto_field(0.1, gt=0, le=100, description="learning rate")
     head_epochs: int = Field(2, ge=1, le=1000, description="epochs that train the local layers (head)")
     epochs: int = auto_field(1, ge=1, le=1000, description="subsequent epochs that train the shared layers (body)")
     batch: int | None = auto_field(32, ge=1, le=1_000_000,

@@ -22,6 +22,17 @@ from .sgd import SGD
 BASE, PLAIN_SGD = "local.base_optimiser", SGD()
 
 
+def implied_optimiser(local: Local, **fields: Any) -> SGD:
+    """The plain SGD that a part's own fields describe while it holds no optimiser."""
+    return set_auto(PLAIN_SGD.with_settings(**fields), auto_names(local) | ({"weight_decay"} - fields.keys()))
+
+
+def is_implied(base: Local, implied: SGD) -> bool:
+    """Whether a part need not store an optimiser. It must if "auto" could replace a chosen weight decay of zero."""
+    loses_choice = "lr" in auto_names(base) and "weight_decay" in auto_names(implied) - auto_names(base)
+    return base == implied and not loses_choice
+
+
 @inserted
 class HoldsOptimiser(Local):
     """Base class of parts that train with `base_optimiser`, or else with SGD on their fields in `from_setting`.
@@ -54,17 +65,26 @@ class HoldsOptimiser(Local):
         if "epochs" in values and "steps" not in values:
             values["epochs"] = base.epochs or 1
         vars(self).update(values, base_optimiser=None)
-        if self.optimiser_in_force != base:
+        if not is_implied(base, self.optimiser_in_force):
             vars(self)["base_optimiser"] = base
 
     @property
     def optimiser_in_force(self) -> Any:
         own = {name: getattr(self, name) for name in self.from_setting}
-        return self.base_optimiser or set_auto(PLAIN_SGD.with_settings(**own), auto_names(self))
+        return self.base_optimiser or implied_optimiser(self, **own)
 
     @property
     def is_whole_method(self) -> bool:
         return bool(self.method_parts)
+
+    @property
+    def _needs_plain_sgd(self) -> bool:
+        """Whether a user's subclass of a built-in part has a `train` that was written for plain SGD."""
+        return user_defines(self, "train") and HoldsOptimiser not in type(self).__bases__
+
+    @property
+    def _takes_weight_decay(self) -> bool:
+        return super()._takes_weight_decay and not self._needs_plain_sgd
 
     def with_settings(self, **values: Any) -> Self:
         held = self.base_optimiser and self.base_optimiser.with_settings(**values)
@@ -98,6 +118,6 @@ class HoldsOptimiser(Local):
         elif base.corrections:
             yield Problem(f"{who} trains a part of the model at a time, but corrections apply to the whole model",
                           "remove local.correct", "local.correct", [{"local.correct": ()}])
-        elif user_defines(self, "train") and HoldsOptimiser not in type(self).__bases__:   # written for plain SGD
+        elif self._needs_plain_sgd:
             yield Problem(f"{who} redefines `train`, which may not use {base.phrase()}",
                           f"use SGD with only {', '.join(self.from_setting)}", BASE, [{BASE: None}])

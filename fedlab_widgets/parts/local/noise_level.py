@@ -1,43 +1,98 @@
-"""A warning that a privacy budget is too small for a table. It uses only public values."""
+"""How much noise DP-SGD leaves in each weight, and the automatic settings that keep it tolerable.
+
+It is estimated from the experiment alone, for equally large clients. No privacy guarantee relies on it.
+"""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ...core.spec.problem import Problem
-from .private_weights import private_class_weights
+from ...core.accounting.budget import single_release
+from ...core.accounting.sample_account import approximate_multiplier
+from ...core.errors import BadInput
+from ...core.fast.weighted import WeighsClasses
+from ...core.spec.auto import auto_names
+from ..partition.base import nested
+from .auto_rule import CLIENTS, features_per_sample, rounded, tolerable_noise
 
 if TYPE_CHECKING:
-    from ...engine.plan import Plan
+    from ...experiments.experiment import Experiment
     from .private_sgd import PrivateSGD
 
-# Standard deviations of the noise that a run adds to each weight, whose initial size is usually about 0.1.
-HARMFUL = 0.5
-TOLERABLE = 0.2
+HARMFUL_NOISE = 0.5  # in a weight: predictions are then erratic, whatever the model
+VALID_DECAY = 10.0  # the field's upper limit
 
 
-def accumulated_noise(private: PrivateSGD, plan: Plan) -> float:
-    """The standard deviation of all the noise in a weight of the global model, under SGD and FedAvg."""
-    world = plan.world
-    account = private.account_in(world)
-    sizes, clients = world.protected_counts[world.protected_counts > 0].unique(return_counts=True)
-    total, variance = int(sizes @ clients), 0.0
-    for size, count in zip(sizes.tolist(), clients.tolist(), strict=True):
-        in_step = account.multipliers[size] / min(private.expected_batch, size)
-        variance += count * (size / total * in_step) ** 2 * account.workloads[size].steps
-    squared_rates = sum(private.rate(round, world.rounds) ** 2 for round in range(1, world.rounds + 1))
-    classes = private_class_weights(world)
-    sensitivity = private.clip * (float(classes.per_sample.max()) if classes else 1.0)
-    return sensitivity * math.sqrt(variance * squared_rates / plan.participation.rate) / (1 - private.momentum)
+class _Workload(NamedTuple):
+    """The number of clients, and the average one's samples and steps."""
+
+    clients: int
+    size: float
+    steps_per_round: float
+    steps: float
 
 
-def excessive_noise(private: PrivateSGD, plan: Plan) -> Iterator[Problem]:
-    """The warning, with the learning rate that avoids it. Adam's steps do not grow with the noise."""
-    if private.rule == "sgd" and (noise := accumulated_noise(private, plan)) > HARMFUL:
-        yield Problem(
-            f"local.epsilon = {private.epsilon:g} adds noise of about {noise:.2g} to each weight over the run, which "
-            "usually makes predictions erratic",
-            f"lower local.lr to {private.lr * TOLERABLE / noise:.1g}, or use a larger epsilon",
-        )
+def with_tolerable_noise(settings: dict[str, Any], private: PrivateSGD, e: Experiment) -> dict[str, Any]:
+    """Lower the automatic epochs, and then the learning rate, until the noise is tolerable.
+
+    A chosen learning rate does not change the epochs, so that a sweep over it varies nothing else.
+    """
+    automatic = auto_names(private)
+    if "lr" not in automatic and settings["epochs"] == 1:  # nothing to lower, and the accountant is slow to import
+        return settings
+    trial = private.model_copy(update={name: value for name, value in settings.items() if name in {*automatic, "lr"}})
+    limit = tolerable_noise(e)
+    while "epochs" in automatic and trial.epochs and trial.epochs > 1 and noise_per_weight(trial, e) > limit:
+        trial = trial.model_copy(update={"epochs": trial.epochs - 1})
+    settings = settings | {"epochs": trial.epochs}
+    noise = noise_per_weight(trial, e)
+    if noise <= limit:
+        return settings
+    lr = trial.lr * limit / noise
+    if "weight_decay" in automatic and settings["weight_decay"]:
+        # Over the run, the decay shrinks the weights by exp(-shrinkage). It removes noise too, so steps can be larger.
+        shrinkage = features_per_sample(e.task._sizes(private.protects_persons))
+        lr = min(lr * (1 + shrinkage), trial.lr)
+        settings["weight_decay"] = rounded(min(shrinkage / (lr * _workload(trial, e).steps), VALID_DECAY))
+    return settings | {"lr": rounded(lr)}
+
+
+def noise_per_weight(private: PrivateSGD, e: Experiment) -> float:
+    """The standard deviation of all the noise that a weight of the global model receives, under SGD and FedAvg."""
+    clients, size, steps_per_round, steps = _workload(private, e)
+    batch = min(private.expected_batch, size)
+    multiplier = private.noise_multiplier or 0.0
+    if private.epsilon is not None:
+        # If clients are sampled, each needs less noise, but fewer are averaged. The two about cancel.
+        multiplier = approximate_multiplier(batch / size, steps, single_release(private.epsilon, private.delta) ** -2)
+    in_gradient = multiplier * private.clip * _largest_class_weight(e) / batch
+
+    momentum_gain = 1 / (1 - private.momentum)
+    if not private.keep_momentum:
+        momentum_gain = min(momentum_gain, (steps_per_round + 1) / 2)
+    return private.lr * momentum_gain * in_gradient * math.sqrt(steps / clients)
+
+
+def _workload(private: PrivateSGD, e: Experiment) -> _Workload:
+    sizes = e.task._sizes(private.protects_persons)
+    clients = _clients(e) or sizes.clients or CLIENTS
+    size = max(sizes.samples / clients, 1)
+    steps_per_epoch = max(size / private.expected_batch + 0.5, 1)  # it is rounded up, by a half on average
+    steps_per_round = private.steps or (private.epochs or 1) * steps_per_epoch
+    return _Workload(clients, size, steps_per_round, steps_per_round * (private.budget_rounds or e.rounds))
+
+
+def _clients(e: Experiment) -> int | None:
+    """Their number, unless the data define it."""
+    if e.partition.pools:
+        return 1
+    return next(filter(None, (each._stated_count for each in reversed(nested(e.partition)))), None)
+
+
+def _largest_class_weight(e: Experiment) -> float:
+    with suppress(BadInput):  # a saved spec does not hold the loss
+        if isinstance(e.task, WeighsClasses) and (weights := e.task.loss_weights(False) or e.task.loss_weights(True)):
+            return float(weights.per_sample.max())
+    return 1.0

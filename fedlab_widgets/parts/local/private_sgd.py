@@ -15,7 +15,7 @@ from ...core.data.lazy_inputs import LazyInputs
 from ...core.data.persons import NO_IDS
 from ...core.errors import BadInput
 from ...core.notes import Note, PrivacyNote
-from ...core.spec.auto import auto_field
+from ...core.spec.auto import auto_field, auto_names
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import OMIT_DEFAULT, part, slots
 from ...core.spec.problem import Problem, refuse
@@ -28,10 +28,11 @@ from ..fairness.base import Fairness, couples_samples, declares_dp_sgd, sends_st
 from ..fairness.releases import accounts_for_statistics, demands_of
 from ..privatise.clipping import NO_NOISE, OUTSIDE
 from ..shared_scenarios import DIGITS
+from .auto_rule import for_adam
 from .base import POLL
 from .client_batches import ClientLoader
 from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
-from .noise_level import excessive_noise
+from .noise_level import HARMFUL_NOISE, noise_per_weight, with_tolerable_noise
 from .optimiser import Loss, Optimiser
 from .person_loop import PersonRound, WeightedPersonRound
 from .plain_loop import Backward, ClientRound, client_by_client
@@ -59,7 +60,7 @@ class PrivateSGD(Optimiser):
     scored alone. Class weights multiply the clipped gradients, and the largest multiplies the noise; the training loss
     is recorded without them. Corrections such as FedProx, and the `rule` of SGD, Adam or AdamW, then use the noisy
     gradient, which is post-processing and costs no privacy. `optimiser.private(epsilon=3)` returns this part with all
-    of an optimiser's settings.
+    of an optimiser's settings. Under SGD, automatic epochs and `lr` are lowered to bound the noise in each weight.
 
     Neighbouring datasets differ in one sample of one client, and n_k is treated as public. Each client has its own
     epsilon (see `fl.client_epsilons`), which is larger for smaller clients. Since each sample belongs to one client,
@@ -94,9 +95,9 @@ class PrivateSGD(Optimiser):
         changes={"local.epsilon": 3.0, "local.lr": 0.3, "local.clip": 1.0}, baseline={"local.lr": 1.0},
         expect={"accuracy": "lower"})
 
-    lr: float = Field(0.1, gt=0, le=100, description="learning rate")
+    lr: float = auto_field(0.1, gt=0, le=100, description="learning rate")
     epochs: int | None = auto_field(1, ge=1, le=1000, description="expected local epochs per round")
-    steps: int | None = Field(None, ge=1, le=100_000, description="local steps per round, instead of epochs")
+    steps: int | None = auto_field(None, ge=1, le=100_000, description="local steps per round, instead of epochs")
     batch: int | None = auto_field(32, ge=1, le=1_000_000,
                                    description="expected batch size under Poisson sampling; if empty, all samples")
     clip: float = Field(5.0, gt=0, le=1e6, description="clipping norm of per-sample gradients")
@@ -115,8 +116,8 @@ class PrivateSGD(Optimiser):
         "rounds that the noise is calibrated for; all if empty. Extending a run sets it, and spends more than epsilon"))
     rule: Literal["sgd", "adam", "adamw"] = Field("sgd", json_schema_extra=OMIT_DEFAULT,
                                                   description="the optimiser that steps along the noisy gradient")
-    weight_decay: float = Field(0.0, ge=0, le=10, json_schema_extra=OMIT_DEFAULT,
-                                description="weight decay, as that optimiser applies it")
+    weight_decay: float = auto_field(0.0, ge=0, le=10, json_schema_extra=OMIT_DEFAULT,
+                                     description="weight decay, as that optimiser applies it")
     momentum: float = field_of("sgd", "momentum")
     keep_momentum: bool = field_of("sgd", "keep_momentum")
     stragglers: float = field_of("sgd", "stragglers")
@@ -136,6 +137,13 @@ class PrivateSGD(Optimiser):
     @property
     def draws_secret_noise(self) -> bool:
         return self.secret_noise
+
+    def _automatic_settings(self, e: Any) -> dict[str, Any]:
+        settings = super()._automatic_settings(e)
+        if self.rule != "sgd":   # Adam's steps do not grow with the noise
+            return for_adam(settings, e)
+        trains_alone = not (e.distribute.shares_weights or e.distribute.pools or e.local.holds_setting)   # so, no noise
+        return settings if trains_alone else with_tolerable_noise(settings, self, e)
 
     def _units(self, world: World, cohort: Cohort) -> Tensor:
         """The number of samples, or of persons, that each of these clients trains on."""
@@ -322,8 +330,11 @@ class PrivateSGD(Optimiser):
                    f"{1 / int(sizes.max()):.2g}")
         if plan.local_training is not plan.experiment.local:
             yield NOTHING_SENT.text
-        elif self.epsilon is not None:
-            yield from excessive_noise(self, plan)
+        elif self.epsilon is not None and self.rule == "sgd" and "lr" not in auto_names(self):
+            noise = noise_per_weight(self, plan.experiment)
+            if noise > HARMFUL_NOISE:
+                yield Problem(f"with local.lr = {self.lr:g}, the run adds noise of about {noise:.2g} to each weight, "
+                              "which usually makes predictions erratic", 'set local.lr to "auto"')
         if self.protects_persons and self.epochs and self.batch:
             yield Note("local.batch counts persons, so an epoch has fewer steps than with samples; to compare the two, "
                        "set local.steps")

@@ -49,14 +49,14 @@ class SGD(Optimiser):
     heeds_fairness = True
     only_with = Optimiser.only_with | {"keep_momentum": ("momentum", True)}
 
-    lr: float = Field(0.1, gt=0, le=100, description="learning rate")
+    lr: float = auto_field(0.1, gt=0, le=100, description="learning rate")
     epochs: int | None = auto_field(1, ge=1, le=1000, description="local epochs per round")
     steps: int | None = Field(None, ge=1, le=100_000, description="local steps per round, instead of epochs")
     batch: int | None = auto_field(32, ge=1, le=1_000_000,
                                    description="batch size; if empty, all of the client's samples")
     momentum: float = Field(0.0, ge=0, lt=1, description="momentum factor")
     keep_momentum: bool = Field(False, description="keep each client's momentum buffer between rounds")
-    weight_decay: float = Field(0.0, ge=0, le=10, description="weight decay (L2 penalty)")
+    weight_decay: float = auto_field(0.0, ge=0, le=10, description="weight decay (L2 penalty)")
     clip: float | None = Field(None, gt=0, description="maximum gradient norm; no clipping if empty")
     schedule: ScheduleName = "constant"
     lr_end: FinalFactor = 0.0

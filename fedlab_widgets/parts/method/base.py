@@ -17,7 +17,7 @@ from ...core.errors import BadInput
 from ...core.layout import named_tensors
 from ...core.messages import MODEL, Message, Protection
 from ...core.net_kinds import net_of, nets_in
-from ...core.spec.auto import auto_field, auto_names, set_auto
+from ...core.spec.auto import auto_field
 from ...core.spec.bibliography import cited, source_paragraph
 from ...core.spec.data_fields import shown
 from ...core.spec.part import OMIT_DEFAULT, built_in_name, part, slot
@@ -36,6 +36,7 @@ from ..correct.base import Correct
 from ..local.base import Local
 from ..local.client import UNPROTECTED, Client, checked_weights, client_of, returned_metrics
 from ..local.client_batches import ClientBatches, ClientLoader
+from ..local.holds_optimiser import implied_optimiser, is_implied
 from ..local.plain_loop import ClientRound, Train, client_by_client, train_locally
 from ..local.sgd import SGD
 from ..local.unshared import UNSHARED_MODELS
@@ -95,7 +96,7 @@ class Method(Local):
     reads_samples: ClassVar[bool] = False    # whether it uses samples outside one `sgd` per round, as DP-SGD forbids
     has_own_steps: ClassVar[bool] = False    # whether its update rule leaves no place for the setting's optimiser
 
-    lr: float = Field(0.1, gt=0, le=100, description="learning rate")
+    lr: float = auto_field(0.1, gt=0, le=100, description="learning rate")
     epochs: int = auto_field(1, ge=1, le=1000, description="local epochs per round")
     batch: int | None = auto_field(32, ge=1, le=1_000_000,
                                    description="batch size; all of a client's samples when empty")
@@ -222,7 +223,7 @@ class Method(Local):
         values = {"lr": base.lr, "batch": base.batch, "epochs": base.epochs or 1}
         vars(self).update({name: value for name, value in values.items() if name in type(self).model_fields},
                           base_optimiser=None)
-        if self.optimiser_in_force != base:
+        if not is_implied(base, self.optimiser_in_force):
             vars(self)["base_optimiser"] = base
         return self
 
@@ -230,7 +231,7 @@ class Method(Local):
     def optimiser_in_force(self) -> Any:
         read = partial(object.__getattribute__, self)   # not recorded as a hook's use. k-means has no learning rate
         own = {"lr": read("lr") or 0.0, "epochs": read("epochs"), "batch": self.batch}
-        return self.base_optimiser or set_auto(PLAIN_SGD.with_settings(**own), auto_names(self))
+        return self.base_optimiser or implied_optimiser(self, **own)
 
     def with_settings(self, **values: Any) -> Self:
         held = self.base_optimiser and self.base_optimiser.with_settings(**values)

@@ -9,6 +9,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
+from ...core.spec.auto import auto_names
 from ..local.corrected import effective_steps
 from ..local.optimiser import Loss
 from ..local.plain_loop import ClientRound
@@ -84,7 +85,8 @@ class HookCall:
         unused, replaced = {"lr", unit} - self.used, set[str]()
         if self.method.has_own_steps:   # a sweep marks its row anyway, so only values that were set in vain count
             fields = type(self.method).model_fields
-            given = {name for name in unused if getattr(optimiser, name) != fields[name].default}
+            given = {name for name in unused - auto_names(optimiser)
+                     if getattr(optimiser, name) != fields[name].default}
             return given | (unused & {"lr"} if context.lr != optimiser.lr else set()), replaced
         if groups := steps.groups:
             rule = groups_of(optimiser._torch([context.start.detach()], lr=context.lr))[0].rule

@@ -12,6 +12,7 @@ from torch import Tensor
 
 from ...core.errors import BadInput
 from ...core.round_state import RoundContext
+from ...core.spec.auto import written_alike
 from ...core.stages import ModelState, Order, Point, Stage
 from ...core.text import listed
 from ...core.types import Cohort
@@ -157,7 +158,8 @@ def _report_ignored(method: Method, _: None, ctx: RoundContext) -> None:
 
 def _only_computes(method: Method, ctx: RoundContext) -> bool:
     """Whether nobody has chosen an optimiser or changed the model, as in a method that gathers statistics."""
-    return method.optimiser_in_force == SGD() and torch.equal(ctx.run_state.model, ctx.world.flattened(ctx.world.net))
+    is_default = method.optimiser_in_force == SGD() or written_alike(method.optimiser_in_force, SGD())
+    return is_default and torch.equal(ctx.run_state.model, ctx.world.flattened(ctx.world.net))
 
 
 def received_model(ctx: RoundContext, at: int) -> Tensor:

@@ -94,6 +94,11 @@ class Net(Part):
         backbones = (inner.cached_backbone for inner in parts_in(self) if isinstance(inner, Net))
         return next(filter(None, backbones), None)
 
+    @property
+    def _is_dense(self) -> bool:
+        """Whether each unit of its first layer is known to sum all of a sample's inputs, even those of an image."""
+        return any(inner._is_dense for inner in parts_in(self) if isinstance(inner, Net))
+
     def warm(self, module: nn.Module, data: Data) -> None:
         """Modify the module's weights in place before the first round. Torch is already seeded.
 

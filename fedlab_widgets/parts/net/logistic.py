@@ -20,6 +20,10 @@ class Logistic(Net):
 
     single_logit: bool = Field(False, description="for two classes: one output instead of two")
 
+    @property
+    def _is_dense(self) -> bool:
+        return True
+
     def build(self, inputs, outputs):
         if self.single_logit and outputs > 2:
             raise BadInput(f"net.single_logit = True needs two classes, but the task has {outputs}; set it to False")

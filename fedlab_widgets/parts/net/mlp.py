@@ -23,6 +23,10 @@ class MLP(Net):
     hidden: tuple[Annotated[int, Field(ge=1, le=8192)], ...] = Field(
         (64,), min_length=1, max_length=8, description="width of each hidden layer")
 
+    @property
+    def _is_dense(self) -> bool:
+        return True
+
     def build(self, inputs, outputs):
         widths = (inputs.numel(), *self.hidden)
         layers = [layer for a, b in pairwise(widths) for layer in (nn.Linear(a, b), nn.ReLU())]

@@ -56,6 +56,12 @@ class Partition(Part):
     def count(self, data: Data) -> int:
         """Return the number of clients, N."""
 
+    @property
+    def _stated_count(self) -> int | None:
+        """The same number, if its own settings state it."""
+        clients = dict(self).get("clients")
+        return clients if isinstance(clients, int) else None
+
     @abstractmethod
     def assign(self, data: Data, key: Tensor) -> Tensor:
         """Assign each training sample to a client.

@@ -60,6 +60,10 @@ class Indices(Partition):
                            "list of sample indices per client, as in partition=[[0, 1], [5, 7]].")
         return len(self.indices)
 
+    @property
+    def _stated_count(self) -> int:
+        return len(self.indices)
+
     def assign(self, data: Data, key: Tensor) -> Tensor:
         size, names = data.source_size or len(data.y), self.names or range(self.count(data))
         listed = torch.tensor([i for values in self.indices for i in values], dtype=torch.int64)

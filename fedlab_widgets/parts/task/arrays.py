@@ -18,6 +18,7 @@ import torch
 from pydantic import Field, PrivateAttr
 
 from ...core.data.client_data import Data, Unlabelled, held_out_together
+from ...core.data.public_sizes import Sizes, training_size
 from ...core.errors import BadInput
 from ...core.identifiers import alike
 from ...core.spec.keywords import keyword_hints
@@ -33,7 +34,7 @@ from ...readers.report import REPORTS, Report
 from ...readers.unlabelled import is_unlabelled, links, marker_notes
 from . import array_fields, simulated_sites
 from .array_fields import encoded, per_sample
-from .base import NODE, epochs_for_table
+from .base import NODE
 from .held_out_arrays import HeldOutArrays, separate_set, validation_rows, with_validation_samples
 from .noisy_evaluation import noise_notes
 from .objective import Options
@@ -119,11 +120,19 @@ class Arrays(Supervised):
         """Whether the data assign each sample to a client."""
         return bool(self.clients) or has_rows(self) and "client" in _ROWS[self.sha256]
 
-    @property
-    def default_epochs(self) -> int:
-        if self.kind == "classification" and len(self.shape) == 2 and not self.byte_texts:
-            return epochs_for_table(self.shape[0])
-        return 1
+    def _sizes(self, in_persons: bool = False) -> Sizes:
+        if not self.shape:
+            return Sizes()
+        rows = _ROWS.get(self.sha256, {})
+        ids, client = rows.get("ids"), rows.get("client")
+        if in_persons and ids is not None:
+            samples = training_size(len(np.unique(ids)))
+        else:
+            samples = training_size(self.shape[0], self.appended)
+        return Sizes(samples, shape=() if self.byte_texts else self.shape[1:], classes=max(len(self.labels), 2),
+                     clients=len(self.clients) if client is None else int(client.max()) + 1,
+                     is_scaled=schema_of(self) is not None,
+                     adapts_epochs=self.kind in ("classification", "regression", "multilabel"))
 
     @property
     def reader_arguments(self) -> dict[str, str]:

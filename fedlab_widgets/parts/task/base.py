@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from abc import abstractmethod
 from collections.abc import Callable, Hashable, Iterable
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
@@ -13,6 +12,7 @@ from ...compat.legacy import LegacyTask
 from ...core.data.client_data import Data
 from ...core.data.metrics import Metric, default_metrics, named
 from ...core.data.model_io import main_output
+from ...core.data.public_sizes import Sizes
 from ...core.data.targets import widened
 from ...core.errors import BadInput
 from ...core.user_code.user_objects import runs_user_code
@@ -41,19 +41,6 @@ class Batching(NamedTuple):
     def fixed_size(self) -> int | None:
         """The size of every batch, on which a model may rely; None if sizes vary."""
         return self.size if self.drop_last else None
-
-
-def epochs_for_table(rows: int) -> int:
-    """Enough epochs for 20 steps per round, if ten clients train on 64% of the rows in batches of 32.
-
-    With fewer steps, a classifier barely learns a rare class. It depends on the table alone, so that comparing
-    partitions does not change the optimiser.
-
-    >>> epochs_for_table(150), epochs_for_table(2000), epochs_for_table(10_000)
-    (20, 5, 1)
-    """
-    steps_per_epoch = math.ceil(max(rows, 1) / 500)
-    return math.ceil(20 / steps_per_epoch)
 
 
 class OutputSpec(NamedTuple):
@@ -87,8 +74,17 @@ class Task(LegacyTask):
 
     @property
     def default_epochs(self) -> int:
-        """The local epochs that "auto" stands for."""
+        """The local epochs that "auto" stands for, unless they follow from the task's sizes."""
         return 1
+
+    @property
+    def _is_corpus(self) -> bool:
+        """Whether it is a text whose next tokens or characters are predicted."""
+        return False
+
+    def _sizes(self, in_persons: bool = False) -> Sizes:
+        """What is known without loading the data. With `in_persons`, all samples of an ID count as one."""
+        return Sizes()
 
     def decoded(self, x: Any) -> str:
         """The text behind one sample's features, for a client that is opened in the lab; "" if there is none."""

@@ -14,6 +14,7 @@ from pydantic import Field
 
 from ...core.data.client_data import Data
 from ...core.data.lazy_inputs import LazyInputs
+from ...core.data.public_sizes import Sizes, training_size
 from ...core.errors import BadInput
 from ...core.spec.keywords import keyword_hints
 from ...core.spec.part import OMIT_DEFAULT, part
@@ -55,6 +56,18 @@ class Datasets(UserObject, Supervised):
     def batching(self) -> Batching:
         """The number of workers is not a field: it changes no result, so a run may resume with another."""
         return super().batching._replace(workers=self.value.source.workers if self.available else 0)
+
+    def _sizes(self, in_persons: bool = False) -> Sizes:
+        """It keeps one epoch, since each may read and transform every sample again."""
+        if not self.shape or not self.available:
+            return Sizes()
+        ids, client = self.value.keys.get("ids"), self.value.client
+        if in_persons and ids is not None:
+            samples = training_size(len(ids.unique()))
+        else:
+            samples = training_size(self.shape[0], separate_test=self.shape[0] - len(self.value.positions))
+        return Sizes(samples, shape=self.shape[1:], classes=max(len(self.labels), 2),
+                     clients=0 if client is None else int(client.max()) + 1)
 
     @property
     def captured(self) -> str:

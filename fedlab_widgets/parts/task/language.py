@@ -70,6 +70,10 @@ class TextTask(Classification):
         raise NotImplementedError
 
     @property
+    def _is_corpus(self) -> bool:
+        return self.models_language
+
+    @property
     def by_cross_entropy(self) -> bool:
         return not self.models_language and type(self).loss is TextTask.loss
 

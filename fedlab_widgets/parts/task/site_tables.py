@@ -13,6 +13,7 @@ from pydantic import Field, NonNegativeInt
 from ...core.data.client_data import Data, Shards
 from ...core.data.metrics import Metric
 from ...core.data.persons import NO_IDS
+from ...core.data.public_sizes import Sizes, training_size
 from ...core.data.withheld import Withheld
 from ...core.errors import BadInput
 from ...core.notes import Note
@@ -22,7 +23,7 @@ from ...core.spec.spec_text import Call
 from ...core.text import listed
 from ...core.world import World
 from ...readers.tables.declared_schema import Scale, Schema
-from .base import Classification, epochs_for_table
+from .base import Classification
 from .noisy_evaluation import noise_notes, noise_problems
 from .site_parts import unsupported
 from .supervised import Supervised
@@ -119,9 +120,12 @@ class SiteTables(Classification):
     def favourable(self) -> int | None:
         return self.table.favourable_index if self.table else None
 
-    @property
-    def default_epochs(self) -> int:
-        return epochs_for_table(sum(map(sum, (*self.counts, *self.test_counts)))) if self.labels else 1
+    def _sizes(self, in_persons: bool = False) -> Sizes:
+        if self.table is None:
+            return Sizes()
+        counts = self.persons if in_persons else (*self.counts, *self.test_counts)
+        return Sizes(training_size(sum(map(sum, counts))), shape=(len(self.table.features),),
+                     classes=max(len(self.labels), 2), clients=len(self.clients), is_scaled=True, adapts_epochs=True)
 
     def _as_call(self) -> Call:
         return Call(type(self).__name__, [f"title={self.title!r}", f"clients={self.clients!r}", "..."])

@@ -6,6 +6,7 @@ from contextlib import suppress
 from textwrap import shorten
 
 from ...core.errors import BadInput
+from ...experiments.automatic import automatic_changes
 from ...experiments.editing import edit
 from ...experiments.experiment import Experiment
 from ...experiments.methods.algorithm import as_method
@@ -42,6 +43,10 @@ def changed_settings(before: Record, after: Record) -> dict[str, tuple[str, str]
 
 def _changed_fields(first: Experiment, second: Experiment) -> dict[str, tuple[str, str]]:
     found = {}
+    followed = {
+        path: (f"{before:g} (auto)", f"{after:g} (auto)")
+        for path, (before, after) in automatic_changes(first, second).items()
+    }
     # A named method is one change, however many parts it brings.
     with suppress(BadInput):
         old, new = as_method(first.method), as_method(second.method)
@@ -60,7 +65,7 @@ def _changed_fields(first: Experiment, second: Experiment) -> dict[str, tuple[st
     if "local" in paths and (switched := _switched_dp_sgd(first, second)):
         found |= switched
         paths.remove("local")
-    return found | {path: (_text(first, path), _text(second, path)) for path in paths}
+    return found | {path: (_text(first, path), _text(second, path)) for path in paths} | followed
 
 
 def _switched_dp_sgd(first: Experiment, second: Experiment) -> dict[str, tuple[str, str]]:

@@ -31,6 +31,14 @@ CALLED = {"lr": "learning rate", "noise_multiplier": "noise", "lam": "lambda", "
           "encode": "codec", "net": "model", "task": "data"}
 
 
+class _AutoCount(int):
+    """A setting's integer that "auto" stands for."""
+
+
+class _AutoNumber(float):
+    """The same for any other number."""
+
+
 def settings(spec: Mapping[str, Any]) -> dict[str, Any]:
     """A spec by dotted paths, as they are given to `Experiment.changed`; liars are there where nobody lies too.
 
@@ -45,6 +53,9 @@ def settings(spec: Mapping[str, Any]) -> dict[str, Any]:
     if "attack" in found and found["attack"] is None:
         found["attack.liars"] = None
         del found["attack"]
+    for path, value in spec[AUTO].items() if isinstance(spec.get(AUTO), dict) else ():
+        if isinstance(value, (int, float)) and found.get(path) == value:
+            found[path] = _AutoCount(value) if isinstance(value, int) else _AutoNumber(value)
     return found
 
 
@@ -94,6 +105,14 @@ def differing(runs: Sequence[Settings]) -> list[str]:
                   key=lambda path: order.get(path.split(".")[0], 99))
 
 
+def differing_choices(runs: Sequence[Settings]) -> list[str]:
+    """The same without the automatic numbers, which only follow from the others, unless nothing else differs."""
+    paths = differing(runs)
+    chosen = [path for path in paths
+              if any(path in run and not isinstance(run[path], (_AutoCount, _AutoNumber)) for run in runs)]
+    return chosen or paths
+
+
 def hashable(value: Any) -> Any:
     return value if isinstance(value, (str, int, float, type(None))) else json.dumps(value)   # lists within lists
 
@@ -109,7 +128,7 @@ def names(runs: Sequence[Settings], apart: Iterable[str] = ()) -> list[str]:
     >>> names([one, one | {"aggregate": "median"}, {"name": "fedavg", "aggregate": "mean", "attack.liars": None}])
     ['mean, 2 malicious clients', 'median, 2 malicious clients', 'no attack']
     """
-    paths = [path for path in differing(runs) if path.split(".")[0] not in apart]
+    paths = [path for path in differing_choices(runs) if path.split(".")[0] not in apart]
     paths.sort(key=_rank)
     rows = [tuple(hashable(run.get(path, "")) for path in paths) for run in runs]
     twins: list[set[str]] = [set() for _ in runs]

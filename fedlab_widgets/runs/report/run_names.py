@@ -16,7 +16,7 @@ from ...drawing.short_names import elided
 from ...experiments import labels
 from ...experiments.experiment import Experiment
 from ...experiments.labels.setting_texts import setting_text
-from .differences import Settings, differing, hashable, other_is_given, recipe_settings, settings
+from .differences import Settings, differing_choices, hashable, other_is_given, recipe_settings, settings
 
 WIDTH = 40
 # A choice comes before those that tend to follow from it, and all parts come before their fields.
@@ -65,7 +65,7 @@ def line_styles(colours: Sequence[int], most: int) -> list[int]:
 def short_names(runs: Sequence[Settings], apart: Collection[str] = (), most: int = WIDTH) -> list[str]:
     """The names of runs by their stored settings, not yet numbered. `apart` are slots that are shown elsewhere."""
     runs = [{"attack": None, **run, "name": method_name(run)} for run in runs]
-    paths = sorted((path for path in differing(runs) if path.partition(".")[0] not in apart), key=_rank)
+    paths = sorted((path for path in differing_choices(runs) if path.partition(".")[0] not in apart), key=_rank)
     full: list[list[str]] = [[] for _ in runs]   # the paths that split the runs until each is alone
     groups = [[*range(len(runs))]]
     for path in paths:

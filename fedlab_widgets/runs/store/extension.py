@@ -11,6 +11,7 @@ from ...core.errors import BadInput
 from ...core.events import Event, Started, Stopped
 from ...core.spec.part import parts_in
 from ...engine.carry_over import with_budget_rounds
+from ...experiments.editing import continued
 from ...experiments.experiment import Experiment
 from ...parts.fairness.releases import demands_of, releases_of
 from .placement import last_settings
@@ -60,4 +61,4 @@ def with_same_noise(experiment: Experiment, rounds: int, events: Sequence[Event]
         if rounds > e.rounds:
             warnings.warn(f"privatise.epsilon = {target:g} was the budget for {e.rounds} rounds; the noise multiplier "
                           f"stays at {noise:.4g}, so further rounds spend more than that", stacklevel=4)
-    return e.changed(**changes)
+    return continued(e, changes)

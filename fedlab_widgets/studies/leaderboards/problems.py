@@ -8,7 +8,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from ...compat.revisions import REVISION
 from ...core.errors import BadInput
 from ...experiments.experiment import Evaluation, Experiment
 from ...experiments.standard_settings import SETTINGS
@@ -18,6 +17,7 @@ from ...parts.evaluate.accuracy import Accuracy
 from ...parts.evaluate.gaps import Gaps
 from ...runs.report.run_metrics import Metric
 
+RESULTS_REVISION = 9   # the last revision of training that changed these problems' results beyond rounding
 STORED_SEEDS, FIRST_SEEDS = 10, 3   # of a baseline, and of an entry by default. They count from 1; tuning uses another
 ACCURACY = Metric("accuracy", "Test accuracy", "%", True)
 RATES = (0.01, 0.03, 0.1, 0.3, 1.0)
@@ -74,7 +74,7 @@ class Challenge:
     def edition(self) -> str:
         """A digest of the setting. It names the folder of the runs, since those of another edition cannot be reused."""
         specs = [self.experiment, *self.attacks.values()]
-        return digest([REVISION, *(spec.model_dump(mode="json") for spec in specs)])
+        return digest([RESULTS_REVISION, *(spec.model_dump(mode="json") for spec in specs)])
 
 
 def digest(terms: Any) -> str:

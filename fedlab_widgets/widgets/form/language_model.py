@@ -10,7 +10,7 @@ from ...experiments.supplied import is_supplied, supplied_in
 from ...parts.task.base import Task
 
 LORA = {"part": "lora", "rank": 8, "alpha": 16}
-ADAMW = {"part": "adam_w", "lr": 1e-3, "steps": 8, "batch": 4}
+ADAMW = {"part": "adam_w", "lr": 1e-3, "steps": 8, "batch": 4, "keep": True}
 
 
 def following(e: Experiment, changes: dict[str, Any]) -> dict[str, Any]:

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from platformdirs import user_state_path
 from pydantic import BaseModel
 
+from ...compat.former_optimiser import former_spec
 from ...core.errors import BadInput
 from ...core.events import Started
 from ...core.files import write_whole
@@ -54,14 +55,18 @@ class EarlierSession:
 
     def __init__(self, lab: Lab, initial: Experiment) -> None:
         self._lab, self._folder = lab, Path(lab.out or "runs").expanduser().resolve()
-        key = hashlib.sha256(ascii((str(self._folder), lab.name, initial.to_json())).encode()).hexdigest()[:16]
-        self._file = user_state_path("fedlab-widgets", appauthor=False) / "labs" / f"{key}.json"
+        self._file = self._file_of(initial.to_json())
         self._earlier = Session()
         self._noted: object = None
         self.is_wanted = False
         with suppress(OSError, ValueError):  # the runs can still be opened under Compare
             if self._folder.exists():
-                self._earlier = Session.model_validate_json(self._file.read_bytes())
+                file = self._file if self._file.exists() else self._file_of(former_spec(initial))
+                self._earlier = Session.model_validate_json(file.read_bytes())
+
+    def _file_of(self, spec: str) -> Path:
+        key = hashlib.sha256(ascii((str(self._folder), self._lab.name, spec)).encode()).hexdigest()[:16]
+        return user_state_path("fedlab-widgets", appauthor=False) / "labs" / f"{key}.json"
 
     @property
     def offer(self) -> str:

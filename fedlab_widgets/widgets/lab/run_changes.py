@@ -10,6 +10,8 @@ from ...core.errors import BadInput
 from ...core.language import numerals, translate, translate_label
 from ...core.spec.part import Part
 from ...experiments import labels
+from ...experiments.automatic import automatic_changes
+from ...experiments.changes import OPTIMISER
 from ...experiments.editing import replace
 from ...experiments.experiment import Experiment
 from ...experiments.labels.setting_texts import setting_text
@@ -85,7 +87,8 @@ def relation(former: Experiment, e: Experiment, former_branches: Sequence[int] =
     keys = tuple(change.key for change in found)
     for_groups = "fairness" in keys and any(part.fair_between == "groups" for each in (former, e)
                                             for part in remedies(each).values())
-    return Relation(text, keys, len(found) + midway, for_groups, _cause(former, e))
+    cause = " ".join(filter(None, (_cause(former, e), _automatic_numbers(former, e))))
+    return Relation(text, keys, len(found) + midway, for_groups, cause)
 
 
 def changes(former: Experiment, e: Experiment) -> list[Change]:
@@ -112,7 +115,7 @@ def _beneath_dp_sgd(former: Experiment, e: Experiment, named: Sequence[str]) -> 
         return []
     former = former.model_copy(update={"local": plain_before or former.local})
     e = e.model_copy(update={"local": plain_now or e.local})
-    known = {*named, "local.clip"} - {"local"}   # clipping belongs to DP-SGD
+    known = {*named, *automatic_changes(former, e), "local.clip"} - {"local"}   # clipping belongs to DP-SGD
     return [_change(former, e, path) for path in _paths(former, e, "local") if path not in known]
 
 
@@ -200,6 +203,8 @@ def _brief(value: Any) -> str:
 
 def _follows(former: Experiment, e: Experiment, path: str) -> bool:
     """Whether a setting changed because another choice, in one of the two runs, requires its value."""
+    if path.replace(f".{OPTIMISER}", "") in automatic_changes(former, e):
+        return True
     holder, field = _holder(e, path)
     if any(field in names for names in getattr(holder, "alternatives", ())):
         return value_at(e, path) is None   # it gave way to its alternative
@@ -241,6 +246,14 @@ def _holder(e: Experiment, path: str) -> tuple[Any, str]:
         return _holder(e, above)
     owner: Any = value_at(e, above) if above else e
     return (type(owner) if name in type(owner).model_fields else owner.keyword_fields), name
+
+
+def _automatic_numbers(former: Experiment, e: Experiment) -> str:
+    """A sentence on the optimiser's automatic numbers that followed the choices, if any did."""
+    optimiser = type(e.local.optimiser_in_force)
+    texts = [f"{field_texts.short_label(optimiser, path.rpartition('.')[2])} {_brief(before)} → {_brief(after)}"
+             for path, (before, after) in automatic_changes(former, e).items()]
+    return translate("Adjusted automatically: {changes}.", changes="; ".join(texts)) if texts else ""
 
 
 def _cause(former: Experiment, e: Experiment) -> str:

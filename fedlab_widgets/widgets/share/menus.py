@@ -11,7 +11,7 @@ from ...core.language import translate, translate_label
 from ...core.text import without_folders
 from ...experiments.experiment import Experiment
 from ...experiments.labels import method_label, path_label, slot_label
-from ...runs.report.differences import differing, plain, settings
+from ...runs.report.differences import differing_choices, plain, settings
 from ...runs.report.run_names import choice_text, short_names
 from ...runs.run import Run
 from ..kit.field_texts import brief
@@ -54,7 +54,7 @@ def setting_menus(runs: Sequence[Run], titles: Sequence[str]) -> list[Menu]:
     """
     specs = [_settings(run.experiment) for run in runs]
     menus: list[Menu] = []
-    for path in differing(specs):
+    for path in differing_choices(specs):
         values = [json.dumps(spec.get(path)) for spec in specs]
         owners = [menu.chosen for menu in menus if menu.key == "name" or path.startswith(f"{menu.key}.")]
         if owners and path != "seed" and _distinct(*owners, values) == _distinct(*owners):

@@ -143,7 +143,7 @@ def test_on_a_model_of_transformers(kind, lora, tmp_path):
     plain = toy.plan_of(small().changed(net=net)).world
     before = torch.nn.functional.cross_entropy(plain.net(plain.data.test_x).logits, plain.data.test_y).item()
     for i, how in enumerate(({"distil": 5}, {"choose": "clustered", "repeat": True})):
-        e = small(of=fl.Lora(of=net) if lora else net, **how).changed(local=fl.AdamW(lr=0.01, steps=8))
+        e = small(of=fl.Lora(of=net) if lora else net, **how).changed(local=fl.AdamW(lr=0.01, steps=8, keep=True))
         run = fl.run(e, out=tmp_path / str(i), progress=False)
         first, last = (run.history.iloc[at] for at in (0, -1))
         assert last.zero_shot_loss == pytest.approx(before, rel=1e-5)

@@ -21,7 +21,8 @@ X = torch.tensor([[1.0, 2.0]])
 
 def plan_of(net, **changes):
     return toy.plan_of(fl.Experiment(task=toy.tokens(), net=net, partition=fl.IID(clients=3), rounds=1,
-                                     local=fl.AdamW(lr=0.05, steps=3, batch=8, weight_decay=0)).changed(**changes))
+                                     local=fl.AdamW(lr=0.05, steps=3, batch=8, weight_decay=0,
+                                                    keep=True)).changed(**changes))
 
 
 def on_identity(part):

@@ -250,7 +250,7 @@ def test_three_rounds_against_a_plain_loop(method):
     e = fl.Experiment(
         task=DIGITS, net=fl.Logistic(), partition=fl.Dirichlet(clients=6, alpha=0.3), rounds=3, seed=4,
         schedule=fl.Lockstep(sampler=fl.Fixed(m=3)), precision="float64", name=method,
-        local=fl.SGD(lr=0.2, batch=16, correct=correct),
+        local=fl.SGD(lr=0.2, epochs=1, batch=16, correct=correct),
         server=Momentum(lr=0.8, beta=0.9) if method == "fedavgm" else fl.Apply(),
         aggregate=fl.Mean(weights="uniform" if method == "feddyn" else "samples"))
     with one_thread():

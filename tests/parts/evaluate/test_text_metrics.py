@@ -25,7 +25,7 @@ def path(tmp_path_factory):
 
 def experiment(path, texts, test, metrics=fl.TextMetrics(length=8), **changes):
     return fl.Experiment(task=fl.from_texts(texts, tokenizer=path, test=test), net=fl.HuggingFace(path=path),
-                         partition=fl.IID(clients=2), local=fl.AdamW(lr=0.02, steps=10, batch=4), rounds=2,
+                         partition=fl.IID(clients=2), local=fl.AdamW(lr=0.02, steps=10, batch=4, keep=True), rounds=2,
                          evaluate=fl.Evaluation(readings=(fl.Accuracy(), metrics))).changed(**changes)
 
 

@@ -13,7 +13,7 @@ from fedlab_widgets.parts.fairness.equalised_odds import UNCHANGED, equalised
 from fedlab_widgets.parts.fairness.statistic import Sums
 from fedlab_widgets.parts.fairness.threshold_objective import Objective
 
-from ...panel.__main__ import pooled_thresholds
+from ...panel.mitigations import pooled_thresholds
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 ODDS = fl.FairThresholds(gap="odds")

@@ -24,7 +24,8 @@ from fedlab_widgets.parts.local import AdamW, Streaming
 
 pytestmark = pytest.mark.long
 NESTEROV = fl.Momentum(lr=0.7, beta=0.9, nesterov=True)
-BASE = fl.Experiment(task=fl.Digits(), net=fl.MLP(hidden=(6, 5)), partition=fl.IID(clients=2), local=AdamW(steps=2),
+BASE = fl.Experiment(task=fl.Digits(), net=fl.MLP(hidden=(6, 5)), partition=fl.IID(clients=2),
+                     local=AdamW(steps=2, keep=True),
                      aggregate=fl.Mean(weights="uniform"), server=NESTEROV, rounds=4, precision="float64")
 STREAMING = BASE.changed(local=Streaming(steps=4, batch=None, lr=0.01), distribute=Changes(), rounds=5)
 
@@ -81,7 +82,7 @@ def test_decay_is_apart_from_the_gradient_and_who_rests_stays():
 @pytest.mark.parametrize("clip", [None, 0.5])
 def test_it_is_torch_optim_adamw_over_rounds(clip):
     plan = plan_of(BASE, partition=fl.IID(clients=1), server=fl.Apply(), rounds=3,
-                   local=AdamW(steps=5, batch=None, lr=0.02, weight_decay=0.1, clip=clip))
+                   local=AdamW(steps=5, batch=None, lr=0.02, weight_decay=0.1, clip=clip, keep=True))
     world, net = plan.world, copy.deepcopy(plan.world.net).double()
     optimiser = torch.optim.AdamW(net.parameters(), lr=0.02, weight_decay=0.1)
     x, y = (t[:int(world.shards.train[0])] for t in (world.shards.x, world.shards.y))
@@ -106,7 +107,7 @@ def test_moments_that_are_not_kept_make_every_rounds_first_step_a_sign():
     steps = plan.world.layout.real.take(way).abs()
     moved = (steps - 0.01).abs() < 1e-12
     assert bool((moved | (steps == 0)).all()) and bool(moved.any())   # a pixel that is always empty has no gradient
-    kept = plan_of(BASE, local=AdamW(steps=1, batch=None, lr=0.01, weight_decay=0), rounds=2)
+    kept = plan_of(BASE, local=AdamW(steps=1, batch=None, lr=0.01, weight_decay=0, keep=True), rounds=2)
     own = states(kept)[0][2].memory["local"].of(torch.arange(2))
     assert own.own["age"][:, 0].tolist() == [2, 2]
     way = trained(kept, kept.experiment.local, start, own, 3).end - start
@@ -213,7 +214,7 @@ def test_rounds_are_those_of_a_loop_of_plain_pytorch(overlap, mix):
 
 def test_one_fragment_that_overwrites_at_once_is_diloco():
     local = Streaming(fragments=1, overlap=0, mix=0, steps=3)
-    one, other = (states(plan_of(BASE, local=p))[0][-1].model for p in (local, AdamW(steps=3)))
+    one, other = (states(plan_of(BASE, local=p))[0][-1].model for p in (local, AdamW(steps=3, keep=True)))
     assert torch.equal(one, other)
 
 
@@ -336,7 +337,7 @@ def test_streaming_with_central_privacy_spends_on_one_fragment_a_round():
 
 @pytest.mark.slow
 def test_floats_of_four_bits_cost_little_loss():
-    e = BASE.changed(**{"net": fl.MLP(hidden=(32,)), "local": AdamW(steps=10, lr=3e-3), "rounds": 8})
+    e = BASE.changed(**{"net": fl.MLP(hidden=(32,)), "local": AdamW(steps=10, lr=3e-3, keep=True), "rounds": 8})
     whole, short = (fl.run(e.changed(encode=c)).history for c in (fl.Update(), Float4()))
     assert short.loss.iloc[-1] < 1.05 * whole.loss.iloc[-1] and whole.loss.iloc[-1] < 0.6 * whole.loss.iloc[0]
     assert whole.bytes_up.sum() > 7 * short.bytes_up.sum()

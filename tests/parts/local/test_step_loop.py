@@ -281,5 +281,5 @@ def test_streaming_diloco_in_one_fragment_takes_the_same_fair_steps_as_adamw():
     net, settings = seeded(mlp), {"lr": LR, "steps": STEPS, "batch": 4}
     streaming = fl.Streaming(fragments=1, overlap=0, mix=0, **settings)
     ends = [trained(experiment(net, local, fairness=(ByCell(), SmallLogits())), executor)[0] for local, executor in
-            ((fl.AdamW(**settings), None), (streaming, None), (streaming, fl.OneByOne(plain=True)))]
+            ((fl.AdamW(**settings, keep=True), None), (streaming, None), (streaming, fl.OneByOne(plain=True)))]
     torch.testing.assert_close(ends[1:], ends[:1] * 2, rtol=0, atol=1e-10)

@@ -24,7 +24,7 @@ PRIVATE = fl.PrivateSGD(lr=0.2, steps=2, batch=4, noise_multiplier=1.0)
 OPTIMISERS = {
     "momentum": fl.SGD(momentum=0.9, keep_momentum=True, clip=0.3, weight_decay=0.01, schedule="cosine", lr_end=0.2),
     "stragglers": fl.SGD(epochs=3, stragglers=0.7), "steps": fl.SGD(steps=3, batch=8), "adam": fl.Adam(lr=0.01),
-    "adamw": fl.AdamW(lr=0.01, steps=3, correct=fl.Proximal(mu=0.5)),
+    "adamw": fl.AdamW(lr=0.01, steps=3, correct=fl.Proximal(mu=0.5), keep=True),
     "scaffold": fl.SGD(epochs=2, correct=fl.ControlVariate()), "private": PRIVATE}
 BASE = "local.base_optimiser"
 

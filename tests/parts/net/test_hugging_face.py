@@ -61,7 +61,7 @@ def experiment(path, adapter=None, **changes):
     net = fl.HuggingFace(path=str(path))
     return fl.Experiment(
         task=fl.Austen(tokenizer=str(path), context=8, stride=100, common_tokens=20), partition=fl.IID(clients=2),
-        net=adapter(of=net) if adapter else net, local=fl.AdamW(lr=0.01, steps=2, batch=None), rounds=2,
+        net=adapter(of=net) if adapter else net, local=fl.AdamW(lr=0.01, steps=2, batch=None, keep=True), rounds=2,
         evaluate=fl.Evaluation(every=2, readings=(fl.Accuracy(), fl.Writing(length=4)))).changed(**changes)
 
 

@@ -80,7 +80,7 @@ def test_apfl_with_nothing_of_the_model_of_all_is_training_alone(line):
 def test_own_models_learn_by_a_training_that_remembers(line):
     """The first step of AdamW is as long as its step size: 0.1 from 0, towards 0.2 and towards 2. With new moments the
     second round's step is as long again. With kept ones, it is the second step of `torch.optim.Adam`."""
-    adam = fl.AdamW(lr=0.1, steps=1, batch=None, weight_decay=0)
+    adam = fl.AdamW(lr=0.1, steps=1, batch=None, weight_decay=0, keep=True)
     plan = line(local=adam, personalise=fl.Mixture(alpha=1.0))
     assert used(plan, after(plan, 1)[0]) == pytest.approx([0.1, 0.1], abs=1e-6)
     optimiser = torch.optim.Adam([v := torch.zeros(2, dtype=torch.float64)], 0.1)
@@ -98,7 +98,7 @@ def test_kept_moments_resume_and_earlier_runs_continue_without_them(some, tmp_pa
     def personal(run):
         return nn.utils.parameters_to_vector(run.model(client=0).parameters())
 
-    e, ends = some(local=fl.AdamW(steps=2), personalise=part, schedule=fl.Lockstep(), rounds=3), []
+    e, ends = some(local=fl.AdamW(steps=2, keep=True), personalise=part, schedule=fl.Lockstep(), rounds=3), []
     for revision in (3, 4):
         with monkeypatch.context() as patch:
             patch.setattr(session, "world_on", lambda e, *_, at=revision: world_of(e, torch.device("cpu"), at))

@@ -16,7 +16,7 @@ from fedlab_widgets.core.accounting.sampled_gaussian import step_loss
 from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.engine.privacy_record import PrivacyRecord
 from fedlab_widgets.experiments.privacy_choice import without_dp_sgd
-from fedlab_widgets.parts.local.noise_level import accumulated_noise, excessive_noise
+from fedlab_widgets.parts.local.noise_level import noise_per_weight
 from fedlab_widgets.parts.local.private_loop import PrivateRound
 from fedlab_widgets.runs.session import ready
 from fedlab_widgets.widgets.lab.run_changes import relation
@@ -30,7 +30,7 @@ OPTIMISERS = [
     fl.SGD(**WORK, momentum=0.9, correct=fl.Proximal()),
     fl.SGD(**WORK, momentum=0.5, keep_momentum=True),
     fl.Adam(**WORK, lr=0.05, beta1=0.5),
-    fl.AdamW(**WORK, lr=0.05, eps=1e-3),
+    fl.AdamW(**WORK, lr=0.05, eps=1e-3, keep=True),
 ]
 
 
@@ -150,11 +150,12 @@ def test_earlier_runs_and_a_users_sampler_plan_for_all_rounds():
 
 
 def test_the_warning_on_a_small_budget_knows_the_noise_in_the_weights():
-    e = experiment(net=fl.MLP(hidden=(300,)), local=fl.PrivateSGD(epsilon=0.1, steps=2))
+    e = experiment(net=fl.MLP(hidden=(300,)), local=fl.PrivateSGD(lr=0.1, epsilon=0.1, steps=2))
     plan = ready(e, None, "cpu")[0]
     drawn = plan.world.layout.real.take(trained(e)).std().item()
-    assert accumulated_noise(e.local, plan) == pytest.approx(drawn, rel=0.1)
-    assert [*excessive_noise(e.local, plan)] and not [*excessive_noise(e.local.private(lr=0.005), plan)]
+    assert noise_per_weight(e.local, e) == pytest.approx(drawn, rel=0.1)
+    automatic = ready(e.changed(**{"local.lr": "auto"}), None, "cpu")[0]
+    assert len([*e.local.remarks(plan)]) == len([*automatic.experiment.local.remarks(automatic)]) + 1
 
 
 @pytest.mark.long

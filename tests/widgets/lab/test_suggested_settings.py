@@ -56,7 +56,7 @@ def test_the_next_dataset_brings_its_own(screen):
     s = screen(DIGITS)
     s.set(task="points")
     assert s.set(task="unequal_groups").local.lr == 1.0
-    assert s.set(task="text_files").local == fl.AdamW(lr=1e-3, steps=8, batch=4)
+    assert s.set(task="text_files").local == fl.AdamW(lr=1e-3, steps=8, batch=4, keep=True)
 
 
 def test_an_experiment_from_code_keeps_its_values(screen):

@@ -9,6 +9,7 @@ import numpy as np
 from pydantic import Field
 
 from ....core.data.client_data import Data
+from ....core.data.public_sizes import Sizes
 from ....core.spec.part import part
 from ....readers.shipped import _ADULT as COLUMNS
 from ....readers.shipped import _read as read_file
@@ -42,6 +43,9 @@ class AdultAllColumns(Classification):
     encoding: Literal["one-hot", "drop-first", "standardised"] = Field(
         "one-hot", description="how categories become features")
     split: Literal["official", "random", "pooled"] = Field("official", description="which samples are the test set")
+
+    def _sizes(self, in_persons: bool = False) -> Sizes:
+        return Sizes(26_000, shape=(108,))
 
     def load(self) -> Data:
         import pandas as pd  # slow to import

@@ -91,6 +91,10 @@ class Austen(TextTask):
     def models_language(self) -> bool:
         return bool(self.tokenizer) and self.common_tokens is None
 
+    @property
+    def _is_corpus(self) -> bool:
+        return True
+
     def external_files(self) -> dict[str, str]:
         """Fingerprints of what is read from outside the run folder; see `file_fingerprints`."""
         return fingerprint("task.tokenizer", self.tokenizer, "tokenizer")

@@ -8,6 +8,7 @@ import torch
 from pydantic import Field
 
 from ....core.data.client_data import Data
+from ....core.data.public_sizes import Sizes
 from ....core.random import seeds
 from ....core.spec.part import part
 from ....readers.shipped import _read
@@ -37,6 +38,9 @@ class Counties(Classification):
     min_counties: int = Field(40, ge=10, le=120, title="minimum counties",
                               description="states with fewer counties are left out")
     seed: int = Field(0, ge=0, le=2**53 - 1, description="seed of the test split, independent of the experiment's seed")
+
+    def _sizes(self, in_persons: bool = False) -> Sizes:
+        return Sizes(1800, shape=(15, 4), classes=3, clients=32)
 
     def load(self) -> Data:
         table = [*csv.reader(_read("counties/counties.csv.gz").decode().splitlines()[1:])]

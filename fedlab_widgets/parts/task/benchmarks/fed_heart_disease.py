@@ -8,6 +8,7 @@ from typing import ClassVar
 import numpy as np
 
 from ....core.data.client_data import Data
+from ....core.data.public_sizes import Sizes
 from ....core.spec.part import part
 from ....readers.shipped import _read as read_file
 from ..base import Classification
@@ -35,6 +36,9 @@ class FedHeartDisease(Classification):
     names_clients: ClassVar[bool] = True
     sensitive: ClassVar[str] = "sex"
     good_news = "are predicted to have no heart disease"
+
+    def _sizes(self, in_persons: bool = False) -> Sizes:
+        return Sizes(390, shape=(13,), clients=4)
 
     def load(self) -> Data:
         tables = [np.genfromtxt(io.BytesIO(read_file(f"heart_disease/processed.{name}.data.gz")), delimiter=",")

@@ -8,6 +8,7 @@ import torch
 from pydantic import Field
 
 from ....core.data.client_data import Data
+from ....core.data.public_sizes import Sizes
 from ....core.random import seeds
 from ....core.spec.part import part
 from ..base import Classification
@@ -38,6 +39,9 @@ class SyntheticClients(Classification):
     beta: float = Field(1.0, ge=0, le=100, description="standard deviation of the mean of a client's features")
     clients: int = Field(30, ge=1, le=1000, description="number of clients")
     seed: int = Field(0, ge=0, le=2**53 - 1, description="seed of the generated data, independent of the experiment's")
+
+    def _sizes(self, in_persons: bool = False) -> Sizes:
+        return Sizes(230 * self.clients, shape=(60,), classes=10, clients=self.clients)
 
     def load(self) -> Data:
         xs, ys = zip(*map(self._client, range(self.clients)), strict=True)
@@ -80,6 +84,9 @@ class Cube(Classification):
     names_clients: ClassVar[bool] = True
 
     seed: int = Field(0, ge=0, le=2**53 - 1, description="seed of the generated data, independent of the experiment's")
+
+    def _sizes(self, in_persons: bool = False) -> Sizes:
+        return Sizes(3200, shape=(3,), clients=4)
 
     def load(self) -> Data:
         index = torch.arange((CUBE_CLIENTS + 1) * PER_CLIENT)

@@ -9,6 +9,7 @@ import torch
 from pydantic import Field
 
 from ....core.data.client_data import Data
+from ....core.data.public_sizes import Sizes
 from ....core.errors import BadInput
 from ....core.spec.part import part
 from ....readers.download_sources import PREPARING, Progress, from_hub
@@ -26,6 +27,9 @@ class ImageBenchmark(Downloadable):
     image_shape: ClassVar[tuple[int, int, int]]
     label_columns: ClassVar[tuple[str, ...]] = ("label",)
     client_column: ClassVar[str | None] = None
+
+    def _sizes(self, in_persons: bool = False) -> Sizes:
+        return Sizes(40_000, shape=self.image_shape, classes=10)   # more classes would change no setting
 
     def prepare(self, progress: Progress, force: bool) -> Prepared:
         paths = from_hub(self.repository, self.files, progress, force)

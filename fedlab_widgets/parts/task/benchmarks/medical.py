@@ -12,6 +12,7 @@ from pydantic import Field
 from torch import Tensor
 
 from ....core.data.client_data import Data
+from ....core.data.public_sizes import Sizes
 from ....core.spec.part import part
 from ....readers.shipped import _read as read_file
 from ..base import Classification, Task
@@ -40,6 +41,9 @@ class HeartDisease(Classification):
     good_news = "are predicted to have no heart disease"
 
     withhold: bool = Field(True, description="exclude the patient's sex from the features")
+
+    def _sizes(self, in_persons: bool = False) -> Sizes:
+        return Sizes(475, shape=(14,), clients=4)
 
     def load(self) -> Data:
         tables = [np.genfromtxt(io.BytesIO(read_file(f"heart_disease/processed.{name}.data.gz")), delimiter=",")
@@ -92,6 +96,9 @@ class Parkinsons(Task):
     def target_std(self) -> tuple[float, ...]:
         columns, test = _recordings()
         return (float(columns[f"{self.score}_UPDRS"][~test].std()),)
+
+    def _sizes(self, in_persons: bool = False) -> Sizes:
+        return Sizes(3800, shape=(18,), clients=42)
 
     def load(self) -> Data:
         columns, test = _recordings()

@@ -9,6 +9,7 @@ import torch
 from pydantic import Field
 
 from ....core.data.client_data import Data
+from ....core.data.public_sizes import Sizes, training_size
 from ....core.random import seeds
 from ....core.spec.part import part
 from ..base import NODE, Classification
@@ -40,6 +41,9 @@ class OpposedCommunities(Classification):
     labels: int = Field(4, ge=2, le=20, description="number of classes")
     seed: int = Field(0, ge=0, le=2**53 - 1,
                       description="seed of the generated data, independent of the experiment's seed")
+
+    def _sizes(self, in_persons: bool = False) -> Sizes:
+        return Sizes(training_size(self.clients * self.nodes), shape=(32,), classes=self.labels, clients=self.clients)
 
     def load(self) -> Data:
         key, rows = seeds.keys(self.seed, "opposed communities", 0, 0), self.clients * self.nodes

@@ -10,6 +10,7 @@ from pydantic import Field
 from torch import Tensor
 
 from ....core.data.client_data import Data
+from ....core.data.public_sizes import Sizes, training_size
 from ....core.random import seeds
 from ....core.spec.part import part
 from ..base import Classification
@@ -43,6 +44,9 @@ class Points(Classification):
     def suggested_settings(self) -> dict[str, Any]:
         # With the defaults, the boundary stays straight, and a small client has a single validation sample.
         return {"task.rows": 10_000, "local.lr": 0.5}
+
+    def _sizes(self, in_persons: bool = False) -> Sizes:
+        return Sizes(training_size(self.rows), shape=(2,))
 
     def load(self) -> Data:
         key = seeds.keys(self.seed, "points", 0, 0)

@@ -41,6 +41,10 @@ class Shakespeare(Downloadable):
     roles: int | None = Field(None, ge=2, description="size of a fixed random sample of roles; empty means all")
     stride: int = Field(CONTEXT + 1, ge=1, le=1000, description="characters from one window to the next; LEAF uses 1")
 
+    @property
+    def _is_corpus(self) -> bool:
+        return True
+
     def prepare(self, progress: Progress, force: bool) -> Prepared:
         import pyarrow as pa
         from pyarrow import csv

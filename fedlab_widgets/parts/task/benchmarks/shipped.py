@@ -7,6 +7,7 @@ import torch
 from pydantic import Field
 
 from ....core.data.client_data import Data
+from ....core.data.public_sizes import Sizes
 from ....core.spec.part import part
 from ....readers import shipped as readers
 from ..base import Classification
@@ -49,6 +50,9 @@ class Adult(Classification):
         "sex", description="the sensitive attribute whose groups are compared; age is binned into four ranges")
     withhold: bool = Field(True, description="exclude the sensitive attribute from the features")
 
+    def _sizes(self, in_persons: bool = False) -> Sizes:
+        return Sizes(26_000, shape=(89,))
+
     def load(self):
         return as_data(readers.read_adult(self.sensitive, self.withhold), self.sensitive, favourable=1)
 
@@ -74,6 +78,9 @@ class Mnist(Classification):
 
     pixels: Literal["standardised", "unit"] = Field(
         "standardised", description="pixel scale: mean 0 and standard deviation 1, or values from 0 to 1")
+
+    def _sizes(self, in_persons: bool = False) -> Sizes:
+        return Sizes(48_000, shape=(1, 28, 28), classes=10)
 
     def load(self):
         data = as_data(readers.read_mnist())
@@ -119,6 +126,9 @@ class Digits(Classification):
     each_pixel: bool = Field(False,
                              description="standardise each pixel separately, so that rarely used edge pixels have the "
                                          "same scale as the others")
+
+    def _sizes(self, in_persons: bool = False) -> Sizes:
+        return Sizes(1150, shape=(1, 8, 8), classes=10)
 
     def load(self):
         data = as_data(readers.read_digits())

@@ -6,6 +6,7 @@ import torch
 from pydantic import Field
 
 from ....core.data.client_data import Data
+from ....core.data.public_sizes import Sizes, training_size
 from ....core.random import seeds
 from ....core.spec.part import part
 from ..base import Classification
@@ -37,6 +38,9 @@ class TwoGaussians(Classification):
     agree: float = Field(0.95, ge=0, le=1, description="probability that a sample's group equals its label")
     seed: int = Field(0, ge=0, le=2**53 - 1,
                       description="seed of the generated data, independent of the experiment's seed")
+
+    def _sizes(self, in_persons: bool = False) -> Sizes:
+        return Sizes(training_size(self.rows), shape=(2,))
 
     def load(self):
         key = seeds.keys(self.seed, "two gaussians", 0, 0)

@@ -6,6 +6,7 @@ import torch
 from pydantic import Field
 
 from ....core.data.client_data import Data
+from ....core.data.public_sizes import KEPT, Sizes
 from ....core.random import seeds
 from ....core.spec.part import part
 from ..base import Classification
@@ -38,6 +39,9 @@ class UnequalGroups(Classification):
     @property
     def suggested_settings(self) -> dict[str, Any]:
         return {"local.lr": 1.0}   # a client's few samples make only one step per round
+
+    def _sizes(self, in_persons: bool = False) -> Sizes:
+        return Sizes(round(KEPT * self.clients * self.rows), shape=(105,), clients=self.clients)
 
     def load(self) -> Data:
         key, first = seeds.keys(self.seed, "unequal groups", 0, 0), 0
