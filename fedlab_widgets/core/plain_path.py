@@ -31,12 +31,7 @@ def objective(world: World, model: nn.Module, x: Any, y: Tensor, share: Tensor |
         share: Weight of each sample [B], or None for the criterion's own reduction.
         beside: Groups [1, B] and the server's message, if a fairness part adds a penalty.
     """
-    if world.mixed:
-        with mixed_precision.autocast(world):
-            outputs = call(model, x)
-        outputs = map_tensors(lambda t: t.to(world.dtype) if t.is_floating_point() else t, outputs)
-    else:
-        outputs = call(model, x)
+    outputs = training_outputs(world, model, x)
     if share is None:
         loss = world.task.batch_loss(outputs, y, world.data)
     else:
@@ -45,6 +40,15 @@ def objective(world: World, model: nn.Module, x: Any, y: Tensor, share: Tensor |
         return loss, loss
     share = loss.new_full((len(y),), 1 / len(y)) if share is None else share
     return loss + world.penalty(y[None], share[None], beside, scores(world, outputs)[None]).sum(), loss
+
+
+def training_outputs(world: World, model: nn.Module, x: Any) -> Any:
+    """What the model returns for a batch, computed in the run's precision."""
+    if not world.mixed:
+        return call(model, x)
+    with mixed_precision.autocast(world):
+        outputs = call(model, x)
+    return map_tensors(lambda t: t.to(world.dtype) if t.is_floating_point() else t, outputs)
 
 
 def backward(world: World, model: nn.Module, x: Any, y: Tensor, share: Tensor | None, beside: Beside | None) -> Tensor:

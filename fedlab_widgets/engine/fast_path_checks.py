@@ -32,6 +32,7 @@ from ..parts.local.weighted_loop import weighted_round
 from .chunk_size import max_chunk
 from .memory_check import values_per_sample
 from .model_probe import BATCH, HOOKS, LARGE, UNBATCHED, Trial
+from .private_stacking import for_private_training
 
 MOST_SIZES = 64
 LARGEST_TRIAL = 256   # samples whose gradients are compared; larger batches are compared by their outputs
@@ -73,7 +74,7 @@ def for_class_weights(world: World, e: Experiment) -> World:
 def for_gpu(world: World, e: Experiment) -> World:
     """The world with a limit on its chunk size and, if it is on the plain path, stacked where that is verified."""
     if world.device.type == "cpu":
-        return world
+        return world if _unstackable_method(e) else for_private_training(world, e)
     batch = max(1, min(e.local.batch_of(world) or world.shards.largest, world.shards.largest))
     activations = batch * values_per_sample(world)
     if world.plain and world.has(Change.GPU_STACKING):

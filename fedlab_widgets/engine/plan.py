@@ -36,6 +36,7 @@ from ..parts.contributions import dropped_stages, side_messages
 from ..parts.encode.update import Update
 from ..parts.fairness.releases import ledger_of
 from ..parts.local.base import Local
+from ..parts.local.coupled_loss import closure_findings, coupling_warnings
 from ..parts.local.unshared import unshared_training
 from ..parts.network.traffic import Traffic
 from ..parts.partition.base import unpooled
@@ -327,9 +328,10 @@ def checked(plan: Plan, stored: bool) -> Plan:
     from .privacy_record import planned_caveats  # which imports this module
 
     e, world, notes = plan.experiment, plan.world, plan.notes
-    found = collected([("net", partial(buffers.incompatibilities, plan)), ("local", partial(_batch_problems, plan)),
-                       ("local", partial(e.local.trial_problems, plan)),
-                       *((path, partial(part.problems_with_data, plan)) for path, part in plan.parts())])
+    with closure_findings() as findings:
+        found = collected([("net", partial(buffers.incompatibilities, plan)), ("local", partial(_batch_problems, plan)),
+                           ("local", partial(e.local.trial_problems, plan)),
+                           *((path, partial(part.problems_with_data, plan)) for path, part in plan.parts())])
     if world.releases and not found:
         from .release_checks import release_problems, release_warnings  # imports parts that other runs do not need
 
@@ -346,6 +348,7 @@ def checked(plan: Plan, stored: bool) -> Plan:
     elif e.adaptation_steps is not None and not len(unseen_clients(plan)):
         notes += ("no evaluation client is unseen and has validation samples, so unseen_client is NaN; raise "
                   "schedule.unseen, evaluate.clients or evaluate.validation",)
+    notes += tuple(coupling_warnings(plan.local_training, world, findings))
     notes += tuple(evaluation_warnings(e))
     Pipeline.of(e)   # refuses stages and messages that cannot work
     notes += tuple(remark for path, part in plan.parts() for remark in warnings_of(part, path, plan))

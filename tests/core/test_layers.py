@@ -20,6 +20,7 @@ COMPAT = {
     "earlier_adamw": "core",
     "earlier_custom_parts": "runs",
     "earlier_gaps": "disparity",
+    "earlier_person_masks": "parts",
     "earlier_scores": "core",
     "earlier_tables": "readers",
     "earlier_texts": "readers",

@@ -29,6 +29,8 @@ def experiment(name, sizes=(22, 13, 7), loss=None, **changes):
 
 
 def way(world):
+    if world.stacking:
+        return "stacked"
     if world.traced:
         return "traced stack" if world.traced.stack else "traced"
     if world.plain:
@@ -49,8 +51,8 @@ def trained(e, executor=None):
 
 def assert_equals_plain(e, expected):
     plan, executor = ready(e, None, "cpu")
-    assert way(plan.world) == expected
-    if expected != "plain":
+    assert way(replace(plan.world, stacking="")) == expected
+    if way(plan.world) != "plain":
         reference = replace(plan, world=plan.world.as_plain("as the reference"))
         assert way(reference.world) == "plain"
         torch.testing.assert_close(one_round(plan, executor), one_round(reference, fl.OneByOne(plain=True)),

@@ -13,6 +13,7 @@ from torch.nn import functional as F
 
 import fedlab_widgets as fl
 from fedlab_widgets.core import plain_path
+from fedlab_widgets.core.fast.sample_masks import drawn
 from fedlab_widgets.core.fast.stacked_module import SeededDropout, StackedModule
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine import fast_path_checks
@@ -20,7 +21,8 @@ from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.local import clipped_gradients
-from fedlab_widgets.parts.local.stacked_loop import mask_generators
+from fedlab_widgets.parts.local.private_loop import step_masks
+from fedlab_widgets.parts.local.task_gradients import TaskGradients
 from fedlab_widgets.runs.session import ready, settings
 
 pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
@@ -255,10 +257,9 @@ def test_private_gradients_are_clipped_one_by_one_with_masks_of_their_own(gpu):
         x, y = world.shards.gather(torch.arange(10).view(2, 5))
         there, keys = torch.tensor([[1.0] * 4 + [0], [1] * 2 + [0] * 3], dtype=torch.float64), torch.tensor([3, 4])
         x[1, 4] = torch.nan   # an empty slot has no effect
-        found = clipped_gradients.clipped_sum_stacked(StackedModule(world), mask_generators(keys, world.device),
-                                                    w, x, y, there, 0.1)[0].cpu()
-        masks = [torch.empty(5, 6, device="cuda").bernoulli_(0.5, generator=generator)
-                 for generator in mask_generators(keys, world.device)]
+        gradients = TaskGradients(world, w[0], None)
+        found = gradients.of_clients(w, (x, y), w.new_ones(2, 5), [4, 2], 0.1, step_masks(world, keys))[0].cpu()
+        masks = drawn(step_masks(world, keys), 0, (5, 6), 0.5, world.device)
         expected = torch.zeros_like(found)
         for client, slot in there.nonzero().tolist():
             model = world.module(w[client], train=True)

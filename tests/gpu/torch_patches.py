@@ -172,7 +172,7 @@ class _Recurrent(torch.autograd.Function):
 
 def _recurrent(function):
     def call(x, *rest):
-        if x.is_cpu:
+        if x.is_cpu or torch._C._are_functorch_transforms_active():   # vmap never reaches cuDNN
             return function(x, *rest)
         packed = isinstance(rest[0], Tensor) and not rest[0].is_floating_point()
         state, weights, *options = rest[packed:]

@@ -11,7 +11,8 @@ from torch import Tensor, nn
 
 from ..layout import Layout
 from ..threads import map_on_idle_cores
-from .conv_net import ConvBlock, ConvNet, Convolution, Layer, Linear, Weights, channels_last, cross_entropy
+from .conv_net import ConvBlock, ConvNet, Convolution, Dropout, Layer, Linear, Weights, channels_last, cross_entropy
+from .sample_masks import SampleMasks, drawn
 
 BLOCK = 80      # samples that go through the model at once, so that their activations stay in the cache ...
 HELD = 2**24    # ... and the values of per-sample gradients that a block may hold
@@ -26,7 +27,8 @@ class _Gradients(NamedTuple):
 
 
 def clipped_gradient(net: ConvNet, layout: Layout, w: Tensor, x: Tensor, y: Tensor, clip: float,
-                     fused: bool = True) -> tuple[Tensor, Tensor]:
+                     fused: bool = True, dropout: SampleMasks | None = None,
+                     factors: Tensor | None = None) -> tuple[Tensor, Tensor]:
     """Clip the gradient of each sample's cross-entropy to norm `clip`, and sum the results.
 
     The blocks depend on the model and the number of samples alone and are added in order, so the number of threads
@@ -40,6 +42,8 @@ def clipped_gradient(net: ConvNet, layout: Layout, w: Tensor, x: Tensor, y: Tens
         y: Class labels [B].
         clip: The maximum norm.
         fused: Whether convolutions may run in the kernel of a `ConvBlock`.
+        dropout: The source of dropout masks, in place of torch's generator.
+        factors: Multiply the clipped gradients, [B].
 
     Returns:
         The summed gradient [P] and the summed loss.
@@ -47,8 +51,7 @@ def clipped_gradient(net: ConvNet, layout: Layout, w: Tensor, x: Tensor, y: Tens
     total, loss, weights, layers = torch.zeros_like(w), w.new_zeros(()), layout.views(w), net.unfused
     if not len(x):
         return total, loss
-    drawn = [net.masks(1, x) for _ in x] if net.is_random else [{}]   # in the order of a loop over the samples
-    masks = {key: torch.cat([each[key] for each in drawn]) for key in drawn[0]}
+    masks = _masks(net, x, dropout) if net.is_random else {}
     held = sum(weights[layer.weight].numel() for layer in layers if isinstance(layer, Convolution))
     count = -(-len(x) // max(1, min(BLOCK, HELD // max(held, 1))))
     if fused:
@@ -59,7 +62,8 @@ def clipped_gradient(net: ConvNet, layout: Layout, w: Tensor, x: Tensor, y: Tens
 
     def block(i: int) -> tuple[Weights, Tensor]:
         some = slice(i * len(x) // count, (i + 1) * len(x) // count)
-        return _block(layers, weights | {key: mask[some] for key, mask in masks.items()}, x[some], y[some], clip)
+        masked = weights | {key: mask[some] for key, mask in masks.items()}
+        return _block(layers, masked, x[some], y[some], clip, 1.0 if factors is None else factors[some])
 
     into = layout.views(total)
     for sums, summed in map_on_idle_cores(block, range(count)):
@@ -69,8 +73,20 @@ def clipped_gradient(net: ConvNet, layout: Layout, w: Tensor, x: Tensor, y: Tens
     return total, loss
 
 
+def _masks(net: ConvNet, x: Tensor, source: SampleMasks | None) -> Weights:
+    if source is None:
+        each = [net.masks(1, x) for _ in x]   # in the order of a loop over the samples
+        return {key: torch.cat([masks[key] for masks in each]) for key in each[0]}
+    masks = {}
+    for call, layer in enumerate(layer for layer in net.layers if isinstance(layer, Dropout)):
+        kept = drawn([source], call, (len(x), *layer.shape), 1 - layer.rate, x.device)[0]
+        masks[layer.key] = kept.to(x.dtype).div_(1 - layer.rate)
+    return masks
+
+
 @torch.no_grad()
-def _block(layers: tuple[Layer, ...], w: Weights, x: Tensor, y: Tensor, clip: float) -> tuple[Weights, Tensor]:
+def _block(layers: tuple[Layer, ...], w: Weights, x: Tensor, y: Tensor, clip: float,
+           scale: Tensor | float) -> tuple[Weights, Tensor]:
     seen: list[Any] = []
     for layer in layers:
         x, kept = layer.forward(w, x)
@@ -100,7 +116,7 @@ def _block(layers: tuple[Layer, ...], w: Weights, x: Tensor, y: Tensor, clip: fl
         else:
             d = layer.back(w, {}, 0.0, kept, d, True)
     norms = torch.stack([each.squares for each in found.values()]).sum(0).sqrt()
-    factors = (clip / norms.clamp(min=1e-30)).clamp(max=1)
+    factors = (clip / norms.clamp(min=1e-30)).clamp(max=1) * scale
     return {name: each.weighted(factors) for name, each in found.items()}, loss
 
 

@@ -20,6 +20,7 @@ from .step_loop import Batch, Training
 
 SPREAD = 4        # standard deviations of the batch size that fit into one pass through the model
 ROOM = 2**16      # sample indices that are drawn at once
+NOISE, MASKS = 1, 2   # folded into the key of a step
 
 
 def wide(batch: int, largest: int) -> int:
@@ -91,7 +92,7 @@ def draw_batches(world: World, ids: Tensor, steps: Tensor, batch: int, width: in
 
 
 def _padded(counts: Tensor, width: int) -> int:
-    return max(1, -(-int(counts.max()) // width)) * width
+    return max(1, -(-max(counts.tolist()) // width)) * width
 
 
 def steps_by_client(run: Training, batch: int, total: Tensor, most: int) -> Iterator[tuple[Tensor, ...]]:
@@ -111,7 +112,7 @@ def steps_by_client(run: Training, batch: int, total: Tensor, most: int) -> Iter
 
 
 def _each_step(run: Training, batch: int, total: Tensor, width: int) -> Iterator[tuple[Tensor, ...]]:
-    """The keys [A], indices and counts of the clients at work in each step. Several steps are drawn at once."""
+    """The keys [A, 2], indices and counts of the clients at work in each step. Several steps are drawn at once."""
     keys, last = run.keys.cpu(), int(total.max())
     window = max(1, ROOM // (len(total) * wide(batch, run.world.shards.largest))) if draws_gaps(run.world) else 1
     for begin in range(0, last, window):
@@ -120,24 +121,24 @@ def _each_step(run: Training, batch: int, total: Tensor, width: int) -> Iterator
         t, who = at_work.nonzero(as_tuple=True)
         steps = seeds.fold(keys[who], begin + t)
         drawn = draw_batches(run.world, run.cohort.ids[who], steps, batch, width)
-        yield from zip(*(each.split(at_work.sum(1).tolist()) for each in (steps, *drawn)), strict=True)
+        uses = seeds.fold(steps[:, None], torch.tensor([NOISE, MASKS]))
+        yield from zip(*(each.split(at_work.sum(1).tolist()) for each in (uses, *drawn)), strict=True)
 
 
 def poisson_steps(run: Training, batch: int, total: Tensor) -> Iterator[Batch]:
     """The steps of clients that take `total` [C] steps, most first, with an expected batch size of `batch`.
 
-    A step's `source` holds its keys [A] and its passes (indices, x, y, there). It has no other samples, so no
-    correction can read them.
+    A step's `source` holds the keys [A, 2] of its noise and dropout masks, and its passes (indices, x, y, there). It
+    has no other samples, so no correction can read them.
     """
     world, shards, tamper = run.world, run.world.shards, run.tamper
     width, alone = wide(min(batch, shards.largest), shards.largest), loads_alone(world)
     who, per_pass = torch.arange(len(total), device=world.device), 1 if alone else width
 
     def passes(rows: Tensor, counts: Tensor) -> Iterator[tuple[Tensor, Any, Any, Tensor]]:
-        used = _padded(counts, per_pass)
-        rows, there = (each.view(len(counts), -1, per_pass).transpose(0, 1)
-                       for each in (rows[:, :used].contiguous(), torch.arange(used) < counts[:, None]))
-        for i, (some, here) in enumerate(zip(upload(rows, world.device), there, strict=True)):
+        for i in range(0, _padded(counts, per_pass), per_pass):
+            some = upload(rows[:, i:i + per_pass], world.device)
+            here = torch.arange(i, i + per_pass) < counts[:, None]
             x, y = shards.gather(some)
             if tamper is not None and alone:   # attacks pick their samples by position in the batch
                 copies = slice(None), [0] * (1 + i % width)

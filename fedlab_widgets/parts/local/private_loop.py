@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import AbstractContextManager, nullcontext
 from functools import cached_property
 from typing import Any
@@ -13,23 +13,23 @@ from torch import Tensor
 from ...compat.revisions import Change
 from ...core.activity import track
 from ...core.data.device_copies import upload
-from ...core.data.model_io import Inputs
-from ...core.fast.stacked_module import StackedModule
+from ...core.fast.sample_masks import SampleMasks
 from ...core.random import rng, secret, seeds
 from ...core.random.noise import normals
 from ...core.types import Beside, Interrupted, Trained
 from ...core.world import World
 from ..fairness.linear_penalty import has_only_prices, total_prices
 from .base import POLL
-from .class_weights import KeepClassWeights
-from .clipped_gradients import TOGETHER, clipped_sum, clipped_sum_stacked, ghost_clipped, sample_by_sample
+from .clipped_gradients import clipped_sum, ghost_clipped, has_fused_sum
 from .flat_loop import FlatRound
-from .poisson_batches import ROOM, poisson_steps, steps_by_client, wide
+from .poisson_batches import NOISE, ROOM, loads_alone, poisson_steps, steps_by_client, wide
 from .private_kernel import PrivateKernel
 from .private_settings import without_noise
 from .private_weights import labels_of, looked_up, private_class_weights, weight_table
-from .stacked_loop import mask_generators
+from .sample_chunks import Samples, indexed
+from .sample_gradients import Masks
 from .step_loop import Batch
+from .task_gradients import TaskGradients
 from .weighted_loop import WeightedRound
 
 NOISE_AT_ONCE = 2**18   # values: few enough to stay in the cache until the kernel reads them
@@ -38,6 +38,13 @@ NOISE_AT_ONCE = 2**18   # values: few enough to stay in the cache until the kern
 def step_noise(world: World, keys: Tensor, count: int, like: Tensor) -> Tensor:
     """Standard normal numbers [S, count] for the keys [S], which secret noise ignores."""
     return (secret.normals if world.has_secret_noise else normals)(keys, count, like)
+
+
+def step_masks(world: World, keys: Tensor) -> Masks:
+    """The dropout masks of a step for the clients' keys [A], which secret noise ignores."""
+    if world.has_secret_noise:
+        keys = secret.bits(keys, 1)[:, 0]
+    return [SampleMasks(key % 2**62, world.device) for key in keys.tolist()]
 
 
 def model_randomness(world: World) -> AbstractContextManager[Any]:
@@ -52,17 +59,16 @@ class PrivateRound(FlatRound):
     fairness parts in `table`, and of the loss in `classes`, so the noise grows with the largest of each.
     """
 
-    loss_has_weights = True   # whether the world's gradients contain the class weights
-    taken = 0                 # steps so far
+    taken = 0   # steps so far
 
     def __init__(self, private: Any, *arguments: Any):
         super().__init__(private, *arguments)
         world = self.world
         self.clip, self.batch = private.clip, private.expected_batch
         self.width = wide(self.batch, world.shards.largest)
+        self.columns = world.layout.real
         self.rule = without_noise(private)
         self.is_bare = not (self.state or private.weight_decay)   # whether a step is just w -= lr * gradient
-        self.module = StackedModule(world) if world.stacking else None
         sizes = private._units(world, self.cohort)
         self.noise = upload(private._noise(world, sizes).to(world.dtype), world.device)[:, None]
         self.table = weight_table(world, self.told)
@@ -84,7 +90,8 @@ class PrivateRound(FlatRound):
         for clients, steps, rows, counts in track(pieces, "training", math.ceil(int(self.total.sum()) / most)):
             if self.stop():
                 raise Interrupted
-            compiled.steps(self, clients, rows, counts, self._weights(clients, rows), self._normals(steps),
+            noise = self._normals(seeds.fold(steps, NOISE))
+            compiled.steps(self, clients, rows, counts, self._weights(clients, rows), noise,
                            self._prices(clients, rows))
         return self.finish()
 
@@ -109,7 +116,7 @@ class PrivateRound(FlatRound):
 
     def _unweighted(self, prices: Tensor, indices: Tensor) -> Tensor:
         """Divide prices [A, B, ...] by the class weights that follow clipping, which are not meant for a penalty."""
-        if self.classes is None or self.loss_has_weights:
+        if self.classes is None:
             return prices
         return prices / self.classes.per_sample[labels_of(self, indices, None), None]
 
@@ -123,7 +130,7 @@ class PrivateRound(FlatRound):
         """The C kernel, if it can compute the clipped gradients from the samples' indices."""
         world = self.world
         changes_loss = self.tamper is not None or not has_only_prices(world) or (self.weighted and self.table is None)
-        if changes_loss or self.module is not None or world.task.at_sites:
+        if changes_loss or world.stacking or world.task.at_sites:
             return None
         return PrivateKernel.of(world, self.w, world.shards.x, world.shards.y, self.width)
 
@@ -133,45 +140,81 @@ class PrivateRound(FlatRound):
         push = self.corrections.push
         return None if push is None else push.to(self.w).expand_as(self.w).contiguous()
 
-    def _normals(self, steps: Tensor) -> Tensor:
-        """The unscaled noise [S, parameters] of the steps with these keys [S]."""
-        return step_noise(self.world, seeds.fold(steps, 1), self.world.layout.real.width, self.w)
+    def _normals(self, keys: Tensor) -> Tensor:
+        """The unscaled noise [S, parameters] for these keys [S]."""
+        return step_noise(self.world, keys, self.columns.width, self.w)
 
     def batches(self) -> Iterator[Batch]:
         return poisson_steps(self, self.batch, self.total)
 
     def gradient(self, batch: Batch) -> tuple[Tensor, Tensor]:
-        world, w, (step, passes) = self.world, self.w[batch.clients], batch.source
-        g = world.layout.real.put(self._normals(step)).mul_(self.noise[batch.clients])
-        generators = []
-        if self.module is not None:
-            keys = secret.bits(step, 1)[:, 0] if world.has_secret_noise else seeds.fold(step, 2)
-            generators = mask_generators(keys, world.device)
-        keeps_weights = world.has(Change.PRIVATE_CLASS_WEIGHTS) and world.plain and not world.traced
-        for indices, x, y, there in passes:
-            weights = self._weights(batch.clients, indices, y)
-            if self.classes is not None and self.loss_has_weights:   # they must not count before clipping too
-                there = there / self.classes.per_sample[labels_of(self, indices, y)].cpu()
-            with KeepClassWeights(self.classes) if keeps_weights else nullcontext():
-                if self.weighted or self.penalised or world.task.at_sites:
-                    summed, losses = self._fair_sum(w, x, y, indices, there, weights)
-                elif self.module is not None:
-                    summed, losses = clipped_sum_stacked(self.module, generators, w, x, y, there, self.clip, weights)
-                else:
-                    summed, losses = clipped_sum(world, w, x, y, there, self.clip, weights)
+        world, w, (keys, passes) = self.world, self.w[batch.clients], batch.source
+        noise_keys, mask_keys = keys.unbind(1)
+        g = self.columns.put(self._normals(noise_keys)).mul_(self.noise[batch.clients])
+        sums = self._fused_sums if self._is_fused else self._general_sums
+        for summed, losses in sums(w, passes, step_masks(world, mask_keys)):
             g += summed
             self.loss[batch.clients] += losses / self.size[batch.clients] * batch.alive
         return w, g
 
+    @cached_property
+    def _is_fused(self) -> bool:
+        """Whether the model's explicit passes compute the clipped gradients."""
+        world = self.world
+        if world.task.at_sites or world.stacking:
+            return False
+        if self.weighted or self.penalised:
+            return world.stack is not None
+        return has_fused_sum(world, self.width)
+
+    @cached_property
+    def _gradients(self) -> TaskGradients:
+        return TaskGradients(self.world, self.w[0], self.classes)
+
+    def _general_sums(self, w: Tensor, passes: Iterable[Any], masks: Masks) -> Iterator[tuple[Tensor, Tensor]]:
+        """The terms of a step's summed gradients [A, P] and losses [A], for any model."""
+        clients = slice(len(w))
+        if loads_alone(self.world):   # then there is one client, and a pass for each sample
+            loaded = (self._arguments(clients, indices, x, y) for indices, x, y, there in passes if there.any())
+            samples = (Samples(*indexed(sample, 0)) for sample in loaded)
+            yield indexed(self._gradients.of_client(w[0], samples, self.clip, masks), None)
+            return
+        for indices, x, y, there in passes:
+            arguments, weights = self._arguments(clients, indices, x, y)
+            counts = there.count_nonzero(1).tolist()
+            yield self._gradients.of_clients(w, arguments, weights, counts, self.clip, masks)
+
+    def _arguments(self, clients: Any, indices: Tensor, x: Any, y: Any) -> tuple[tuple[Any, ...], Tensor]:
+        """The arguments [A, B, ...] of the loss in `TaskGradients`, and the samples' weights [A, B] after clipping."""
+        ones = self.w.new_ones(indices.shape)
+        weights = self._weights(clients, indices, y)
+        if weights is None and not (self.weighted or self.penalised):
+            return (x, y), ones
+        weights = ones if weights is None else weights
+        share = weights if self.world.protects_persons else ones   # a person's mean is a weighted one
+        if self.classes is not None:   # the loss contains them too
+            share = share / self.classes.per_sample[labels_of(self, indices, y)]
+        told = self.told[clients]
+        share = self._shares(share, indices, told)
+        if not self.penalised:
+            return (x, y, share), weights
+        return (x, y, share, self.world.shards.group[indices], told[:, None].expand(*indices.shape, -1)), weights
+
+    def _fused_sums(self, w: Tensor, passes: Iterable[Any], masks: Masks) -> Iterator[tuple[Tensor, Tensor]]:
+        """Like `_general_sums`, by explicit passes."""
+        for indices, x, y, there in passes:
+            weights = self._weights(slice(len(w)), indices, y)
+            if self.weighted or self.penalised:
+                yield self._fair_sum(w, x, y, indices, there, weights)
+            else:
+                yield clipped_sum(self.world, w, x, y, there, self.clip, weights, masks)
+
     def _fair_sum(self, w: Tensor, x: Any, y: Any, indices: Tensor, there: Tensor,
                   weights: Tensor | None) -> tuple[Tensor, Tensor]:
-        """Like `clipped_sum`, with the weights and penalties of fairness parts."""
+        """Like `clipped_sum`, for linear layers with the weights and penalties of fairness parts."""
         world, clip, stack = self.world, self.clip, self.world.stack
+        assert stack is not None
         told = self._unweighted(self.told[:len(w), None].expand(*indices.shape, -1), indices)
-        if stack is None or world.task.at_sites or not world.has(Change.FAST_DP_SGD):
-            labelled = Inputs((y, indices, told))
-            with model_randomness(world):
-                return sample_by_sample(self._fair_gradient, TOGETHER, w, x, labelled, there, clip, weights)
         share = self._shares(upload(there, w.device), indices, told[:, 0])
 
         def penalty(outputs: Tensor) -> Tensor:   # every sample as a batch of its own
@@ -184,15 +227,6 @@ class PrivateRound(FlatRound):
     def _shares(self, there: Tensor, indices: Tensor, told: Tensor) -> Tensor:
         """The samples' weights before clipping."""
         return self.world.sample_weights(there, indices, told) if self.table is None else there
-
-    def _fair_gradient(self, w: Tensor, x: Any, labelled: Inputs, there: Tensor) -> tuple[Tensor, Tensor]:
-        """The gradients of single samples, or of persons, each with its own weights and penalty."""
-        world, (y, indices, told) = self.world, labelled.value
-        beside = Beside(world.shards.group[indices], told[:, 0]) if self.penalised else None
-        g, losses = world.gradient(w, x, y, self._shares(there, indices, told[:, 0]), beside)
-        if world.task.at_sites:   # a server could craft weights for which one sample overflows, and so escapes clipping
-            g.nan_to_num_(0.0, 0.0, 0.0)
-        return g.masked_fill_((there == 0).all(1, keepdim=True), 0), losses
 
     def correct(self, g: Tensor, w: Tensor, batch: Batch) -> Tensor:
         size = self.size[batch.clients, None]
@@ -212,8 +246,6 @@ class PrivateRound(FlatRound):
 
 class WeightedPrivateRound(PrivateRound, WeightedRound):
     """The same with the explicit passes of the unweighted loss."""
-
-    loss_has_weights = False
 
     @staticmethod
     def supports(world: World) -> bool:

@@ -4,6 +4,7 @@ These checks catch mistakes. They are no sandbox: code that writes a file or rea
 """
 
 from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from types import CodeType
 from typing import Any, NoReturn
 
@@ -15,8 +16,10 @@ from ...core.errors import BadInput
 from ...core.user_code.state_sample import Sampler
 from ..local.client import Client
 from ..local.client_batches import ClientLoader
+from ..local.coupled_loss import examine_closure
 from ..local.optimiser import Loss
-from ..local.plain_loop import ClientRound, packed
+from ..local.plain_loop import ClientRound
+from ..local.private_closure import GuardedLoss
 
 
 class SamplesExposed(BadInput):
@@ -62,17 +65,38 @@ def minimise_privately(context: ClientRound, client: Client, groups: list[Any], 
     scope = (loss, context.model, client.state, client.received, client._sent), 50_000, (CodeType,)
     attributes = [(vars(item), {**vars(item)}) for item in sampler.reachable(*scope) if isinstance(item, nn.Module)]
 
-    def isolated(x: Any, y: Any) -> Tensor:
-        weights, value = packed(map(Tensor.detach, trained)), loss(x, y)
-        if not torch.allclose(weights, packed(map(Tensor.detach, trained)), 0, 0, equal_nan=True):
+    @contextmanager
+    def guard() -> Iterator[None]:
+        weights = _joined(trained)
+        try:
+            yield
+        finally:
+            for now, earlier in attributes:   # a layer may keep activations for the loss, but for nothing later
+                now.clear()
+                now.update(earlier)
+        if not _is_unchanged(_joined(trained), weights):
             refuse("a loss that changes the weights")
-        for now, earlier in attributes:   # a layer may keep activations for the loss, but for nothing later
-            now.clear()
-            now.update(earlier)
-        return value
+
+    def check_state() -> None:
+        if sampler.sample(*scope) != before:
+            refuse("a loss that leaves values behind, in a variable, list, dict, buffer or client.state,")
 
     before, sealed = sampler.sample(*scope), torch.zeros(()).as_subclass(SealedLoss)
-    sealed._loss = context.optimiser.minimise(groups, loader, isolated, context=context, **options)
-    if sampler.sample(*scope) != before:
-        refuse("a loss that leaves values behind, in a variable, list, dict, buffer or client.state,")
+    guarded = GuardedLoss(loss, guard)
+    try:
+        sealed._loss = context.optimiser.minimise(groups, loader, guarded, context=context, **options)
+    except RuntimeError:   # a value that was left behind under vmap fails when it is used again
+        check_state()
+        raise
+    check_state()
+    examine_closure(context.world, guarded, trained)
     return sealed
+
+
+@torch.no_grad()
+def _joined(tensors: list[Tensor]) -> Tensor:
+    return torch.cat([tensor.flatten() for tensor in tensors])
+
+
+def _is_unchanged(tensor: Tensor, saved: Tensor) -> bool:
+    return torch.equal(tensor, saved) or torch.allclose(tensor, saved, 0, 0, equal_nan=True)   # the first is faster

@@ -10,7 +10,7 @@ from torch.nn.utils import parameters_to_vector
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import run
-from fedlab_widgets.core.fast import dropout_stack
+from fedlab_widgets.core.fast import sample_masks
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.spec.guarantee import NOT_PERSONS, SEVERAL_CLIENTS
 from fedlab_widgets.engine.build_world import cpu_world
@@ -74,7 +74,7 @@ PATHS = {
 def test_a_step_clips_each_persons_mean_gradient_and_adds_the_noise(path, weights, monkeypatch):
     mask = torch.tensor([2.0, 0, 2, 2, 0, 0])
     monkeypatch.setattr(private_loop, "normals", lambda keys, n, like: like.new_ones(*keys.shape, n))
-    monkeypatch.setattr(dropout_stack, "dropout", lambda ones, rate: ones * mask if rate else ones)
+    monkeypatch.setattr(sample_masks, "drawn", lambda clients, call, shape, *_: (mask > 0).expand(1, *shape))
     torch.manual_seed(0)
     loss = None if weights is None else nn.CrossEntropyLoss(weights)
     model, found = step(experiment(loss=loss, **PATHS[path](), **{"local.noise_multiplier": 0.5}))

@@ -157,20 +157,26 @@ def dp_sgd(plan, seen):
     """Whole steps in C have no sum to record. `test_private_kernel.py` shows that they equal these, and their bound."""
     clipped_sum = private_loop.clipped_sum
 
-    def summed(world, w, x, y, there, clip, weights):
-        total, losses = clipped_sum(world, w, x, y, there, clip, weights)
+    def summed(world, w, x, y, there, clip, *others):
+        total, losses = clipped_sum(world, w, x, y, there, clip, *others)
         seen.append(total.double() / (2 * clip))   # a replacement is a removal and an addition
         return torch.zeros_like(total), losses
 
     def weighted(self, w, *batch, fair_sum=private_loop.PrivateRound._fair_sum):
-        total, losses = fair_sum(self, w, *batch)
+        return recorded(self, *fair_sum(self, w, *batch))
+
+    def general(self, *step, general_sums=private_loop.PrivateRound._general_sums):
+        return [recorded(self, *sums) for sums in general_sums(self, *step)]
+
+    def recorded(self, total, losses):
         multipliers = self.optimiser.account_in(self.world).multipliers
         accounted = self.noise / torch.tensor([[multipliers[size]] for size in self.cohort.sizes.tolist()])
-        seen.append(total.double() / (2 * accounted[:len(w)]))
+        seen.append(total.double() / (2 * accounted[:len(total)]))
         return torch.zeros_like(total), losses
 
     with (patch.object(private_loop, "clipped_sum", summed),
           patch.object(private_loop.PrivateRound, "_fair_sum", weighted),
+          patch.object(private_loop.PrivateRound, "_general_sums", general),
           patch.object(private_loop.PrivateRound, "_kernel", return_value=None)):
         yield
 
@@ -231,6 +237,10 @@ def bandit(plan, seen):
     return patch.object(lin_ucb, "statistics", recorded)
 
 
+def unfused():
+    return torch.nn.Sequential(torch.nn.Linear(6, 4), torch.nn.GELU(), torch.nn.Dropout(0.2), torch.nn.Linear(4, 2))
+
+
 def synthetic(name):
     return fl.recipe(name).changed(task=task(), partition=fl.Natural(), rounds=ROUNDS, net=fl.SyntheticTable(rows=10),
                                    **{"server.generations": 2, "privatise.noise_multiplier": 0.5})
@@ -253,6 +263,8 @@ MECHANISMS = {   # name: experiment, noise step, neighbour, order of the norm
                       client_replaced, 1),
     "dp-sgd": (lambda: base(local=fl.PrivateSGD(clip=CLIP, steps=2, batch=64, noise_multiplier=1.0)), dp_sgd,
                sample_replaced, 2),
+    "dp-sgd, any model": (lambda: base(net=unfused, local=fl.PrivateSGD(clip=CLIP, steps=2, batch=64, **UNIT)), dp_sgd,
+                          sample_replaced, 2),
     "dp-adam": (lambda: base(local=fl.AdamW(steps=2, batch=64).private(clip=CLIP, **UNIT)), dp_sgd, sample_replaced, 2),
     "label": (lambda: base(local=fl.BagSGD(bag=2, epsilon=1.0)), bags, label_replaced, 1),
     "synthetic": (lambda: synthetic("private-gsd"), central, sample_replaced, 2),
@@ -267,7 +279,8 @@ MECHANISMS = {   # name: experiment, noise step, neighbour, order of the norm
         task=fl.LinearBandit(silos=CLIENTS, users=20, arms=3, dimension=2), rounds=ROUNDS,
         **{"local.batch": 4, "local.fresh": False, "local.privacy": "shuffle"}), bandit, sample_replaced, 2),
 }
-SLOW = ("distributed, nearest", "local laplace", "correlated", "adaptive clip", "label", "votes", "dp-adam")
+SLOW = ("distributed, nearest", "local laplace", "correlated", "adaptive clip", "label", "votes", "dp-adam",
+        "dp-sgd, any model")
 EACH = [pytest.param(name, marks=[pytest.mark.slow] * (name in SLOW)) for name in MECHANISMS]
 SAMPLERS = {"full": {}, "fixed": {"sampler": fl.Fixed(m=6)}, "poisson": {"sampler": fl.Poisson(q=0.9)},
             "sparse": {"sampler": fl.Poisson(q=0.3)}, "capped": {"sampler": fl.Poisson(q=0.99, cap=6)},
