@@ -14,6 +14,8 @@ from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.core.user_code.module_copy import copy_module
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.parts.local import clipped_gradients, sample_gradients
+from fedlab_widgets.parts.local.sample_chunks import Samples
+from fedlab_widgets.parts.local.task_gradients import TaskGradients
 from fedlab_widgets.runs.session import ready
 
 from ...gpu.stand_in import Card
@@ -242,3 +244,38 @@ def test_chunks_are_bounded_by_their_gradients(changes, monkeypatch, chunks):
     monkeypatch.setattr(sample_gradients, "CHUNK_VALUES", 5 * 300**2)
     step(experiment(net, **changes))
     assert 1 < max(chunks) < 5
+
+
+@pytest.mark.parametrize("unit", ["sample", "person"])
+@pytest.mark.parametrize("name", ["gelu", "branch"])
+@pytest.mark.parametrize("value", [1e300, torch.inf, torch.nan])
+def test_no_overflow_escapes_clipping_at_a_site(name, unit, value, monkeypatch):
+    world = ready(experiment((VECTORISED | LOOPED)[name](), unit=unit), None, "cpu")[0].world
+    monkeypatch.setattr(type(world.task), "at_sites", True)
+    w = world.flattened(world.net)
+
+    def total(x):
+        samples = Samples((x, Y[: len(x)]), w.new_ones(len(x)), (1,) * len(x))
+        return TaskGradients(world, w, None).of_client(w, [samples], CLIP, ())[0]
+
+    x = X.double()
+    x[-1] = value
+    assert (total(x) - total(x[:-1])).norm() <= CLIP + 1e-9
+
+
+@pytest.mark.parametrize("changes", [{}, {"method": Unchanged()}, {"unit": "person"}], ids=["task", "method", "person"])
+def test_a_resumed_run_is_bit_identical(changes, tmp_path):
+    settings = {"precision": "float32", "local.batch": 3, "local.noise_multiplier": 1.0}
+    e = experiment(mlp(nn.GELU(), nn.Dropout(0.3)), focal, **changes, **settings)
+    whole = fl.run(e.changed(rounds=3), tmp_path / "whole", progress=False)
+    resumed = fl.run(e, tmp_path / "resumed", progress=False).resume(rounds=3, progress=False)
+    assert torch.equal(resumed.tensor("model"), whole.tensor("model"))
+
+
+def test_a_token_beyond_the_vocabulary_reads_no_other_clients_weights():
+    world = ready(experiment(Text()), None, "cpu")[0].world
+    w = world.flattened(world.net).repeat(2, 1)
+    x = TOKENS.view(2, 8, 5).clone()
+    x[0, 3, 0] = 7
+    with pytest.raises(IndexError):
+        TaskGradients(world, w[0], None).of_clients(w, (x, Y.view(2, 8)), w.new_ones(2, 8), [8, 8], CLIP, ())

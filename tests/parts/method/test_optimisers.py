@@ -268,6 +268,8 @@ LEAKS = {
     "batch statistics": noting(lambda y, model, client, kept: kept["norm"](y * torch.arange(2.0).view(1, 1, 2))),
     "state": noting(lambda y, model, client, kept: client.state.update(y=y)),
     "weights": noting(lambda y, model, client, kept: model.head.bias.data.add_(y + 1)),
+    "tensors in a list": noting(lambda y, model, client, kept: kept["list"].append(y)),
+    "replaced tensor": noting(lambda y, model, client, kept: kept.update(counts=kept["counts"] + y)),
     "variable": summing, "forward hook": hooked, "other gradients": other_gradients}
 
 
