@@ -31,11 +31,10 @@ from torch import Tensor
 
 from .. import large_tensors
 from ..kernels import kernel
+from .numpy_normals import MULTIPLIERS, WEYL, numpy_normals, supports
 
 _MASK = 0xFFFFFFFF
-_MULTIPLIERS = (0xD2511F53, 0xCD9E8D57)
-_WEYL = (0x9E3779B9, 0xBB67AE85)
-_SCHEDULE = np.array([[r * w & _MASK for w in _WEYL] for r in range(10)], np.uint32)   # what a round adds to the key
+_SCHEDULE = np.array([[r * w & _MASK for w in WEYL] for r in range(10)], np.uint32)   # what a round adds to the key
 _HIGH = int(sys.byteorder == "little")   # which half of a 64-bit number in memory is the high one
 _DRAW, _FOLD = 0, 1  # the third counter word keeps draws and sub-keys of one key apart
 _SLAB, _WIDE = 1 << 14, 1 << 22   # blocks at a time: 128 KB in a processor's cache, 32 MB a temporary on a GPU
@@ -78,9 +77,9 @@ def _ten_rounds(c0, c1, c2, c3, k0, k1) -> list:
     for r in range(10):
         # int64 products wrap modulo 2**64, so their bits are those of the unsigned product. The low words
         # c1 and c3 keep junk above bit 31: they only ever enter an xor, which is masked.
-        p0, p1 = c0 * _MULTIPLIERS[0], c2 * _MULTIPLIERS[1]
-        c0 = ((p1 >> 32) ^ c1 ^ (k0 + r * _WEYL[0])) & _MASK
-        c2 = ((p0 >> 32) ^ c3 ^ (k1 + r * _WEYL[1])) & _MASK
+        p0, p1 = c0 * MULTIPLIERS[0], c2 * MULTIPLIERS[1]
+        c0 = ((p1 >> 32) ^ c1 ^ (k0 + r * WEYL[0])) & _MASK
+        c2 = ((p0 >> 32) ^ c3 ^ (k1 + r * WEYL[1])) & _MASK
         c1, c3 = p1, p0
     return [c0, c1 & _MASK, c2, c3 & _MASK]
 
@@ -95,7 +94,7 @@ def _ten_rounds_in_numpy(c0, c1, c2, c3, k0, k1) -> np.ndarray:
     key[0], key[1] = k0, k1
     key = key.reshape(2, *[1] * (len(shape) - key.ndim + 1), *key.shape[1:])   # lined up with `high` for broadcasting
     column = (2, *[1] * len(shape))
-    times = np.array(_MULTIPLIERS, np.uint64).reshape(column)
+    times = np.array(MULTIPLIERS, np.uint64).reshape(column)
     products = np.empty((2, *high.shape), np.uint64)
     crossed = products.view(np.uint32).reshape(2, *high.shape, 2)[:, ::-1]   # round r's are overwritten in round r + 2
     places = [(products[i], crossed[i, ..., _HIGH], crossed[i, ..., 1 - _HIGH]) for i in range(2)]
@@ -163,8 +162,11 @@ def normals(keys: Tensor, n: int, dtype: torch.dtype = torch.float32) -> Tensor:
     """Normal numbers (mean 0, variance 1): keys [..] to [.., n]. Box-Muller in float64, then cast."""
     if keys.is_mps:   # which has no float64
         return normals(keys.cpu(), n, dtype).to(keys.device)
-    drawn = _compiled_draw("normals", keys, n, dtype)
-    return _draw(keys, n, 2, dtype, _box_muller) if drawn is None else drawn
+    if (drawn := _compiled_draw("normals", keys, n, dtype)) is not None:
+        return drawn
+    if supports(keys, n, dtype):
+        return numpy_normals(keys, n, dtype)
+    return _draw(keys, n, 2, dtype, _box_muller)
 
 
 def integers(keys: Tensor, n: int, high: Tensor | int) -> Tensor:
