@@ -7,10 +7,12 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 import numpy as np
+from torch import nn
 
 from ..core.data.client_data import Data
 from ..core.data.metrics import Metric
 from ..core.data.scores import Scores
+from .revisions import Change
 
 
 class EarlierScores(Scores):
@@ -38,3 +40,9 @@ class EarlierScores(Scores):
 
     def _ranked_classes(self, y: np.ndarray, classes: int, by_label: bool) -> np.ndarray:
         return np.unique(y)
+
+
+def had_large_batches(net: nn.Module, revision: int) -> bool:
+    """Whether a run before `Change.INDEPENDENT_EVALUATION` evaluated as many images at once as rows of a table."""
+    first_layer = next(net.children(), None) if type(net) is nn.Sequential else None
+    return type(first_layer) is nn.Flatten and Change.FLAT_IMAGE_BATCHES.applies_to(revision)

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 TRIAL_BATCH = 4
 # The fields of a world that hold a fast path, or None. Each is valid for one model, and the explicit forward and
 # backward passes also for one loss. `stacks`, `vmaps` and `stacking` only say how clients are batched.
-EXPLICIT_PASSES = ("stack", "conv_net", "decoder", "traced", "weighted_passes")
+EXPLICIT_PASSES = ("stack", "conv_net", "decoder", "traced", "weighted_passes", "evaluation_paths")
 FAST_PATHS = (*EXPLICIT_PASSES, "channels_last")
 
 
@@ -96,6 +96,7 @@ class World:
     planned_rounds: Tensor | None = None   # [N]: how often each client is sampled, if its noise depends on that
     protects_persons: bool = False        # whether DP-SGD treats the samples of an ID as one
     asks_for_secrecy: bool = False        # see `has_secret_noise`
+    evaluation_paths: dict[str, Any] | None = None   # if only training is plain: the fields of `for_evaluation`
 
     def __post_init__(self) -> None:
         # Users' parts may change the model or loss by `replace`, without `with_net` or `with_task`.
@@ -106,6 +107,8 @@ class World:
             object.__setattr__(self, "traced", None)
         if self.channels_last is not self.net:
             object.__setattr__(self, "channels_last", None)
+        if self.evaluation_paths and not (self.evaluation_paths["net"] is self.net and self.device.type == "cpu"):
+            object.__setattr__(self, "evaluation_paths", None)
 
     @property
     def clients(self) -> int:
@@ -118,7 +121,7 @@ class World:
 
     @property
     def has_secret_noise(self) -> bool:
-        """Whether DP-SGD draws from the operating system's generator, and not from the seed."""
+        """Whether DP-SGD draws from a cryptographic generator, and not from the seed."""
         return self.asks_for_secrecy or self.task.at_sites
 
     def has(self, change: Change) -> bool:
@@ -160,6 +163,17 @@ class World:
         """The same world without any fast path."""
         return self._without(FAST_PATHS, plain=True, stacks=False, stacking="", obstacle=why,
                              why=self.why if self.plain else why)
+
+    def with_plain_training(self, why: str) -> World:
+        """Like `as_plain`, but `for_evaluation` still has the fast paths."""
+        if self.unoptimised:
+            return self.as_plain(why)
+        paths = {name: getattr(self, name) for name in ("net", "plain", *FAST_PATHS)}
+        return replace(self.as_plain(why), evaluation_paths=paths)
+
+    def for_evaluation(self) -> World:
+        """The world with the fast paths of its model, whether or not training can use them."""
+        return replace(self, **self.evaluation_paths) if self.evaluation_paths else self
 
     def with_net(self, net: nn.Module, layout: Layout | None = None) -> World:
         """Derive the world of another model, such as a submodel or an auxiliary one.
@@ -227,7 +241,8 @@ class World:
     @property
     def unoptimised(self) -> bool:
         """Whether the module runs exactly as it was written."""
-        return self.plain and self.channels_last is None and not (self.traced or self.stacking or self.weighted_passes)
+        has_passes = self.traced or self.stacking or self.weighted_passes or self.evaluation_paths
+        return self.plain and self.channels_last is None and not has_passes
 
     @property
     def layers(self) -> ConvNet | None:

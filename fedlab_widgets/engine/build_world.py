@@ -42,7 +42,7 @@ from ..parts.partition.base import Partition, nested, unpooled
 from ..parts.schedule.planned_rounds import planned_rounds
 from ..parts.task.base import Task
 from . import hardware
-from .fast_path_checks import checked, for_class_weights, for_gpu
+from .fast_path_checks import checked, for_class_weights, for_gpu, for_own_loop
 from .kept_rows import KeptRows
 from .memory_check import for_weights
 from .model_outputs import with_activation, with_head
@@ -283,7 +283,7 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
             raise BadInput(Problem(f"distribute.layers = {pattern!r} matches no layer",
                                    f"the model has the trainable tensors {', '.join(layout.names)}", "distribute net"))
     if e.local.needs_plain:
-        world = world.as_plain("local training runs its own loop")
+        world = for_own_loop(world, e, revision)
     elif Change.CHECKED_BATCH_SIZES.applies_to(revision):
         batches = {dict(part).get("batch", 1) for part in parts_in(e)}
         world = checked(world, batches, runs_user_code(e.net, e.task))

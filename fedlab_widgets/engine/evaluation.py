@@ -19,6 +19,7 @@ from ..core.data.metrics import named
 from ..core.data.targets import class_scores
 from ..core.data.thresholds import with_thresholds
 from ..core.evaluation.on_gpu import PassSize
+from ..core.evaluation.personal_rows import as_flat_models
 from ..core.events import Evaluated, Started
 from ..core.machine import processors
 from ..core.net_kinds import NetKinds, kinds_of
@@ -64,7 +65,7 @@ def measure(plan: Plan, state: State, map_blocks: MapBlocks | None = None, test_
     `map_blocks` is as in `scoring.score`. Without `test_each`, no personalised model is scored on the test set.
     """
     plan = in_round(plan, state.round)
-    e, world, data, panel = plan.experiment, plan.world, plan.world.data, plan.evaluation_clients
+    e, world, data, panel = plan.experiment, plan.world.for_evaluation(), plan.world.data, plan.evaluation_clients
     if (custom := world.task.evaluate_models(plan, state)) is not None:
         return _from_task(plan, state, *custom)
     modules, confusion = e.local.has_personal_modules, has_confusion_matrix(data, len(panel))
@@ -123,7 +124,7 @@ def _of_clients(plan: Plan, state: State, included: Tensor, scorer: Scorer, test
     own, test = [], []
     for some in plan.chunks(len(panel)):
         ids, offsets = panel[some], None if added is None else added[some]
-        reader, models = plan.predictors(state, ids)
+        reader, models = as_flat_models(world, *plan.predictors(state, ids))
         samples = Samples.held_out(world, ids, included[some])
         own.append(scorer(reader, models, samples, metrics[:1], added=offsets, series=validation))
         if len(at := tested[some].nonzero()[:, 0]):
@@ -173,7 +174,7 @@ def _count(world: World, models: Tensor, samples: Samples, _metrics: object, add
     # A model's test result must not depend on its place among the others.
     apart = several and world.has(Change.CHUNKED_EVALUATION) and samples.y is world.data.test_y
     models = models.expand(samples.owners, -1) if several else models
-    return Scored(*_table(world, models, *samples, added, samples.owners if apart else 1), {}, {})
+    return Scored(*_table(world.for_evaluation(), models, *samples, added, samples.owners if apart else 1), {}, {})
 
 
 def score_fields(world: World, own: Scored, test: Scored, shared: list[Scored], of_groups: Scored) -> dict:

@@ -278,7 +278,7 @@ def fitting(world: World, chosen: Executor | None = None) -> tuple[Executor, str
         return Stacked(), f"{world.why}: fused forward and backward passes, clients stacked"
     if world.plain:
         how = ("explicit forward and backward passes" if world.traced or world.weighted_passes else
-               "plain PyTorch" if world.unoptimised else "PyTorch with channels-last weights")
+               "plain PyTorch" if world.channels_last is None else "PyTorch with channels-last weights")
         return OneByOne(None), f"{world.why}: {how}, one client at a time"
     if world.stack is not None:
         return Stacked(), "linear layers: fused forward and backward passes, clients stacked"

@@ -61,6 +61,15 @@ def checked(world: World, batches: Collection[Any], custom: bool) -> World:
     return world.as_plain(why) if why else world
 
 
+def for_own_loop(world: World, e: Experiment, revision: int) -> World:
+    """The world of local training that runs the module itself. Evaluation need not, and keeps its fast paths."""
+    why = "local training runs its own loop"
+    # A GPU evaluates any module in large passes.
+    if world.device.type != "cpu" or not Change.INDEPENDENT_EVALUATION.applies_to(revision):
+        return world.as_plain(why)
+    return checked(world, [BATCH], runs_user_code(e.net, e.task)).with_plain_training(why)
+
+
 def for_class_weights(world: World, e: Experiment) -> World:
     """The world without its weighted passes, unless the experiment's local training can use them."""
     if world.weighted_passes is None:

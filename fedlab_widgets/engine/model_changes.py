@@ -75,7 +75,7 @@ class ModelWatch:
         """The plan with which to run the model now. What `forward` itself writes meanwhile is no change."""
         plan = self._current(plan)
         yield plan
-        if not _is_traced(plan.world):
+        if not _is_traced(plan.world.for_evaluation()):
             self._values = self._read()
 
     def warnings(self) -> list[str]:
@@ -87,7 +87,7 @@ class ModelWatch:
     def _current(self, plan: Plan, retrace: bool = False) -> Plan:
         if not self._code:
             return plan
-        world, before, self._values = plan.world, self._values, self._read()
+        world, before, self._values = plan.world.for_evaluation(), self._values, self._read()
         changed = next((name for (key, name), value in self._values.items() if before.get((key, name)) != value), "")
         if changed and self._elsewhere:
             self._warn(f"{changed} was changed. {NOT_SENT}")
@@ -99,8 +99,9 @@ class ModelWatch:
         if not world.has(Change.FOLLOWED_MODEL_CHANGES):
             self._warn(f"{why}, which a run that an earlier version began may ignore; start a new run")
             return plan
-        self._warn(f"{why}; the run continues in plain PyTorch, which may be slower")
-        return replace(plan, world=world.as_plain(why))
+        if not plan.world.evaluation_paths:   # otherwise it has trained so from the start
+            self._warn(f"{why}; the run continues in plain PyTorch, which may be slower")
+        return replace(plan, world=plan.world.as_plain(why))
 
     def _warn(self, text: str) -> None:
         self._warnings.setdefault(text, False)

@@ -15,7 +15,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from ..compat.earlier_scores import EarlierScores
+from ..compat.earlier_scores import EarlierScores, had_large_batches
 from ..compat.revisions import Change
 from ..core.activity import track
 from ..core.data.activation import without_logarithm
@@ -27,10 +27,12 @@ from ..core.data.targets import class_scores, evaluation_batch
 from ..core.data.thresholds import with_thresholds
 from ..core.evaluation.blocks import Batch, Block, Evaluator, run_lengths
 from ..core.evaluation.on_gpu import GpuEvaluation
+from ..core.evaluation.row_width import row_width
 from ..core.machine import processors
+from ..core.net_kinds import NetKinds
 from ..core.threads import stay_on_one_thread
 from ..core.types import Interrupted
-from ..core.world import World
+from ..core.world import PersonalWorld, World
 from ..parts.task.base import Task
 
 MAX_CELLS = 2**24   # of the confusion matrices of all clients, if there are more than MANY_CLASSES
@@ -184,6 +186,7 @@ def _scores(world: World, metrics: Sequence[Metric]) -> Scores:
 def batches_of(world: World, models: Tensor, samples: Samples, metrics: Sequence[Metric], round: int,
                map_blocks: MapBlocks, series: Series) -> Iterator[Batch]:
     """Predictions on the host, in order of owner."""
+    world = world.for_evaluation()
     task, data, x, rows = world.task, world.data, samples.x, samples.rows.cpu()
     group, owner, key = samples.group.cpu()[rows], samples.owner, samples.owner
     by_group = len(data.groups) > 1 and metrics[0].key in FROM_LOSS
@@ -192,14 +195,17 @@ def batches_of(world: World, models: Tensor, samples: Samples, metrics: Sequence
         rows, group = rows[order], group[order]
     heavy = isinstance(x, LazyInputs) or x.dim() > 2 or world.reads_tokens
     separate = isinstance(x, LazyInputs) or series.several or task.needs_whole_batch
+    architectures_differ = len(models) > 1 and (isinstance(world, PersonalWorld) or isinstance(world.net, NetKinds))
+    sizes: dict[int, int] = {}   # of batches, by model
     places: list[Tensor] = []
     for run in torch.arange(len(rows)).split(run_lengths(key) if separate else len(rows)) if len(rows) else ():
         if isinstance(x, LazyInputs):
             places += [run[positions] for positions in x[rows[run]].batches()]
         else:
-            size = evaluation_batch(x.shape[1:].numel(), samples.y.shape[1:].numel() * len(data.labels),
-                                    heavy and not _flattens_inputs(world))
-            places += run.tensor_split(math.ceil(len(run) / size))
+            index = int(owner[run[0]]) if architectures_differ else 0
+            if index not in sizes:
+                sizes[index] = _batch_size(world, models[index], x, samples.y)
+            places += run.tensor_split(math.ceil(len(run) / sizes[index]))
     evaluator, blocks = Evaluator(world, models, samples.y is data.test_y, round, separate), []
     for i, at in enumerate(places):
         number = torch.full_like(at, series.blocks + i)
@@ -215,10 +221,18 @@ def batches_of(world: World, models: Tensor, samples: Samples, metrics: Sequence
     series.blocks += len(blocks)
 
 
-def _flattens_inputs(world: World) -> bool:
-    """Whether the model reads an image as a row of a table, so that it can take as many at once."""
-    first_layer = next(world.net.children(), None) if type(world.net) is torch.nn.Sequential else None
-    return type(first_layer) is torch.nn.Flatten and world.has(Change.FLAT_IMAGE_BATCHES)
+def _batch_size(world: World, model: Tensor, x: Tensor, y: Tensor) -> int:
+    """How many of these samples a model [P] evaluates at once."""
+    inputs, outputs = x.shape[1:].numel(), y.shape[1:].numel() * len(world.data.labels)
+    if x.dim() <= 2 and not world.reads_tokens:
+        return evaluation_batch(inputs, outputs, heavy=False)
+    if not world.has(Change.INDEPENDENT_EVALUATION):
+        return evaluation_batch(inputs, outputs, heavy=not had_large_batches(world.net, world.revision))
+    if world.reads_tokens:
+        return evaluation_batch(inputs, outputs)
+    with world.seeded("trial", 0, 0):
+        width = row_width(world.module(model), x[:world.trial_size].clone())
+    return evaluation_batch(width or inputs, outputs, heavy=width is None)
 
 
 def in_threads(evaluator: Evaluator, blocks: list[Block]) -> Iterator[list[Batch]]:
