@@ -196,6 +196,7 @@ def batches_of(world: World, models: Tensor, samples: Samples, metrics: Sequence
     heavy = isinstance(x, LazyInputs) or x.dim() > 2 or world.reads_tokens
     separate = isinstance(x, LazyInputs) or series.several or task.needs_whole_batch
     architectures_differ = len(models) > 1 and (isinstance(world, PersonalWorld) or isinstance(world.net, NetKinds))
+    longest = max(run_lengths(key), default=0) if separate else len(rows)
     sizes: dict[int, int] = {}   # of batches, by model
     places: list[Tensor] = []
     for run in torch.arange(len(rows)).split(run_lengths(key) if separate else len(rows)) if len(rows) else ():
@@ -204,7 +205,7 @@ def batches_of(world: World, models: Tensor, samples: Samples, metrics: Sequence
         else:
             index = int(owner[run[0]]) if architectures_differ else 0
             if index not in sizes:
-                sizes[index] = _batch_size(world, models[index], x, samples.y)
+                sizes[index] = _batch_size(world, models[index], x[:longest], samples.y)
             places += run.tensor_split(math.ceil(len(run) / sizes[index]))
     evaluator, blocks = Evaluator(world, models, samples.y is data.test_y, round, separate), []
     for i, at in enumerate(places):
@@ -228,11 +229,16 @@ def _batch_size(world: World, model: Tensor, x: Tensor, y: Tensor) -> int:
         return evaluation_batch(inputs, outputs, heavy=False)
     if not world.has(Change.INDEPENDENT_EVALUATION):
         return evaluation_batch(inputs, outputs, heavy=not had_large_batches(world.net, world.revision))
-    if world.reads_tokens:
-        return evaluation_batch(inputs, outputs)
+    small = evaluation_batch(inputs, outputs)
+    if world.reads_tokens or len(x) <= small:
+        return small
+    module = world.module(model)
     with world.seeded("trial", 0, 0):
-        width = row_width(world.module(model), x[:world.trial_size].clone())
-    return evaluation_batch(width or inputs, outputs, heavy=width is None)
+        width = row_width(module, x[:world.trial_size].clone())
+        if width is None:
+            return small
+        large = evaluation_batch(width, outputs, heavy=False)
+        return large if row_width(module, x[:large].clone()) else small   # a model may have a largest batch size
 
 
 def in_threads(evaluator: Evaluator, blocks: list[Block]) -> Iterator[list[Batch]]:

@@ -188,6 +188,7 @@ def test_the_size_follows_free_memory_only_when_it_is_short(gpu):
 
 
 def test_results_are_read_in_instalments_if_they_are_large(gpu, monkeypatch):
+    monkeypatch.setattr("fedlab_widgets.engine.scoring.row_width", lambda model, x: None)   # small blocks, as of a CNN
     with gpu():
         plan, state = planned(*MERGED["classes"](), "cuda")
         expected = evaluated(plan, state)
