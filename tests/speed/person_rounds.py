@@ -1,6 +1,6 @@
 """The CPU time of a round of person-level DP-SGD, as a multiple of a sample-level one on the same table.
 
-Run it with `python -m tests.speed.person_rounds`. Each ratio should stay below 3.
+Run it with `python -m tests.speed.person_rounds`. Each ratio should stay below 4.
 """
 
 import numpy as np

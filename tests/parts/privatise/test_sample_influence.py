@@ -25,7 +25,7 @@ from ...tiny_language import tiny_model, tiny_texts
 
 CLIP, SLACK = 0.01, 1 + 1e-6
 EXACT = fl.PrivateSGD(lr=1, batch=10_000, steps=1, clip=CLIP, noise_multiplier=0)
-NOISY = fl.PrivateSGD(batch=8, steps=2, noise_multiplier=1.0)
+NOISY = fl.PrivateSGD(lr=0.1, batch=8, steps=2, noise_multiplier=1.0)
 DRAW = torch.Generator().manual_seed(0)
 X = torch.randn(48, 3, generator=DRAW)
 Y = (X[:, 0] > 0.5).long()
