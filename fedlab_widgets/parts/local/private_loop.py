@@ -24,6 +24,7 @@ from .clipped_gradients import clipped_sum, ghost_clipped, has_fused_sum
 from .flat_loop import FlatRound
 from .poisson_batches import NOISE, ROOM, loads_alone, poisson_steps, steps_by_client, wide
 from .private_kernel import PrivateKernel
+from .private_linear import linear_steps, takes_linear_steps
 from .private_settings import without_noise
 from .private_weights import labels_of, looked_up, private_class_weights, weight_table
 from .sample_chunks import Samples, indexed
@@ -81,6 +82,9 @@ class PrivateRound(FlatRound):
 
     def train(self) -> Trained:
         """Take all steps of the round, in C unless something has to run in Python during a step."""
+        if takes_linear_steps(self):
+            linear_steps(self, step_noise)
+            return self.finish()
         compiled = self._kernel()
         if compiled is None:
             with model_randomness(self.world):

@@ -177,7 +177,8 @@ def dp_sgd(plan, seen):
     with (patch.object(private_loop, "clipped_sum", summed),
           patch.object(private_loop.PrivateRound, "_fair_sum", weighted),
           patch.object(private_loop.PrivateRound, "_general_sums", general),
-          patch.object(private_loop.PrivateRound, "_kernel", return_value=None)):
+          patch.object(private_loop.PrivateRound, "_kernel", return_value=None),
+          patch.object(private_loop, "takes_linear_steps", return_value=False)):
         yield
 
 
