@@ -89,7 +89,7 @@ class Change(Enum):
     FEW_NOISY_EVALUATIONS = 9, "noisy counts were spent on every round and on any AUC"
     FROZEN_BACKBONES = 9, "adapters updated pretrained BatchNorm statistics, and froze the head of a user's module"
 
-    SAMPLE_GRADIENTS = 10, "DP-SGD drew other dropout masks, and accepted a loss that couples samples"
+    SAMPLE_GRADIENTS = 10, "DP-SGD drew other dropout masks, and did not stack clients on the CPU's plain path"
     FAST_NOISE = 10, "without the C kernels, DP-SGD added its noise to the gradient first, with other rounding"
     INDEPENDENT_EVALUATION = 10, "a method's own training also chose how models were evaluated, with other rounding"
     AUTOMATIC_RATE = 10, "the learning rate defaulted to 0.1, and AdamW had the defaults of DiLoCo"
