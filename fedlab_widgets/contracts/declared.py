@@ -17,6 +17,7 @@ from ..experiments.changes import OPTIMISER
 from ..experiments.experiment import Experiment
 from ..experiments.supplied import is_supplied
 from ..parts.aggregate import Mean
+from ..parts.local.adamw import AdamW
 from .rules import Broken, contract, need
 from .toy import beside
 
@@ -98,7 +99,7 @@ def ranges(case):
     for names in cls.alternatives:
         _refusal(lambda names=names: cls(**dict.fromkeys(names)), f"none of {' and '.join(names)}")
         for name in (n for n in names if getattr(cls(), n) is not None):
-            if cls.former_default and name == cls.former_default.successor:
+            if cls.former_default and name == cls.former_default.successor or cls is AdamW:   # see `compat`
                 continue
             _refusal(lambda n=name: cls(**{n: None}), f"{name} = None, with no alternative given,")
 

@@ -81,7 +81,7 @@ class World:
     channels_last: nn.Module | None = None   # on the plain path: `net`, if it may run in that memory format
     revision: int = REVISION
     half: torch.dtype = torch.bfloat16
-    # On a GPU, a model on the plain path may still be trained by `fast.stacked_module`; `obstacle` says why it is not.
+    # On a GPU or under DP-SGD, clients on the plain path may still be stacked; `obstacle` says why they are not.
     stacking: Literal["", "by default", "on request"] = ""
     obstacle: str = ""
     private_by: str = ""                  # the name of the run's privacy mechanism, if it has one

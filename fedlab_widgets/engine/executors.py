@@ -133,7 +133,8 @@ class Stacked(Executor):
     Models made of linear layers give bit-identical results for any chunk size of two or more. Other models, and
     `chunk=1`, may differ by rounding because PyTorch selects kernels by batch size. A run therefore records its chunk
     size and resumes with it. A model that needs plain PyTorch is trained by `OneByOne` instead. On a GPU, models with
-    Dropout or BatchNorm are stacked too, also those that are too large to be stacked by default.
+    Dropout or BatchNorm are stacked too, also those that are too large to be stacked by default. Under DP-SGD, small
+    models that need plain PyTorch are stacked on a CPU as well.
 
     On Linux with AVX2 and a compiler (`cc`, or `CC`), C kernels cover these models, here and in `OneByOne`:
 
@@ -270,7 +271,7 @@ class Counted(Executor):
 def fitting(world: World, chosen: Executor | None = None) -> tuple[Executor, str]:
     """The executor that suits a world, and why. Where stacking is optional, the reason follows the `chosen` one."""
     if world.stacking and (chosen.describe()["path"] == "vmap" if chosen else world.stacking == "by default"):
-        return Stacked(), f"{world.why}: clients stacked with torch.vmap, without padding"
+        return Stacked(), f"{world.why}: clients stacked with torch.vmap"
     if world.plain and world.device.type != "cpu":
         why = "; ".join(dict.fromkeys([world.why, world.obstacle or ("as requested" if world.stacking else world.why)]))
         return OneByOne(None), f"{why}: plain PyTorch, one client at a time"

@@ -112,6 +112,8 @@ def test_an_edit_changes_only_what_it_names():
     for e, changes, new, _ in steps():
         before = separate(e)[1]
         allowed = {*changes, *(before.automatic if "task" in changes else ())}
+        if slot_of(changes) not in ("schedule", "attack"):  # the others decide the width or the noise
+            allowed |= {path for path in before.automatic if within(path, "local")}
         if "local.epochs" in changes:
             allowed.add("local.steps")
         for path, _ in setting_differences(before, separate(new)[1]):

@@ -6,6 +6,7 @@ from contextlib import suppress
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.core.spec.auto import written_alike
 from fedlab_widgets.experiments import labels
 from fedlab_widgets.experiments.paths import differences, paths_of, value_at
 from fedlab_widgets.experiments.recipes import BOOK
@@ -114,7 +115,7 @@ def test_a_conflict_is_offered_as_a_choice(text, start, keeps):
         ask(text, start)
     (label, local), (_, central), _ = error.value.choices
     assert label == f"Keep {keeps}, use DP-SGD" and label in str(error.value) and "{" not in str(error.value)
-    assert (local.experiment.privatise, local.experiment.local) == (None, fl.PrivateSGD(epsilon=3))
+    assert local.experiment.privatise is None and written_alike(local.experiment.local, fl.PrivateSGD(epsilon=3))
     assert (central.experiment.aggregate.name, central.experiment.privatise.epsilon) == ("mean", 3)
     assert local.device == ("cuda" if "GPU" in text else None)
     if "Dirichlet" in text:

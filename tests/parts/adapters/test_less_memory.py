@@ -28,7 +28,7 @@ def experiment(path, adapter=fl.Lora, classify=False, **fields):
     return fl.Experiment(
         task=fl.from_texts(TEXTS, [0, 1] * 8 if classify else None, tokenizer=path, validation=0), rounds=2,
         net=adapter(of=fl.HuggingFace(path=path, **fields)), partition=fl.IID(clients=2),
-        local=fl.AdamW(lr=0.02, steps=1, batch=4),
+        local=fl.AdamW(lr=0.02, steps=1, batch=4, keep=True),
         evaluate=fl.Evaluation(every=2, readings=() if classify else (fl.Writing(length=1),)))
 
 

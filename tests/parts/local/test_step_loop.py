@@ -76,7 +76,8 @@ OPTIMISERS = {
     "momentum": (fl.SGD, {"batch": None, "momentum": 0.8, "keep_momentum": True, "weight_decay": 0.1},
                  lambda weights: torch.optim.SGD(weights, LR, 0.8, weight_decay=0.1)),
     "adam": (fl.Adam, ADAM | {"keep": True}, lambda weights: torch.optim.Adam(weights, LR, eps=1e-3, weight_decay=0.1)),
-    "adamw": (fl.AdamW, ADAM, lambda weights: torch.optim.AdamW(weights, LR, eps=1e-3, weight_decay=0.1)),
+    "adamw": (fl.AdamW, ADAM | {"keep": True},
+              lambda weights: torch.optim.AdamW(weights, LR, eps=1e-3, weight_decay=0.1)),
     "private": (fl.PrivateSGD, {"noise_multiplier": 0, "clip": CLIP}, lambda weights: torch.optim.SGD(weights, LR))}
 CHANGES = ["weights proximal", "penalty", "proximal clip schedule", "weights penalty proximal l1 clip schedule"]
 

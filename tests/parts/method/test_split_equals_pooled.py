@@ -194,7 +194,7 @@ def untidy_task(outcome, loss):
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", LOSSES)
-@pytest.mark.parametrize("local, net", [(fl.SplitFed(epochs=1, batch=None), fl.MLP(hidden=(5,))),
+@pytest.mark.parametrize("local, net", [(fl.SplitFed(lr=0.1, epochs=1, batch=None), fl.MLP(hidden=(5,))),
                                         (fl.Vertical(batch=None), fl.Joined(embedding=3))])
 def test_every_loss_on_an_untidy_table_equals_pytorch(go, seen, name, local, net):  # noqa: F811
     outcome, loss, plain = LOSSES[name]
