@@ -12,6 +12,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.data.public_sizes import Sizes
 from fedlab_widgets.core.spec.part import built_in_name
 from fedlab_widgets.runs.report.run_names import run_names
+from fedlab_widgets.widgets.form.setting_chips import without
 from fedlab_widgets.widgets.lab.run_changes import relation
 
 
@@ -112,6 +113,11 @@ def test_a_number_that_follows_a_choice_is_shown_but_is_no_choice():
     assert found.distance == relation(fl.Experiment(task=fl.Digits()), strict).distance == 1
     assert str(strict.local.lr) in found.cause
     assert run_names([loose, strict]) == run_names([e.changed(**{"local.lr": 0.1}) for e in (loose, strict)])
+
+
+def test_the_lab_can_reset_a_chosen_rate_that_equals_the_usual_one():
+    e = private(fl.Experiment(task=fl.Digits()))
+    assert without(e.changed(**{"local.lr": 0.1}), "local.lr") == e
 
 
 @pytest.mark.long

@@ -25,6 +25,7 @@ from .base import Local
 from .class_weights import KeepClassWeights
 
 BATCH = 16  # enough for pairs of one class, and for events in survival data
+FEW = 3  # samples whose gradients cannot span all directions, even in a tiny model
 COORDINATES = 2**14  # of each weight's gradient, which are compared
 TOLERANCE = 1e-4  # relative to the gradient's norm
 MIXED_TOLERANCE = 0.05
@@ -105,7 +106,7 @@ def _couples_samples(world: World, loss: Function, weights: list[Tensor]) -> boo
         if not _halves_interact(gradient, x, y, tolerance):
             return False
         with _WithoutDropout(()):
-            return not _is_weighted_sum(gradient, x, y, tolerance)
+            return not _is_weighted_mean(gradient, x, y, tolerance)
     return False
 
 
@@ -126,14 +127,24 @@ def _halves_interact(gradient: Function, x: Any, y: Tensor, tolerance: float) ->
     return bool((effect - other_effect).norm() > tolerance * original.norm())
 
 
-def _is_weighted_sum(gradient: Function, x: Any, y: Tensor, tolerance: float) -> bool:
-    """Whether a batch's gradient is a combination of its samples', as for a mean over unpadded tokens."""
-    whole = gradient(x, y)[:, None]
+def _is_weighted_mean(gradient: Function, x: Any, y: Tensor, tolerance: float) -> bool:
+    """Whether the gradients of a batch and its parts are weighted means of their samples', as over unpadded tokens.
+
+    With a single output, every gradient is some combination of the samples', so the factors must be those of a mean.
+    """
+    from scipy.optimize import nnls  # slow to import
+
     singles = torch.stack([gradient(x[i : i + 1], y[i : i + 1]) for i in range(len(y))], 1)
     singles = singles.nan_to_num(0.0, 0.0, 0.0)
-    singles *= singles.norm(dim=0) > tolerance * whole.norm() / len(y)  # a term that cancels leaves rounding errors
-    factors = torch.linalg.lstsq(singles, whole, rcond=1e-6, driver="gelsd").solution
-    return bool((whole - singles @ factors).norm() <= tolerance * whole.norm())
+
+    def fits(some: slice) -> bool:
+        whole = gradient(x[some], y[some]).nan_to_num(0.0, 0.0, 0.0)
+        system = torch.column_stack([singles[:, some], whole]) / (whole.norm() or 1.0)
+        equations = torch.cat([system, torch.ones_like(system[:1])]).numpy()  # the last makes the factors sum to 1
+        _, residual = nnls(equations[:, :-1], equations[:, -1])
+        return bool(residual <= tolerance)
+
+    return fits(slice(None)) and all(fits(slice(start, start + FEW)) for start in range(0, len(y), FEW))
 
 
 def _thinned(gradient: Tensor) -> Tensor:

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from ...core.errors import BadInput
 from ...core.language import translate
-from ...core.spec.auto import AUTO, auto_fields, auto_names
+from ...core.spec.auto import AUTO, auto_fields, auto_names, with_auto
 from ...core.spec.data_fields import shown
 from ...core.spec.part import Part, Spec, built_in_name, paths_in
 from ...drawing.short_names import elided
@@ -22,6 +22,7 @@ from ...experiments.labels.setting_texts import setting_text
 from ...experiments.paths import value_at
 from ...experiments.remedies import remedies
 from ...experiments.supplied import hidden_fields
+from ...parts.local.base import Local
 from ..kit import field_texts
 from .form_state import USUAL
 from .main_controls import clients_path, parameter_control, privacy_part
@@ -127,7 +128,8 @@ class _Comparison:
             group = next((names for names in cls.alternatives if name in names), ())
             if name in auto_names(spec) and not isinstance(value, Spec):   # there is nothing to reset
                 continue
-            if path in self.numbers or name in hidden_fields(cls) or value == default or group and value is None:
+            is_default = value == default and not self._overrides_auto(spec, name)
+            if path in self.numbers or name in hidden_fields(cls) or is_default or group and value is None:
                 continue
             reset = {at + each: defaults[each] for each in group or (name,) if each in defaults}
             reset |= {at + each: AUTO for each in auto_fields(cls) & auto_names(USUAL.local)
@@ -143,6 +145,13 @@ class _Comparison:
                 key, value = field_texts.key_of(cls, name), shown(value, cls, name)
                 yield _Difference(path, labels.capitalised(setting_text(key, self._label(path, spec, name), value)),
                                   setting_text(key, field_texts.short_label(cls, name), value), reset)
+
+    def _overrides_auto(self, spec: Spec, name: str) -> bool:
+        """Whether the optimiser has a chosen learning rate other than the one that "auto" would give it."""
+        if name != "lr" or not isinstance(spec, Local) or name not in auto_fields(type(spec)):
+            return False
+        automatic = with_auto(spec.optimiser_in_force, {name, *auto_names(spec.optimiser_in_force)})
+        return name in auto_names(automatic) and automatic._automatic_settings(self.e)[name] != automatic.lr
 
     def _label(self, path: str, spec: Any, name: str) -> str:
         """A field's label, after that of its part if it would be ambiguous alone."""

@@ -72,6 +72,13 @@ def test_only_coupled_losses_get_a_warning(name, place):
     assert len(warnings_of(experiment((COUPLED | SEPARATE)[name], place))) == (name in COUPLED)
 
 
+@pytest.mark.parametrize("factor", [1e-4, 1])
+def test_a_term_for_each_sample_does_not_hide_the_coupling_in_a_model_with_one_output(factor):
+    torch.manual_seed(0)
+    task = fl.from_arrays(X[:, :3], Y, kind="other", loss=lambda out, y: cox(out, y) + factor * out.square().mean())
+    assert len(warnings_of(fl.Experiment(task=task, net=nn.Linear(3, 1), local=PRIVATE))) == 1
+
+
 def test_the_suggested_fix_gets_none():
     e = experiment(cox, local=fl.SGD(lr=0.1, epochs=1))
     assert not warnings_of(fl.recipe("dp-fedavg").changed(task=e.task, net=e.net, partition=e.partition))
