@@ -34,7 +34,7 @@ def way(world):
     if world.traced:
         return "traced stack" if world.traced.stack else "traced"
     if world.plain:
-        return "plain" if world.unoptimised else "channels last"
+        return "plain" if world.channels_last is None else "channels last"
     return "fused" if world.stack else "conv" if world.conv_net else "vmap"
 
 

@@ -51,7 +51,8 @@ def groups(photos=None):
         "tuning": {table.name: table.experiment for table in tables.TUNING},
         "further": {table.name: table.experiment for table in tables.FURTHER},
         "weighted": {table.name: table.experiment for table in tables.WEIGHTED},
-        "shipped": {task.__name__: case(task) for task in SHIPPED} | {"Austen": case(austen, fl.CharTransformer())},
+        "shipped": {task.__name__: case(task) for task in SHIPPED},
+        "text": {"Austen": case(austen, fl.CharTransformer())},  # several minutes per seed
         "images": {
             "digits, 28 pixels": case(partial(dark_digits, 28)),
             "digits, 64 pixels": case(partial(dark_digits, 64)),

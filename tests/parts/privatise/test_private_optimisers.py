@@ -13,6 +13,7 @@ from fedlab_widgets.compat.revisions import Change
 from fedlab_widgets.compat.sweep_versions import _trained_differently
 from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.core.accounting.sampled_gaussian import step_loss
+from fedlab_widgets.core.data.public_sizes import KEPT
 from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.engine.privacy_record import PrivacyRecord
 from fedlab_widgets.experiments.privacy_choice import without_dp_sgd
@@ -153,7 +154,8 @@ def test_the_warning_on_a_small_budget_knows_the_noise_in_the_weights():
     e = experiment(net=fl.MLP(hidden=(300,)), local=fl.PrivateSGD(lr=0.1, epsilon=0.1, steps=2))
     plan = ready(e, None, "cpu")[0]
     drawn = plan.world.layout.real.take(trained(e)).std().item()
-    assert noise_per_weight(e.local, e) == pytest.approx(drawn, rel=0.1)
+    # The estimate assumes the default validation split, and this task has none.
+    assert KEPT * noise_per_weight(e.local, e) == pytest.approx(drawn, rel=0.1)
     automatic = ready(e.changed(**{"local.lr": "auto"}), None, "cpu")[0]
     assert len([*e.local.remarks(plan)]) == len([*automatic.experiment.local.remarks(automatic)]) + 1
 
