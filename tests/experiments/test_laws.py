@@ -30,6 +30,7 @@ METHODS = [
     *(cls() for cls in NAMED),
     *(cls() for cls in fl.catalogue("local").values() if issubclass(cls, fl.Method) and built_in_name(cls)),
 ]
+WORK = {"local.epochs", "local.steps"}  # one setting, in either unit
 OPTIMISERS = [fl.SGD(lr=0.05), fl.SGD(epochs=1), fl.SGD(momentum=0.5), fl.Adam(), fl.AdamW(), fl.PrivateSGD()]
 
 
@@ -114,12 +115,15 @@ def test_an_edit_changes_only_what_it_names():
         allowed = {*changes, *(before.automatic if "task" in changes else ())}
         if slot_of(changes) not in ("schedule", "attack"):  # the others decide the width or the noise
             allowed |= {path for path in before.automatic if within(path, "local")}
-        if "local.epochs" in changes:
-            allowed.add("local.steps")
+        if allowed & WORK:
+            allowed |= WORK
         for path, _ in setting_differences(before, separate(new)[1]):
             assert any(within(path, each) for each in allowed), (e, changes, path)
         still_automatic = {path for path in before.automatic if not any(within(path, each) for each in changes)}
-        assert still_automatic <= separate(new)[1].automatic.keys(), (e, changes)
+        automatic = {*separate(new)[1].automatic}
+        if automatic & WORK or "local.epochs" in changes:
+            automatic |= WORK
+        assert still_automatic <= automatic, (e, changes)
 
 
 def test_changing_the_setting_keeps_the_method_or_names_it_and_drops_its_name():
