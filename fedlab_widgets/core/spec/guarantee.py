@@ -20,7 +20,7 @@ NOT_PERSONS, SEVERAL_CLIENTS = "a person has several samples", "a person is at s
 EXACT_COUNTS = "exact sample counts"
 RANKED_SPLIT, REPEATED = "split of an earlier version", "round repeated with new noise"
 SEEDED = "Noise and keys follow from the run's seed: this simulates the mechanism and protects no real data."
-SECRET = "Batches and noise are secret: they come from a cryptographic generator that the operating system seeds."
+SECRET = "Batches and noise are secret: they come from a cryptographic generator keyed by the operating system."
 
 
 class Caveat(NamedTuple):
