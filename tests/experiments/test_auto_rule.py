@@ -47,7 +47,7 @@ def test_the_values_follow_the_sizes_and_what_is_trained():
         ({"task": table(100, 40)}, (20, 0.1, 0.05)),
         ({"task": fl.from_arrays(samples(100, 40), np.arange(100) % 2)}, (20, 0.1, 0)),
         ({"task": fl.from_arrays(samples(100, 30), samples(100))}, (20, 0.02, 0)),
-        ({"task": images}, (20, 0.04, 0)),
+        ({"task": images}, (4, 0.04, 0)),
         ({"task": images, "net": fl.CNN()}, (1, 0.1, 0)),
         ({"task": images, "net": fl.Pretrained(torch.nn.Flatten())}, (20, 0.5, 0)),
     ]
@@ -94,8 +94,39 @@ def test_adam_and_adamw_differ_only_in_their_weight_decay():
     for task, work in ((table(2000, 4), (5, None)), (texts, (None, 30))):
         for local in (fl.Adam(), fl.AdamW(), fl.AdamW().private(), fl.PrivateSGD(rule="adam")):
             found = fl.Experiment(task=texts, local=local).changed(task=task).local
-            assert (found.epochs, found.steps, found.lr, found.keep) == (*work, 1e-3, False)
+            assert (found.epochs, found.steps, found.keep) == (*work, False)
     assert dict(fl.AdamW(weight_decay=0)) == dict(fl.Adam())
+
+
+@pytest.mark.parametrize("adam", [fl.Adam, fl.AdamW])
+def test_the_rate_of_adam_rises_only_where_noise_shortens_its_steps(adam):
+    plain = fl.Experiment(task=table(2000, 4), local=adam())
+    e = private(plain)
+    assert e.local.lr == 0.024  # 0.2 / sqrt(675 steps / 10 clients)
+    assert e.changed(**{"local.noise_multiplier": 0.64}).local.lr == 0.01  # SGD's 0.1, times 0.64 * 5 / 32
+    assert e.changed(method=fl.FedProx()).local.lr == e.local.lr
+    unchanged = [
+        plain,
+        private(plain.changed(local=adam(lr=1e-3))),
+        e.changed(**{"local.noise_multiplier": 0}),
+        e.changed(task=fl.Austen()),
+        e.changed(task=fl.Mnist(), net=fl.CNN()),
+    ]
+    assert {each.local.lr for each in unchanged} == {1e-3}
+
+
+def test_a_head_with_few_classes_tolerates_less_noise():
+    tasks = [fl.from_arrays(samples(100, 1, 4, 4), np.arange(100) % classes) for classes in (2, 4, 8)]
+    head = fl.Pretrained(torch.nn.Flatten())
+    two, four, eight = (private(fl.Experiment(task=task, net=head)).local.lr for task in tasks)
+    assert four == eight == pytest.approx(2 * two, rel=0.06)
+
+
+def test_a_saved_automatic_rate_stays_until_the_noise_changes():
+    e = private(fl.Experiment(task=fl.Digits()), 3)
+    saved = fl.Experiment.from_json(e.to_json().replace(str(e.local.lr), "0.077"))
+    assert saved.changed(seed=1).local.lr == 0.077
+    assert saved.changed(**{"local.epsilon": 1}) == private(e, 1)
 
 
 def test_code_for_the_former_defaults_of_adamw_keeps_them():

@@ -1,9 +1,11 @@
 """Print how the defaults do on real data, with and without DP-SGD: `python -m tests.panel`. See `scores.py`."""
 
 import argparse
+import sys
 import tempfile
 import warnings
 from contextlib import chdir
+from itertools import product
 from pathlib import Path
 
 import pandas as pd
@@ -17,7 +19,11 @@ HARMFUL = -0.1
 
 def report(cases, seeds):
     """Print each case's means over the seeds and its lowest score of any run, and then a summary."""
-    runs = pd.DataFrame({(name, seed): scores(case(seed)) for name, case in cases.items() for seed in seeds}).T
+    results = {}
+    for name, seed in product(cases, seeds):
+        results[name, seed] = scores(cases[name](seed))
+        print(f"{name}, seed {seed}:", *(f"{value:.3f}" for value in results[name, seed].values()), file=sys.stderr)
+    runs = pd.DataFrame(results).T
     by_case = runs.groupby(level=0, sort=False)
     means = by_case.mean()
     score = means["score"]

@@ -45,11 +45,16 @@ def case(task, net=fl.MLP()):
     return lambda seed: fl.Experiment(task=task(), net=net, seed=seed)
 
 
+def with_adam(table, seed):
+    return table.experiment(seed).changed(local=fl.Adam())
+
+
 def groups(photos=None):
     """The cases by group and name. `photos` is a folder of your own, with one subfolder per class."""
     found = {
         "tuning": {table.name: table.experiment for table in tables.TUNING},
         "further": {table.name: table.experiment for table in tables.FURTHER},
+        "adam": {table.name: partial(with_adam, table) for table in tables.FURTHER},
         "weighted": {table.name: table.experiment for table in tables.WEIGHTED},
         "shipped": {task.__name__: case(task) for task in SHIPPED},
         "text": {"Austen": case(austen, fl.CharTransformer())},  # several minutes per seed

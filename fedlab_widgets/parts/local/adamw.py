@@ -11,7 +11,7 @@ from ...core.spec.problem import Problem
 from ...core.types import Memory
 from ..correct.base import Correct
 from .adam_loop import Adam
-from .auto_rule import for_adam
+from .auto_rule import ADAM_RATE, for_adam
 from .flat_loop import FlatRound
 from .plain_loop import client_by_client
 from .stacked_loop import StackedRound
@@ -41,6 +41,7 @@ class AdamW(Adam):
     when = "when workers synchronise rarely, and for transformers"
     alternatives = (("epochs", "steps"),)
 
+    lr: float = auto_field(ADAM_RATE, gt=0, le=10, description="learning rate")
     steps: int | None = auto_field(None, ge=1, le=100_000, description="local steps per round, instead of epochs")
     epochs: int | None = auto_field(1, ge=1, le=1000, description="local epochs per round")
     keep: bool = Field(False, description="keep the moment estimates between rounds instead of resetting them")

@@ -21,6 +21,7 @@ ADAM_RATE = 1e-3
 LOWEST_RATE = 0.01  # that wide inputs alone lead to
 HIGHEST_RATE = 0.5  # of a head with many classes
 STEPS = 20  # per round; with fewer, a classifier barely learns a rare class
+PIXEL_STEPS = 4  # per round; with more, a dense model memorises a few hundred images
 LANGUAGE_STEPS = 30  # per round, for Adam: an epoch over a corpus can take hours
 CLIENTS = 10  # epochs are those of the default federation, so that comparing partitions keeps the optimiser
 LOWEST_DECAY = 0.02  # less makes little difference, so most tables train with plain SGD
@@ -59,7 +60,10 @@ def input_width(e: Experiment) -> float | None:
 
 def tolerable_noise(e: Experiment) -> float:
     """The noise that a run may add to each weight: at most 1 in a unit's sum, like one more standardised input."""
-    return min(MOST_NOISE, 1 / math.sqrt(input_width(e) or USUAL_WIDTH))
+    noise = min(MOST_NOISE, 1 / math.sqrt(input_width(e) or USUAL_WIDTH))
+    if e.net.cached_backbone:  # a head's sums are its logits, which lie closer together if there are few classes
+        return noise * min(e.task._sizes().classes / 4, 1)
+    return noise
 
 
 def features_per_sample(sizes: Sizes) -> float:
@@ -77,8 +81,10 @@ def _epochs(e: Experiment, sizes: Sizes) -> int:
         return 1
     if not (e.net.cached_backbone or sizes.adapts_epochs and input_width(e)):  # an epoch may be costly
         return e.task.default_epochs
+    reads_pixels = len(sizes.shape) > 1 and not e.net.cached_backbone
+    steps = PIXEL_STEPS if reads_pixels else STEPS
     steps_per_epoch = math.ceil(sizes.samples / CLIENTS / BATCH)
-    return math.ceil(STEPS / steps_per_epoch)
+    return math.ceil(steps / steps_per_epoch)
 
 
 def _learning_rate(e: Experiment, sizes: Sizes) -> float:

@@ -15,7 +15,7 @@ from ...core.errors import BadInput
 from ...core.fast.weighted import WeighsClasses
 from ...core.spec.auto import auto_names
 from ..partition.base import nested
-from .auto_rule import CLIENTS, features_per_sample, rounded, tolerable_noise
+from .auto_rule import ADAM_RATE, CLIENTS, features_per_sample, for_adam, input_width, rounded, tolerable_noise
 
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
@@ -59,20 +59,38 @@ def with_tolerable_noise(settings: dict[str, Any], private: PrivateSGD, e: Exper
     return settings | {"lr": rounded(lr)}
 
 
+def for_private_adam(sgd_settings: dict[str, Any], private: PrivateSGD, e: Experiment) -> dict[str, Any]:
+    """Adam divides each gradient by its size, which is mostly noise. This rate restores the steps of SGD."""
+    settings = for_adam(sgd_settings, e)
+    automatic = auto_names(private)
+    if "lr" not in automatic or e.task._is_corpus or not input_width(e):  # the noise could erase pretrained weights
+        return settings
+    trial = private.model_copy(update={name: value for name, value in settings.items() if name in automatic})
+    rate_like_sgd = sgd_settings["lr"] * _noise_per_gradient(trial, e)
+    workload = _workload(trial, e)
+    tolerable_rate = tolerable_noise(e) / math.sqrt(workload.steps / workload.clients)
+    lr = min(rate_like_sgd, tolerable_rate)
+    return settings | {"lr": rounded(max(lr, ADAM_RATE))}
+
+
 def noise_per_weight(private: PrivateSGD, e: Experiment) -> float:
     """The standard deviation of all the noise that a weight of the global model receives, under SGD and FedAvg."""
-    clients, size, steps_per_round, steps = _workload(private, e)
+    clients, _, steps_per_round, steps = _workload(private, e)
+    momentum_gain = 1 / (1 - private.momentum)
+    if not private.keep_momentum:
+        momentum_gain = min(momentum_gain, (steps_per_round + 1) / 2)
+    return private.lr * momentum_gain * _noise_per_gradient(private, e) * math.sqrt(steps / clients)
+
+
+def _noise_per_gradient(private: PrivateSGD, e: Experiment) -> float:
+    """The standard deviation of the noise in each coordinate of one step's gradient."""
+    _, size, _, steps = _workload(private, e)
     batch = min(private.expected_batch, size)
     multiplier = private.noise_multiplier or 0.0
     if private.epsilon is not None:
         # If clients are sampled, each needs less noise, but fewer are averaged. The two about cancel.
         multiplier = approximate_multiplier(batch / size, steps, single_release(private.epsilon, private.delta) ** -2)
-    in_gradient = multiplier * private.clip * _largest_class_weight(e) / batch
-
-    momentum_gain = 1 / (1 - private.momentum)
-    if not private.keep_momentum:
-        momentum_gain = min(momentum_gain, (steps_per_round + 1) / 2)
-    return private.lr * momentum_gain * in_gradient * math.sqrt(steps / clients)
+    return multiplier * private.clip * _largest_class_weight(e) / batch
 
 
 def _workload(private: PrivateSGD, e: Experiment) -> _Workload:

@@ -32,7 +32,7 @@ from .auto_rule import for_adam
 from .base import POLL
 from .client_batches import ClientLoader
 from .lr_schedule import Decay, FinalFactor, Interval, ScheduleName
-from .noise_level import HARMFUL_NOISE, noise_per_weight, with_tolerable_noise
+from .noise_level import HARMFUL_NOISE, for_private_adam, noise_per_weight, with_tolerable_noise
 from .optimiser import Loss, Optimiser
 from .person_loop import PersonRound, WeightedPersonRound
 from .plain_loop import Backward, ClientRound, client_by_client
@@ -60,7 +60,7 @@ class PrivateSGD(Optimiser):
     scored alone. Class weights multiply the clipped gradients, and the largest multiplies the noise; the training loss
     is recorded without them. Corrections such as FedProx, and the `rule` of SGD, Adam or AdamW, then use the noisy
     gradient, which is post-processing and costs no privacy. `optimiser.private(epsilon=3)` returns this part with all
-    of an optimiser's settings. Under SGD, automatic epochs and `lr` are lowered to bound the noise in each weight.
+    of an optimiser's settings. An automatic `lr`, and under SGD automatic epochs, bound the noise in each weight.
 
     Neighbouring datasets differ in one sample of one client, and n_k is treated as public. Each client has its own
     epsilon (see `fl.client_epsilons`), which is larger for smaller clients. Since each sample belongs to one client,
@@ -140,9 +140,9 @@ class PrivateSGD(Optimiser):
 
     def _automatic_settings(self, e: Any) -> dict[str, Any]:
         settings = super()._automatic_settings(e)
-        if self.rule != "sgd":   # Adam's steps do not grow with the noise
-            return for_adam(settings, e)
         trains_alone = not (e.distribute.shares_weights or e.distribute.pools or e.local.holds_setting)   # so, no noise
+        if self.rule != "sgd":
+            return for_adam(settings, e) if trains_alone else for_private_adam(settings, self, e)
         return settings if trains_alone else with_tolerable_noise(settings, self, e)
 
     def _units(self, world: World, cohort: Cohort) -> Tensor:
