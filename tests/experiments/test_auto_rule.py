@@ -9,6 +9,7 @@ import torch
 from sklearn.datasets import load_breast_cancer
 
 import fedlab_widgets as fl
+from fedlab_widgets.compat.former_optimiser import with_former_optimiser
 from fedlab_widgets.core.data.public_sizes import Sizes
 from fedlab_widgets.core.spec.part import built_in_name
 from fedlab_widgets.runs.report.run_names import run_names
@@ -113,6 +114,13 @@ def test_the_rate_of_adam_rises_only_where_noise_shortens_its_steps(adam):
         e.changed(task=fl.Mnist(), net=fl.CNN()),
     ]
     assert {each.local.lr for each in unchanged} == {1e-3}
+
+
+@pytest.mark.parametrize("former_rate", [1e-3, 0.1])
+def test_an_earlier_sweep_of_private_adam_keeps_its_rate(former_rate):
+    e = private(fl.Experiment(task=fl.Digits(), local=fl.Adam()))
+    stored = e.changed(**{"local.lr": former_rate})
+    assert with_former_optimiser(e, [stored]).local.lr == former_rate != e.local.lr
 
 
 def test_a_head_with_few_classes_tolerates_less_noise():
