@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 TRIAL_BATCH = 4
 # The fields of a world that hold a fast path, or None. Each is valid for one model, and the explicit forward and
-# backward passes also for one loss. `stacks`, `vmaps` and `stacking` only say how clients are batched.
+# backward passes also for one loss. `stacks` and `stacking` only say how clients are batched.
 EXPLICIT_PASSES = ("stack", "conv_net", "decoder", "traced", "weighted_passes", "evaluation_paths")
 FAST_PATHS = (*EXPLICIT_PASSES, "channels_last")
 
@@ -76,7 +76,7 @@ class World:
     foreground: bool = False              # whether the main thread drives the run, so that no cell runs beside it
     notices: tuple[str, ...] = ()         # what the trial batch showed that the user should know
     buffers: dict[str, Tensor] | None = None   # the current buffers of the client that is training, once they change
-    vmaps: bool = False                   # whether vmap may still batch one client's samples, where `stacks` is off
+    vmaps: bool = False                   # unused; it keeps the constructor of earlier releases valid
     traced: Traced | None = None          # on the plain path: explicit passes that replace the module's, and autograd
     channels_last: nn.Module | None = None   # on the plain path: `net`, if it may run in that memory format
     revision: int = REVISION

@@ -232,7 +232,7 @@ class OneByOne(Executor):
 
     def path(self, plan):
         plan = _without_stack(plan)
-        return replace(plan, world=replace(plan.world, stacks=False, vmaps=plan.world.stacks, stacking=""))
+        return replace(plan, world=replace(plan.world, stacks=False, stacking=""))
 
     map = Stacked.map
 
