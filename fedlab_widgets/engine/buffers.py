@@ -19,9 +19,11 @@ from ..core.round_state import Round
 from ..core.spec.problem import Problem
 from ..core.stages import Point
 from ..core.types import Memory, State, Table, payload_bytes
+from ..core.user_code.user_objects import runs_user_code
 from ..core.world import World
 from ..experiments.experiment import Experiment
 from .fixed_statistics import pretrained_norms
+from .model_probe import written_frozen_weight
 
 if TYPE_CHECKING:
     from .plan import Plan
@@ -81,6 +83,13 @@ def columns(e: Experiment, world: World, shared: bool) -> Columns:
 def incompatibilities(plan: Plan) -> Iterator[str]:
     """Settings that cannot work with the model's buffers, each with its fix."""
     e, world = plan.experiment, plan.world
+    # All copies of the model share their frozen parameters, so a write would reach the global model without noise.
+    if e.local.protected_unit and runs_user_code(e.net) and (name := written_frozen_weight(world)):
+        yield Problem(f"the model's forward pass writes to the frozen parameter {name}, which the privacy guarantee "
+                      f"of local = {e.local.name} does not cover",
+                      "leave it unchanged in forward; for an embedding, remove max_norm and scale its rows once with "
+                      "weight.renorm_(2, 0, max_norm)", "local")
+        return
     if not world.layout.buffers:
         return
     model = f"net = {getattr(e.net, 'title', e.net.name)} has running statistics ({world.layout.buffer_names[0]})"

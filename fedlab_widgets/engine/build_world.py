@@ -32,7 +32,8 @@ from ..core.text import size
 from ..core.user_code.cpu_only import cpu_only
 from ..core.user_code.file_digest import file_fingerprints
 from ..core.user_code.fingerprint import code_fingerprint
-from ..core.user_code.module_copy import move, set_training
+from ..core.user_code.module_copy import copy_all, move, set_training
+from ..core.user_code.module_snapshot import ModuleSnapshot
 from ..core.user_code.user_objects import UserObject, class_fingerprints, implements, is_custom_class, runs_user_code
 from ..core.world import World, seed_of
 from ..experiments.experiment import Experiment
@@ -348,7 +349,7 @@ def build(net: Net, data: Data, seed: int, which: int = 0, warm: bool = True) ->
         module = net.build_for(data)
         if not isinstance(module, nn.Module):
             raise BadInput(f"net = {net.name} built a {type(module).__name__}, not a torch.nn.Module; return a module")
-        if any(map(is_lazy, (*module.parameters(), *module.buffers()))):
+        if any(map(_is_lazy_layer, module.modules())):
             _materialise(module, data)
         if warm:
             net.warm(module, data)
@@ -359,6 +360,10 @@ def build(net: Net, data: Data, seed: int, which: int = 0, warm: bool = True) ->
     return module
 
 
+def _is_lazy_layer(layer: nn.Module) -> bool:
+    return any(map(is_lazy, (*layer.parameters(recurse=False), *layer.buffers(recurse=False))))
+
+
 def _materialise(module: nn.Module, data: Data) -> None:
     """Let lazy layers infer their shapes; in eval mode, so that no client's samples enter running statistics."""
     with seeded(0):
@@ -366,9 +371,16 @@ def _materialise(module: nn.Module, data: Data) -> None:
     tokens = data.integer_inputs and any(isinstance(layer, nn.Embedding) for layer in module.modules())
     x = map_tensors(lambda t: t.cpu().long() if tokens else t.cpu().float() if t.is_floating_point() else t.cpu(), x)
     modes = {layer: layer.training for layer in module.modules()}
+    # Other layers may store what they see even in eval mode, as an embedding with max_norm does.
+    snapshot = ModuleSnapshot(module, skipped=filter(_is_lazy_layer, module.modules()))
+    ready = [layer for layer in module.modules() if not _is_lazy_layer(layer)]
+    weights = [weight for layer in ready for weight in layer.parameters(recurse=False)]
+    values = [weight.detach().clone() for weight in weights]
     module.eval()
     with torch.no_grad(), explained(f"net = {type(module).__name__} fails on a batch", "check its layers"):
         call(module, x)
+    snapshot.restore()
+    copy_all(weights, values)
     for layer, mode in modes.items():
         layer.training = mode
 

@@ -22,7 +22,7 @@ from ..core.fast.weighted import ClassWeights, Weighted, class_weights_of
 from ..core.layout import Layout, named_tensors
 from ..core.random.rng import seeded
 from ..core.threads import full_precision
-from ..core.user_code.module_copy import copy_module, has_hooks
+from ..core.user_code.module_copy import copy_module, first_changed, has_hooks
 from ..core.user_code.user_errors import user_traceback
 from ..core.world import TRIAL_BATCH, World
 from .memory_format import allows_channels_last
@@ -214,6 +214,26 @@ def _has_changed(original: nn.Module, trained: nn.Module, tensors: bool = True) 
              *zip(map(vars, original.modules()), map(vars, trained.modules()), strict=False)]
     return not all(same(before.get(name), value, 0 if name in ("_parameters", "_buffers") else 3)
                    for before, after in pairs for name, value in after.items())
+
+
+def written_frozen_weight(world: World) -> str:
+    """The name of a frozen parameter that `forward` writes to in train or eval mode, or ""."""
+    if all(weight.requires_grad for weight in world.net.parameters()):
+        return ""
+    model = copy_module(world.net)
+    # On a GPU, `flatten_parameters` moves these without changing them.
+    recurrent = {weight for layer in model.modules() if isinstance(layer, nn.RNNBase) for weight in layer.parameters()}
+    frozen = {name: weight for name, weight in model.named_parameters() if not weight.requires_grad}
+    versions = {name: weight._version for name, weight in frozen.items() if weight not in recurrent}
+    with world.seeded("trial", 0, 0), torch.no_grad():
+        # Not the trial batch, whose values earlier trials may have left in the shared parameter.
+        shards = world.for_trial().shards
+        indices = torch.randint(len(shards.y), (world.trial_size,)).to(world.device)
+        call(model, shards.batch(indices)[0])
+        call(model.eval(), shards.batch(indices)[0])
+    # Versions show a write that only other samples would make effective, and values show one through `.data`.
+    written = (name for name, version in versions.items() if frozen[name]._version != version)
+    return next(written, "") or first_changed(frozen, named_tensors(world.net))
 
 
 def smallest_batch(world: World, model: nn.Module) -> int:

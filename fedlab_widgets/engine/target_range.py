@@ -46,16 +46,17 @@ def within_reach(task: Task, world: World) -> tuple[Task, str]:
 
 def _output_ranges(world: World) -> list[tuple[float, float]]:
     """The lowest and highest prediction of each target under large random weights of the head; [] if unknown."""
-    shared = {name: weight.detach() for name, weight in world.net.named_parameters()}
+    named = dict(world.net.named_parameters())
+    copy = partial(copy_module, world.net, share_frozen=True)   # `forward` may write to the trained weights
     select, generator = partial(world.task.prediction, data=world.data), torch.Generator().manual_seed(0)
     with world.seeded("trial", 0, 0), suppress(Exception):   # a model may reject such weights
         x = world.trial_batch()[0]
-        head = head_names(copy_module(world.net, shared).eval(), map_tensors(torch.clone, x), select)
-        noise = {name: torch.randn(shared[name].shape, generator=generator).to(shared[name])
-                 for name in sorted(head & shared.keys())}
+        head = head_names(copy().eval(), map_tensors(torch.clone, x), select)
+        noise = {name: torch.randn(named[name].shape, generator=generator).to(named[name])
+                 for name in sorted(head & named.keys())}
         outputs = []
         for scale in SCALES if noise else ():
-            model = copy_module(world.net, shared | {name: scale * each for name, each in noise.items()}).eval()
+            model = copy({name: scale * each for name, each in noise.items()}).eval()
             with torch.no_grad():
                 outputs.append(select(call(model, map_tensors(torch.clone, x))).reshape(-1, len(world.data.target_std)))
         if outputs:

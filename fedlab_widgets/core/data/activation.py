@@ -40,14 +40,14 @@ def activation_of(model: nn.Module, x: Any, select: Callable[[Any], Tensor], tra
         'log_softmax'
     """
     def copy(weights: dict[str, Tensor]) -> nn.Module:
-        made = copy_module(model, shared | weights)
+        made = copy_module(model, weights, share_frozen=True)   # `forward` may write to the trained weights
         return made if train else made.eval()
 
     @torch.no_grad()
     def outputs(weights: dict[str, Tensor]) -> Tensor:
         return select(call(copy(weights), map_tensors(torch.clone, x))).float()
 
-    shared = {name: weight.detach() for name, weight in model.named_parameters()}
+    named = dict(model.named_parameters())
     first = outputs({})
     logarithms = bool((first <= ROUNDING).all() and (first < 0).any())
     slack = OVERSHOOT if first.dim() > 3 and not logarithms else ROUNDING
@@ -57,8 +57,8 @@ def activation_of(model: nn.Module, x: Any, select: Callable[[Any], Tensor], tra
     from ..user_code.model_head import head_names  # most models never get here
 
     generator = torch.Generator().manual_seed(0)
-    noise = {name: torch.randn(shared[name].shape, generator=generator).to(shared[name])
-             for name in sorted(head_names(copy({}), x, select) & shared.keys())}
+    noise = {name: torch.randn(named[name].shape, generator=generator).to(named[name])
+             for name in sorted(head_names(copy({}), x, select) & named.keys())}
     for scale in SCALES:
         values = outputs({name: scale * each for name, each in noise.items()})
         found.append(values.exp() if logarithms else values)

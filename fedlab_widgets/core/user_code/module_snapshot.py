@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Iterable
 from types import SimpleNamespace
 from typing import Any
 
@@ -17,12 +18,12 @@ from .state_sample import CODE
 class ModuleSnapshot:
     """A module's attributes and buffers, with the containers and user's objects in them, but not its weights."""
 
-    def __init__(self, module: nn.Module):
+    def __init__(self, module: nn.Module, skipped: Iterable[nn.Module] = ()):
         self._containers: list[tuple[Any, Any]] = []
         self._arrays: list[tuple[np.ndarray, np.ndarray]] = []
         self._tensors: list[tuple[Tensor, Tensor]] = []
         pending: list[Any] = [module]
-        seen = set()
+        seen = set(map(id, skipped))
         for item in pending:
             if id(item) not in seen:
                 seen.add(id(item))

@@ -75,7 +75,7 @@ def minimise_privately(context: ClientRound, client: Client, groups: list[Any], 
                 now.clear()
                 now.update(earlier)
         if not _is_unchanged(_joined(trained), weights):
-            refuse("a loss that changes the weights")
+            refuse("a loss that changes the weights, as an embedding with max_norm does,")
 
     def check_state() -> None:
         if sampler.sample(*scope) != before:

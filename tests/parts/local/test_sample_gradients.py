@@ -109,7 +109,7 @@ def focal(logits, y):
 @pytest.mark.parametrize("name", VECTORISED | LOOPED)
 def test_models(name, chunks):
     net = (VECTORISED | LOOPED)[name]()
-    expected = looped(ready(experiment(net), None, "cpu")[0].world.net)  # with max_norm, the set-up changes weights
+    expected = looped(net)
     for executor in (fl.Stacked(), fl.OneByOne()):
         chunks.clear()
         torch.testing.assert_close(step(experiment(net), executor), expected)
@@ -143,6 +143,25 @@ def test_methods_and_persons_in_chunks(name, unit, monkeypatch, chunks):
         chunks.clear()
         torch.testing.assert_close(step(experiment(net, unit=unit, method=Penalised())), looped(net, penalised, unit))
         assert bool(chunks) == (name in VECTORISED)
+
+
+@pytest.mark.parametrize("is_lazy", [False, True])
+@pytest.mark.parametrize("y, outputs", [(Y, 2), (100 * X[:, 0], 1)], ids=["classification", "regression"])
+def test_no_sample_changes_the_initial_model(is_lazy, y, outputs):
+    head = nn.LazyLinear(outputs) if is_lazy else nn.Linear(20, outputs)
+    net = nn.Sequential(nn.Embedding(7, 4, max_norm=0.5), nn.Flatten(), head)
+    task = fl.from_arrays(TOKENS, y, test=(TOKENS.flip(1), y), validation=0, client=IDS % 2)
+    plan, _ = ready(experiment(net, task=task), None, "cpu")
+    assert torch.equal(plan.world.net[0].weight, net[0].weight.double())
+
+
+@pytest.mark.parametrize("changes", [{}, {"method": Unchanged()}], ids=["task", "method"])
+def test_a_write_to_a_frozen_weight_is_refused(changes):
+    table = torch.zeros(8, 4)
+    table[7] = 1  # no trial batch has this token
+    net = nn.Sequential(nn.Embedding.from_pretrained(table, max_norm=0.5), nn.Flatten(), nn.Linear(20, 2))
+    with pytest.raises(fl.BadInput, match=r"frozen parameter 0\.weight.*remove max_norm"):
+        ready(experiment(net, x=TOKENS, **changes), None, "cpu")
 
 
 def test_a_dataset_is_vectorised_without_padding(chunks):
