@@ -1,5 +1,7 @@
 """DP-SGD's step for any model, loss or method, against a loop with a new copy of the model for each sample."""
 
+from unittest.mock import patch
+
 import pytest
 import torch
 from torch import nn
@@ -13,7 +15,7 @@ from fedlab_widgets.compat.revisions import REVISION, Change
 from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.core.user_code.module_copy import copy_module
 from fedlab_widgets.engine.plan import begin
-from fedlab_widgets.parts.local import clipped_gradients, sample_gradients
+from fedlab_widgets.parts.local import clipped_gradients, private_loop, sample_gradients
 from fedlab_widgets.parts.local.sample_chunks import Samples
 from fedlab_widgets.parts.local.task_gradients import TaskGradients
 from fedlab_widgets.runs.session import ready
@@ -231,6 +233,19 @@ def test_sensitivity_and_noise(changes):
     assert 0 < len(Y) * moved.norm() <= 2 * CLIP
     e = experiment(mlp(nn.Linear(6, 300), nn.Dropout(0.1), nn.Linear(300, 6)), focal, **changes)
     noise = len(Y) * (step(e.changed(**{"local.noise_multiplier": 3.0})) - step(e))
+    assert noise.std() == pytest.approx(3 * CLIP * 2**0.5, rel=0.04)  # of two clients
+
+
+@pytest.mark.parametrize("secret_noise", [False, True])
+def test_clipping_and_noise_of_linear_layers_without_the_kernels(secret_noise, monkeypatch):
+    monkeypatch.setenv("FEDLAB_COMPILE", "0")
+    net = nn.Sequential(nn.Linear(8, 1000), nn.ReLU(), nn.Linear(1000, 2))
+    noisy = experiment(net, **{"local.noise_multiplier": 3.0, "local.secret_noise": secret_noise})
+    expected = looped(net)
+    with patch.object(private_loop, "linear_steps", wraps=private_loop.linear_steps) as linear_steps:
+        torch.testing.assert_close(step(experiment(net)), expected)
+        noise = len(Y) * (step(noisy) - expected)
+    assert linear_steps.call_count == 2
     assert noise.std() == pytest.approx(3 * CLIP * 2**0.5, rel=0.04)  # of two clients
 
 
