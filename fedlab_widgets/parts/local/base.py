@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from abc import abstractmethod
 from collections.abc import Callable, Collection, Iterator
-from typing import Any, ClassVar, Self
+from typing import TYPE_CHECKING, Any, ClassVar, Self
 
 from pydantic import model_validator
 from torch import Tensor
 
 from ...compat.legacy import LegacyLocal
+from ...core.errors import BadInput
 from ...core.layout import Columns
 from ...core.spec.auto import auto_names, auto_validator, set_auto
 from ...core.spec.guarantee import Guarantee
@@ -58,6 +59,23 @@ class Local(LegacyLocal):
         from .training_function import TrainingFunction  # a subclass of this class
 
         return TrainingFunction.of(value) if callable(value) else None
+
+    def _with_privacy(self, epsilon: float | None = None, **privacy: Any) -> Local:
+        """Return this method with its optimiser under DP-SGD. The arguments are those of `fl.SGD.private`."""
+        if not self.holds_setting:
+            raise BadInput(f"DP-SGD cannot take the steps of local = {self!r:.60}; call private() on fl.SGD, fl.Adam, "
+                           "fl.AdamW or an fl.Method that trains with one of them")
+        optimiser = getattr(self, self.holds_setting) or self.optimiser_in_force
+        return type(self)(**dict(self) | {self.holds_setting: optimiser.private(epsilon, **privacy)})
+
+    if TYPE_CHECKING:
+        private = _with_privacy
+    else:
+        def __getattr__(self, name):
+            # As a member of the class, `private` would clash with a user's setting of that name.
+            if name == "private" and name not in (self.model_extra or ()):
+                return self._with_privacy
+            return super().__getattr__(name)
 
     @property
     def common_rows(self) -> int:

@@ -6,11 +6,14 @@ from contextlib import suppress
 from textwrap import shorten
 
 from ...core.errors import BadInput
+from ...core.spec.auto import with_computed
+from ...core.spec.sharing import shared_fields
 from ...experiments.automatic import automatic_changes
+from ...experiments.changes import OPTIMISER
 from ...experiments.editing import edit
 from ...experiments.experiment import Experiment
 from ...experiments.methods.algorithm import as_method
-from ...experiments.paths import paths_of, shown_at, value_at, within
+from ...experiments.paths import differences, paths_of, shown_at, value_at, within
 from ...experiments.privacy_choice import private_call
 from ...experiments.supplied import is_supplied
 from ...parts.task.base import Task
@@ -54,6 +57,10 @@ def _changed_fields(first: Experiment, second: Experiment) -> dict[str, tuple[st
             texts = _short(first.method), _short(second.method)
             first = edit(first, {"method": second.method})
             found["method"] = texts
+    # Users set a method and its optimiser separately, although one part holds the other.
+    if any(dict(e.local).get(OPTIMISER) for e in (first, second)):
+        found = _changed_holder(first, second) | found
+        first, second = (with_computed(e, local=e.local.optimiser_in_force) for e in (first, second))
     paths = list(changes_between(first, second))
     of_task = [path for path in paths if within(path, "task")]
     if of_task and is_supplied(first.task) and is_supplied(second.task):
@@ -66,6 +73,18 @@ def _changed_fields(first: Experiment, second: Experiment) -> dict[str, tuple[st
         found |= switched
         paths.remove("local")
     return found | {path: (_text(first, path), _text(second, path)) for path in paths} | followed
+
+
+def _changed_holder(first: Experiment, second: Experiment) -> dict[str, tuple[str, str]]:
+    """What differs in local training, apart from the optimiser."""
+    if type(first.local) is not type(second.local):
+        return {"method": (_short(first.method), _short(second.method))}
+    of_optimiser = (OPTIMISER, *shared_fields(first.local))
+    return {
+        path: (_text(first, path), _text(second, path))
+        for path, _ in differences(first.local, second.local, "local")
+        if path.split(".")[1] not in of_optimiser
+    }
 
 
 def _switched_dp_sgd(first: Experiment, second: Experiment) -> dict[str, tuple[str, str]]:
