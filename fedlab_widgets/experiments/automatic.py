@@ -37,9 +37,14 @@ def resolve(e: Experiment, slot: str) -> Any:
     return partition
 
 
+def automatic_values(e: Experiment) -> dict[str, float]:
+    """By path, the numbers of the optimiser that are "auto"."""
+    return dict(auto_values(e.local.optimiser_in_force, "local."))
+
+
 def automatic_changes(first: Experiment, second: Experiment) -> dict[str, tuple[float, float]]:
     """By path, the numbers of the optimiser that are "auto" in two experiments, and came out differently."""
-    before, after = (dict(auto_values(e.local.optimiser_in_force, "local.")) for e in (first, second))
+    before, after = automatic_values(first), automatic_values(second)
     return {path: (value, after[path]) for path, value in before.items() if after.get(path, value) != value}
 
 

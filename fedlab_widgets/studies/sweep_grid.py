@@ -36,6 +36,7 @@ from ..core.types import Stop, never
 from ..core.user_code.user_objects import UserObject, refreshed
 from ..engine.executors import Executor, OneByOne
 from ..engine.plan import begin
+from ..experiments.automatic import automatic_changes, automatic_values
 from ..experiments.changes import OPTIMISER
 from ..experiments.experiment import Experiment
 from ..experiments.labels import path_label
@@ -174,10 +175,11 @@ class Grid:
         # An earlier version may have stored a recipe's row without the setting's optimiser. It too is trained anew.
         own = frozenset(names for names, name in method_of.items()
                         if not isinstance(methods[name], str) or dict(cells[names].local).get(OPTIMISER))
+        adjusted = [path for cell in cells.values() for path in automatic_changes(setting, cell)]
         return cls(experiment, {path: tuple(values) for path, values in axes.items()},
                    tuple(range(experiment.seed, experiment.seed + seeds)), cells, folder_for(experiment, out),
                    executor, device, metrics[0], workers, tuple(notes), own, marks=marks,
-                   shared=shared_setting(setting, [*axes, *tune]) if methods else "")
+                   shared=shared_setting(setting, [*axes, *tune, *adjusted]) if methods else "")
 
     def reserved(self) -> Grid:
         """The same sweep in a new folder, which no sweep that starts at the same time can get."""
@@ -264,7 +266,8 @@ class Grid:
     @cached_property
     def _combinations(self) -> dict[Names, Combination]:
         return {names: Combination(names, self.reuse.folders[names].relative_to(self.path).as_posix(), cell.rounds,
-                                   self.marks.get(names, ())) for names, cell in self.cells.items()}
+                                   self.marks.get(names, ()), automatic_values(cell))
+                for names, cell in self.cells.items()}
 
     @cached_property
     def manifest(self) -> Manifest:

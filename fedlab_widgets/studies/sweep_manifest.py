@@ -22,6 +22,7 @@ from ..runs.run import MANIFEST, Run
 from ..runs.store.folder_lock import despite_stale_handles
 from ..runs.store.run_folder import EVENTS, SPEC
 from .compare import SELECTED_MODELS
+from .sweep_automatic import automatic_notes, differing_values
 from .sweep_methods import METHOD
 from .sweep_record import ENDED, SELECTED, RunRecord, topic
 from .sweep_results import INCOMPLETE, Sweep
@@ -34,6 +35,7 @@ class Combination(NamedTuple):
     folder: str | None   # inside the sweep's; None until tuning has chosen
     rounds: int
     marks: tuple[str, ...] = ()   # those that are known before training
+    automatic: dict[str, int | float] = {}   # the optimiser's automatic numbers, by path
 
 
 class Manifest(BaseModel):
@@ -99,6 +101,8 @@ class Manifest(BaseModel):
         data = pd.DataFrame([row | {"marks": "; ".join(row["marks"])} for row in rows])
         data = data.drop(columns=["warnings", ORIGIN], errors="ignore")
         notes = (*(f"{MARK} {name} {mark}." for name, mark in marks.items()), *self.notes)
+        automatic = differing_values({each.names: each.automatic for each in self.combinations if each.folder})
+        notes = (*notes, *automatic_notes(automatic, [self.titles.get(axis, axis) for axis in self.axes]))
         if any(mixed):
             notes = (*notes, MIXED)
         text = self.text
@@ -108,7 +112,7 @@ class Manifest(BaseModel):
                 text = f"{SELECTED_MODELS} {text}"
         return Sweep(experiment, self.axes, self.seeds, data if marks else data.drop(columns="marks", errors="ignore"),
                      path, self.metric, self.headlines, self.private, notes, marks=marks, shared=self.shared,
-                     titles=self.titles, text=text, warnings=self.warnings(rows))
+                     titles=self.titles, text=text, warnings=self.warnings(rows), _automatic=automatic)
 
     def warnings(self, rows: list[dict[str, Any]]) -> dict[str, tuple[str, ...]]:
         """Each distinct warning of these runs, with the combinations that gave it."""

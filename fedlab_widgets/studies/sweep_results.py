@@ -22,6 +22,7 @@ from ..runs.report.headline_metric import PERSONAL, personalises
 from ..runs.report.primary_metric import PrimaryMetric
 from ..runs.report.run_metrics import Metric, describe, reported_value
 from ..runs.run import Run
+from .sweep_automatic import ADJUSTED, Values
 from .sweep_methods import METHOD, row_name
 from .sweep_record import APART, SELECTED, RecordedComparison
 from .sweep_table import MARK, Cell, Names, SweepTable, as_frame, as_latex, cells
@@ -47,7 +48,7 @@ class Sweep:
             failed run). With early stopping on validation samples, these are of the model of `selected_round`.
         path: The folder of the runs.
         metric: The task's primary metric, which tables and figures show by default unless a method personalises.
-        notes: Sentences that end the captions: the tuned values, and how each marked row differs.
+        notes: Sentences that end the captions: tuned values, automatic values that differ, and how marked rows do.
         marks: By the name of each row that departs from the shared setting, how it does. Tables and figures add a * to
             these names, and `data` has a column `marks`.
         shared: With a method axis, a sentence on the setting that its rows share.
@@ -72,6 +73,7 @@ class Sweep:
     titles: Mapping[str, str] = field(default_factory=dict)   # of the axes
     text: str = ""   # the methods text, stored if writing it needs the user's classes
     warnings: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    _automatic: Mapping[str, Values] = field(default_factory=dict)   # those that differ, by path
 
     def __repr__(self) -> str:
         shape = " x ".join(f"{len(names)} {axis}" for axis, names in self.axes.items())
@@ -99,7 +101,8 @@ class Sweep:
             One row per combination with `mean`, `std` (dividing by n - 1), `n` and `failed`; for a list, one per
             combination and `metric`. Failed runs count only in `failed`, and those that an incomplete sweep lacks in
             `missing`. `n` leaves out undefined values. Tuning adds the number of `trials`, and early stopping the mean
-            `selected_round`. Example: `results.table("worst_client")`.
+            `selected_round`. An automatic value that differs between combinations adds a column, such as
+            `local.lr (auto)`. Example: `results.table("worst_client")`.
         """
         import pandas as pd
 
@@ -120,6 +123,8 @@ class Sweep:
                 table = pd.DataFrame(every, columns=[*self.axes]).merge(table, how="left")
                 table[["n", "failed"]] = table[["n", "failed"]].fillna(0).astype(int)
                 table["missing"] = [counts[names] for names in every]
+            for path, values in self._automatic.items():
+                table[f"{path} (auto)"] = [*map(values.get, table[[*self.axes]].itertuples(index=False, name=None))]
             return table
         tables = {table.metric.name: self.table(table.metric.name) for table in self._summaries(read)}
         return pd.concat(tables, names=["metric"]).reset_index("metric").reset_index(drop=True)
@@ -270,7 +275,8 @@ class Sweep:
         methods = [*self.axes].index(METHOD) if METHOD in self.axes else None
         return SweepTable(dict(zip(titles, self.axes.values(), strict=True)), results, self.describe(read),
                           len(self.seeds), after, self.statements, methods, self.marks, trials=self._trial_counts(),
-                          selected=self._selected_rounds(), verdicts=self._verdicts if "folder" in self.data else None)
+                          selected=self._selected_rounds(), verdicts=self._verdicts if "folder" in self.data else None,
+                          automatic=self._automatic)
 
     @cached_property
     def _verdicts(self) -> Verdicts:
@@ -350,7 +356,7 @@ class Sweep:
                 title({compared: name}): title(setting | {compared: name}) for name in self.axes[compared]})
             rows += [row | cell_of[row["run"]] for row in numbers]
         limits = [end for chart in panels.values() if chart.legend for end in chart.y.limits]
-        marks = [note for note in self.notes if note.startswith((MARK, INCOMPLETE))]
+        marks = [note for note in self.notes if note.startswith((MARK, INCOMPLETE, ADJUSTED))]
         marks += [f"No values for {name}." for name, chart in panels.items() if not chart.legend]
         rows.sort(key=lambda row: [*runs].index(row["run"]))
         return {name: replace(chart, y=Axis((min(limits), max(limits)), chart.y.title),

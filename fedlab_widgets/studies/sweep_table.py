@@ -14,6 +14,7 @@ from ..core.text import listed
 from ..drawing.latex import booktabs, latex
 from ..drawing.spreadsheet import csv_text
 from ..runs.report.run_metrics import DISPARITIES, Metric
+from .sweep_automatic import Values, setting_label
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -75,6 +76,7 @@ class SweepTable:
         trials: The number of candidates that tuning tried, by combination.
         selected: The mean round of the models that early stopping selected, by combination.
         verdicts: Compares the combinations. Without it, nothing is bold.
+        automatic: By path, the automatic values that differ between combinations.
     """
 
     axes: Mapping[str, Names]
@@ -89,6 +91,7 @@ class SweepTable:
     trials: Mapping[Names, int] = field(default_factory=dict)
     selected: Mapping[Names, int] = field(default_factory=dict)
     verdicts: Verdicts | None = field(default=None, compare=False, repr=False)
+    automatic: Mapping[str, Values] = field(default_factory=dict)
 
     def labels(self, names: Names, first: int = 0) -> list[str]:
         """Names as they are shown, with the mark of a method. `first` is the position of the first one's axis."""
@@ -256,6 +259,9 @@ def as_frame(tables: Sequence[SweepTable]) -> pd.DataFrame:
         marked = {names[:len(first.row_titles)] for table in tables for names in table.constant_gaps}
         frame["Note"] = [f"{CONSTANT} not clearly better than a constant" if row in marked else ""
                          for row in first.rows]
+    for path, values in first.automatic.items():
+        by_row = [[values.get(row + column, "–") for column in first.columns] for row in first.rows]
+        frame[f"{setting_label(path)} (auto)"] = [*map(counts_text, by_row)]
     return frame
 
 
