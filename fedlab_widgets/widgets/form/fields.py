@@ -16,17 +16,18 @@ import ipywidgets as w
 from pydantic import BaseModel
 
 from ...core.language import translate
-from ...core.spec.auto import auto_names, written_default
+from ...core.spec.auto import auto_fields, auto_names, written_default
 from ...core.spec.part import Part, Spec, catalogue
 from ...core.user_code.user_function import UserFunction
 from ...experiments.editing import removal
-from ...experiments.labels import part_description
+from ...experiments.labels import capitalised, part_description
 from ...experiments.supplied import hidden_fields
 from ..kit import field_texts
 from ..kit.closing import close_all
 from ..kit.controls import NOTHING, Kind, Scale, Slider, kind_of, meant, members, scale_of, start
 from ..kit.explain import explained
 from ..kit.menu import Mark, Menu
+from .auto_values import auto_checkbox
 from .form_state import FormState, value_at
 from .menu_choices import ChoiceCheck, choices, plain, refusals, told
 from .menu_words import in_menu_words
@@ -72,11 +73,13 @@ class Node:
 class Field(Node):
     """One control, whose label explains itself; what is wrong stands beneath it."""
 
-    def __init__(self, host, path: str, name: str, word: field_texts.Word, kind: Kind, scale: Scale | None = None):
+    def __init__(self, host, path: str, name: str, word: field_texts.Word, kind: Kind, scale: Scale | None = None,
+                 accepts_auto: bool = False):
         self.host, self.path, self.kind, self.word, self.scale = host, path, kind, word, scale
         self.control = explained(kind.make(description=name, style=host.style, layout=host.wide), word, name=name)
         self.control.observe(self._typed, "value")
         self.slider = self._slider(name) if scale else None
+        self.auto = auto_checkbox(host, path, name) if accepts_auto else None
         self.wrong = self.advice = None
         self.box = self.row = w.Box(layout=host.wide).add_class("fl-field")
         self._arrange()
@@ -89,6 +92,10 @@ class Field(Node):
             self.control.value = self.kind.write(value)
         if self.slider:
             self._slide(value)
+        if self.auto:
+            owner, _, name = self.path.rpartition(".")
+            is_auto = name in auto_names(value_at(self.host.experiment, owner))
+            self.auto.value = is_auto and self.path not in self.host.waiting
 
     def mark(self, problems):
         text = in_menu_words(problems.get(self.path, ""), self.host.experiment)
@@ -104,6 +111,8 @@ class Field(Node):
         self.control.disabled = locked
         if self.slider:
             self.slider.disabled = locked
+        if self.auto:
+            self.auto.disabled = locked
 
     def _typed(self, change) -> None:
         if not self.host.quiet:
@@ -126,7 +135,7 @@ class Field(Node):
 
     def _arrange(self) -> None:
         old = self.row.children
-        self.row.children = tuple(filter(None, (self.control, self.slider, self.wrong, self.advice)))
+        self.row.children = tuple(filter(None, (self.control, self.auto, self.slider, self.wrong, self.advice)))
         if gone := [widget for widget in old if widget not in self.row.children]:
             close_all(gone, keep=self.host)
 
@@ -229,7 +238,9 @@ class PartField(SlotField):
 
     def __init__(self, host: FormState, path: str, name: str, word: field_texts.Word, base: type[Part], empty: bool,
                  bare: bool = False):
-        self.none, self.offered = [(field_texts.title(None), NOTHING)] * empty, None
+        # DP-SGD stands in another slot, so "None" would mislead.
+        none = capitalised(translate("no client-level mechanism")) if path == "privatise" else field_texts.title(None)
+        self.none, self.offered = [(none, NOTHING)] * empty, None
         self.also: tuple[Any, str] = None, ""   # the part that was chosen, and what was set besides
         super().__init__(host, path, name, word, base,
                          Kind(Menu, self._choice, lambda v: menu_key(v) if v else NOTHING))
@@ -447,7 +458,8 @@ def _alternative(host, path, cls, name) -> Field:
     annotation = cls.model_fields[name].annotation
     some = [k for k in members(annotation) if k is not type(None)]
     kind = kind_of(some[0] if len(some) == 1 else annotation)
-    return Field(host, f"{path}.{name}", field_texts.label(cls, name), field_texts.of_field(cls, name), kind)
+    return Field(host, f"{path}.{name}", field_texts.label(cls, name), field_texts.of_field(cls, name), kind,
+                 accepts_auto=name in auto_fields(cls))
 
 
 def begun(slot: str, choice: str) -> Any:
@@ -484,7 +496,8 @@ def node_of(host, path: str, cls: type[BaseModel], name: str) -> Node:
         if isinstance(item, type) and issubclass(item, Part):
             return PartList(host, where, called, word, item)
     slides = name == strength_of(cls) or where.startswith(host.SLIDERS) and kinds == [float]
-    return Field(host, where, called, word, kind_of(field.annotation), scale_of(field.metadata) if slides else None)
+    return Field(host, where, called, word, kind_of(field.annotation), scale_of(field.metadata) if slides else None,
+                 accepts_auto=name in auto_fields(cls))
 
 
 def strength_of(cls: type[BaseModel]) -> str:

@@ -9,7 +9,7 @@ from typing import Any, cast
 
 from ...core.errors import BadInput
 from ...core.language import numerals, translate
-from ...core.spec.auto import AUTO
+from ...core.spec.auto import AUTO, written_alike
 from ...core.spec.part import Part
 from ...core.spec.problem import Problem
 from ...core.spec.sharing import in_setting, setting_of
@@ -23,6 +23,7 @@ from ...experiments.privacy_choice import are_few, budget_of, with_dp_sgd, witho
 from ...experiments.remedies import remedies, taken_out
 from ...parts.local.base import Local
 from ...parts.schedule.samplers import Fixed, InTurn, Poisson
+from .auto_values import automatic_numbers
 from .conflict import Conflict, conflict_of, loss_of, method_conflict, parties, pretraining_conflict, slots_text
 from .fields import begun
 from .form import Form
@@ -386,10 +387,19 @@ def _sampler(e: Experiment, share: float, clients: int | None) -> Any:
 
 def _also_changed(key: str, before: Experiment, chosen: Experiment, after: Experiment) -> str:
     """The settings that a choice changed besides its own, and those that followed; for a method, only the main ones."""
+    privacy = ("privatise", privacy_part(before)[0], privacy_part(after)[0])
     own = {"clients": ("partition", "schedule"), "parameter": ("partition",), "participation": ("schedule",),
-           "epsilon": ("privatise",), "malicious": ("attack",), "epochs": ("local",),
-           "privatise": (key, privacy_part(before)[0], privacy_part(after)[0])}.get(key, (key,))
+           "epsilon": privacy, "malicious": ("attack",), "epochs": ("local",), "privatise": privacy}.get(key, (key,))
     slots = ("task", "partition", *CAN_CONFLICT, "rounds") if key == "method" else Experiment.model_fields
     changed = [slot for slot in slots if slot != "name" and getattr(before, slot) != getattr(after, slot)
                and (slot not in own or getattr(chosen, slot) != getattr(after, slot))]
-    return translate("Also changed: {settings}.", settings=slots_text(after, changed)) if changed else ""
+    if "local" in changed and written_alike(before.local, after.local):   # only automatic numbers have moved
+        changed.remove("local")
+    sentences = []
+    if key == "epsilon" and type(privacy_part(before)[1]) is not type(privacy_part(after)[1]):
+        sentences.append(translate("{choice} is now on.", choice=controls(after, None)["privatise"].text))
+    if changed:
+        sentences.append(translate("Also changed: {settings}.", settings=slots_text(after, changed)))
+    if "local" not in changed:
+        sentences.append(automatic_numbers(before, after))
+    return " ".join(sentences).strip()

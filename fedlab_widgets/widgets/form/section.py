@@ -103,6 +103,11 @@ class Section:
             return translate("over {network}", network=field_texts.title(type(value))) if value.timed else ""
         if isinstance(value, Part) and (value.slot, value.name) in PLAIN:
             return ", ".join(filter(None, (translate(PLAIN[value.slot, value.name]), *_settings(value))))
+        if path == "privatise" and e.local.protected_unit:   # this slot holds only the client-level mechanism
+            mechanism = field_texts.title(e.local.optimiser_in_force)
+            local = translate("{mechanism} (see Local training)", mechanism=mechanism)
+            here = field_texts.brief(value, everything=True) if value else translate("no client-level mechanism")
+            return f"{local}; {numerals(here)}"
         if path in NONE and not value:
             return translate(NONE[path])
         if isinstance(value, Spec) and not isinstance(value, Part):

@@ -13,6 +13,7 @@ from pydantic import BaseModel
 
 from ...core.errors import BadInput
 from ...core.language import translate, translate_label
+from ...core.spec.auto import AUTO, auto_names
 from ...core.spec.data_fields import shown
 from ...core.spec.field_errors import allowed
 from ...core.spec.part import Part, Spec, catalogue
@@ -156,6 +157,8 @@ def settings(value: Spec, everything: bool = False, skip: tuple[str, ...] = ()) 
             continue
         words.append(malicious_text(held) if key_of(cls, name) in ("attack.liars", "attack.malicious_count") else
                      _setting(SHORT.get(key_of(cls, name), _inline(cls, name)), shown(held, cls, name)))
+        if name in auto_names(value) and not isinstance(held, Spec):
+            words[-1] += f" ({AUTO})"
     words += [_setting(name, shown(held)) for name, held in (value.model_extra or {}).items()]   # a function's
     return [PLAIN.get(word, word) for word in words]
 

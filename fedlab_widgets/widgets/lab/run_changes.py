@@ -22,6 +22,7 @@ from ...experiments.supplied import hidden_fields, is_supplied
 from ...parts.partition.base import unpooled
 from ...runs.report.differences import settings
 from ...runs.report.run_names import method_name
+from ..form.auto_values import automatic_numbers
 from ..form.main_controls import CONTROLS, control_at, controls, value_text
 from ..form.shared_numbers import chosen_part, shared_numbers
 from ..kit import field_texts
@@ -87,7 +88,7 @@ def relation(former: Experiment, e: Experiment, former_branches: Sequence[int] =
     keys = tuple(change.key for change in found)
     for_groups = "fairness" in keys and any(part.fair_between == "groups" for each in (former, e)
                                             for part in remedies(each).values())
-    cause = " ".join(filter(None, (_cause(former, e), _automatic_numbers(former, e))))
+    cause = " ".join(filter(None, (_cause(former, e), automatic_numbers(former, e))))
     return Relation(text, keys, len(found) + midway, for_groups, cause)
 
 
@@ -246,14 +247,6 @@ def _holder(e: Experiment, path: str) -> tuple[Any, str]:
         return _holder(e, above)
     owner: Any = value_at(e, above) if above else e
     return (type(owner) if name in type(owner).model_fields else owner.keyword_fields), name
-
-
-def _automatic_numbers(former: Experiment, e: Experiment) -> str:
-    """A sentence on the optimiser's automatic numbers that followed the choices, if any did."""
-    optimiser = type(e.local.optimiser_in_force)
-    texts = [f"{field_texts.short_label(optimiser, path.rpartition('.')[2])} {_brief(before)} → {_brief(after)}"
-             for path, (before, after) in automatic_changes(former, e).items()]
-    return translate("Adjusted automatically: {changes}.", changes="; ".join(texts)) if texts else ""
 
 
 def _cause(former: Experiment, e: Experiment) -> str:

@@ -1,0 +1,45 @@
+"""The lab marks automatic values, restores them, and says when they move."""
+
+import pytest
+
+import fedlab_widgets as fl
+from fedlab_widgets.widgets.form.form import Form
+from fedlab_widgets.widgets.form.main_choices import MainChoices
+
+
+@pytest.fixture(params=["fedavg", "fedntd"])  # the second holds its optimiser
+def form(request):
+    made = Form(fl.Experiment(task=fl.Digits()).changed(method=request.param))
+    yield made
+    made.close()
+
+
+@pytest.mark.parametrize("private", [False, True])
+@pytest.mark.parametrize(("name", "typed"), [("lr", 0.5), ("lr", -1), ("epochs", 3), ("batch", 8)])
+def test_the_box_returns_a_typed_value_to_automatic(form, private, name, typed):
+    if private:
+        form.submit({"local": fl.SGD().private()})
+    before = form.experiment
+    field = form.field(f"local.{name}")
+    assert field.auto.value
+    field.control.value = field.kind.write(typed)
+    assert not field.auto.value
+    field.auto.value = True
+    assert form.experiment == before
+    assert not form.problem
+    field.auto.value = False
+    assert field.path not in form.experiment.automatic
+    assert getattr(form.experiment.local, name) == getattr(before.local, name)
+
+
+def test_typing_epsilon_says_what_followed(form):
+    choices = MainChoices(form)
+    said = choices.set("epsilon", 3)
+    rate = form.experiment.local.lr
+    assert said == f"DP-SGD is now on. Adjusted automatically: learning rate 0.1 → {rate}."
+    assert f"learning rate {rate} (auto)" in form.sections["Local training"].summary()
+    assert form.sections["Privacy"].summary() == "DP-SGD (see Local training); no client-level mechanism"
+    for key, value in (("epsilon", 1), ("rounds", 10)):
+        rate = form.experiment.local.lr
+        said = choices.set(key, value)
+        assert said == f"Adjusted automatically: learning rate {rate} → {form.experiment.local.lr}."
