@@ -80,6 +80,8 @@ def _optimiser(local: Local, e: Experiment) -> Local:
     names = auto_names(local)
     if names & LOCAL_WORK:
         names |= LOCAL_WORK & auto_fields(type(local))
+    if names >= LOCAL_WORK and "steps" in auto_names(local):  # the rule starts from epochs, whichever counted before
+        local = set_auto(local.model_copy(update={"epochs": 1, "steps": None}), names)
     if names:
         settings = local._automatic_settings(e)
         values |= {name: settings.get(name) for name in names}

@@ -69,7 +69,7 @@ class Local(LegacyLocal):
         return type(self)(**dict(self) | {self.holds_setting: optimiser.private(epsilon, **privacy)})
 
     if TYPE_CHECKING:
-        private = _with_privacy
+        def private(self, epsilon: float | None = None, **privacy: Any) -> Local: ...
     else:
         def __getattr__(self, name):
             # As a member of the class, `private` would clash with a user's setting of that name.

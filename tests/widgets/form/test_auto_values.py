@@ -32,6 +32,15 @@ def test_the_box_returns_a_typed_value_to_automatic(form, private, name, typed):
     assert getattr(form.experiment.local, name) == getattr(before.local, name)
 
 
+@pytest.mark.parametrize("optimiser", [fl.SGD().private(), fl.Adam().private(), fl.Adam()], ids=repr)
+def test_automatic_steps_become_the_automatic_epochs(optimiser):
+    e = fl.Experiment(task=fl.Digits(), local=optimiser)
+    form = Form(e.changed(**{"local.steps": 5}))
+    form.field("local.steps").auto.value = True
+    assert form.experiment == e
+    form.close()
+
+
 def test_typing_epsilon_says_what_followed(form):
     choices = MainChoices(form)
     said = choices.set("epsilon", 3)

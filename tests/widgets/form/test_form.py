@@ -158,7 +158,7 @@ def test_every_control_in_the_page_belongs_to_a_field():
     form.unfold()
     for section in form.sections.values():
         section.button.click()
-    owned = {leaf.control.model_id for leaf in form.fields()}
+    owned = {control.model_id for leaf in form.fields() for control in (leaf.control, leaf.auto) if control}
     controls = [c for c in walk(form) if hasattr(c, "value") and not isinstance(c, w.HTML)]
     assert controls and {c.model_id for c in controls} <= owned
 
