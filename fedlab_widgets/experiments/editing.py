@@ -113,15 +113,16 @@ def replace(e: Experiment, changes: Changes, cls: type[Experiment] = Experiment)
 def _outdated(e: Experiment, changes: Changes) -> set[str]:
     """The slots whose automatic values an edit computes anew.
 
-    An optimiser that was saved before its rate could be automatic keeps its numbers, until it or the data are replaced.
+    An optimiser that was saved under another rule keeps its numbers, until it or the data are replaced. Only an
+    automatic rate under DP-SGD always follows, since it must suit the noise.
     """
     edited = {path.partition(".")[0] for path in changes}
     slots = {slot for slot, inputs in FOLLOWS.items() if inputs & edited}
     asks_for_auto = any(isinstance(value, str) and value == AUTO for value in changes.values())
     if "local" not in slots or "task" in edited or changes.keys() & {"local", f"local.{OPTIMISER}"} or asks_for_auto:
         return slots
-    follows_rule = "local.lr" in e.automatic or resolve(e, "local") == e.local
-    return slots if follows_rule else slots - {"local"}
+    follows_noise = e.local.protected_unit and "local.lr" in e.automatic
+    return slots if follows_noise or resolve(e, "local") == e.local else slots - {"local"}
 
 
 def continued(e: Experiment, changes: Changes) -> Experiment:

@@ -33,7 +33,7 @@ def test_every_optimiser_gets_the_epochs_of_the_data(local):
 def test_the_batch_size_and_the_clients_follow_data_loaders():
     loaders = [DataLoader(TensorDataset(torch.eye(20), torch.arange(20) % 2), batch_size=5)] * 2
     e = fl.Experiment(local=fl.Adam(), partition=fl.NoisyLabels()).changed(task=fl.from_datasets(loaders))
-    assert e.automatic == {"partition.of": fl.Natural(), "local.epochs": 1, "local.batch": 5}
+    assert e.automatic == {"partition.of": fl.Natural(), "local.lr": 1e-3, "local.epochs": 1, "local.batch": 5}
 
 
 def test_a_saved_spec_keeps_its_numbers_until_the_data_change(monkeypatch):
