@@ -38,8 +38,8 @@ def privacy_tradeoff(experiment: Experiment, epsilons: Iterable[float] | None = 
                      **unknown: Never) -> PrivacyTradeoff:
     """Train without privacy and at several epsilons, each with and without the fairness mitigation.
 
-    Runs without privacy lose only the mechanism: the optimiser keeps all its other settings. Nothing is tuned. Each
-    epsilon holds for one run, and none covers the comparison.
+    Runs without privacy lose only the mechanism: the optimiser keeps its chosen settings, while automatic ones follow
+    the noise. Nothing is tuned. Each epsilon holds for one run, and none covers the comparison.
 
     Args:
         experiment: A classification experiment. Without a privacy mechanism it gets DP-SGD. Without a mitigation it

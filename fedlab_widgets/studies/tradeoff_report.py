@@ -16,6 +16,7 @@ from ..drawing.svg import svg
 from ..experiments.labels import part_label
 from ..runs.comparison.rule import NEGLIGIBLE_FRACTION
 from .group_costs import Change, Key, payers
+from .sweep_automatic import setting_label
 from .tradeoff_design import CLIENTS, CLIPPING, NO_PRIVACY, WITH, WITHOUT
 
 if TYPE_CHECKING:
@@ -112,7 +113,18 @@ def paragraphs(found: PrivacyTradeoff, level: str) -> Iterator[str]:
         metric = found.group_metrics[0]
         yield translate("Change in {metric} from clipping alone, without noise or mitigation: {changes}.",
                         metric=translate(metric), changes=_listed(found, changes, metric))
+    if adjusted := "; ".join(_automatic_changes(found, level)):
+        yield translate("Adjusted automatically: {changes}.", changes=adjusted)
     yield from _caveats(found)
+
+
+def _automatic_changes(found: PrivacyTradeoff, level: str) -> Iterator[str]:
+    """The optimiser's automatic numbers that differ from those without privacy, and so are part of its cost."""
+    for path, values in found.sweep._automatic.items():
+        before = values.get((WITHOUT, NO_PRIVACY))
+        after = values.get((WITHOUT, level))
+        if before != after and None not in (before, after):
+            yield f"{translate_label(setting_label(path))} {numerals(f'{before:g} → {after:g}')}"
 
 
 def _verdict(found: PrivacyTradeoff, changes: Mapping[Key, Change]) -> list[str]:

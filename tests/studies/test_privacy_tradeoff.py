@@ -53,6 +53,12 @@ def test_the_figure_draws_the_tables_and_names_stay_text(found):
             wrong()
 
 
+@pytest.mark.filterwarnings("ignore::UserWarning")
+def test_the_summary_states_the_automatic_values_that_privacy_changed(tmp_path):
+    rate = small(local=fl.PrivateSGD(epsilon=0.1)).local.lr
+    assert f"0.1 → {rate}" in fl.privacy_tradeoff(small(), [0.1], seeds=1, out=tmp_path, workers=1).summary()
+
+
 def test_a_wider_call_reuses_the_runs(found):
     written = {file: file.stat().st_mtime_ns for file in found.sweep.path.rglob("events*")}
     wider = fl.privacy_tradeoff(small(), [1, math.inf], seeds=1, out=found.sweep.path, workers=1)

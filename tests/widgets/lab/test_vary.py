@@ -101,6 +101,15 @@ def test_a_long_job_waits_and_finished_runs_are_reused(screen, tmp_path, monkeyp
     assert not ended(s.lab)["start"] and logs(tmp_path) == before
 
 
+@pytest.mark.long
+def test_a_curve_over_epsilon_states_the_automatic_rate(screen):
+    e = fl.Experiment(task=fl.Digits(), rounds=2)
+    rate = e.changed(local=e.local.private(0.1)).local.lr
+    lab = screen(e).lab
+    lab.vary("privatise", [0.1, math.inf], seeds=1)
+    assert any(f"0.1 → {rate}" in note for note in ended(lab)["sentence"]["notes"])
+
+
 def test_typed_values_are_read_or_refused(screen, refused):
     lab = screen(DIGITS).lab
     epsilon, rules = Axis.of(lab.setup, "privatise"), Axis.of(lab.setup, "aggregate")

@@ -18,6 +18,7 @@ from ....runs.report.primary_metric import PrimaryMetric
 from ....runs.run import Run
 from ....studies.response.curve import Curve, Point
 from ....studies.response.plots import main_metrics, places, plots_of
+from ...form.auto_values import automatic_numbers
 from ...form.main_controls import CONTROLS, controls
 from ...form.menu_words import in_menu_words
 from ...form.partition_preview import Preview
@@ -112,6 +113,9 @@ def sentence_state(axis: Axis, curves: Sequence[Curve], settings: Sequence[Exper
     if reference is own or not seeds:
         return {"heading": heading, "against": "", "clauses": [], "notes": notes}
     before, after = ([point.records[seed] for seed in seeds] for point in (reference, own))
+    former, e = before[0].experiment, after[0].experiment
+    if former and e and (adjusted := automatic_numbers(former, e)):
+        notes.insert(0, adjusted)
     is_private = math.isfinite(own.summary("epsilon")[0])  # then its unit and caveats must be stated
     also = main_metrics(curves)[:1] + ["epsilon"] * is_private
     clauses, reasons = sentence(Contrast(before, after).at(), after[0], also=also)
