@@ -36,7 +36,7 @@ from ..parts.contributions import dropped_stages, side_messages
 from ..parts.encode.update import Update
 from ..parts.fairness.releases import ledger_of
 from ..parts.local.base import Local
-from ..parts.local.coupled_loss import closure_findings, coupling_warnings
+from ..parts.local.loss_trial import closure_findings, loss_warnings
 from ..parts.local.unshared import unshared_training
 from ..parts.network.traffic import Traffic
 from ..parts.partition.base import unpooled
@@ -348,7 +348,7 @@ def checked(plan: Plan, stored: bool) -> Plan:
     elif e.adaptation_steps is not None and not len(unseen_clients(plan)):
         notes += ("no evaluation client is unseen and has validation samples, so unseen_client is NaN; raise "
                   "schedule.unseen, evaluate.clients or evaluate.validation",)
-    notes += tuple(coupling_warnings(plan.local_training, world, findings))
+    notes += tuple(loss_warnings(plan.local_training, world, findings))
     notes += tuple(evaluation_warnings(e))
     Pipeline.of(e)   # refuses stages and messages that cannot work
     notes += tuple(remark for path, part in plan.parts() for remark in warnings_of(part, path, plan))

@@ -454,7 +454,7 @@ def exploded(e: Experiment, round: int) -> str:
     settings, fix = dict(e.local), "Reduce the learning rate in your training function, or clip its gradients"
     if "lr" in settings or not e.local.needs_plain:
         fix = f"Reduce local.lr (currently {settings.get('lr', 'not set')})"
-    if "clip" in settings:
+    if "clip" in settings and settings["clip"] is None:
         fix += " or enable gradient clipping with local.clip"
     return (f"Training diverged in round {round}: the model contains NaN or infinite values. {fix}. Earlier rounds "
             "have been saved")

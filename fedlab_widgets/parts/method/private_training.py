@@ -16,7 +16,7 @@ from ...core.errors import BadInput
 from ...core.user_code.state_sample import Sampler
 from ..local.client import Client
 from ..local.client_batches import ClientLoader
-from ..local.coupled_loss import examine_closure
+from ..local.loss_trial import examine_closure
 from ..local.optimiser import Loss
 from ..local.plain_loop import ClientRound
 from ..local.private_closure import GuardedLoss

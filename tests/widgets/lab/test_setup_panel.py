@@ -271,5 +271,5 @@ def test_any_two_choices_leave_the_screen_true(screen):
 
 def test_epochs_return_to_auto_and_epsilon_keeps_adam(screen):
     s = screen(fl.Experiment(local=fl.Adam(epochs=3, batch=64)))
-    assert s.set(epsilon=2).local == fl.Adam(epochs=3, batch=64).private(epsilon=2)
+    assert s.set(epsilon=2).local == fl.Experiment(local=fl.Adam(epochs=3, batch=64).private(epsilon=2)).local
     assert s.set(epochs="").automatic["local.epochs"] == 1

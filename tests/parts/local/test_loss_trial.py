@@ -1,4 +1,4 @@
-"""A loss that compares samples gets a warning before DP-SGD trains with it, and a weighted mean gets none."""
+"""A loss gets a warning before DP-SGD trains with it, if it compares samples or would lose its class weights."""
 
 import pytest
 import torch
@@ -7,6 +7,7 @@ from torch.nn import functional as F
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.problem import Problem
+from fedlab_widgets.parts.local import loss_trial
 from fedlab_widgets.runs.session import ready
 
 X = torch.randn(60, 8, generator=torch.Generator().manual_seed(0))
@@ -68,8 +69,25 @@ def warnings_of(e):
 
 @pytest.mark.parametrize("place", ["task", "method"])
 @pytest.mark.parametrize("name", COUPLED | SEPARATE)
-def test_only_coupled_losses_get_a_warning(name, place):
-    assert len(warnings_of(experiment((COUPLED | SEPARATE)[name], place))) == (name in COUPLED)
+def test_each_loss_gets_its_warning(name, place):
+    expected = dict.fromkeys(COUPLED, [loss_trial.COUPLED]) | {"class weights": [loss_trial.CLIPPED_WEIGHTS]}
+    assert warnings_of(experiment((COUPLED | SEPARATE)[name], place)) == expected.get(name, [])
+
+
+def test_only_class_weights_that_precede_clipping_get_a_warning():
+    weight = torch.tensor([1.0, 9.0])
+    binary = nn.BCEWithLogitsLoss(pos_weight=weight[1])
+    for loss in (nn.CrossEntropyLoss(weight, label_smoothing=0.1), lambda outputs, y: binary(outputs[:, 1], y.float())):
+        assert warnings_of(experiment(loss)) == [loss_trial.CLIPPED_WEIGHTS]
+    for loss in (nn.CrossEntropyLoss(weight), nn.CrossEntropyLoss(torch.ones(2))):
+        assert not warnings_of(experiment(loss))
+
+
+def test_a_term_that_needs_a_rare_class_is_found_on_every_seed():
+    x = torch.randn(1000, 8, generator=torch.Generator().manual_seed(0))
+    task = fl.from_arrays(x, (torch.arange(1000) < 10).long(), loss=cox)
+    for seed in range(5):
+        assert warnings_of(fl.Experiment(task=task, local=PRIVATE, seed=seed)) == [loss_trial.COUPLED]
 
 
 @pytest.mark.parametrize("factor", [1e-4, 1])

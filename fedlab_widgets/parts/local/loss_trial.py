@@ -1,4 +1,4 @@
-"""Finding, before training, a loss that compares samples. DP-SGD gives it one at a time, so that term is lost."""
+"""Finding, before training, what DP-SGD would take out of a loss: terms that compare samples, and class weights."""
 
 from __future__ import annotations
 
@@ -6,10 +6,13 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import replace
+from itertools import chain
 from typing import Any
 
 import torch
 from torch import Tensor
+from torch.nn import functional as F
+from torch.overrides import TorchFunctionMode
 
 from ...core import plain_path
 from ...core.data.model_io import map_tensors
@@ -23,21 +26,39 @@ from ...core.user_code.user_objects import is_custom_class
 from ...core.world import World
 from .base import Local
 from .class_weights import KeepClassWeights
+from .private_weights import private_class_weights
 
 BATCH = 16  # enough for pairs of one class, and for events in survival data
+CANDIDATES = 4096  # samples from which that batch is drawn
+TARGET_COLUMNS = 4  # in which rare values are preferred
 FEW = 3  # samples whose gradients cannot span all directions, even in a tiny model
 COORDINATES = 2**14  # of each weight's gradient, which are compared
 TOLERANCE = 1e-4  # relative to the gradient's norm
 MIXED_TOLERANCE = 0.05
 
 Function = Callable[[Any, Any], Tensor]  # of inputs and targets
-_FINDINGS: ContextVar[list[bool] | None] = ContextVar("whether the losses of a trial couple samples", default=None)
+Findings = list[list[Problem]]  # of each loss that was tried
+_FINDINGS: ContextVar[Findings | None] = ContextVar("the findings of a method's trial", default=None)
+
+COUPLED = Problem(
+    "the loss compares the samples of a batch, as Cox, contrastive and decorrelation losses do, but DP-SGD "
+    "computes it for each sample alone, so that term vanishes or changes its meaning",
+    "use a loss that is a mean over samples, or keep this one with an ordinary optimiser and client-level "
+    "privacy, as in the recipe 'dp-fedavg'",
+    "local",
+)
+CLIPPED_WEIGHTS = Problem(
+    "the class weights of this loss apply before DP-SGD clips each gradient, which can erase them",
+    "give the task loss=nn.CrossEntropyLoss(weight=...) or nn.BCEWithLogitsLoss(pos_weight=...), with positive "
+    "weights and no other arguments, so that they apply after clipping",
+    "local",
+)
 
 
 @contextmanager
-def closure_findings() -> Iterator[list[bool]]:
+def closure_findings() -> Iterator[Findings]:
     """Collect the results of `examine_closure` during a method's trial. Its loss exists only while `train` runs."""
-    findings: list[bool] = []
+    findings: Findings = []
     token = _FINDINGS.set(findings)
     try:
         yield findings
@@ -48,31 +69,24 @@ def closure_findings() -> Iterator[list[bool]]:
 def examine_closure(world: World, loss: Function, weights: list[Tensor]) -> None:
     """Try a method's loss, if this is its trial."""
     if (findings := _FINDINGS.get()) is not None:
-        findings.append(_couples_samples(world, loss, weights))
+        findings.append(_problems(world, loss, weights))
 
 
-def coupling_warnings(local: Local, world: World, findings: list[bool]) -> Iterator[Problem]:
-    """Yield a warning if the method's loss couples samples, or else the task's if no method's was tried."""
+def loss_warnings(local: Local, world: World, findings: Findings) -> Iterator[Problem]:
+    """Yield the warnings about the method's loss, or about the task's if no method's was tried."""
     if not local.protected_unit:
         return
     from .private_sgd import PrivateSGD  # other runs do not need it
 
     if not isinstance(local.optimiser_in_force, PrivateSGD):
         return
-    is_coupled = any(findings) if findings else _task_couples_samples(world)
-    if is_coupled:
-        yield Problem(
-            "the loss compares the samples of a batch, as Cox, contrastive and decorrelation losses do, but DP-SGD "
-            "computes it for each sample alone, so that term vanishes or changes its meaning",
-            "use a loss that is a mean over samples, or keep this one with an ordinary optimiser and client-level "
-            "privacy, as in the recipe 'dp-fedavg'",
-            "local",
-        )
+    yield from dict.fromkeys(chain(*findings)) if findings else _task_problems(world)
 
 
-def _task_couples_samples(world: World) -> bool:
-    if not (is_custom_class(world.task) or getattr(world.task, "_own_loss", False)):
-        return False
+def _task_problems(world: World) -> list[Problem]:
+    functions = getattr(world.task, "functions", None)
+    if not (is_custom_class(world.task) or functions and functions.loss is not None):
+        return []
     world = replace(world, mixed=False)
     model = world.module(world.flattened(world.net), train=True)
     snapshot = ModuleSnapshot(model)
@@ -81,7 +95,15 @@ def _task_couples_samples(world: World) -> bool:
         snapshot.restore()
         return plain_path.objective(world, model, x, y)[0]
 
-    return _couples_samples(world, loss, [*model.parameters()])
+    return _problems(world, loss, [*model.parameters()])
+
+
+def _problems(world: World, loss: Function, weights: list[Tensor]) -> list[Problem]:
+    with _ClassWeightObserver() as observer:
+        problems = [COUPLED] if _couples_samples(world, loss, weights) else []
+    if observer.has_weights and world.data.kind == "classification" and private_class_weights(world) is None:
+        problems.append(CLIPPED_WEIGHTS)
+    return problems
 
 
 @torch.enable_grad()
@@ -102,12 +124,23 @@ def _couples_samples(world: World, loss: Function, weights: list[Tensor]) -> boo
     # Under DP-SGD, neither the data nor the loss need to support batches.
     with suppress(Exception), seeded(0, world.device), _perturbed(weights):
         size = max(2, world.task.batching.trial_size or BATCH)
-        x, y = world.shards.batch(torch.randint(len(world.shards.y), (size,)).to(world.device))
+        x, y = world.shards.batch(_varied_indices(world.shards.y, size).to(world.device))
         if not _halves_interact(gradient, x, y, tolerance):
             return False
         with _WithoutDropout(()):
             return not _is_weighted_mean(gradient, x, y, tolerance)
     return False
+
+
+def _varied_indices(targets: Tensor, size: int) -> Tensor:
+    """Random samples with a preference for rare targets, since a term may be zero without a rare class or event."""
+    candidates = torch.randint(len(targets), (CANDIDATES,))
+    columns = targets.reshape(len(targets), -1)[:, :TARGET_COLUMNS].cpu()[candidates].T
+    chances = torch.zeros(CANDIDATES)
+    for column in columns:
+        _, positions, counts = column.unique(return_inverse=True, return_counts=True)
+        chances += 1 / (counts[positions] * len(counts))
+    return candidates[chances.multinomial(size, replacement=True)]
 
 
 def _halves_interact(gradient: Function, x: Any, y: Tensor, tolerance: float) -> bool:
@@ -160,6 +193,19 @@ def _perturbed(weights: list[Tensor]) -> Iterator[None]:
         yield
     finally:
         copy_all(weights, saved)
+
+
+class _ClassWeightObserver(TorchFunctionMode):
+    """Notices whether one of PyTorch's criteria is given unequal class weights."""
+
+    has_weights = False
+
+    def __torch_function__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
+        if func in (F.cross_entropy, F.nll_loss) and kwargs["weight"] is not None:
+            self.has_weights |= len(kwargs["weight"].unique()) > 1
+        if func is F.binary_cross_entropy_with_logits and kwargs["pos_weight"] is not None:
+            self.has_weights |= bool((kwargs["pos_weight"] != 1).any())
+        return func(*args, **kwargs or {})
 
 
 class _WithoutDropout(SeededDropout):
