@@ -16,7 +16,7 @@ from torch import Tensor
 from ..core.layout import Columns
 from ..core.notes import Note
 from ..core.round_state import Round
-from ..core.spec.problem import Problem
+from ..core.spec.problem import PrivacyProblem, Problem
 from ..core.stages import Point
 from ..core.types import Memory, State, Table, payload_bytes
 from ..core.user_code.user_objects import runs_user_code
@@ -85,10 +85,10 @@ def incompatibilities(plan: Plan) -> Iterator[str]:
     e, world = plan.experiment, plan.world
     # All copies of the model share their frozen parameters, so a write would reach the global model without noise.
     if e.local.protected_unit and runs_user_code(e.net) and (name := written_frozen_weight(world)):
-        yield Problem(f"the model's forward pass writes to the frozen parameter {name}, which the privacy guarantee "
-                      f"of local = {e.local.name} does not cover",
-                      "leave it unchanged in forward; for an embedding, remove max_norm and scale its rows once with "
-                      "weight.renorm_(2, 0, max_norm)", "local")
+        yield PrivacyProblem(f"the model's forward pass writes to the frozen parameter {name}, which the privacy "
+                             f"guarantee of local = {e.local.name} does not cover",
+                             "leave it unchanged in forward; for an embedding, remove max_norm and scale its rows once "
+                             "with weight.renorm_(2, 0, max_norm)", "local")
         return
     if not world.layout.buffers:
         return
