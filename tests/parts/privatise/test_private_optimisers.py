@@ -66,7 +66,9 @@ def test_without_clipping_and_noise_it_takes_the_steps_of_torch(optimiser, path)
     torch.testing.assert_close(trained(experiment(local=private).changed(**settings)), expected)
 
 
-@pytest.mark.parametrize("plain", [fl.SGD(momentum=0.9, weight_decay=0.1), fl.Adam(), fl.AdamW()], ids=repr)
+@pytest.mark.parametrize(
+    "plain", [fl.SGD(momentum=0.9, weight_decay=0.1), fl.Adam(lr=1e-3), fl.AdamW(lr=1e-3)], ids=repr
+)
 @pytest.mark.parametrize("path", [{}, {"executor": fl.OneByOne(plain=True)}])
 def test_every_rule_gets_the_same_clipped_and_noisy_gradient(plain, path):
     """`test_class_weights.py` checks the sensitivity and the noise of that gradient."""
