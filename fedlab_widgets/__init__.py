@@ -62,7 +62,7 @@ from .core.spec.synonyms import missing_attribute as _missing_attribute
 from .core.version import __version__ as __version__
 from .disparity.audit import audit
 from .disparity.pid import decompose
-from .engine.executors import OneByOne, Stacked
+from .engine.execution.executors import OneByOne, Stacked
 from .experiments.experiment import Evaluation, Experiment
 from .parts.aggregate.base import Aggregate
 from .parts.attack.base import Attack
@@ -86,7 +86,7 @@ from .runs.session import stream
 
 _METHODS = list(_index.METHODS)
 # Imported when they are asked for, as parts are: scripts do without widgets, and a lab without most methods.
-_LATER = {"Ray": ".engine.ray_executor", "check_part": ".contracts",
+_LATER = {"Ray": ".engine.execution.ray_executor", "check_part": ".contracts",
           "attack_success": ".studies.attack_success", "audit_privacy": ".studies.audit_privacy",
           "contributions": ".studies.contributions", "optimal_contract": ".contrib.incentives.optimal_contract",
           "client_epsilons": ".runs.privacy.client_epsilons", "membership": ".studies.membership",
@@ -112,7 +112,7 @@ _LATER = {"Ray": ".engine.ray_executor", "check_part": ".contracts",
           "TensorBoard": ".runs.trackers", "MLflow": ".runs.trackers",
           "Note": ".core.notes", "Ledger": ".core.accounting.accountant",
           "Problem": ".core.spec.problem", "Guarantee": ".core.spec.guarantee", "Scenario": ".core.spec.scenario",
-          "PrivacyRecord": ".engine.privacy_record",
+          "PrivacyRecord": ".engine.privacy.privacy_record",
           "track": ".core.activity", "Headline": ".core.data.headline",
           "privacy_guarantees": ".runs.privacy.privacy_guarantees",
           "privacy_tradeoff": ".studies.privacy_tradeoff",
@@ -126,7 +126,7 @@ _LATER = {"Ray": ".engine.ray_executor", "check_part": ".contracts",
                            "View", "World", "call_model", "client_batches", "hidden_features", "slot",
                            "training_batches", "Participation", "Statistic", "implements"), ".parts.extension"),
           "RequestModel": ".experiments.wishes.request_model",
-          "clear_features": ".engine.features",
+          "clear_features": ".engine.samples.features",
           "SearchSpace": ".contrib.capacity.search_space",
           **dict.fromkeys(("email_network", "shipped_table"), ".readers.shipped_tables"),
           "Algorithm": ".experiments.methods.algorithm", "source": ".experiments.methods.source",

@@ -111,12 +111,12 @@ from .disparity.examples import canonical as canonical
 from .disparity.limits import frontier as frontier
 from .disparity.limits import limits as limits
 from .disparity.pid import decompose as decompose
-from .engine.executors import OneByOne as OneByOne
-from .engine.executors import Stacked as Stacked
-from .engine.features import clear_features as clear_features
+from .engine.execution.executors import OneByOne as OneByOne
+from .engine.execution.executors import Stacked as Stacked
+from .engine.samples.features import clear_features as clear_features
 from .engine.plan import Plan as Plan
-from .engine.privacy_record import PrivacyRecord as PrivacyRecord
-from .engine.ray_executor import Ray as Ray
+from .engine.privacy.privacy_record import PrivacyRecord as PrivacyRecord
+from .engine.execution.ray_executor import Ray as Ray
 from .experiments.experiment import Evaluation as Evaluation
 from .experiments.experiment import Experiment as Experiment
 from .experiments.methods.algorithm import Algorithm as Algorithm

@@ -19,7 +19,7 @@ from . import site
 from .command_groups import GroupedCommands
 
 if TYPE_CHECKING:
-    from ..engine.executors import Executor
+    from ..engine.execution.executors import Executor
     from ..runs.run import Run
 
 USAGE = typer.BadParameter.__base__   # a wrong option or command, under whichever name typer ships click
@@ -385,8 +385,8 @@ def doctor(gpu: Annotated[bool, typer.Option("--gpu", help="Check and time the G
 
 def executor_of(cluster: str | None, one_by_one: bool = False, chunk: int | None = None) -> Executor | None:
     """The executor that flags name; None where they leave the choice. Raises BadInput for flags at odds."""
-    from ..engine.executors import OneByOne
-    from ..engine.ray_executor import Ray
+    from ..engine.execution.executors import OneByOne
+    from ..engine.execution.ray_executor import Ray
 
     if cluster is not None:
         return Ray(None if cluster == "auto" else cluster, way="one by one" if one_by_one else None)

@@ -66,7 +66,7 @@ def checks():
 
     yield from () if colab else findings()
     from ..core import kernels, machine
-    from ..engine import hardware  # late, so that a missing psutil was said before
+    from ..engine.execution import hardware  # late, so that a missing psutil was said before
 
     memory = hardware.cpu().free
     yield memory > 10**9, f"{size(memory)} of memory free", "close other programs, or use fewer clients per round"

@@ -25,7 +25,7 @@ from ..core.events import Failed, RoundEnded, Started
 from ..core.text import size as in_bytes
 from ..core.threads import full_precision, one_thread
 from ..core.types import never
-from ..engine import hardware
+from ..engine.execution import hardware
 from ..engine.plan import begin
 from ..engine.round import run_round
 from ..runs.session import ready

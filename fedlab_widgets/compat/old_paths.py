@@ -28,7 +28,7 @@ OLD = {
     "part": "core.spec.part core.errors", "plan": "engine.plan", "ranking": "core.ranking", "run": "runs.run",
     "seeds": "core.random.seeds", "session": "runs.session runs.run core.threads", "shards": "core.data.client_data",
     "slots": "parts.slots", "spec": "experiments.experiment", "store": "runs.store.run_folder",
-    "sweep": "studies.sweep", "types": "core.types core.world", "wire": "engine.wire core.payload_bytes",
+    "sweep": "studies.sweep", "types": "core.types core.world", "wire": "engine.communication.wire core.payload_bytes",
     "world": "engine.build_world", "directions": "contrib.seeded_updates.random_directions",
     "prefixes": "contrib.heavy_hitters.prefixes", "export": "drawing.figure",
     "figures": "runs.figures.run_figures drawing.theme", "figure_bytes": "runs.figures.accuracy_per_megabyte",
@@ -65,6 +65,17 @@ _MOVED = {
     ("core", "core.user_code"):
         "client_state file_digest fingerprint model_head module_copy redefinitions signatures user_errors "
         "user_objects",
+    ("engine", "engine.samples"):
+        "client_samples features gap_samples kept_rows public_samples sample_owners target_range unlabelled_samples",
+    ("engine", "engine.model"):
+        "buffers fast_path_checks fixed_statistics memory_format model_changes model_outputs model_probe "
+        "private_stacking",
+    ("engine", "engine.execution"): "chunk_size executors hardware hook_seeds memory_check ray_connection ray_executor",
+    ("engine", "engine.communication"): "declared_bytes fairness_exchange row_blocks transfers wire",
+    ("engine", "engine.metrics"): "answers client_tests early_stopping evaluation personalised_tests scoring",
+    ("engine", "engine.privacy"): "privacy_record probes release_checks sample_isolation unit_caveats",
+    ("engine", "engine.recording"):
+        "effective_weights federation_record sample_signatures scoring_record update_recorder",
     ("engine", "engine.workers"): "ray_payload:payload",
     ("parts.task", "parts.task.benchmarks"):
         "acs_income adult_all_columns austen austen_text client_samples downloadable fed_heart_disease "

@@ -19,7 +19,7 @@ from ..core.events import Event, RoundEnded, Started
 from ..core.random.rng import seeded
 from ..core.user_code.user_objects import UserObject
 from ..engine.build_world import rows_of
-from ..engine.privacy_record import PrivacyRecord
+from ..engine.privacy.privacy_record import PrivacyRecord
 from ..experiments.experiment import Experiment
 from ..parts.task import criteria
 from ..readers.text.token_source import token_source
@@ -97,7 +97,7 @@ def _earlier_start(events: Sequence[Event]) -> Started | None:
 
 def _mixed_samples(e: Experiment) -> Iterator[str]:
     """How one sample could affect more than the accountant assumed. Raises BadInput if the data are missing."""
-    from ..engine.sample_isolation import isolation_problems, transforms
+    from ..engine.privacy.sample_isolation import isolation_problems, transforms
     from ..experiments.privacy_checks import sample_guarantees
     from ..parts.local.private_sgd import PrivateSGD
 

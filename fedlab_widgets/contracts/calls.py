@@ -14,9 +14,9 @@ from ..core.random import seeds
 from ..core.ranking import places
 from ..core.types import Block, Cohort, Combined, Kind, Memory, Seen, Space, State, never
 from ..engine.build_world import build
-from ..engine.evaluation import measure
+from ..engine.communication.row_blocks import blocks
+from ..engine.metrics.evaluation import measure
 from ..engine.plan import begin
-from ..engine.row_blocks import blocks
 from ..parts.correct.base import LocalStep, is_affine
 from ..parts.fairness.base import has_statistics
 from .rules import Skip, moved

@@ -14,9 +14,9 @@ from ..core.events import Event, RoundEnded, Stopped, Warned
 from ..core.messages import CODEC_STATE, MODEL, SHARED_STATE, UPDATE, nbytes
 from ..core.types import State, never
 from ..core.user_code.user_objects import implements
-from ..engine import wire
 from ..engine.client_side import train_chunk
-from ..engine.executors import OneByOne, Stacked
+from ..engine.communication import wire
+from ..engine.execution.executors import OneByOne, Stacked
 from ..engine.forecast import expected_bytes
 from ..engine.plan import Plan, begin
 from ..engine.round import rounds, select_clients

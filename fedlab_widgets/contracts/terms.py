@@ -17,7 +17,7 @@ from ..core.round_state import Round
 from ..core.stages import Point
 from ..core.types import Interrupted, Kind, Memory, View
 from ..engine.build_world import build
-from ..engine.evaluation import measure
+from ..engine.metrics.evaluation import measure
 from ..parts.correct.base import LocalStep, is_affine
 from ..parts.fairness.base import has_statistics
 from ..parts.network import Instant

@@ -143,7 +143,8 @@ def views_in(event: Event) -> list[tuple[str, tuple[int, View]]]:
 @dataclass(frozen=True)
 class Answered(Event):
     """What models answer all over the plane, where rows are points in it: `model`, that of all after `round` (None
-    where there is none), and those of `clients` as local training in that round left them. See `engine.answers`."""
+    where there is none), and those of `clients` as local training in that round left them.
+    See `engine.metrics.answers`."""
 
     round: int
     model: str | None

@@ -1,6 +1,6 @@
 """Outputs, losses and gradients in plain PyTorch: one client, an unpadded batch, its own copy of the module.
 
-This path defines the correct result. `engine.model_probe` compares the faster ones with it.
+This path defines the correct result. `engine.model.model_probe` compares the faster ones with it.
 """
 
 from __future__ import annotations

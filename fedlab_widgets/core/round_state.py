@@ -21,7 +21,7 @@ from .user_code.user_errors import located
 from .user_code.user_objects import is_custom_class
 
 if TYPE_CHECKING:
-    from ..engine.executors import Remote
+    from ..engine.execution.executors import Remote
     from ..engine.plan import Plan
     from .world import World
 

@@ -42,16 +42,16 @@ from ..parts.net.base import Net
 from ..parts.partition.base import Partition, nested, unpooled
 from ..parts.schedule.planned_rounds import planned_rounds
 from ..parts.task.base import Task
-from . import hardware
-from .fast_path_checks import checked, for_class_weights, for_gpu, for_own_loop
-from .kept_rows import KeptRows
-from .memory_check import for_weights
-from .model_outputs import with_activation, with_head
-from .model_probe import explained, probed
-from .sample_owners import owners_of, owners_of_test_set
+from .execution import hardware
+from .execution.memory_check import for_weights
+from .model.fast_path_checks import checked, for_class_weights, for_gpu, for_own_loop
+from .model.model_outputs import with_activation, with_head
+from .model.model_probe import explained, probed
+from .samples.kept_rows import KeptRows
+from .samples.sample_owners import owners_of, owners_of_test_set
 
 if TYPE_CHECKING:
-    from .features import Features
+    from .samples.features import Features
 
 _LOADING = threading.RLock()   # who comes second waits, instead of reading the same rows beside the first
 _KEPT: WeakSet[KeptRows] = WeakSet()
@@ -184,7 +184,7 @@ def _partitioned(task: Task, partition: Partition, seed: int, dtype: torch.dtype
     shards = Shards.of(data, owner, clients, seed, holdings, public=torch.cat(aside), device=place, dtype=dtype,
                        classes=loaded.y if loaded.kind == data.kind else None)
     if loaded.unlabelled:
-        from .unlabelled_samples import unlabelled_shards
+        from .samples.unlabelled_samples import unlabelled_shards
 
         with seeded(seed_of(key), shared=runs_user_code(partition)):
             shards = replace(shards, never_labelled=unlabelled_shards(loaded, dividing, owner, shards, seed))
@@ -195,7 +195,7 @@ def _partitioned(task: Task, partition: Partition, seed: int, dtype: torch.dtype
     few, common = (replace(data, **{name: selected(getattr(source, name), some, place, dtype)
                                     for name in ("x", "y", "group")}) for some in aside)
     if asked.count and not asked.before_split:
-        from .public_samples import shared_samples
+        from .samples.public_samples import shared_samples
 
         common, shards = shared_samples(data, shards, asked.count, seed, asked.removed)
         data = replace(data, x=shards.x, y=shards.y, group=shards.group)
@@ -257,7 +257,7 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
         return sites.placed(replace(simulated, planned_rounds=None))
     features = None
     if e.net.cached_backbone:   # outside the lock, since it can take minutes
-        from .features import ready_features
+        from .samples.features import ready_features
 
         features = ready_features(e, torch.device(device), warm)
     make = _world.__wrapped__ if runs_user_code(e.net) else _world
@@ -268,7 +268,7 @@ def world_of(experiment: Experiment, device: torch.device, revision: int = REVIS
     with _LOADING:
         world = make(task, *rest)
         if world.data.target_std and runs_user_code(e.net):
-            from .target_range import within_reach
+            from .samples.target_range import within_reach
 
             reachable, notice = within_reach(task, world)
             if reachable is not task:

@@ -19,7 +19,7 @@ from ..experiments.supplied import display_name
 from ..parts.fairness.releases import demands_of, releases_of
 from .architectures.plans import CLOCKS, MixedPlan
 from .plan import Plan, begin
-from .privacy_record import PrivacyRecord
+from .privacy.privacy_record import PrivacyRecord
 
 # These decide the model, the clients and their samples.
 FIXED = ("task", "net", "partition", "seed", "precision", "evaluate.validation", "evaluate.clients")

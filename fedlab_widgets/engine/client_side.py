@@ -16,8 +16,9 @@ from ..core.types import Cohort, Memory, Payload, State, Stop
 from ..core.user_code.user_errors import located
 from ..parts.local.plain_loop import train_locally
 from ..parts.local.stacked_loop import Stackable
-from . import buffers, wire
-from .answers import client_answers
+from .communication import wire
+from .metrics.answers import client_answers
+from .model import buffers
 
 if TYPE_CHECKING:
     from .plan import Plan

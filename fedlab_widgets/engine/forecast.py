@@ -22,14 +22,15 @@ from ..core.world import World
 from ..experiments.experiment import Experiment
 from ..parts.contributions import own_messages
 from ..parts.partition.changing import changing
-from . import memory_check, transfers
 from .build_world import world_on
 from .client_side import train_chunk
-from .evaluation import measure, readings, slow_readings
-from .executors import Executor, fitting
-from .personalised_tests import tests_always
+from .communication import transfers
+from .execution import memory_check
+from .execution.executors import Executor, fitting
+from .metrics.evaluation import measure, readings, slow_readings
+from .metrics.personalised_tests import tests_always
 from .plan import Plan, begin, prepare
-from .privacy_record import PrivacyRecord
+from .privacy.privacy_record import PrivacyRecord
 from .round import SLOW_READINGS, exploded, select_clients
 
 LOOKS = 5   # looks at the clock of the local training that is timed

@@ -17,9 +17,9 @@ from ..core.stages import Order, Point, RoundPart, Stage, Upload
 from ..core.types import Memory
 from ..experiments.experiment import Experiment
 from ..parts.contributions import BUFFER_MESSAGES, declared_messages, part_stages, standard_messages
-from . import wire
-from .probes import probe
-from .update_recorder import keep_unmasked
+from .communication import wire
+from .privacy.probes import probe
+from .recording.update_recorder import keep_unmasked
 
 if TYPE_CHECKING:
     from .plan import Plan

@@ -48,10 +48,12 @@ from ..parts.schedule.base import Schedule
 from ..parts.schedule.lockstep import Lockstep
 from ..parts.schedule.participation import Participation
 from ..parts.task.noisy_evaluation import evaluates_once
-from . import buffers, gap_samples, transfers, wire
-from .fixed_statistics import with_fixed_statistics
+from .communication import transfers, wire
+from .metrics.scoring import Samples, score
+from .model import buffers
+from .model.fixed_statistics import with_fixed_statistics
 from .pipeline import Pipeline
-from .scoring import Samples, score
+from .samples import gap_samples
 
 CHUNK_BYTES = 8 * 2**20   # of the clients' models that are built at once for evaluation
 SITE_UPDATES = "sites", "update"   # place and name of the table that names each real site's last used update
@@ -325,7 +327,7 @@ def _with_pooled_panel(e: Experiment, world: World) -> World:
 
 def checked(plan: Plan, stored: bool) -> Plan:
     """The plan with all its warnings. Raises BadInput as `prepare` does."""
-    from .privacy_record import planned_caveats  # which imports this module
+    from .privacy.privacy_record import planned_caveats  # which imports this module
 
     e, world, notes = plan.experiment, plan.world, plan.notes
     with closure_findings() as findings:
@@ -333,7 +335,10 @@ def checked(plan: Plan, stored: bool) -> Plan:
                            ("local", partial(e.local.trial_problems, plan)),
                            *((path, partial(part.problems_with_data, plan)) for path, part in plan.parts())])
     if world.releases and not found:
-        from .release_checks import release_problems, release_warnings  # imports parts that other runs do not need
+        from .privacy.release_checks import (  # imports parts that other runs do not need
+            release_problems,
+            release_warnings,
+        )
 
         found = collected([("", partial(release_problems, plan))])
         notes += tuple(release_warnings(plan))
@@ -365,9 +370,9 @@ def examined(e: Experiment, device: str | None = None, memory: bool = True, warm
 
     `memory` says whether to check that a run fits into the memory of `device`, and `warm` whether to pretrain.
     """
-    from . import memory_check  # these import this module
     from .build_world import world_on
-    from .executors import fitting
+    from .execution import memory_check  # these import this module
+    from .execution.executors import fitting
 
     plan = None
 
@@ -403,7 +408,7 @@ def _privacy_problems(plan: Plan) -> Iterator[str]:
     yield from privacy_conflicts(e)
     if e.is_private:
         from ..experiments.privacy_checks import privacy_problems  # imports parts that other runs do not need
-        from .sample_isolation import isolation_problems
+        from .privacy.sample_isolation import isolation_problems
 
         yield from privacy_problems(plan)
         yield from isolation_problems(e)
@@ -500,7 +505,7 @@ def _initial_state(plan: Plan, clock: bool) -> State:
         if e.task.at_sites:
             memory[SITE_UPDATES[0]] = Memory({SITE_UPDATES[1]: Table(world.clients, torch.zeros(1, dtype=torch.int64))})
         if e.fairness:
-            from .fairness_exchange import initial_state  # imports parts that other runs do not need
+            from .communication.fairness_exchange import initial_state  # imports parts that other runs do not need
 
             memory["fairness"] = initial_state(world)
         for stage in (stage for stages in plan.pipeline.stages.values() for stage in stages):

@@ -38,23 +38,23 @@ from ..experiments.experiment import Experiment
 from ..parts.evaluate.accuracy import Accuracy
 from ..parts.local.unshared import NOTHING_SENT
 from ..parts.partition.changing import begins_phase, changing, in_round
-from .answers import answered
 from .architectures.plans import run_each
 from .client_side import ClientResults, train_chunk
-from .client_tests import client_tests
+from .communication.transfers import record_downloads, simulate_network
 from .completed import Completed, Uploads
-from .early_stopping import Monitor
-from .evaluation import measure, readings, slow_readings, started
-from .executors import Absent, Executor, PlaceLost, TooBig, short_of_memory
-from .federation_record import exchange_record, federation_record
-from .hook_seeds import HookSeeds
-from .model_changes import ModelWatch
-from .personalised_tests import tests_after, tests_always
+from .execution.executors import Absent, Executor, PlaceLost, TooBig, short_of_memory
+from .execution.hook_seeds import HookSeeds
+from .metrics.answers import answered
+from .metrics.client_tests import client_tests
+from .metrics.early_stopping import Monitor
+from .metrics.evaluation import measure, readings, slow_readings, started
+from .metrics.personalised_tests import tests_after, tests_always
+from .model.model_changes import ModelWatch
 from .plan import Plan
-from .privacy_record import planned_caveats, repetitions
+from .privacy.privacy_record import planned_caveats, repetitions
+from .recording.federation_record import exchange_record, federation_record
+from .recording.update_recorder import UpdateRecorder, records
 from .server_side import Aggregated, aggregate, commit, receive, step
-from .transfers import record_downloads, simulate_network
-from .update_recorder import UpdateRecorder, records
 
 SLOW_READINGS = 10    # rounds between two readings of what is too slow for every round
 T = TypeVar("T")
@@ -133,7 +133,9 @@ def select_clients(plan: Plan, state: State, executor: Executor, stop: Stop, mos
             with executor.shrinking(len(cohort)):
                 round.run(Point.COHORT, cohort)
                 if plan.experiment.fairness:
-                    from .fairness_exchange import query_fairness  # imports parts that other runs do not need
+                    from .communication.fairness_exchange import (
+                        query_fairness,  # imports parts that other runs do not need
+                    )
 
                     query_fairness(round)
             if executor.remote:

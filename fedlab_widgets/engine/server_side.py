@@ -19,12 +19,13 @@ from ..core.stages import ModelState, Point, Upload
 from ..core.types import Cohort, Combined, Memory, State, payload_bytes
 from ..core.user_code.user_objects import user_defines
 from ..parts.network.running_sum import RunningSum
-from . import buffers, wire
 from .client_side import ClientResults
-from .declared_bytes import miscounted_bytes
+from .communication import wire
+from .communication.declared_bytes import miscounted_bytes
+from .communication.row_blocks import block_size, blocks
+from .model import buffers
 from .plan import Plan
-from .row_blocks import block_size, blocks
-from .update_recorder import UpdateRecorder
+from .recording.update_recorder import UpdateRecorder
 
 
 @dataclass(frozen=True)

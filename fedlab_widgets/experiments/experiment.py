@@ -318,7 +318,7 @@ class Experiment(Spec):
             >>> x.shape[1:]
             torch.Size([1, 8, 8])
         """
-        from ..engine.client_samples import client_samples
+        from ..engine.samples.client_samples import client_samples
 
         return client_samples(self, client, split)
 

@@ -17,11 +17,11 @@ from ..core.threads import one_thread
 from ..core.types import State, Stop, never
 from ..core.user_code.user_objects import UserObject
 from ..engine.carry_over import carried, check_plans, check_settings
-from ..engine.early_stopping import Monitor
-from ..engine.executors import Executor
-from ..engine.federation_record import federation_record
+from ..engine.execution.executors import Executor
+from ..engine.metrics.early_stopping import Monitor
 from ..engine.plan import Plan, begin
-from ..engine.privacy_record import BRANCH, PrivacyRecord
+from ..engine.privacy.privacy_record import BRANCH, PrivacyRecord
+from ..engine.recording.federation_record import federation_record
 from ..engine.round import Driver
 from ..experiments.editing import continued
 from ..experiments.experiment import Experiment

@@ -29,9 +29,9 @@ from ..core.tensor_file import PIECE
 from ..core.types import State, Stop, never
 from ..core.user_code.user_errors import UserFrames
 from ..core.user_code.user_objects import runs_user_code
-from ..engine import features
 from ..engine.build_world import _rows, forget_worlds, pick_device
-from ..engine.executors import Executor
+from ..engine.execution.executors import Executor
+from ..engine.samples import features
 from ..engine.workers import inside, pool
 from ..engine.workers.shipment import Shipment, StaysHere, refuse_patches
 from ..experiments.experiment import Experiment
@@ -42,7 +42,7 @@ from .store.placement import last_settings
 from .store.run_folder import BEST, EVENTS, INITIAL, SNAPSHOT, RunFolder
 
 if TYPE_CHECKING:
-    from ..engine.ray_executor import Ray
+    from ..engine.execution.ray_executor import Ray
 
 SLICE = 0.25   # seconds that a worker trains before it reports
 FILES = (INITIAL, EVENTS, BEST, SNAPSHOT)   # a snapshot must follow its events

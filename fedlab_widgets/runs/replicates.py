@@ -10,7 +10,7 @@ from functools import cache
 
 from ..core.events import Event, Failed, RoundEnded, Warned
 from ..core.types import Stop
-from ..engine.executors import Executor
+from ..engine.execution.executors import Executor
 from ..experiments.experiment import Experiment
 from .parallel import Job, Runs
 from .progress import bar

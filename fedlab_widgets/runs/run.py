@@ -38,11 +38,11 @@ from ..core.user_code.cpu_only import cpu_only
 from ..core.user_code.user_objects import UserObject, refreshed
 from ..core.watched import finished
 from ..disparity.predictions import Predictions
-from ..engine.early_stopping import ON_VALIDATION, Monitor, selects_model
-from ..engine.evaluation import accuracies
-from ..engine.executors import Executor
+from ..engine.execution.executors import Executor
+from ..engine.metrics.early_stopping import ON_VALIDATION, Monitor, selects_model
+from ..engine.metrics.evaluation import accuracies
 from ..engine.plan import begin
-from ..engine.privacy_record import PrivacyRecord
+from ..engine.privacy.privacy_record import PrivacyRecord
 from ..experiments.experiment import VALIDATION, Experiment
 from .export.final_model import client_id, final_model
 from .export.trained_model import trained_model

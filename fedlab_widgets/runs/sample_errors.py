@@ -21,7 +21,7 @@ from ..core.user_code.cpu_only import cpu_only
 from ..core.world import World
 from ..disparity.slices import NOT_PRIVATE, SampleErrors, Slices, discover
 from ..engine.build_world import rows_of
-from ..engine.evaluation import scored_clients
+from ..engine.metrics.evaluation import scored_clients
 from ..engine.plan import Plan
 from ..parts.task.recommendation import Recommendation
 from ..readers.tables.original_columns import original_columns

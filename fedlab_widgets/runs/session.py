@@ -30,14 +30,14 @@ from ..core.user_code.outside_state import watch
 from ..core.user_code.user_errors import UserFrames, location, user_traceback
 from ..core.user_code.user_objects import code_versions, edited_parts, refreshed
 from ..core.version import __version__
-from ..engine import hardware, memory_check
 from ..engine.build_world import pick_device, rows_of, world_on
 from ..engine.completed import Completed
-from ..engine.executors import Executor, PlaceLost, fitting
-from ..engine.hook_seeds import HookSeeds
+from ..engine.execution import hardware, memory_check
+from ..engine.execution.executors import Executor, PlaceLost, fitting
+from ..engine.execution.hook_seeds import HookSeeds
 from ..engine.plan import Plan, begin, prepare
+from ..engine.recording.scoring_record import scoring_record
 from ..engine.round import rounds
-from ..engine.scoring_record import scoring_record
 from ..experiments.experiment import Experiment
 from ..parts.net.hugging_face import language_model
 from .quick_try import cut

@@ -22,9 +22,9 @@ from ..core.user_code.signatures import accepts
 from ..core.user_code.user_errors import UserFrames, located
 from ..core.user_code.user_objects import refreshed
 from ..engine.completed import Completed
-from ..engine.executors import Executor
+from ..engine.execution.executors import Executor
 from ..engine.plan import Plan, begin
-from ..engine.privacy_record import PrivacyRecord
+from ..engine.privacy.privacy_record import PrivacyRecord
 from ..experiments.experiment import Experiment
 from .progress import bar
 from .quick_try import cut

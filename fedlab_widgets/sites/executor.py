@@ -20,9 +20,9 @@ from ..core.spec.part import Spec
 from ..core.text import listed
 from ..core.types import Cohort, Payload, State, Stop, Tables
 from ..core.world import World
-from ..engine import wire
 from ..engine.client_side import ClientResults
-from ..engine.executors import Absent, Executor, PlaceLost
+from ..engine.communication import wire
+from ..engine.execution.executors import Absent, Executor, PlaceLost
 from ..engine.plan import SITE_UPDATES, Plan
 from ..engine.site_counts.named_tensors import Tensors, under
 from ..engine.site_counts.noise_margins import with_margins

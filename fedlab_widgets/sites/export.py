@@ -9,8 +9,8 @@ from typing import Any
 
 from ..core.types import State
 from ..core.user_code.user_objects import runs_user_code
+from ..engine.metrics.scoring import positive_classes
 from ..engine.plan import Plan
-from ..engine.scoring import positive_classes
 from ..readers.tables.declared_schema import SiteTable
 from ..runs.export.final_model import FinalModel
 from ..runs.export.save_model import privacy_facts, write_model

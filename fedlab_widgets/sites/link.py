@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from ..core.errors import BadInput
-from ..engine.executors import PlaceLost
+from ..engine.execution.executors import PlaceLost
 from .keys import LOOPBACK
 from .programs import STARTUP, Program, RelaySocket, flower, flower_environment, listens
 

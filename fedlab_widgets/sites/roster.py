@@ -10,7 +10,7 @@ from typing import Any, NamedTuple, Protocol
 from ..core.activity import awaiting
 from ..core.federation import Connection
 from ..core.types import Interrupted, Stop
-from ..engine.executors import PlaceLost
+from ..engine.execution.executors import PlaceLost
 from ..engine.site_counts.named_tensors import Tensors
 from .messages import REFUSALS, unpack
 

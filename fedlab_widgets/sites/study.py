@@ -18,7 +18,7 @@ from typing import Any, Self
 
 from ..core.errors import BadInput
 from ..core.files import write_whole
-from ..engine.executors import Executor
+from ..engine.execution.executors import Executor
 from ..parts.task.arrays import earlier_read_as
 from ..parts.task.base import Task
 from ..parts.task.site_tables import SITE_NAME

@@ -18,7 +18,7 @@ from ..core.threads import one_thread
 from ..core.types import VALUES
 from ..core.world import seed_of
 from ..engine.plan import Plan
-from ..engine.privacy_record import PrivacyRecord
+from ..engine.privacy.privacy_record import PrivacyRecord
 from ..experiments.experiment import Experiment
 from ..runs.quick_try import cut
 from ..runs.session import ready

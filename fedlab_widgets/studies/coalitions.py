@@ -20,9 +20,9 @@ from ..core.types import Interrupted, Stop
 from ..core.user_code.fingerprint import fingerprint
 from ..core.user_code.user_objects import code_versions, is_custom_class
 from ..core.version import __version__
-from ..engine.early_stopping import Monitor
-from ..engine.evaluation import measure, readings, started
-from ..engine.executors import Executor
+from ..engine.execution.executors import Executor
+from ..engine.metrics.early_stopping import Monitor
+from ..engine.metrics.evaluation import measure, readings, started
 from ..engine.plan import begin, prepare
 from ..experiments.experiment import Evaluation, Experiment
 from ..parts.distribute.broadcast import Broadcast

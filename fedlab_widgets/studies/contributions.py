@@ -18,7 +18,7 @@ from ..core.data.headline import Headline
 from ..core.errors import BadInput
 from ..core.types import Interrupted, Stop, never
 from ..core.user_code.user_objects import refreshed
-from ..engine.executors import Executor
+from ..engine.execution.executors import Executor
 from ..experiments.experiment import Experiment
 from ..parts.partition.natural import client_names
 from ..runs.quick_try import cut

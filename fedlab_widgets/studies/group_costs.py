@@ -10,7 +10,7 @@ from typing import NamedTuple
 import numpy as np
 
 from ..disparity.group_gaps import FEW
-from ..engine.evaluation import accuracies
+from ..engine.metrics.evaluation import accuracies
 from ..runs.comparison.rule import Effect, least_sampling_error, over_seeds, with_least_error
 from ..runs.report.run_metrics import Metric
 

@@ -14,7 +14,7 @@ import pandas as pd
 
 from ..core.errors import BadInput
 from ..core.spec.keywords import refuse_unknown
-from ..engine.executors import Executor
+from ..engine.execution.executors import Executor
 from ..experiments.experiment import Experiment
 from ..parts.privatise.clipping import NO_NOISE
 from ..runs.report.predictions import group_counts, last_of_groups

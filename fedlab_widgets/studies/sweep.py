@@ -20,7 +20,7 @@ from ..core.events import Event, Failed
 from ..core.notes import Note
 from ..core.spec.keywords import refuse_unknown
 from ..core.spec.part import custom_parts
-from ..engine.executors import Executor
+from ..engine.execution.executors import Executor
 from ..experiments.experiment import Experiment
 from ..runs.parallel import Job
 from ..runs.progress import TimeLeft, runs_bar

@@ -34,7 +34,7 @@ from ..core.spec.problem import problems_of
 from ..core.text import listed
 from ..core.types import Stop, never
 from ..core.user_code.user_objects import UserObject, refreshed
-from ..engine.executors import Executor, OneByOne
+from ..engine.execution.executors import Executor, OneByOne
 from ..engine.plan import begin
 from ..experiments.automatic import automatic_changes, automatic_values
 from ..experiments.changes import OPTIMISER

@@ -15,9 +15,9 @@ from ..compat.sweep_versions import version_marks
 from ..core.errors import BadInput
 from ..core.text import listed
 from ..core.threads import one_thread
-from ..engine.early_stopping import selects_model
-from ..engine.evaluation import accuracies, measure
-from ..engine.scoring import spread
+from ..engine.metrics.early_stopping import selects_model
+from ..engine.metrics.evaluation import accuracies, measure
+from ..engine.metrics.scoring import spread
 from ..experiments.experiment import Experiment
 from ..experiments.labels import path_label
 from ..runs.report.headline_metric import PERSONAL

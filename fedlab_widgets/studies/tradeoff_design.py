@@ -13,7 +13,7 @@ from ..core.spec.auto import as_written
 from ..core.spec.part import Part
 from ..core.text import listed
 from ..disparity.criteria import CRITERIA, criterion_key
-from ..engine.evaluation import LARGEST_TABLE
+from ..engine.metrics.evaluation import LARGEST_TABLE
 from ..engine.plan import Plan
 from ..experiments.changes import OPTIMISER
 from ..experiments.experiment import Experiment

@@ -28,8 +28,8 @@ from ..core.text import listed, size
 from ..core.types import Stop, never
 from ..core.user_code.user_objects import refreshed
 from ..drawing.html_table import Row, html_table
-from ..engine.early_stopping import Monitor, selects_model
-from ..engine.executors import Executor
+from ..engine.execution.executors import Executor
+from ..engine.metrics.early_stopping import Monitor, selects_model
 from ..engine.plan import Plan
 from ..experiments.experiment import Evaluation, Experiment
 from ..experiments.paths import value_at, within

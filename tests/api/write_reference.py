@@ -22,9 +22,9 @@ END = "<!-- End of the generated text. -->"
 TOPICS = {"experiments.methods": "Named methods", "experiments": "Experiments", "runs": "Runs",
           "contrib.capacity.search_space": "Runs", "contrib.clustering.client_explorer": "Runs",
           "studies": "Runs", "sites": "Runs", "course": "Widgets",
-          "parts.task": "Loading data", "engine.features": "Loading data",
+          "parts.task": "Loading data", "engine.samples.features": "Loading data",
           "parts.net": "Experiments", "engine.plan": "Extension API",
-          "engine.privacy_record": "Extension API", "engine": "Executors", "disparity": "Disparity",
+          "engine.privacy.privacy_record": "Extension API", "engine": "Executors", "disparity": "Disparity",
           "parts.privatise": "Mechanisms without a run", "contrib.incentives": "Mechanisms without a run",
           "widgets": "Widgets", "core.errors": "Experiments", "": "Extension API"}
 

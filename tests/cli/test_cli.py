@@ -196,7 +196,7 @@ def test_the_doctor_asks_for_no_jupyterlab_in_colab(monkeypatch):
 
 
 def test_the_doctor_names_the_remedy(monkeypatch, capsys, tmp_path):
-    from fedlab_widgets.engine import hardware
+    from fedlab_widgets.engine.execution import hardware
     from fedlab_widgets.readers import shipped as readers
 
     doctor = importlib.import_module("fedlab_widgets.cli.doctor")   # the package has a command of this name

@@ -11,7 +11,7 @@ from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.executors import Stacked
+from fedlab_widgets.engine.execution.executors import Stacked
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 

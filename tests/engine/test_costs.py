@@ -12,7 +12,7 @@ from fedlab_widgets.core.events import Evaluated, Started
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.engine import round as engine
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.evaluation import measure, readings
+from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.engine.plan import begin, prepare
 
 from ..grids import slow_except

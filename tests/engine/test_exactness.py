@@ -25,8 +25,8 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import Stopped
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.threads import one_thread
+from fedlab_widgets.engine.communication.row_blocks import blocks
 from fedlab_widgets.engine.plan import begin
-from fedlab_widgets.engine.row_blocks import blocks
 from fedlab_widgets.engine.server_side import combine
 
 from ..grids import all_pairs, each_value, slow_except

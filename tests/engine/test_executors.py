@@ -5,7 +5,7 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.executors import Counted
+from fedlab_widgets.engine.execution.executors import Counted
 
 
 def test_a_round_tells_how_many_clients_are_done(some, played):

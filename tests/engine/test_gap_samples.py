@@ -12,9 +12,10 @@ from fedlab_widgets.compat.revisions import REVISION, Change
 from fedlab_widgets.core.events import from_json
 from fedlab_widgets.core.types import Tables
 from fedlab_widgets.disparity.gap_sources import GapSource
-from fedlab_widgets.engine import evaluation, gap_samples
 from fedlab_widgets.engine.build_world import world_of
+from fedlab_widgets.engine.metrics import evaluation
 from fedlab_widgets.engine.plan import begin, prepare
+from fedlab_widgets.engine.samples import gap_samples
 from fedlab_widgets.runs.report.gaps import gap_columns
 from fedlab_widgets.runs.report.predictions import group_counts, group_sizes
 from fedlab_widgets.runs.report.run_metrics import final_values

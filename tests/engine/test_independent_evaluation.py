@@ -10,9 +10,9 @@ from torch.nn import functional as F
 import fedlab_widgets as fl
 from fedlab_widgets.compat.revisions import Change
 from fedlab_widgets.core.evaluation.personal_rows import as_flat_models
-from fedlab_widgets.engine.evaluation import measure
+from fedlab_widgets.engine.metrics.evaluation import measure
+from fedlab_widgets.engine.metrics.scoring import _batch_size
 from fedlab_widgets.engine.plan import begin
-from fedlab_widgets.engine.scoring import _batch_size
 from fedlab_widgets.runs.session import ready
 
 from .test_traced_models import way

@@ -2,7 +2,7 @@
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated
-from fedlab_widgets.engine import scoring
+from fedlab_widgets.engine.metrics import scoring
 
 
 def test_the_size_of_joined_batches_changes_no_evaluation(monkeypatch):

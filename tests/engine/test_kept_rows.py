@@ -5,7 +5,7 @@ import weakref
 import torch
 
 from fedlab_widgets.core.data.client_data import Data
-from fedlab_widgets.engine.kept_rows import KeptRows
+from fedlab_widgets.engine.samples.kept_rows import KeptRows
 
 
 def kept(x):

@@ -13,7 +13,7 @@ from fedlab_widgets.contracts import toy
 from fedlab_widgets.core import client_table
 from fedlab_widgets.core.round_state import Round
 from fedlab_widgets.engine import plan as plans
-from fedlab_widgets.engine.evaluation import measure, readings
+from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.runs.store.stale import same_settings
 
 from ..gpu.stand_in import Card

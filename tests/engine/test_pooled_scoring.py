@@ -9,10 +9,10 @@ from sklearn.metrics import roc_auc_score
 import fedlab_widgets as fl
 from fedlab_widgets.compat.revisions import REVISION, Change
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.evaluation import measure, scored_clients, started
+from fedlab_widgets.engine.metrics.evaluation import measure, scored_clients, started
+from fedlab_widgets.engine.metrics.scoring import Samples
 from fedlab_widgets.engine.plan import begin, prepare
-from fedlab_widgets.engine.privacy_record import PrivacyRecord
-from fedlab_widgets.engine.scoring import Samples
+from fedlab_widgets.engine.privacy.privacy_record import PrivacyRecord
 from fedlab_widgets.parts.partition.changing import in_round
 from fedlab_widgets.runs.report.federation_history import FederationHistory
 from fedlab_widgets.runs.report.headline_metric import headline_of

@@ -20,10 +20,11 @@ import fedlab_widgets as fl
 from fedlab_widgets.cli import executor_of
 from fedlab_widgets.core.events import Started, Warned
 from fedlab_widgets.core.types import Interrupted
-from fedlab_widgets.engine import ray_connection, ray_payload
-from fedlab_widgets.engine import ray_executor as cluster_module
+from fedlab_widgets.engine import ray_payload
 from fedlab_widgets.engine.client_side import train_chunk
-from fedlab_widgets.engine.executors import PlaceLost
+from fedlab_widgets.engine.execution import ray_connection
+from fedlab_widgets.engine.execution import ray_executor as cluster_module
+from fedlab_widgets.engine.execution.executors import PlaceLost
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.runs import session
 from fedlab_widgets.runs.session import as_described
@@ -446,7 +447,7 @@ def test_a_gpu_that_torch_does_not_see(some, there, tmp_path):
 
 
 def test_another_version_there(some, there, tmp_path, monkeypatch):
-    monkeypatch.setattr("fedlab_widgets.engine.ray_executor.__version__", "9.9")
+    monkeypatch.setattr("fedlab_widgets.engine.execution.ray_executor.__version__", "9.9")
     with pytest.raises(fl.BadInput, match="this run uses fedlab-widgets 9.9, but .* has 0"):
         fl.run(some(), out=tmp_path / "run", executor=there(), progress=False)
 

@@ -13,7 +13,7 @@ from fedlab_widgets.cli.bench import work
 from fedlab_widgets.core.accounting.accountant import Ledger, PoissonSampling
 from fedlab_widgets.core.client_table import HELD
 from fedlab_widgets.core.data.client_data import Data
-from fedlab_widgets.engine import memory_check
+from fedlab_widgets.engine.execution import memory_check
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.parts.task.base import Classification
 from fedlab_widgets.runs.session import ready

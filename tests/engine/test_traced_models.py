@@ -9,7 +9,7 @@ from torch.utils.data import TensorDataset
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.fast import batched_mlp
-from fedlab_widgets.engine.evaluation import measure
+from fedlab_widgets.engine.metrics.evaluation import measure
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.runs.session import ready

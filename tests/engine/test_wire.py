@@ -5,7 +5,7 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.types import Block, Kind, Memory, Space
-from fedlab_widgets.engine import wire
+from fedlab_widgets.engine.communication import wire
 
 RANKS = Block("update", 24, Kind.RANKS, ((4, 5), (4,)))
 MIXED = Space((Block("update", 6), Block("critical", 11, Kind.BITS), Block("order", 5, Kind.RANKS)))

@@ -448,7 +448,7 @@ def test_seeds_that_hash_strings_have_the_values_of_this_process(tmp_path):
 
 def test_workers_start_unasked_only_when_it_pays(tmp_path, monkeypatch):
     monkeypatch.delenv(pool.AUTOMATIC, raising=False)
-    monkeypatch.setattr("fedlab_widgets.engine.executors.processors", lambda: 2)
+    monkeypatch.setattr("fedlab_widgets.engine.execution.executors.processors", lambda: 2)
     short = fl.run(experiment(), tmp_path / "short", on_round=lambda result: result.round == 1).resume()
     assert away(short) == [0, 0, 0]
     monkeypatch.setattr(crew.Crew, "_timed", lambda self, results: self._seconds[self._round].fill(100) or results)

@@ -11,7 +11,7 @@ from fedlab_widgets.core.data.client_data import Data
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.build_world import rows_of, world_of
-from fedlab_widgets.engine.executors import fitting
+from fedlab_widgets.engine.execution.executors import fitting
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 

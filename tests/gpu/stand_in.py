@@ -21,7 +21,8 @@ from torch.utils._python_dispatch import TorchDispatchMode
 
 from fedlab_widgets.contracts import toy
 from fedlab_widgets.core.user_code import user_errors
-from fedlab_widgets.engine import build_world, hardware
+from fedlab_widgets.engine import build_world
+from fedlab_widgets.engine.execution import hardware
 
 from . import torch_patches
 from .torch_patches import DeviceGenerator, OnCard

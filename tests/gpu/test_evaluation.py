@@ -11,7 +11,7 @@ from torch.utils.data import DataLoader, Dataset
 import fedlab_widgets as fl
 from fedlab_widgets.core.evaluation import on_gpu
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.evaluation import measure
+from fedlab_widgets.engine.metrics.evaluation import measure
 from fedlab_widgets.engine.plan import begin, prepare
 
 from ..tiny_language import tiny_model, tiny_texts
@@ -188,7 +188,8 @@ def test_the_size_follows_free_memory_only_when_it_is_short(gpu):
 
 
 def test_results_are_read_in_instalments_if_they_are_large(gpu, monkeypatch):
-    monkeypatch.setattr("fedlab_widgets.engine.scoring.row_width", lambda model, x: None)   # small blocks, as of a CNN
+    # Small blocks, as of a CNN.
+    monkeypatch.setattr("fedlab_widgets.engine.metrics.scoring.row_width", lambda model, x: None)
     with gpu():
         plan, state = planned(*MERGED["classes"](), "cuda")
         expected = evaluated(plan, state)

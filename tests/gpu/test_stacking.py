@@ -16,8 +16,8 @@ from fedlab_widgets.core import plain_path
 from fedlab_widgets.core.fast.sample_masks import drawn
 from fedlab_widgets.core.fast.stacked_module import SeededDropout, StackedModule
 from fedlab_widgets.core.types import never
-from fedlab_widgets.engine import fast_path_checks
 from fedlab_widgets.engine.build_world import world_of
+from fedlab_widgets.engine.model import fast_path_checks
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.local import clipped_gradients

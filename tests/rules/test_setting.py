@@ -11,7 +11,7 @@ from torch.utils.data import TensorDataset
 
 import fedlab_widgets as fl
 from fedlab_widgets.engine.build_world import cpu_world
-from fedlab_widgets.engine.evaluation import scored_clients
+from fedlab_widgets.engine.metrics.evaluation import scored_clients
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.experiments.methods.named import NAMED
 from fedlab_widgets.parts.partition.base import nested

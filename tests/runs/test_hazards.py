@@ -42,7 +42,7 @@ def test_the_package_knows_no_pickle():
     cache = sources["parts/task/benchmarks/downloadable.py"]   # reads plain arrays
     assert cache.count("np.load(") == cache.count("np.load(self.path, allow_pickle=False)") == 1
     assert {name for name, text in sources.items() if re.search(r"payload import.*unpack", text)} == {
-        "engine/ray_executor.py", "engine/workers/inside.py", "engine/workers/pool.py"}
+        "engine/execution/ray_executor.py", "engine/workers/inside.py", "engine/workers/pool.py"}
 
 
 def pickles(source):

@@ -6,7 +6,7 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated, Started
-from fedlab_widgets.engine.early_stopping import Monitor
+from fedlab_widgets.engine.metrics.early_stopping import Monitor
 
 from ..engine.architectures import FUNCTIONS, experiment, mlp
 

@@ -13,7 +13,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.compat.revisions import REVISION, Change
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.evaluation import measure, readings
+from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.runs.report.predictions import group_sizes
 

@@ -9,7 +9,7 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.threads import one_thread
-from fedlab_widgets.engine.evaluation import measure
+from fedlab_widgets.engine.metrics.evaluation import measure
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.runs.session import ready
 

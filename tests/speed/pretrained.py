@@ -16,7 +16,7 @@ import transformers as hf
 from PIL import Image
 
 import fedlab_widgets as fl
-from fedlab_widgets.engine.features import Features
+from fedlab_widgets.engine.samples.features import Features
 from fedlab_widgets.readers.features import IMAGE_BACKBONE, TEXT_BACKBONE
 from tests.tiny_photos import tiny_photos
 

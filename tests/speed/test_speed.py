@@ -13,7 +13,7 @@ import pytest
 
 from fedlab_widgets.cli.bench import SWEEP, WORKS, compare
 from fedlab_widgets.cli.bench.extras import extras
-from fedlab_widgets.engine.executors import Stacked
+from fedlab_widgets.engine.execution.executors import Stacked
 
 BASELINE = json.loads(Path(__file__).with_name("baseline.json").read_text(encoding="utf-8"))
 pytestmark = pytest.mark.slow

@@ -6,8 +6,8 @@ import statistics
 import time
 
 from ...core.threads import one_thread
-from ...engine.evaluation import measure, readings
-from ...engine.executors import Executor
+from ...engine.execution.executors import Executor
+from ...engine.metrics.evaluation import measure, readings
 from ...engine.plan import begin
 from ...engine.round import run_round
 from ...experiments.experiment import Evaluation, Experiment

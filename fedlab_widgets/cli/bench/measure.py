@@ -16,8 +16,8 @@ import psutil
 
 from ...core.errors import BadInput
 from ...core.threads import one_thread
-from ...engine.evaluation import measure, readings
-from ...engine.executors import Executor
+from ...engine.execution.executors import Executor
+from ...engine.metrics.evaluation import measure, readings
 from ...engine.plan import begin
 from ...engine.round import run_round
 from ...runs.session import ready

@@ -22,7 +22,7 @@ import numpy as np
 from ...core.threads import one_thread
 from ...disparity.pid import atoms_binary, chance, decompose
 from ...disparity.pid_gradient import gradients
-from ...engine.evaluation import measure
+from ...engine.metrics.evaluation import measure
 from ...engine.plan import begin
 from ...engine.round import run_round
 from ...experiments.experiment import Experiment

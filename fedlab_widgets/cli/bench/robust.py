@@ -25,7 +25,7 @@ from torch import Tensor
 from ...core.random.seeds import keys
 from ...core.threads import one_thread
 from ...core.types import Cohort, Memory
-from ...engine.row_blocks import blocks
+from ...engine.communication.row_blocks import blocks
 from ...parts.aggregate import (
     Bucketing,
     Bulyan,

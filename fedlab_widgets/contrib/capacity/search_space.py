@@ -13,7 +13,7 @@ from ...core.errors import BadInput
 from ...core.random.rng import seeded
 from ...core.user_code.cpu_only import cpu_only
 from ...engine.build_world import cpu_world
-from ...engine.scoring import Samples, score
+from ...engine.metrics.scoring import Samples, score
 from ...experiments.editing import replace
 from ...runs.run import Run, run
 from .submodel import checked_width, partial_training

@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     from pydantic._internal._model_construction import ModelMetaclass
     from pydantic.fields import FieldInfo
 
-    from ...engine.privacy_record import PrivacyRecord
+    from ...engine.privacy.privacy_record import PrivacyRecord
     from ..data.headline import Headline
     from ..types import View
     from .guarantee import Guarantee

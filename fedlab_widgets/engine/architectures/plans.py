@@ -21,8 +21,10 @@ from ...core.types import Cohort, Combined, Memory, State
 from ...core.world import PersonalWorld, World
 from ...experiments.experiment import misfits
 from ...parts.schedule.participation import Participation
-from .. import buffers, client_side, server_side, transfers
-from ..model_outputs import with_head
+from .. import client_side, server_side
+from ..communication import transfers
+from ..model import buffers
+from ..model.model_outputs import with_head
 from ..plan import Plan, begin, checked
 
 COMMON = ("task", "partition", "schedule", "network", "attack", "evaluate")   # the slots that concern all clients

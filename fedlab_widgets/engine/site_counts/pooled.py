@@ -17,11 +17,11 @@ from ...core.types import State, Tables
 from ...core.world import World
 from ...disparity.gap_sources import GapSource
 from ...disparity.private_tables import reading_of
-from ..client_tests import result_columns
-from ..evaluation import correct, score_fields
-from ..gap_samples import gap_samples
+from ..metrics.client_tests import result_columns
+from ..metrics.evaluation import correct, score_fields
+from ..metrics.scoring import Scored, recorded_metrics, spread
 from ..plan import Plan
-from ..scoring import Scored, recorded_metrics, spread
+from ..samples.gap_samples import gap_samples
 from .count_plan import CountPlan
 from .named_tensors import Tensors, under
 from .totals import GLOBAL, SPLITS, needs_only_accuracy, reply_shapes, shapes
@@ -55,7 +55,7 @@ def tables(plan: Plan, state: State, replies: Mapping[int, Tensors], figures: di
 
 
 def _client_tests(plan: Plan, total: Tensors, replies: Mapping[int, Tensors]) -> dict[str, list[Any]]:
-    """As `engine.client_tests`, from the totals of which the global test metrics are the sum."""
+    """As `engine.metrics.client_tests`, from the totals of which the global test metrics are the sum."""
     e, world = plan.experiment, plan.world
     sizes = [size if i in replies else 0 for i, size in enumerate(CountPlan.of(e, world.revision).test.tolist())]
     test = {name: total[f"test_{name}"] for name in shapes(plan)}

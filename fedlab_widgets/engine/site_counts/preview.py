@@ -17,7 +17,7 @@ from .totals import evaluation
 
 
 def measure(plan: Plan, state: State) -> Tables:
-    """As `engine.evaluation.measure`."""
+    """As `engine.metrics.evaluation.measure`."""
     world, rows = plan.world, rows_of(cast(Arrays, plan.experiment.task))
     counting, offsets = CountPlan.of(plan.experiment, world.revision), plan.logit_offsets(state)
     owner = torch.from_numpy(rows["client"][rows["test"]])

@@ -12,9 +12,9 @@ from ...core.data.persons import person_shares
 from ...core.data.scores import Scores
 from ...core.types import State
 from ...core.world import World
-from ..evaluation import correct, scored_clients
+from ..metrics.evaluation import correct, scored_clients
+from ..metrics.scoring import Samples, Series, batches_of, in_threads, recorded_metrics
 from ..plan import Plan
-from ..scoring import Samples, Series, batches_of, in_threads, recorded_metrics
 from .count_plan import BINS, NOISY_BINS, CountPlan
 from .named_tensors import Tensors, prefixed
 

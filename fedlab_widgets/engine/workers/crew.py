@@ -18,7 +18,7 @@ from ...core.data.lazy_inputs import LazyInputs
 from ...core.spec.part import parts_in
 from ...core.types import Cohort, Interrupted, State, Stop, never
 from ...core.user_code.user_objects import runs_user_code
-from ..scoring import in_threads
+from ..metrics.scoring import in_threads
 from . import inside, pool
 from .client_inputs import own_state, shared_state, with_own
 from .payload import split

@@ -14,7 +14,7 @@ from ..task.preprocessing import pooled_statistics
 from .unshared import NOTHING_SENT
 
 if TYPE_CHECKING:
-    from ...engine.privacy_record import PrivacyRecord
+    from ...engine.privacy.privacy_record import PrivacyRecord
     from .private_sgd import PrivateSGD
 
 

@@ -1,4 +1,4 @@
-"""A head on the features of a frozen backbone. `engine/features.py` computes them."""
+"""A head on the features of a frozen backbone. `engine/samples/features.py` computes them."""
 
 from __future__ import annotations
 

@@ -19,7 +19,7 @@ from ...core.events import Evaluated, Event, Failed, RoundEnded, Started, Stoppe
 from ...core.spec.guarantee import Guarantee
 from ...core.spec.part import Part, parts_in
 from ...disparity.group_gaps import Rate, tiny_groups
-from ...engine.early_stopping import Monitor, selects_model
+from ...engine.metrics.early_stopping import Monitor, selects_model
 from ...experiments.experiment import Experiment
 from ..privacy.privacy_guarantees import privacy_guarantees
 from ..report.headline_metric import headlines_of

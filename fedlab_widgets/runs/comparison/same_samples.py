@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from ...core.language import translate
-from ...engine.sample_signatures import same_samples
+from ...engine.recording.sample_signatures import same_samples
 from ...parts.partition.changing import changing
 from .record import Record
 

@@ -11,7 +11,7 @@ import torch
 from torch import Tensor, nn
 
 from ...core.data.model_io import Inputs
-from ...engine.features import features_of
+from ...engine.samples.features import features_of
 from ...parts.task.language import is_tokenised
 from ...readers.features import backbone_files, saved_backbone
 from ...readers.features.saved_backbone import MOST_TOKENS, batches_of, with_norm

@@ -16,10 +16,10 @@ from ...core.errors import BadInput
 from ...core.evaluation.blocks import Batch
 from ...core.threads import one_thread
 from ...core.types import State
-from ...engine.client_tests import client_of_test_samples
-from ...engine.evaluation import predict_alike, scored_clients, tested_clients
+from ...engine.metrics.client_tests import client_of_test_samples
+from ...engine.metrics.evaluation import predict_alike, scored_clients, tested_clients
+from ...engine.metrics.scoring import Samples, Series, batches_of, in_threads, recorded_metrics
 from ...engine.plan import Plan
-from ...engine.scoring import Samples, Series, batches_of, in_threads, recorded_metrics
 from ...parts.task.recommendation import Recommendation
 from ..report.headline_metric import headlines_of
 from ..store.run_folder import RunFolder

@@ -20,7 +20,7 @@ from ...core.types import State
 from ...core.user_code.cpu_only import cpu_only
 from ...core.user_code.module_copy import move
 from ...engine.build_world import cpu_world, initialising
-from ...engine.evaluation import have_trained
+from ...engine.metrics.evaluation import have_trained
 from ...engine.plan import Plan, begin, prepare
 from ...experiments.experiment import Experiment
 from ...parts.net.torch_module import TorchModule

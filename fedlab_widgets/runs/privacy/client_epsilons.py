@@ -11,7 +11,7 @@ import torch
 from ...core.accounting.local_ledger import LocalLedger
 from ...core.errors import BadInput
 from ...engine.build_world import rows_of
-from ...engine.privacy_record import PrivacyRecord
+from ...engine.privacy.privacy_record import PrivacyRecord
 from ...parts.local.private_guarantee import charged_rounds
 from ...parts.local.unshared import NOTHING_SENT
 from .privacy_guarantees import privacy_guarantees

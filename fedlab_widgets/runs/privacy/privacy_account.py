@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Any
 
-from ...engine.privacy_record import PrivacyRecord
+from ...engine.privacy.privacy_record import PrivacyRecord
 
 if TYPE_CHECKING:
     from ..run import Run

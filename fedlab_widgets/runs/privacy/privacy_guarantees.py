@@ -12,7 +12,7 @@ from ...core.errors import BadInput
 from ...core.events import Event, Warned
 from ...core.notes import PrivacyNote
 from ...core.spec.guarantee import SIDE_CHANNEL, UNCHECKED, WRONG, Caveat, Guarantee
-from ...engine.privacy_record import PrivacyRecord
+from ...engine.privacy.privacy_record import PrivacyRecord
 from ...experiments.experiment import Experiment
 
 if TYPE_CHECKING:

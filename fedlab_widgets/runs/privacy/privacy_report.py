@@ -19,10 +19,10 @@ from ...core.threads import one_thread
 from ...core.user_code.user_objects import runs_user_code
 from ...drawing.html_table import Cell, html_table, tag
 from ...engine.build_world import cpu_world, trains_privately
-from ...engine.features import lacks_features
 from ...engine.forecast import expected_bytes
 from ...engine.plan import begin, prepare
-from ...engine.privacy_record import PrivacyRecord
+from ...engine.privacy.privacy_record import PrivacyRecord
+from ...engine.samples.features import lacks_features
 from ...experiments.experiment import TEST, Experiment
 from ...parts.contributions import BUFFER_MESSAGES, declared_messages
 from ...parts.correct.base import Correct

@@ -14,7 +14,7 @@ from ...core.federation import MAX_CLIENTS, Exchange, Federation, Mix, described
 from ...core.federation_format import DAMAGED, from_record, unpack
 from ...core.spec.part import parts_in
 from ...core.user_code.user_objects import runs_user_code
-from ...engine.federation_record import with_settings
+from ...engine.recording.federation_record import with_settings
 from ...experiments.experiment import Experiment
 from ..store.lineage import experiment_in
 

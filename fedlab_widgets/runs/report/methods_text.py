@@ -22,7 +22,7 @@ from ...core.text import listed, span
 from ...disparity.predictions import Predictions
 from ...disparity.reading import Rate, other_pairs, read, signed, wilson
 from ...engine.forecast import size
-from ...engine.privacy_record import PrivacyRecord
+from ...engine.privacy.privacy_record import PrivacyRecord
 from ...parts.fairness.releases import fairness_phrase
 from ...parts.local.private_settings import without_noise
 from ...parts.local.unshared import NOTHING_SENT

@@ -12,8 +12,8 @@ from ...core.data.client_data import Data
 from ...core.events import Evaluated, Event, Started
 from ...core.language import translate
 from ...drawing.numbers import significant
-from ...engine.evaluation import accuracies
-from ...engine.scoring import positive_classes
+from ...engine.metrics.evaluation import accuracies
+from ...engine.metrics.scoring import positive_classes
 from ...parts.task.base import Task
 
 ACRONYMS = {"r2": "R²", "iou": "IoU", "dice": "Dice"} | {

@@ -16,7 +16,7 @@ from ...core.language import numerals, translate
 from ...disparity.criteria import CRITERIA, RATES
 from ...disparity.group_gaps import FEW, Gap, Rate, largest_gap, tiny_groups, too_small, wilson
 from ...disparity.reading import signed
-from ...engine.early_stopping import Monitor, selects_model
+from ...engine.metrics.early_stopping import Monitor, selects_model
 from ...experiments.experiment import Experiment
 from ..comparison.constant import likeness_to_constant
 from ..comparison.record import Record

@@ -18,7 +18,7 @@ from ...core.threads import one_thread
 from ...core.types import State
 from ...disparity.criteria import comparable, criterion_key
 from ...disparity.group_gaps import group_rates, largest_gap
-from ...engine.evaluation import predict_alike, scored_clients
+from ...engine.metrics.evaluation import predict_alike, scored_clients
 from ...engine.plan import Plan, prepare
 from ...experiments.experiment import Experiment
 from ...parts.fairness.base import Fairness

@@ -9,7 +9,7 @@ from typing import Any
 
 from ...core.errors import BadInput
 from ...core.events import Event, Started, Warned
-from ...engine.executors import Executor, OneByOne, Stacked
+from ...engine.execution.executors import Executor, OneByOne, Stacked
 
 Settings = dict[str, Any]   # of the event Started
 _NAMED_CLUSTERS: list[str] = []   # addresses that the user has given in this process
@@ -32,7 +32,7 @@ def as_described(settings: Settings, here: bool = False) -> Executor:
         chunk, way = settings["chunk"], settings["path"]
         return OneByOne(None, way == "plain") if way in ("one by one", "plain") else Stacked(chunk, way)
     if settings.get("executor") == "ray":
-        from ...engine.ray_executor import Ray
+        from ...engine.execution.ray_executor import Ray
 
         return Ray(settings["address"], settings["chunk"], settings["path"], settings["num_cpus"], settings["num_gpus"])
     workers = None if settings.get("automatic_workers") else settings.get("workers")   # else they count as requested
@@ -53,7 +53,7 @@ def cluster_to_resume_on(settings: Settings, given: Executor | None) -> Executor
     A cluster receives the training data, and anyone may have written the record. So BadInput is raised for an address
     that the user has not named, in this call, earlier in this process or in RAY_ADDRESS.
     """
-    from ...engine.ray_executor import Ray
+    from ...engine.execution.ray_executor import Ray
 
     address = settings.get("address")
     if given is not None:   # naming only the address keeps the recorded chunk size and path, and so the same results

@@ -10,7 +10,7 @@ import torch
 from torch import Tensor, nn
 
 from ...core.spec.auto import with_auto
-from ...engine.executors import Executor
+from ...engine.execution.executors import Executor
 from ...engine.plan import Plan, begin
 from ...engine.round import Driver
 from ...experiments.experiment import Evaluation, Experiment

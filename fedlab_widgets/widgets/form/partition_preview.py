@@ -19,8 +19,8 @@ from ...core.threads import one_thread
 from ...core.user_code.user_objects import runs_user_code
 from ...core.world import seed_of
 from ...engine.build_world import counted, rows_of, set_aside
-from ...engine.federation_record import with_data, with_settings
-from ...engine.sample_owners import owners_of
+from ...engine.recording.federation_record import with_data, with_settings
+from ...engine.samples.sample_owners import owners_of
 from ...experiments.experiment import Experiment
 from ...parts.partition.by_group import ByGroup
 from ...parts.partition.natural import client_names

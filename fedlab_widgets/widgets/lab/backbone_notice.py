@@ -41,7 +41,7 @@ class BackboneNotice(w.HTML):
 
 
 def _work_ahead(e: Experiment) -> str:
-    from ...engine.features import Features
+    from ...engine.samples.features import Features
     from ...readers.features.backbone_files import download_bytes
 
     features = Features.of(e)

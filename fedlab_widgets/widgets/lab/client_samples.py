@@ -16,7 +16,7 @@ from ...core.types import State
 from ...core.user_code.cpu_only import cpu_only
 from ...core.world import World
 from ...engine.build_world import rows_of, world_of
-from ...engine.evaluation import predict_alike, scored_clients
+from ...engine.metrics.evaluation import predict_alike, scored_clients
 from ...engine.plan import Plan
 from ...experiments.experiment import Experiment
 from ...runs.export.held_out import held_out_batches

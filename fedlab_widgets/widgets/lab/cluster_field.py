@@ -10,8 +10,8 @@ import ipywidgets as w
 from ...core.errors import BadInput
 from ...core.text import size
 from ...drawing.html_table import Html, html_table
-from ...engine import ray_connection
-from ...engine.ray_executor import Ray
+from ...engine.execution import ray_connection
+from ...engine.execution.ray_executor import Ray
 from ..data.file_chooser import Status
 from ..kit.explain import explained
 from ..kit.glossary import Word

@@ -6,8 +6,8 @@ import ipywidgets as w
 import torch
 
 from ...core.language import translate
-from ...engine import hardware
 from ...engine.build_world import pick_device
+from ...engine.execution import hardware
 
 CLUSTER = "cluster"   # no device of this machine: many machines, by Ray
 

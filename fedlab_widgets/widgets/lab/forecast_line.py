@@ -40,7 +40,7 @@ class ForecastLine(w.HTML):
     def _measure(self, e: Experiment, settle: float) -> None:
         if ending(settle) or e is not self._wanted or not self._idle() or self.comm is None:
             return
-        from ...engine.features import lacks_features
+        from ...engine.samples.features import lacks_features
 
         if lacks_features(e):
             self.value = "<p><b>Forecast</b>: available once a run has computed the features.</p>"

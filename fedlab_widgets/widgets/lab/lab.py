@@ -28,7 +28,7 @@ from ...core.threads import aside, ending
 from ...core.user_code.user_objects import edited_parts, runs_user_code
 from ...drawing.stage.stage import Stage
 from ...engine.build_world import pack_rows, rows_of
-from ...engine.executors import Executor
+from ...engine.execution.executors import Executor
 from ...experiments.experiment import Experiment
 from ...experiments.supplied import is_supplied
 from ...runs.privacy.standing_notes import standing_notes

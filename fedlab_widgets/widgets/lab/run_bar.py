@@ -9,7 +9,7 @@ from typing import Any
 import ipywidgets as w
 
 from ...core.language import translate
-from ...engine.executors import Executor
+from ...engine.execution.executors import Executor
 from ...experiments.experiment import Experiment
 from ..kit.explain import explained
 from ..kit.glossary import Word

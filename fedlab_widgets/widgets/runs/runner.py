@@ -21,7 +21,7 @@ from ...core.types import Interrupted, State
 from ...core.user_code.user_errors import location, user_traceback
 from ...core.user_code.user_objects import refreshed
 from ...engine.carry_over import CannotContinue
-from ...engine.executors import Counted, Executor
+from ...engine.execution.executors import Counted, Executor
 from ...engine.plan import Plan, begin
 from ...experiments.experiment import Experiment
 from ...runs.branching import Lineage, create

@@ -22,7 +22,7 @@ from ...core.language import language, speaking, translate
 from ...core.text import span
 from ...drawing.svg import svg
 from ...engine.build_world import rows_of
-from ...engine.executors import Executor
+from ...engine.execution.executors import Executor
 from ...experiments.experiment import Experiment
 from ...parts.attack.backdoor import Backdoor
 from ...runs.report.run_metrics import NO_METRICS, column_of, in_order

@@ -8,7 +8,7 @@ from fedlab_widgets.contracts.toy import each_round
 from fedlab_widgets.contrib.client_selection.majority_group import majority_group
 from fedlab_widgets.core.events import Shown
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.evaluation import measure
+from fedlab_widgets.engine.metrics.evaluation import measure
 from fedlab_widgets.engine.plan import prepare
 
 

@@ -14,7 +14,7 @@ from fedlab_widgets.core.events import RoundEnded, Shown
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.types import Cohort
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.evaluation import measure, readings
+from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.parts.topology.base import Topology
 

@@ -11,7 +11,7 @@ from fedlab_widgets.contrib.decentralised.address_books import ENTRY, PING, Book
 from fedlab_widgets.contrib.decentralised.modest import turn
 from fedlab_widgets.core.events import Shown, Warned
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.evaluation import measure, readings
+from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.parts.schedule.virtual_clock import durations
 

@@ -14,7 +14,7 @@ from fedlab_widgets.contrib.decentralised import sybil_wall
 from fedlab_widgets.contrib.decentralised.sybil_wall import LABEL, record_bytes, shared_out
 from fedlab_widgets.core.events import Shown
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.evaluation import measure, readings
+from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.parts.aggregate.fools_gold import trust
 from fedlab_widgets.parts.topology.base import pieces

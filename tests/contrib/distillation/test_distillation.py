@@ -17,7 +17,7 @@ from fedlab_widgets.contracts.toy import plan_of, run
 from fedlab_widgets.contrib.distillation.soft_labels import divergence
 from fedlab_widgets.contrib.domain_adaptation.voted_labels import held
 from fedlab_widgets.core.random.seeds import normals
-from fedlab_widgets.engine.evaluation import accuracies, measure, readings
+from fedlab_widgets.engine.metrics.evaluation import accuracies, measure, readings
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.widgets.form.partition_preview import Preview
 

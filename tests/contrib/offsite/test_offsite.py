@@ -10,7 +10,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.contracts import toy
 from fedlab_widgets.contrib.offsite.emulator import blocks_of, clustered, hidden_states, linear_cka, uniform
-from fedlab_widgets.engine.evaluation import measure, readings
+from fedlab_widgets.engine.metrics.evaluation import measure, readings
 
 from ...parts.net.test_hugging_face import save_tokenizer
 

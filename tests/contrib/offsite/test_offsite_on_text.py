@@ -10,7 +10,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
 from fedlab_widgets.contrib.offsite.emulator import blocks_of
 from fedlab_widgets.contrib.offsite.emulator_on_text import block_inputs
-from fedlab_widgets.engine.evaluation import measure, readings
+from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.parts.net.generation import generated
 from tests.tiny_language import tiny_model, tiny_texts
 

@@ -12,7 +12,7 @@ from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.core.types import Cohort, Memory, never
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.evaluation import measure
+from fedlab_widgets.engine.metrics.evaluation import measure
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.aggregate import Collaborators

@@ -15,7 +15,7 @@ from fedlab_widgets.contrib.personalisation.functional_similarity import questio
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.evaluation import measure
+from fedlab_widgets.engine.metrics.evaluation import measure
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.net.gcn import random_graph

@@ -9,10 +9,10 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.types import Block, Memory, Space, State, never
-from fedlab_widgets.engine import wire
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.client_side import train_chunk
-from fedlab_widgets.engine.executors import Stacked
+from fedlab_widgets.engine.communication import wire
+from fedlab_widgets.engine.execution.executors import Stacked
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.engine.server_side import combine

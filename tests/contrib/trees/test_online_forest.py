@@ -8,7 +8,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import plan_of, run
 from fedlab_widgets.contrib.trees.online_forest import DELTA, pull
-from fedlab_widgets.engine.evaluation import measure
+from fedlab_widgets.engine.metrics.evaluation import measure
 
 
 def table(groups=2, labels=2):

@@ -4,8 +4,8 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.engine import hardware
 from fedlab_widgets.engine.build_world import pick_device
+from fedlab_widgets.engine.execution import hardware
 from fedlab_widgets.runs import session
 
 OLD = RuntimeError("CUDA error: no kernel image is available for execution on the device\nmore")

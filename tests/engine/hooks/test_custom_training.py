@@ -10,7 +10,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
 from fedlab_widgets.drawing.view_figure import view_data, view_figure
 from fedlab_widgets.drawing.view_html import page
-from fedlab_widgets.engine.evaluation import measure, readings
+from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.parts.extension import call_model, training_batches
 
 

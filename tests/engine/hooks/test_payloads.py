@@ -7,9 +7,9 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.core.layout import Columns
 from fedlab_widgets.core.types import Block, Memory, Space, Table, Trained, never
-from fedlab_widgets.engine import wire
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.executors import OneByOne, Stacked
+from fedlab_widgets.engine.communication import wire
+from fedlab_widgets.engine.execution.executors import OneByOne, Stacked
 from fedlab_widgets.engine.forecast import forecast
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round

@@ -9,8 +9,8 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.evaluation import measure
-from fedlab_widgets.engine.executors import Stacked
+from fedlab_widgets.engine.execution.executors import Stacked
+from fedlab_widgets.engine.metrics.evaluation import measure
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 

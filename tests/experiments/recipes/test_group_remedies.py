@@ -10,7 +10,7 @@ from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.core.round_state import Round
 from fedlab_widgets.core.stages import Point
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.evaluation import measure, readings
+from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.engine.plan import begin, prepare
 
 COMMON = {"local": fl.SGD(lr=0.1, steps=50, batch=128), "rounds": 60}

@@ -9,8 +9,8 @@ from torch import nn
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
 from fedlab_widgets.core.layout import shallow_copy
-from fedlab_widgets.engine import memory_check
-from fedlab_widgets.engine.evaluation import measure
+from fedlab_widgets.engine.execution import memory_check
+from fedlab_widgets.engine.metrics.evaluation import measure
 from fedlab_widgets.parts.adapters.averaging_error import averaging_error
 from fedlab_widgets.parts.adapters.base import Tuned
 from fedlab_widgets.parts.adapters.bottleneck import Necks

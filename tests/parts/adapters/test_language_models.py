@@ -9,7 +9,7 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
-from fedlab_widgets.engine.evaluation import measure, readings
+from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.parts.adapters.base import linear_layers
 from fedlab_widgets.parts.net.hugging_face import LanguageModel
 from tests.tiny_language import tiny_model, tiny_texts

@@ -7,7 +7,7 @@ from torch.nn.functional import cross_entropy
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
-from fedlab_widgets.engine.evaluation import measure
+from fedlab_widgets.engine.metrics.evaluation import measure
 
 pytestmark = pytest.mark.slow
 SEEDS = 0, 1, 2

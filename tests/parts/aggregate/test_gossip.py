@@ -16,7 +16,7 @@ from fedlab_widgets.core.events import Shown
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.core.types import Cohort, Memory, never
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.evaluation import measure, readings
+from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.aggregate import Gossip

@@ -10,7 +10,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.cli.bench import robust
 from fedlab_widgets.core.types import Memory, never
-from fedlab_widgets.engine.executors import Stacked
+from fedlab_widgets.engine.execution.executors import Stacked
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts import aggregate as a

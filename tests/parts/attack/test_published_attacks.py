@@ -11,7 +11,7 @@ from fedlab_widgets.cli.bench import robust
 from fedlab_widgets.core.random.seeds import keys
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.executors import Stacked
+from fedlab_widgets.engine.execution.executors import Stacked
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts import attack as a

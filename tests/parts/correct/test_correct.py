@@ -5,7 +5,7 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.types import Memory, never
-from fedlab_widgets.engine.executors import Stacked
+from fedlab_widgets.engine.execution.executors import Stacked
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
 

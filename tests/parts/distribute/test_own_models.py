@@ -6,7 +6,7 @@ from safetensors.torch import load, save
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.types import Cohort, Combined, Memory, Table, View, never
-from fedlab_widgets.engine.executors import OneByOne, Stacked
+from fedlab_widgets.engine.execution.executors import OneByOne, Stacked
 from fedlab_widgets.engine.forecast import forecast
 from fedlab_widgets.engine.plan import begin, models
 from fedlab_widgets.engine.round import run_round

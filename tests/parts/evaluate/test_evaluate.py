@@ -10,7 +10,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.core.types import Tables
 from fedlab_widgets.disparity.private_tables import chance, release
-from fedlab_widgets.engine.evaluation import measure
+from fedlab_widgets.engine.metrics.evaluation import measure
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.runs.report.predictions import private_of
 

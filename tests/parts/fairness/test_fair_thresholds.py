@@ -8,7 +8,7 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import run
-from fedlab_widgets.engine.evaluation import measure
+from fedlab_widgets.engine.metrics.evaluation import measure
 
 from .worlds import people, plan
 

@@ -8,10 +8,10 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.types import never
 from fedlab_widgets.disparity.pid_solver import atoms_any
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.executors import Stacked
+from fedlab_widgets.engine.communication.transfers import forecast_bytes
+from fedlab_widgets.engine.execution.executors import Stacked
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round, select_clients
-from fedlab_widgets.engine.transfers import forecast_bytes
 from fedlab_widgets.parts.fairness.forward_pass import looks
 
 

@@ -15,9 +15,9 @@ from fedlab_widgets.core.layout import Columns, Layout
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.core.types import Block, Cohort, Memory, Space, never
 from fedlab_widgets.engine.build_world import world_of
+from fedlab_widgets.engine.communication.transfers import update_bytes
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
-from fedlab_widgets.engine.transfers import update_bytes
 from fedlab_widgets.parts.distribute import Changes
 from fedlab_widgets.parts.encode import Float4
 from fedlab_widgets.parts.local import AdamW, Streaming

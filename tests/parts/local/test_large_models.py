@@ -10,8 +10,8 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
 from fedlab_widgets.contrib.seeded_updates.random_directions import normals, two_point
 from fedlab_widgets.core import large_tensors
-from fedlab_widgets.engine import row_blocks
 from fedlab_widgets.engine.build_world import world_of
+from fedlab_widgets.engine.communication import row_blocks
 from fedlab_widgets.engine.plan import begin, prepare
 from tests.gpu.stand_in import Card
 from tests.tiny_language import tiny_model, tiny_texts

@@ -180,7 +180,7 @@ def test_a_prompt_that_is_too_long(models):
 
 
 def test_a_model_too_large_to_train_fits_under_lora(copy, monkeypatch):
-    monkeypatch.setattr("fedlab_widgets.engine.memory_check.free", lambda device: 20_000)
+    monkeypatch.setattr("fedlab_widgets.engine.execution.memory_check.free", lambda device: 20_000)
     with pytest.raises(fl.BadInput, match="training 2,072 parameters takes at least .* net=lora"):
         toy.plan_of(experiment(copy))
     assert toy.plan_of(experiment(copy, fl.Lora)).world.sent.width == 256

@@ -13,8 +13,8 @@ from PIL import Image, ImageFilter
 from torch import nn
 
 import fedlab_widgets as fl
-from fedlab_widgets.engine import features
 from fedlab_widgets.engine.build_world import cpu_world, forget_worlds
+from fedlab_widgets.engine.samples import features
 from fedlab_widgets.readers.features import cache
 from fedlab_widgets.runs.store.stale import same_settings
 from tests.tiny_language import tiny_model, tiny_texts

@@ -7,7 +7,7 @@ from torch.nn.utils import prune
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
-from fedlab_widgets.engine.evaluation import measure, readings
+from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.parts.net.shared_weights import Folded
 
 PLAIN = fl.MLP(hidden=(6,))

@@ -10,7 +10,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import plan_of
 from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.core.types import never
-from fedlab_widgets.engine.executors import Stacked
+from fedlab_widgets.engine.execution.executors import Stacked
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.network.shared_line import in_turn, waiting

@@ -17,7 +17,7 @@ from fedlab_widgets.core.fast.batched_mlp import errors
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.types import Memory, never
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.executors import Stacked
+from fedlab_widgets.engine.execution.executors import Stacked
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.engine.server_side import combine

@@ -11,7 +11,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.accounting.accountant import Everyone, InTurnSampling, Ledger, PoissonSampling
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.types import Memory, never
-from fedlab_widgets.engine.executors import Stacked
+from fedlab_widgets.engine.execution.executors import Stacked
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.privatise import CorrelatedNoise

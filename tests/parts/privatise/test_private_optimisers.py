@@ -15,7 +15,7 @@ from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.core.accounting.sampled_gaussian import step_loss
 from fedlab_widgets.core.data.public_sizes import KEPT
 from fedlab_widgets.core.events import RoundEnded
-from fedlab_widgets.engine.privacy_record import PrivacyRecord
+from fedlab_widgets.engine.privacy.privacy_record import PrivacyRecord
 from fedlab_widgets.experiments.privacy_choice import without_dp_sgd
 from fedlab_widgets.parts.local.noise_level import noise_per_weight
 from fedlab_widgets.parts.local.private_loop import PrivateRound

@@ -9,7 +9,7 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
-from fedlab_widgets.engine.evaluation import measure, readings
+from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.studies.tune import _trial
 

@@ -11,7 +11,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
 from fedlab_widgets.engine.build_world import rows_of, world_of
-from fedlab_widgets.engine.executors import Stacked, fitting
+from fedlab_widgets.engine.execution.executors import Stacked, fitting
 from fedlab_widgets.engine.plan import prepare
 from fedlab_widgets.parts.net import transformer
 from fedlab_widgets.parts.task.benchmarks import austen

@@ -147,7 +147,7 @@ def test_the_base_model_is_held_once_and_not_stored(tuned):
 def test_evaluation_never_holds_more_than_a_small_batch_of_logits(models):
     plan, sizes = toy.plan_of(experiment(language(models["gpt2"]), None)), []
     hook = plan.world.net.model.lm_head.register_forward_hook(lambda _, x, out: sizes.append(out.shape[:2].numel()))
-    from fedlab_widgets.engine.scoring import baseline
+    from fedlab_widgets.engine.metrics.scoring import baseline
 
     baseline(plan.world)
     hook.remove()
@@ -322,7 +322,7 @@ def test_refusals(models, make, said):
 
 
 def test_a_context_that_cannot_fit_is_refused_before_training(models, tmp_path, monkeypatch):
-    monkeypatch.setattr("fedlab_widgets.engine.memory_check.free", lambda device: 50_000)
+    monkeypatch.setattr("fedlab_widgets.engine.execution.memory_check.free", lambda device: 50_000)
     with pytest.raises(fl.BadInput, match=r"task.context = \d+ does not fit: .* a shorter context"):
         run(experiment(language(models["gpt2"])), tmp_path)
 

@@ -5,7 +5,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import RoundEnded
-from fedlab_widgets.engine import update_recorder
+from fedlab_widgets.engine.recording import update_recorder
 
 PRIVATE = {"privatise": fl.Gaussian(noise_multiplier=1.0),
            "aggregate": fl.Mean(weights="uniform", denominator="expected"),

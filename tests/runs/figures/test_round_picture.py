@@ -14,8 +14,8 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.drawing.chart import Band, Label, Line, Segments, Vectors
 from fedlab_widgets.drawing.svg import svg
-from fedlab_widgets.engine import update_recorder
-from fedlab_widgets.engine.effective_weights import effective_weights
+from fedlab_widgets.engine.recording import update_recorder
+from fedlab_widgets.engine.recording.effective_weights import effective_weights
 from fedlab_widgets.runs.figures.model_path import ModelPath
 from fedlab_widgets.runs.figures.round_picture import RoundPictures, notes
 from fedlab_widgets.widgets.lab import board_feed

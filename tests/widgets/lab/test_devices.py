@@ -12,8 +12,8 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated, RoundEnded, Started
-from fedlab_widgets.engine import hardware, ray_connection
-from fedlab_widgets.engine.ray_connection import Node
+from fedlab_widgets.engine.execution import hardware, ray_connection
+from fedlab_widgets.engine.execution.ray_connection import Node
 from fedlab_widgets.widgets.lab import cluster_field
 from fedlab_widgets.widgets.lab.devices import DevicePicker
 from fedlab_widgets.widgets.lab.lab import Lab

@@ -4,7 +4,7 @@ import pandas as pd
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.engine.features import lacks_features
+from fedlab_widgets.engine.samples.features import lacks_features
 from fedlab_widgets.widgets.form.task_field import FILE
 from fedlab_widgets.widgets.lab import backbone_notice
 from fedlab_widgets.widgets.lab.client_samples import sample_sections

@@ -1,0 +1,1 @@
+"""What clients and the server transmit, and how many bytes it takes."""

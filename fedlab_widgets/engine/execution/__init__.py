@@ -1,0 +1,1 @@
+"""How the work of a round is run: executors, devices, memory, seeds and retries."""

@@ -1,0 +1,36 @@
+"""How many clients are stacked by default."""
+
+from __future__ import annotations
+
+import math
+
+from ...core.machine import free
+from ...core.world import World
+from ...experiments.experiment import Experiment
+from ...parts.local.clipped_gradients import samples_at_once
+from ...parts.local.poisson_batches import wide
+
+CACHE = 4 * 2**20   # bytes of stacked weights that stay in a core's cache
+GPU_SHARE = 32      # the weights' share of a GPU's free memory is 1 / 32: gradients and updates need more
+STEP_SHARE = 4      # a step's activations get 1 / 4: their gradients and cuDNN's workspace need room too
+MOST = 4096         # more clients would not make a GPU busier
+MOST_OF_TEXT = 5    # steps on tokens are long, so that ten clients keep two cores busy
+
+
+def default_chunk(world: World) -> int:
+    """The number of clients to train at once."""
+    room = CACHE if world.device.type == "cpu" else free(world.device) // GPU_SHARE
+    most = MOST_OF_TEXT if world.device.type == "cpu" and world.reads_tokens else MOST
+    most = min(most, world.max_chunk or most)
+    return min(max(1, room // (world.layout.total * world.dtype.itemsize)), most)
+
+
+def max_chunk(world: World, e: Experiment, batch: int, activations: int) -> int:
+    """The most clients to stack on a GPU, if a client's step on `batch` samples computes so many activations."""
+    if e.local.protected_unit and world.stack is None:   # per-sample gradients, each with a copy of the weights
+        samples = samples_at_once(world, wide(batch, world.shards.largest))
+        activations = samples * (activations // batch + 2 * world.layout.total)
+    known = e.participation(world.clients)
+    cohort = known.sampled if known.exact else known.sampled + 4 * math.sqrt(known.sampled)   # four deviations
+    room = free(world.device) // (STEP_SHARE * activations * world.dtype.itemsize)
+    return max(1, min(room, math.ceil(cohort - 1e-6), len(known.eligible)))

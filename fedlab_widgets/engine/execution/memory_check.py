@@ -1,0 +1,136 @@
+"""What a run needs at least, held against the memory that is free: said before it starts, not when it dies."""
+
+from __future__ import annotations
+
+import math
+import shutil
+from tempfile import gettempdir
+
+import torch
+from torch import nn
+
+from ...core import client_table
+from ...core.data.model_io import call, tensors_in
+from ...core.errors import BadInput
+from ...core.layout import Layout
+from ...core.machine import free
+from ...core.text import size
+from ...core.types import State
+from ...core.user_code.module_copy import copy_module
+from ...core.world import World
+from ...experiments.experiment import Experiment
+from ...parts.net.base import Net
+from ...parts.net.hugging_face import language_model
+from ...readers.text.token_source import token_source, tokens_at_once
+from ..metrics.scoring import has_confusion_matrix
+from ..plan import Plan, begin
+from .executors import Executor
+
+COPIES = 4   # of the trained weights in any round: the model of all, a client's, its gradient, its update
+
+
+def for_weights(net: Net, layout: Layout, dtype: torch.dtype, device: torch.device) -> None:
+    """Raises BadInput where not even one client could train the net."""
+    need, there = COPIES * layout.total * dtype.itemsize, free(device)
+    if need > there:
+        raise BadInput(f"net = {net.name} does not fit: training {layout.real.width:,} parameters takes at least "
+                       f"{size(need)}, but only {size(there)} of memory is free on {device}; choose a smaller model, "
+                       "or freeze it and train adapters with net=lora")
+
+
+def for_run(plan: Plan, executor: Executor) -> None:
+    """Raises BadInput where a step of the largest client cannot fit, or what clients remember."""
+    _for_a_step(plan, executor)
+    if has_confusion_matrix(plan.world.data, len(plan.evaluation_clients)):
+        _for_a_reading(plan)
+    e, clients, tables = plan.experiment, plan.world.clients, tables_of(begin(plan))
+    need = touched(e, clients)[0] * sum(t.width for t in tables)
+    held = client_table.held_bytes(plan.world.device)
+    if need > held and need > (there := shutil.disk_usage(gettempdir()).free):
+        raise BadInput(f"rounds = {e.rounds}: the client state will grow to about {size(need)} on disk, but only "
+                       f"{size(there)} is free in {gettempdir()}; set the environment variable TMPDIR to a folder with "
+                       "more space, or use fewer rounds or fewer clients per round")
+
+
+def touched(e: Experiment, clients: int) -> tuple[float, int]:
+    """How many clients take part at least once: expected, and at most.
+
+    >>> from fedlab_widgets import Fixed, Lockstep
+    >>> touched(Experiment(rounds=2, schedule=Lockstep(sampler=Fixed(m=5))), 10)   # 10 (1 - 0.5 ** 2), 2 x 5
+    (7.5, 10)
+    """
+    known = e.participation(clients)
+    eligible = len(known.eligible)
+    most = math.ceil(e.rounds * known.sampled - 1e-6) if known.exact else eligible
+    return eligible * (1 - (1 - known.rate) ** e.rounds), min(eligible, most)
+
+
+def tables_of(state: State) -> list[client_table.Table]:
+    """All rows that clients remember between rounds."""
+    own = [t for memory in state.memory.values() for t in memory.own.values()]
+    return [*own, state.own] if state.own is not None else own
+
+
+def _for_a_step(plan: Plan, executor: Executor) -> None:
+    """Counted is what every step must hold: a batch of rows, and what each layer makes of it."""
+    e, world = plan.experiment, plan.world
+    largest, batch = max(1, world.shards.largest), e.local.batch_of(world)
+    rows = min(batch or largest, largest)
+    each = world.dtype.itemsize * values_per_sample(world)
+    together = 1
+    if world.device.type == "cpu":   # a GPU takes fewer at a time when its memory is short
+        come = max(1, math.ceil(plan.participation.rate * len(world.eligible)))
+        chunk = min(executor.chunk, come)
+        together = chunk * min(getattr(executor, "workers", None) or 1, math.ceil(come / chunk))
+    if source := token_source(world.data):
+        _for_tokens(world, source.longest, rows, each, together)
+        return
+    need, there = together * rows * each, free(world.device)
+    if need > there:
+        who = f"{together:,} stacked clients" if together > 1 else "one client"
+        less = [f"local.batch={there // (2 * together * each):,} or less"] if "batch" in dict(e.local) else []
+        raise BadInput(f"local.batch = {batch or 'full batch'} does not fit: a step of {who} on {rows:,} samples "
+                       f"needs at least {size(need)}, but only {size(there)} of memory is free on {world.device}; use "
+                       f"{', '.join([*less, *['executor=fl.OneByOne()'] * (together > 1)])} or a smaller model")
+
+
+def _for_tokens(world: World, longest: int, rows: int, trial_bytes: int, together: int) -> None:
+    """Text is trained in micro-batches, so the longest sample decides. `trial_bytes` are those of the trial sample."""
+    per_token = trial_bytes // next(tensors_in(world.trial_batch(1)[0])).shape[1]
+    tokens = max(longest, min(rows * longest, tokens_at_once(world.device)))
+    need, there = together * tokens * per_token, free(world.device)
+    if need > there:
+        raise BadInput(f"task.context = {longest} does not fit: a step on {tokens:,} tokens needs at least "
+                       f"{size(need)}, but only {size(there)} of memory is free on {world.device}; use "
+                       f"{'workers=1, ' * (together > 1)}a shorter context or a smaller model")
+
+
+def _for_a_reading(plan: Plan) -> None:
+    """The counts [client, group, label, prediction] grow with the square of the labels, and tokens are many."""
+    data = plan.world.data
+    need = 8 * len(plan.evaluation_clients) * len(data.groups) * len(data.labels) ** 2
+    there = free(torch.device("cpu"))
+    if need > there:
+        raise BadInput(f"evaluate.clients = {plan.experiment.evaluate.clients} does not fit: their confusion matrices "
+                       f"for {len(data.labels):,} classes take {size(need)}, but only {size(there)} of memory is free; "
+                       "use fewer evaluation clients or fewer classes")
+
+
+def values_per_sample(world: World) -> int:
+    """The number of values in a sample and in the outputs of all layers for it."""
+    count = 0
+
+    def note(_module, _inputs, out):
+        nonlocal count
+        count += out.numel() if isinstance(out, torch.Tensor) else 0
+
+    copy = copy_module(world.net, {name: t.clone() for name, t in world.layout.buffers_of(world.net).items()}, True)
+    blocks = model.checkpointed_blocks() if (model := language_model(copy)) else []
+    # Only one checkpointed block holds its activations at a time.
+    for module in {*copy.modules()} - {layer for block in blocks[1:] for layer in block.modules()}:
+        if not list(module.children()) and not isinstance(module, (nn.Flatten, torch.jit.ScriptModule)):
+            module.register_forward_hook(note)
+    with torch.no_grad(), world.seeded("memory check", 0, 0):
+        x = world.trial_batch()[0]
+        call(copy, x)
+    return (count + sum(t.numel() for t in tensors_in(x))) // world.trial_size

@@ -1,0 +1,354 @@
+"""The two tables that every reading reads, counts and summed losses, and the events that carry them."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from functools import partial
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from ...compat.revisions import Change
+from ...core.data.device_copies import download, upload, wait_for
+from ...core.data.metrics import named
+from ...core.data.targets import class_scores
+from ...core.data.thresholds import with_thresholds
+from ...core.evaluation.on_gpu import PassSize
+from ...core.evaluation.personal_rows import as_flat_models
+from ...core.events import Evaluated, Started
+from ...core.machine import processors
+from ...core.net_kinds import NetKinds, kinds_of
+from ...core.threads import stay_on_one_thread
+from ...core.types import State, Tables
+from ...core.world import World
+from ...disparity.gap_sources import GapSource
+from ...disparity.group_gaps import compared_values
+from ...disparity.private_tables import reading_of
+from ...experiments.experiment import Experiment
+from ...parts.evaluate.accuracy import ACROSS_CLIENTS
+from ...parts.partition.changing import in_round
+from ...parts.personalise.base import is_unseen, unseen_metrics
+from ..plan import Plan
+from ..samples.gap_samples import gap_samples
+from .answers import drawn_clients, points
+from .scoring import (
+    MapBlocks,
+    Samples,
+    Scored,
+    Series,
+    baseline,
+    deciding_sizes,
+    has_confusion_matrix,
+    positive_classes,
+    recorded_metrics,
+    score,
+    spread,
+)
+
+LARGEST_TABLE = 20_000   # counts above which an event leaves the table out
+ROWS = 1024   # rows that go through a net at once: more no longer fit a cache, and cost 2x each
+SLOW_ROWS = 64   # the same of pictures and text, whose layers' outputs are larger; they are worth all cores …
+MUCH = 2 * 10**8   # … as are so many rows times weights of linear layers
+
+Scorer = Callable[..., Scored]   # like `score`, without its `round` and `confusion`
+
+
+@torch.no_grad()
+def measure(plan: Plan, state: State, map_blocks: MapBlocks | None = None, test_each: bool = True) -> Tables:
+    """Held-out and test tables of the panel's clients [K]; each client's own model where it has one.
+
+    `map_blocks` is as in `scoring.score`. Without `test_each`, no personalised model is scored on the test set.
+    """
+    plan = in_round(plan, state.round)
+    e, world, data, panel = plan.experiment, plan.world.for_evaluation(), plan.world.data, plan.evaluation_clients
+    if (custom := world.task.evaluate_models(plan, state)) is not None:
+        return _from_task(plan, state, *custom)
+    modules, confusion = e.local.has_personal_modules, has_confusion_matrix(data, len(panel))
+    counts_suffice = (not modules and (not world.plain or world.traced is not None) and confusion
+                      and not data.y.is_floating_point()
+                      and world.task.scoring(data) == (named("accuracy"),) and not _has_extra_outputs(world, state))
+    scorer: Scorer = _count if counts_suffice else partial(score, round=state.round, confusion=confusion,
+                                                           map_blocks=None if modules else map_blocks)
+    included = scored_clients(plan, state)
+    unseen = {} if e.adaptation_steps is None else unseen_metrics(plan, state)
+    offsets = plan.logit_offsets(state)
+    own, test = _of_clients(plan, state, included, scorer, test_each, offsets)
+    source, rows = gap_samples(plan, offsets)
+    of_groups = test if source == GapSource.TEST else own
+    if rows is not None:
+        of_groups = _of_samples(plan, state, rows, scorer, offsets)
+    found = {"counts": own.counts, "losses": own.losses, "test_counts": test.counts.sum(0),
+             "test_loss": float(test.losses.sum())}
+    shared = []
+    if e.local.has_global_model and (e.personalised or e.distribute.keeps_models) and not plan.architectures:
+        shared = [scorer(world, state.model[None], samples, recorded_metrics(world)[:1])
+                  for samples in (Samples.held_out(world, panel, included), Samples.test_set(world, 1))]
+        if shared[0].counts.numel():
+            found |= {"shared": correct(shared[0].counts),
+                      "shared_test": int(correct(shared[1].counts)) / max(len(data.test_y), 1)}
+    if not counts_suffice:
+        validates = _validates(world, panel[included]) if rows is None else len(rows) > 0
+        found |= score_fields(world, own, test, shared, of_groups if validates else test)
+        if not validates and source != GapSource.TEST:   # the sizes would not be those of the source
+            found.pop("group_sizes", None)
+    return Tables(panel, **found, groups=data.groups, favourable=data.favourable, seed=world.seed, round=state.round,
+                  reading=reading_of(state.round, e.evaluate.every),
+                  own=plan.figures(state) | unseen, gap_source=source.value, revision=world.revision,
+                  group_counts=None if of_groups is own else of_groups.counts.sum(0))
+
+
+def _of_samples(plan: Plan, state: State, rows: Tensor, scorer: Scorer, offsets: Tensor | None) -> Scored:
+    """The results of the model that all clients share on the samples rows [R] of the shards, taken together."""
+    shards = plan.world.shards
+    samples = Samples(shards.x, shards.y, shards.group, rows, torch.zeros_like(rows), 1)
+    reader, model = plan.predictors(state, plan.panel)
+    return scorer(reader, model, samples, recorded_metrics(plan.world)[:1], added=offsets)
+
+
+def _of_clients(plan: Plan, state: State, included: Tensor, scorer: Scorer, test_each: bool,
+                added: Tensor | None) -> tuple[Scored, Scored]:
+    """The results of the clients' models on their validation samples, and on the test set."""
+    world, panel, metrics = plan.world, plan.panel, recorded_metrics(plan.world)
+    if predict_alike(plan, added):
+        reader, model = plan.predictors(state, panel)
+        return (scorer(reader, model, Samples.held_out(world, panel, included), metrics[:1], added=added),
+                scorer(reader, model, Samples.test_set(world, 1), metrics, added=added))
+    tested = tested_clients(plan, included) & test_each
+    validation = Series(plan.experiment.own_models)
+    testing = Series(int(tested.sum()) > 1 or world.has(Change.CHUNKED_EVALUATION))
+    own, test = [], []
+    for some in plan.chunks(len(panel)):
+        ids, offsets = panel[some], None if added is None else added[some]
+        reader, models = as_flat_models(world, *plan.predictors(state, ids))
+        samples = Samples.held_out(world, ids, included[some])
+        own.append(scorer(reader, models, samples, metrics[:1], added=offsets, series=validation))
+        if len(at := tested[some].nonzero()[:, 0]):
+            chosen = models if len(models) in (1, len(at)) else models[upload(at, models.device)]
+            test.append(scorer(reader, chosen, Samples.test_set(world, len(at)), metrics, series=testing,
+                               added=None if offsets is None else offsets[at]))
+    test = test or [scorer(world, state.model[None], Samples.test_set(world, 0), metrics)]
+    joined = Scored.joined(test)
+    # Every model has predicted the same test samples, which makes no group larger.
+    sizes = Counter({group: size // len(joined.losses) for group, size in joined.group_sizes.items()})
+    return Scored.joined(own), replace(joined, group_sizes=sizes)
+
+
+def predict_alike(plan: Plan, offsets: Tensor | None) -> bool:
+    """Whether all evaluation clients have the same model and the same `Plan.logit_offsets`."""
+    own_thresholds = offsets is not None and bool((offsets != offsets[0]).any())
+    return len(plan.panel) == 1 or not (plan.experiment.own_models or own_thresholds)
+
+
+def _validates(world: World, ids: Tensor) -> bool:
+    shards = world.shards.before_pooling
+    return bool((shards.rows[ids] > shards.train[ids]).any())
+
+
+def _from_task(plan: Plan, state: State, scores: dict[str, float], by_client: list[float]) -> Tables:
+    """The tables of a task that evaluates itself: its metrics, and no counts."""
+    world, data, e = plan.world, plan.world.data, plan.experiment
+    ends = spread(by_client, world.task.primary(data)[1])
+    counts = torch.zeros(len(plan.panel), len(data.groups), 0, 0, dtype=torch.int64)
+    return Tables(plan.panel, counts, torch.full((len(plan.panel),), math.nan, dtype=torch.float64), counts.sum(0),
+                  math.nan, data.groups, data.favourable, world.seed, state.round,
+                  reading_of(state.round, e.evaluate.every), by_client=by_client,
+                  scores=scores | dict(zip(ACROSS_CLIENTS, ends, strict=True)),
+                  own=plan.figures(state))
+
+
+def _has_extra_outputs(world: World, state: State) -> bool:
+    """Whether the model scores more classes than the data have."""
+    return world.task.output_spec.extra_classes and (
+        world.read(state.model, world.shards.x[:2]).shape[1:].numel() > len(world.data.labels))
+
+
+def _count(world: World, models: Tensor, samples: Samples, _metrics: object, added: Tensor | None = None,
+           series: Series | None = None) -> Scored:
+    """A faster `score` for accuracy alone, which is read from the counts."""
+    several = series is not None and series.several
+    # A model's test result must not depend on its place among the others.
+    apart = several and world.has(Change.CHUNKED_EVALUATION) and samples.y is world.data.test_y
+    models = models.expand(samples.owners, -1) if several else models
+    return Scored(*_table(world.for_evaluation(), models, *samples, added, samples.owners if apart else 1), {}, {})
+
+
+def score_fields(world: World, own: Scored, test: Scored, shared: list[Scored], of_groups: Scored) -> dict:
+    """The fields of `Tables` with the task's metrics. `shared` is `own` and `test` for the global model, or empty."""
+    metrics = recorded_metrics(world)
+    name, higher = metrics[0].name, metrics[0].higher_is_better
+    scores = {metric: spread(values)[0] for metric, values in test.values.items()}
+    scores |= zip(ACROSS_CLIENTS, spread(own.values[name], higher), strict=True)
+    found: dict = {"scores": scores}
+    if metrics[0] != named("accuracy") or not 0 < own.counts.numel() <= LARGEST_TABLE:
+        by_group = of_groups.by_group
+        found |= {"by_client": own.values[name].tolist(), "by_group": by_group or None}
+        if by_group:
+            if world.has(Change.GAPS_OF_ALL_CLIENTS):
+                found["group_sizes"] = [of_groups.group_sizes[group] for group in by_group]
+                by_group = compared_values(by_group, deciding_sizes(of_groups, metrics[0], world.data))
+            _, worst, best = spread(by_group.values(), higher)
+            scores |= {"worst_group": worst, "group_gap": abs(best - worst)}
+            if world.has(Change.REDEFINED_METRICS) and np.isfinite([*by_group.values()]).sum() < 2:
+                scores["group_gap"] = math.nan
+    if shared:
+        each, whole = shared
+        gains = (own.values[name] - each.values[name]) * (1 if higher else -1)
+        scores |= zip(("gain_mean", "gain_worst", "gain_best"), spread(gains), strict=True)
+        scores |= {"gain_share": spread(gains[~np.isnan(gains)] > 0)[0], f"shared_{name}": float(whole.values[name][0])}
+    return found
+
+
+def correct(counts: Tensor) -> Tensor:
+    """The number of correct predictions in counts [..., groups, labels, predictions]."""
+    return counts.diagonal(dim1=-2, dim2=-1).sum((-1, -2))
+
+
+def scored_clients(plan: Plan, state: State) -> Tensor:
+    """Which evaluation clients [K] the client metrics cover. Only the setting decides, so methods can be compared."""
+    scored = plan.is_scored(plan.evaluation_clients)
+    if not plan.world.has(Change.SAME_SCORED_CLIENTS):
+        scored &= have_trained(plan, state, plan.panel)
+    return scored
+
+
+def tested_clients(plan: Plan, scored: Tensor) -> Tensor:
+    """Whose personalised models [K] are averaged on the test set: those of the honest clients that may train."""
+    if plan.world.has(Change.SAME_SCORED_CLIENTS):
+        scored = scored & ~is_unseen(plan.world, plan.panel)
+    honest = scored & ~plan.lying(plan.panel)
+    return honest if honest.any() else scored
+
+
+def have_trained(plan: Plan, state: State, ids: Tensor) -> Tensor:
+    """Which of the clients ids [K] use a model that learnt something: all who use one that others train too."""
+    e = plan.experiment
+    if plan.architectures:
+        kinds = kinds_of(plan.world.net, ids)
+        return torch.stack([have_trained(one, its, ids) & (kinds == one.kind) for one, its in plan.each(state)]).any(0)
+    if e.personalised or not e.own_models:
+        return torch.ones(len(ids), dtype=torch.bool)
+    # Rows are written for who took part; a client's own model may lie there from the start.
+    tables = [t for memory in state.memory.values() for t in memory.own.values()] or [state.own]
+    written = [t.place[ids] >= 0 for t in tables if t is not None]   # none if this architecture has no local layer
+    return torch.stack(written or [ids >= 0]).any(0)
+
+
+def _table(world, models, x, y, group, rows, place, clients, added=None, runs=1):
+    """counts [clients, groups, labels, predictions] and summed losses [clients] of rows [R] of clients place [R]
+    (int64, on the host); `added` [clients, groups, labels] to their outputs before the likeliest label is taken.
+    The rows consist of `runs` equal parts, and no batch spans two."""
+    slow = not world.is_mlp and x.device.type == "cpu" and (x.dim() == 4 or world.reads_tokens)
+    added = None if added is None else upload(added.to(world.dtype), x.device)
+
+    @torch.no_grad()   # a thread does not know it of the others
+    def read(some, whose):
+        if len(models) == 1:
+            out = world.read(models[0], x.index_select(0, some))
+        else:   # rows are sorted by client: each run of rows goes through its client's model
+            each, counts = whose.unique_consecutive(return_counts=True)
+            out = torch.cat([world.read(models[k], x.index_select(0, mine))
+                             for k, mine in zip(each.tolist(), some.split(counts.tolist()), strict=True)])
+        said = class_scores(out, len(world.data.labels), world.data.probabilities)
+        said = said if added is None else with_thresholds(said, added[upload(whose, x.device), group[some]])
+        return said.argmax(1), world.task.loss(out, y[some])
+
+    blocks = [[block for run in part.chunk(runs) if len(run) for block in run.split(SLOW_ROWS if slow else ROWS)]
+              for part in (rows, place)]
+    if len(rows) and not x.is_cpu:
+        size, there = PassSize(world), upload(rows, x.device)
+        found = [result for run in zip(there.chunk(runs), place.chunk(runs), strict=True) for result in size.map(
+            lambda at, run=run: read(run[0][at], run[1][at]), [len(rows) // runs], size.of(x, y), divide=True)]
+    elif len(blocks[0]) > 1 and (slow or world.is_mlp and len(rows) * world.layout.total > MUCH):
+        with ThreadPoolExecutor(processors(), "readings", stay_on_one_thread) as pool:
+            found = list(pool.map(read, *blocks))
+    else:
+        found = list(map(read, *blocks))
+    found.append((rows.new_zeros(0, device=x.device), x.new_zeros(0)))   # there may be none
+    predicted, losses, group, y = download([*map(torch.cat, zip(*found, strict=True)), group, y])
+    wait_for(x.device)
+    G, L = len(world.data.groups), len(world.data.labels)
+    index = ((place * G + group[rows]) * L + y[rows]) * L + predicted
+    counts = torch.bincount(index, minlength=clients * G * L * L).view(clients, G, L, L)
+    return counts, torch.zeros(clients, dtype=torch.float64).index_add_(0, place, losses.double())
+
+
+def accuracies(counts: np.ndarray) -> np.ndarray:
+    """counts [client, group, label, prediction] -> each client's accuracy [client], NaN for one without rows."""
+    n, right = counts.sum((1, 2, 3)), np.einsum("kgll->k", counts)
+    return np.divide(right, n, out=np.full(len(n), np.nan), where=n > 0)
+
+
+def readings(e: Experiment, tables: Tables, round: int) -> Evaluated:
+    metrics = {name: value for part in e.evaluate.readings for name, value in part.read(tables).items()} | tables.own
+    if e.partition.splits_columns:   # no client has samples of its own to be better or worse on
+        metrics |= dict.fromkeys(metrics.keys() & {"worst_client", "best_client"}, math.nan)
+    flat = tables.counts.flatten().tolist() if 0 < tables.counts.numel() <= LARGEST_TABLE else None
+    by_client = tables.by_client
+    if by_client is None and len(tables.ids) <= LARGEST_TABLE < tables.counts.numel():
+        by_client = accuracies(tables.counts.numpy()).tolist()
+    return Evaluated(round, metrics, tables.ids.tolist() if flat else None, flat,
+                     list(tables.counts.shape) if flat else None,
+                     None if tables.shared is None else tables.shared.tolist(),
+                     by_client=by_client, by_group=tables.by_group, test_by_class=_test_by_class(tables),
+                     **_gap_fields(tables, bool(flat)))
+
+
+def _test_by_class(tables: Tables) -> list[list[int]] | None:
+    confusion = tables.test_counts.sum(0)
+    if not confusion.any() or not Change.TEST_RESULTS_BY_CLASS.applies_to(tables.revision):
+        return None
+    return [confusion.sum(1).tolist(), confusion.diagonal().tolist()]
+
+
+def _gap_fields(tables: Tables, records_counts: bool) -> dict:
+    """The fields of `Evaluated` about the samples behind the gaps, without what its `counts` already say."""
+    if len(tables.groups) < 2 or not Change.GAPS_OF_ALL_CLIENTS.applies_to(tables.revision):
+        return {}
+    fields: dict = {"gap_source": tables.gap_source}
+    if records_counts and tables.group_counts is None:
+        return fields
+    table = tables.counts.sum(0) if tables.group_counts is None else tables.group_counts
+    if 0 < table.numel() <= LARGEST_TABLE:
+        return fields | {"group_counts": table.tolist()}
+    return fields | {"group_sizes": table.sum((1, 2)).tolist() if table.numel() else tables.group_sizes}
+
+
+def slow_readings(e: Experiment, tables: Tables, round: int) -> Evaluated:
+    return Evaluated(round, {k: v for part in e.evaluate.readings for k, v in part.later(tables, round).items()})
+
+
+def started(plan: Plan, state: State, settings: dict) -> Started:
+    """The first event: the scale of the run and, for each client of the panel, what it holds."""
+    world, shards, data = plan.world, plan.world.shards.before_pooling, plan.world.data
+    classes = list(data.labels) if data.kind == "classification" else []
+
+    def per_class(y: Tensor) -> list[int]:
+        return torch.bincount(y.cpu().long(), minlength=len(classes)).tolist() if classes else []
+
+    clients, names, drawn = [], plan.client_names, drawn_clients(plan)
+    names = ("all",) if data.client_columns else names   # one entry stands for the samples that all clients share
+    ids = plan.evaluation_clients
+    for i, lies in zip(ids.tolist(), plan.lying(plan.panel).expand(len(ids)).tolist(), strict=True):
+        a, n, train = int(shards.offsets[i]), int(shards.rows[i]), int(shards.train[i])
+        b = a + n
+        clients.append({"client": i, "train": train, "held_out": n - train,
+                        "labels": per_class(shards.y[a:b]),
+                        "groups": torch.bincount(shards.group[a:b].cpu(), minlength=len(data.groups)).tolist(),
+                        "liar": lies, **({"name": names[i]} if names else {}),
+                        **({"points": points(plan, i)} if i in drawn else {})})
+    if isinstance(world.net, NetKinds):
+        weights = [world.of_kind(kind)[0].layout.real.width for kind in range(len(world.net.nets))]
+        for client, kind in zip(clients, kinds_of(world.net, plan.panel).expand(len(ids)).tolist(), strict=True):
+            client |= {"net": kind, "weights": weights[kind]}
+    majority = max(per_class(data.test_y)) / len(data.test_y) if classes and len(data.test_y) else math.nan
+    metric, higher = world.task.primary(data)
+    trivial = majority if world.task.scoring(data)[0].key == "accuracy" and majority > 0 else baseline(world)
+    return Started(state.round, plan.experiment.rounds, majority, world.layout.real.width, len(data.test_y), classes,
+                   list(data.groups), clients, settings, kind=data.kind, metric=metric, higher_is_better=higher,
+                   baseline=trivial, positives=positive_classes(world.task, data),
+                   pooled=0 if world.pooled_panel is None else int(world.shards.train))

@@ -1,0 +1,203 @@
+"""What a few trial samples miss: behaviour that only rare samples, or the run's own batch sizes, bring out.
+
+The fast paths pad a client's short batch with other samples, and stack clients with `torch.vmap`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from contextlib import suppress
+from dataclasses import replace
+from textwrap import shorten
+from typing import Any
+
+import torch
+from torch import Tensor
+from torch.nn import functional as F
+from torch.overrides import TorchFunctionMode
+
+from ...compat.revisions import Change
+from ...core import plain_path
+from ...core.data.model_io import call
+from ...core.fast.stacked_module import SeededDropout, StackedModule
+from ...core.layout import named_tensors
+from ...core.random.rng import seeded
+from ...core.threads import full_precision
+from ...core.user_code.user_objects import implements, runs_user_code
+from ...core.world import World
+from ...experiments.experiment import Experiment
+from ...parts.correct.base import is_affine
+from ...parts.local.stacked_loop import Stackable, mask_generators
+from ...parts.local.weighted_loop import weighted_round
+from ..execution.chunk_size import max_chunk
+from ..execution.memory_check import values_per_sample
+from .model_probe import BATCH, HOOKS, LARGE, UNBATCHED, Trial
+from .private_stacking import for_private_training
+
+MOST_SIZES = 64
+LARGEST_TRIAL = 256   # samples whose gradients are compared; larger batches are compared by their outputs
+EXTREMES = (float("nan"), 1e6, -1e6)   # in one sample, these cross any threshold on a statistic of the batch
+STACKED_TRIAL = 16     # samples; BatchNorm over fewer amplifies rounding
+GRADIENT_SLACK = 300   # times the tolerance: rounding flips some ReLUs, which moves ResNet-18's by 1e-3 or more
+# Stacking saves kernel launches, and grouped convolutions can be slower than a loop. So a step that keeps a GPU busy by
+# itself is stacked only on request. ResNet-18 on 32 CIFAR images (11 M parameters, 47 M activations) is within both.
+MOST_PARAMETERS, MOST_ACTIVATIONS = 2**24, 2**26
+
+
+def checked(world: World, batches: Collection[Any], custom: bool) -> World:
+    """The world, on the plain path if its fast path could differ from plain PyTorch later in the run.
+
+    Args:
+        world: A world that has been probed.
+        batches: The batch sizes of the run's parts; None means all of a client's samples.
+        custom: Whether the model or the loss is the user's.
+    """
+    if world.plain or world.stack or world.conv_net or world.decoder:   # known layers treat each sample alone
+        return world
+    with seeded(0, world.device, shared=custom), torch.enable_grad(), full_precision(world.device):
+        why = _unstackable_operation(world)
+        if custom and not why and not _agrees_at(world, _sizes(world, batches)):
+            why = "the model's result for a sample depends on the rest of its batch"
+    return world.as_plain(why) if why else world
+
+
+def for_own_loop(world: World, e: Experiment, revision: int) -> World:
+    """The world of local training that runs the module itself. Evaluation need not, and keeps its fast paths."""
+    why = "local training runs its own loop"
+    # A GPU evaluates any module in large passes.
+    if world.device.type != "cpu" or not Change.INDEPENDENT_EVALUATION.applies_to(revision):
+        return world.as_plain(why)
+    return checked(world, [BATCH], runs_user_code(e.net, e.task)).with_plain_training(why)
+
+
+def for_class_weights(world: World, e: Experiment) -> World:
+    """The world without its weighted passes, unless the experiment's local training can use them."""
+    if world.weighted_passes is None:
+        return world
+    changes_loss = world.data.probabilities or e.attack is not None and implements(e.attack, "poison")
+    if changes_loss or weighted_round(e.local, world) is None:
+        return replace(world, weighted_passes=None)
+    return world
+
+
+def for_gpu(world: World, e: Experiment) -> World:
+    """The world with a limit on its chunk size and, if it is on the plain path, stacked where that is verified."""
+    if world.device.type == "cpu":
+        return world if _unstackable_method(e) else for_private_training(world, e)
+    batch = max(1, min(e.local.batch_of(world) or world.shards.largest, world.shards.largest))
+    activations = batch * values_per_sample(world)
+    if world.plain and world.has(Change.GPU_STACKING):
+        with seeded(0, world.device), torch.enable_grad(), full_precision(world.device):
+            world = replace(world, obstacle=world.obstacle or _unstackable_method(e) or _unstackable_operation(world)
+                            or _failed_trial(world, batch))
+        if not world.obstacle:
+            large = world.layout.total > MOST_PARAMETERS or activations > MOST_ACTIVATIONS
+            why = {LARGE: "the model is large", UNBATCHED: "the model cannot take padded batches"}   # it is stacked
+            world = replace(world, stacking="on request" if large else "by default", obstacle=LARGE if large else "",
+                            why=why.get(world.why, world.why))
+    return replace(world, max_chunk=max_chunk(world, e, batch, activations))
+
+
+def _unstackable_method(e: Experiment) -> str:
+    parts = [*(c for c in e.local.corrections if not is_affine(c)),
+             *(f for f in e.fairness if implements(f, "rows", "penalty"))]
+    if runs_user_code(e.local) or not isinstance(e.local, Stackable):
+        parts.insert(0, e.local)
+    return f"{parts[0].slot} = {parts[0].name} cannot stack such a model" if parts else ""
+
+
+def _failed_trial(world: World, batch: int) -> str:
+    """Why two stacked clients do not get plain PyTorch's losses, buffers and gradients for the same masks, or ""."""
+    batching, exact, keys = world.task.batching, replace(world, mixed=False), torch.arange(2)
+    size = batching.fixed_size or batching.trial_size or min(max(batch, BATCH), STACKED_TRIAL)
+    try:
+        trial = Trial(exact, True, _spread(world, 2 * size).view(size, 2).T)
+
+        def stacked(module: StackedModule) -> tuple[Tensor, Tensor, dict[str, Tensor]]:
+            buffers, generators = module.buffers(trial.w), mask_generators(keys, world.device)
+            return *module.gradient(trial.w, buffers, trial.x.clone(), trial.y, generators), buffers
+
+        if world.mixed:   # 16-bit rounding would hide errors, so this pass only shows that the types fit
+            stacked(StackedModule(world))
+        g, losses, buffers = stacked(StackedModule(exact))
+        for i, generator in enumerate(mask_generators(keys, world.device)):
+            model = world.module(trial.w[i], train=True)
+            with SeededDropout([generator]):
+                loss = plain_path.backward(exact, model, trial.x[i].clone(), trial.y[i], None, None)
+            expected, after = plain_path.flat_gradient(world, model), named_tensors(model)
+            if not (trial.is_close(losses[i], loss.to(losses))
+                    and all(trial.is_close(values[i], after[name]) for name, values in buffers.items())
+                    and (g[i] - expected).norm() <= GRADIENT_SLACK * trial.tolerance * expected.norm()):
+                return "stacked clients differ from plain PyTorch on a trial batch"
+    except Exception as error:
+        return f"stacking fails on a trial batch ({shorten(f'{type(error).__name__}: {error}', 120)})"
+    return ""
+
+
+class _Operations(TorchFunctionMode):
+    """Finds calls that `torch.vmap` accepts, but that give other gradients for some values."""
+
+    found = ""
+
+    def __torch_function__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
+        kwargs = kwargs or {}
+        if func in (F.embedding, F.embedding_bag) and args[1].requires_grad:
+            for option in ("padding_idx", "max_norm", "scale_grad_by_freq"):
+                if kwargs.get(option) is not None and kwargs[option] is not False:
+                    self.found = f"an embedding uses {option}"
+        elif func is Tensor.register_hook:
+            self.found = HOOKS
+        return func(*args, **kwargs)
+
+
+def _unstackable_operation(world: World) -> str:
+    model = world.module(world.layout.flatten(world.net, world.dtype, world.device), train=True)
+    x = world.trial_batch()[0]
+    with _Operations() as operations:
+        call(model, x)
+    return operations.found
+
+
+def _sizes(world: World, batches: Collection[Any]) -> list[int]:
+    """The numbers of real samples that batches will have, ascending."""
+    clients = world.shards.train.unique()
+    batches = [batch if isinstance(batch, int) and batch > 0 else world.shards.largest for batch in batches]
+    sizes = torch.cat([torch.tensor([1, BATCH]), *(clients.clamp(max=batch) for batch in batches),
+                       *(clients % batch for batch in batches)])
+    sizes = sizes[sizes > 0].unique()
+    return sizes[torch.linspace(0, len(sizes) - 1, min(len(sizes), MOST_SIZES)).long()].tolist()
+
+
+def _spread(world: World, count: int) -> Tensor:
+    """The indices of `count` samples from all over the data, the last two with the largest and the smallest input."""
+    inputs = world.shards.x.reshape(len(world.shards.x), -1)
+    spread = torch.linspace(0, len(inputs) - 1, count - 2, dtype=torch.float64).long().to(world.device)
+    # Under vmap, a token beyond the vocabulary would read another client's embedding instead of raising an error.
+    return torch.cat([spread, torch.stack([inputs.amax(1).argmax(), inputs.amin(1).argmin()])])
+
+
+def _agrees_at(world: World, sizes: list[int]) -> bool:
+    """Whether batches of all these sizes give each sample the same outputs, and the largest the right gradients."""
+    plain, indices = world.as_plain(""), _spread(world, sizes[-1])
+    trial = Trial(plain, not world.task.apart, indices[-LARGEST_TRIAL:].repeat(2, 1), short=1)
+    if not trial.agrees(world):
+        return False
+    x = world.shards.batch(indices)[0]
+    for train in (True, False):
+        model = world.module(trial.w[0], train)
+
+        @torch.no_grad()
+        def outputs(batch: Tensor, model: Any = model) -> Tensor:
+            return world.task.prediction(call(model, batch.clone()), world.data)
+
+        whole = outputs(x)
+        try:
+            if not all(trial.is_close(outputs(x[:size]), whole[:size]) for size in sizes[:-1]):
+                return False
+        except Exception:   # plain PyTorch will raise it too, where it occurs
+            return False
+        for value in EXTREMES if x.is_floating_point() else ():
+            with suppress(Exception):   # a model may reject values that the data do not have
+                if not trial.is_close(outputs(torch.cat([x[:-1], torch.full_like(x[:1], value)]))[:-1], whole[:-1]):
+                    return False
+    return True

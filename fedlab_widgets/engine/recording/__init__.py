@@ -1,0 +1,1 @@
+"""What a run records about its rounds. Nothing here changes what is trained."""

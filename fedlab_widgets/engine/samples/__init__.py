@@ -1,0 +1,1 @@
+"""Which samples a run's clients, server and test set hold."""
