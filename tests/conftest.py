@@ -34,14 +34,6 @@ from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.parts.net.base import Net
 from fedlab_widgets.parts.task.base import Task
 
-from .lanes import (  # noqa: F401
-    pytest_addoption,
-    pytest_collection_modifyitems,
-    pytest_ignore_collect,
-    pytest_xdist_auto_num_workers,
-    pytest_xdist_make_scheduler,
-)
-
 # Workers inherit it: each has a core to itself, and more threads would only wait for each other.
 os.environ.setdefault("OMP_NUM_THREADS", "1")
 torch.set_num_threads(1)   # without workers, torch has read it already

@@ -28,7 +28,7 @@ def each_value(**axes):
     values = [list(axis) for axis in axes.values()]
     sizes = [len(axis) for axis in values]
     diagonal = {tuple(i % size for size in sizes) for i in range(max(sizes))}
-    cases = [pytest.param(*_case(values, row), marks=() if row in diagonal else pytest.mark.slow)
+    cases = [pytest.param(*_case(values, row), marks=() if row in diagonal else pytest.mark.release)
              for row in product(*map(range, sizes))]
     return pytest.mark.parametrize(tuple(axes), cases)
 
@@ -36,7 +36,7 @@ def each_value(**axes):
 def slow_except(values, kept):
     """Cases for `parametrize`, of which those in `kept` run on every commit, and all before a release."""
     assert set(kept) <= set(values), set(kept) - set(values)
-    return [pytest.param(value, marks=() if value in kept else pytest.mark.slow) for value in values]
+    return [pytest.param(value, marks=() if value in kept else pytest.mark.release) for value in values]
 
 
 def _case(values, row):

@@ -26,7 +26,7 @@ STEPS = [
     ".venv/bin/pytest",
     ".venv/bin/mkdocs build --strict -f .ci/mkdocs.yml",
     ".ci/flower",
-    ".venv/bin/pytest --lane rest --durations 20",
+    ".venv/bin/pytest -m slow and not release -n 3 --durations 20",
 ]
 
 

@@ -13,7 +13,7 @@ MODULES = ["fedlab_widgets", *(m.name for m in pkgutil.walk_packages(fedlab_widg
                                if not m.name.endswith("__main__"))]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", MODULES)
 def test_examples_in_docstrings(name, monkeypatch):
     monkeypatch.setattr("linecache.checkcache", lambda filename=None: None)   # asks the disk for every file, each time

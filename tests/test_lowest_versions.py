@@ -22,7 +22,7 @@ def test_every_requirement_says_where_it_begins():
     assert len(lowest()) == len(PROJECT["dependencies"])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_quick_lane_passes(tmp_path):
     """Gigabytes, where only a CUDA build of that torch is to be had."""
     subprocess.run([sys.executable, "-m", "venv", tmp_path / "venv"], check=True)

@@ -38,7 +38,7 @@ def test_all_names_what_is_there_and_no_more():
     assert set(PROMISED) <= set(fl.__all__)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_every_name_is_documented():
     for name in fl.__all__:
         thing = getattr(fl, name)

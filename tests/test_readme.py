@@ -74,7 +74,6 @@ def anchors(path):
     return headings | {*re.findall(r'<a id="([\w-]+)">', text)}
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("page", PAGES)
 def test_links_point_to_what_is_there(page):
     for link in re.findall(r"\]\(([^)\s]+)\)", PAGES[page]):

@@ -122,7 +122,7 @@ def test_the_environment_has_the_wheel_and_no_network(python, offline):
         assert "the network is cut" in offline(python, "-c", connect, status=1)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_run_and_doctor_offline_from_an_empty_home(python, offline, environment, tmp_path):
     fedlab = python.with_name("fedlab")
     assert "fedavg in mine finished: 2 of 2 rounds" in offline(fedlab, "run", "--rounds", "2", "--out", "mine")

@@ -18,7 +18,7 @@ from .scores import effect, rows
 FIX = "run python -m tests.regenerate recipes"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_every_recipe_has_a_different_baseline_on_the_same_task():
     assert {each.recipe for each in comparisons()} == set(BOOK), "add it to tests/api/comparisons.py"
     for each in comparisons():
@@ -26,7 +26,7 @@ def test_every_recipe_has_a_different_baseline_on_the_same_task():
         assert len({type(run.task) for run in each.runs}) == 1, each.recipe
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_stored_runs_and_figures_have_the_current_settings():
     store = load()
     assert not [run.name for run, _ in missing(comparisons(), store, SEEDS[:1])], FIX
@@ -36,7 +36,7 @@ def test_the_stored_runs_and_figures_have_the_current_settings():
         assert "epsilon" not in each.metrics or "epsilon" in store[fingerprint(each.experiment)]["1"], each.recipe
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_recipe_that_is_on_a_leaderboard_gives_its_figure():
     store, boards = load(), stored_results()
     shared = [each for each in comparisons() if training(each.experiment) in ranked()]
@@ -48,8 +48,7 @@ def test_a_recipe_that_is_on_a_leaderboard_gives_its_figure():
         assert store[fingerprint(each.experiment)]["1"][metric] == pytest.approx(on_board[0], abs=0.005), each.recipe
 
 
-@pytest.mark.long
-@pytest.mark.cases("all")
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["scaffold", "ifca", "trimmed-mean", "fedpaq"])
 def test_a_stored_result_can_be_measured_again(name):
     run = next(each.experiment for each in comparisons() if each.recipe == name)
@@ -58,7 +57,7 @@ def test_a_stored_result_can_be_measured_again(name):
         assert found[metric] == pytest.approx(stored[metric], rel=0.015), f"{FIX} --only {name} --again"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["fine-tuning", "fedbuff"])
 def test_skipping_earlier_evaluations_changes_no_result(name):
     run = former_recipe(name).changed(rounds=3, seed=1, **{"evaluate.every": 1})

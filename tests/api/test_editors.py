@@ -25,7 +25,7 @@ def test_regenerating_the_labels_of_methods_loses_nothing():
     assert LABELS.read_text(encoding="utf-8") == labels(), "the generated table [methods] must come last"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_pyright_accepts_the_manual_and_knows_every_name(tmp_path):
     for page in (ROOT / "README.md", *(ROOT / "notebooks" / "docs").rglob("*.md")):
         code = "\n".join(re.findall(r"```python\n(.*?)```", page.read_text(encoding="utf-8"), re.S))
@@ -55,7 +55,6 @@ def test_help_begins_with_the_parameters(spec):
         *spec.model_fields]
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("make, ours", [
     (lambda: fl.Experiment(model="mlp"), "'net'"), (lambda: fl.Experiment(aggregator="median"), "'aggregate'"),
     (lambda: fl.Experiment(learning_rate=0.1), "local.lr"), (lambda: fl.Experiment(lr=0.1), "local.lr"),

@@ -11,7 +11,7 @@ import fedlab_widgets as fl
 from fedlab_widgets import cli
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_no_public_signature_shows_internals():
     values = (getattr(fl, name) for name in fl.__all__)
     texts = {value.__name__: str(inspect.signature(value)) for value in values

@@ -23,7 +23,6 @@ def evaluated(code):
     return eval(code, {name: getattr(fl, name) for name in re.findall(r"(\w+)\(", code)})
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize(
     "code",
     [
@@ -48,7 +47,7 @@ def test_a_default_is_left_out_even_if_it_was_given():
     assert repr(fl.Krum(f=fl.Krum().f)) == "Krum()"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_text_of_every_recipes_parts_makes_them_again():
     for recipe in BOOK.values():
         for spec in (recipe.experiment.evaluate, *parts_in(recipe.experiment)):
@@ -110,7 +109,6 @@ def test_tab_lists_fields_and_what_users_call():
     assert not {"model_dump", "copy", "draft"} & names
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize(
     "part, base, hook", [(fl.Krum, fl.Aggregate, "finish"), (fl.SGD, fl.Local, "train"), (fl.FedLC, fl.Method, "after")]
 )

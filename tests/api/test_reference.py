@@ -11,8 +11,7 @@ from .catalogue import CATALOGUE, GALLERY, read_results
 from .write_reference import DOCS, GENERATORS, page_text
 
 
-@pytest.mark.long
-@pytest.mark.cases("all")
+@pytest.mark.slow
 @pytest.mark.parametrize("page", GENERATORS)
 def test_the_page_is_current(page):
     is_current = (DOCS / page).read_text(encoding="utf-8") == page_text(page)   # pytest's diff of so much text is slow

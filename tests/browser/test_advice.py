@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=10), out='runs-advice')\nlab"]
 
 

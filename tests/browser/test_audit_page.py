@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELL = """import pandas as pd
 from fedlab_widgets.widgets.audit.audit_tab import AuditTab
 rows = pd.DataFrame({"sex": ["woman", "man"] * 20, "loan_granted": ["no", "yes", "yes", "yes"] * 10})

@@ -7,7 +7,7 @@ import pytest
 
 axe_playwright = pytest.importorskip("axe_playwright_python.sync_playwright",
                                      reason="axe-playwright-python is not installed")
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=3), out='runs-axe')\nlab"]
 PAGES = {"Clients": "32,561", "Last run": "The model did not change.",   # what each says once it is there
          "Privacy": "What the last run sent", "Runs": "1 run", "Sweep": "Run sweep", "Audit": "",

@@ -9,7 +9,7 @@ from fedlab_widgets.widgets.kit.explain import STATIC
 
 from .page import POLLING, RUN
 
-pytestmark = [pytest.mark.browser]
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
 
 CELL = '''
 import math, threading, time
@@ -210,7 +210,7 @@ def test_amounts_are_rounded_once(page):
     assert "Total 20.3 MB 133 kB upload, 20.1 MB download" in " ".join(summary.inner_text().split())
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_dark_live_axis_hover_and_table(page):
     kernel(page, "begin('Adult, 8 clients'); grow(1, 30); end(); begin('Adult, again'); "
                  "grow(1, 30, up=-0.01, private=True); end()")
@@ -252,7 +252,7 @@ def test_a_gap_is_repaired(page):
     until(page, n=12, gaps=1)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_many_frames_are_dropped_not_queued(page):
     kernel(page, "begin('Fast', rounds=1000); grow(1, 1000, rounds=1000)")
     until(page, n=1000)
@@ -285,7 +285,7 @@ def test_plain_keys_do_not_reach_jupyterlab(page):
             assert page.evaluate(cells) == before and page.locator(".flb").count() == 1, keys
 
 
-@pytest.mark.slow    # a speed, so only true of a machine that does nothing else
+@pytest.mark.release    # a speed, so only true of a machine that does nothing else
 def test_emitted_to_visible_in_150_ms(page):
     kernel(page, "begin('Latency', rounds=1040); grow(1, 1000, rounds=1040)")
     until(page, n=1000)

@@ -4,7 +4,7 @@ import pytest
 
 from ..grids import slow_except
 
-pytestmark = pytest.mark.browser
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
 CELL = """import fedlab_widgets as fl
 from fedlab_widgets.widgets.lab.boundary import Boundary
 panel = Boundary()

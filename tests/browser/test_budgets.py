@@ -1,5 +1,5 @@
 """The budgets of a live lab, each measured in a real browser and printed as a table. A report, so only what no busy
-machine explains is asserted; run it on an idle one: pytest -m slow -s tests/browser/test_budgets.py"""
+machine explains is asserted; run it on an idle one: pytest -m release -s tests/browser/test_budgets.py"""
 
 import json
 import os
@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 IMPORT = "import fedlab_widgets as fl, fedlab_widgets.widgets.lab.lab"
 CELL = "lab = fl.Lab(out='runs-budgets')\nlab"
 # Notes the page's clock at every new round and state, in the same frame that draws it.

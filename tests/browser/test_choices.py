@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 
 SHOWN = "menu => [...menu.options].filter((option) => !option.hidden).map((option) => option.textContent)"
 FITS = "() => document.querySelector('.flb-grid').getBoundingClientRect().bottom <= innerHeight"

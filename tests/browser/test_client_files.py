@@ -11,7 +11,7 @@ import pytest
 
 from fedlab_widgets.readers.shipped import data_folder
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELL = """import fedlab_widgets as fl
 lab = fl.Lab(fl.Experiment(rounds=10), out="runs-hospitals")
 lab.bar.speed.value = 0.0

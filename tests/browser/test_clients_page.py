@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-pytestmark = [pytest.mark.browser]
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
 CELL = """import fedlab_widgets as fl
 from fedlab_widgets.widgets.lab.client_table import ClientTable
 from fedlab_widgets.widgets.form.form import Form
@@ -94,7 +94,7 @@ def test_sorting_and_many_clients(cell):
     assert sizes[0] == int(kernel(page, "print(int(Preview.of(form.experiment).sizes.max()))"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_rows_in_view_are_drawn_first_and_the_others_follow(cell):
     page = opened(cell)
     kernel(page, "form.show(fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=150)))")

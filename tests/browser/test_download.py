@@ -5,7 +5,7 @@ import pytest
 
 from ..parts.task.conftest import hub, parquet  # noqa: F401
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 
 
 def test_choose_download_and_train(notebook, hub, parquet, tmp_path):  # noqa: F811

@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELL = """import os, fedlab_widgets as fl
 os.environ["FEDLAB_LANGUAGE"] = "de"
 lab = fl.Lab(fl.Experiment(rounds=3), out="runs-german")

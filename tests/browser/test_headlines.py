@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELL = "import fedlab_widgets as fl\nlab = fl.Lab(out='runs-headlines')\nlab"
 # The experiment, the first two headlines (# is a number), and the plot in the middle or beside the stage.
 CASES = {

@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-pytestmark = [pytest.mark.browser]
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
 
 
 def opened(cell, rounds=30, **how):
@@ -32,7 +32,7 @@ def test_another_cell_answers_during_a_run_pause_holds_and_stop_ends(cell):
     assert page.points() < 10_000 and page.data()["gaps"] == "0"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_example_runs_after_its_baseline_and_says_what_to_look_at(cell):
     page = opened(cell, width=1366, height=768)
     page.takes(0)
@@ -50,7 +50,7 @@ def test_an_example_runs_after_its_baseline_and_says_what_to_look_at(cell):
     page.page.locator(".fl-side").wait_for(state="detached")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_keys_do_no_harm(cell):
     page = opened(cell)
     page.button("All settings").click()
@@ -65,7 +65,7 @@ def test_keys_do_no_harm(cell):
         assert page.page.locator(".jp-Cell").count() == cells and page.page.locator(".fedlab-lab").count() == 1
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_what_if_moves_the_parts_and_nothing_else(cell):
     page = opened(cell, rounds=3, height=2000)
     page.takes(0)

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELL = "import fedlab_widgets as fl\nlab = fl.Lab(fl.recipe('dp-fedavg'))\nlab"
 OPTIONS = """s => [...s.options].map(o => ({text: o.textContent, off: o.disabled, why: o.title,
     group: o.parentElement.label || ''}))"""

@@ -18,7 +18,7 @@ from .test_axe import serious
 
 expect = pytest.importorskip("playwright.sync_api").expect
 expect.set_options(timeout=120_000)
-pytestmark = [pytest.mark.browser, pytest.mark.long]
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
 # The choices before each run, its name, and its reference.
 SIX = [({}, "FedAvg", None), ({"Partition": "Dirichlet"}, "Dirichlet", "FedAvg"),
        ({"Fairness": "Reweighing"}, "Reweighing", "Dirichlet"),
@@ -124,7 +124,7 @@ def test_six_runs_in_a_row(lab):
     page.command("apputils:change-theme", theme="JupyterLab Light")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_choice_without_effect_is_repeated_and_leads_to_its_standard_setting(lab):
     page = lab("import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=5), out='runs-idle')\nlab")
     train(page)
@@ -183,7 +183,7 @@ def test_an_uploaded_table_is_set_up_within_one_screen(lab):
     check_screen(page)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_manual_opens_rendered(other_server):
     open_ = other_server(environment={"JUPYTER_CONFIG_PATH": str(Path(folder.__file__).with_name("jupyter"))})
     (other_server.home / "root" / "page.md").write_text("# A heading")

@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = pytest.mark.browser
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
 
 LAB = """import fedlab_widgets as fl
 e = fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet(alpha=0.5), rounds=8{more})
@@ -68,7 +68,7 @@ def test_one_click_shows_the_round_and_the_slider_drives_everything(notebook):
     assert not page.broken and not page.outside
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_reopened_run_can_be_rewound_with_its_decision_boundary(notebook):
     code = """import fedlab_widgets as fl
 run = fl.run(fl.Experiment(task=fl.Points(), partition=fl.IID(clients=4), rounds=6), "runs-plane", progress=False)
@@ -86,7 +86,7 @@ lab"""
     assert not page.broken
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("task", ["Digits", "Points"])
 def test_beside_a_lessons_settings_the_picture_is_large_enough(notebook, task):
     page = trained(notebook, f"lesson-{task}", f"""import fedlab_widgets as fl

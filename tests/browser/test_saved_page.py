@@ -8,7 +8,7 @@ import pytest
 import fedlab_widgets as fl
 
 expect = pytest.importorskip("playwright.sync_api").expect
-pytestmark = [pytest.mark.browser]
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
 QUICK = fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), partition=fl.IID(clients=5), rounds=6)
 ATTACK = fl.SignFlip(liars=(0,), scale=8)
 MARKUP = """</script><img src=x onerror="window.ran=1">'&amp;<!--"""
@@ -122,7 +122,7 @@ def test_the_slider_and_the_round_picture_stay_when_the_run_changes(opened, resu
     assert len(picture[0]) > 5 and picture[0] == picture[2] != picture[1]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_missing_failed_and_unfinished_runs_and_other_data(opened, tmp_path):
     def broken(model, loader, client):
         raise ValueError
@@ -210,7 +210,7 @@ def test_it_follows_the_theme_and_fits_the_window(opened, file, theme, width):
     expect(saved.page.locator("[data-plot=updates] .fl-vector").first).to_be_attached()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_labs_three_buttons_save_pages(notebook, opened, tmp_path):
     page = notebook("share", ["import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(task=fl.TwoGaussians(), "
                               "net=fl.Logistic(), rounds=2), out='runs-share')\nlab"])

@@ -8,7 +8,7 @@ from ..grids import slow_except
 
 expect = pytest.importorskip("playwright.sync_api").expect
 expect.set_options(timeout=120_000)
-pytestmark = pytest.mark.browser
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
 SMALL = "fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), partition=fl.Dirichlet(clients=5), rounds=6)"
 MARKUP = '<img src=x onerror="window.ran=1">&amp;'
 # After round r, a run's accuracy is 50% + r * slope.
@@ -92,7 +92,7 @@ def test_the_partition_slider_changes_the_stage_before_training(page):
 
 
 @pytest.mark.parametrize(("clients", "excluded", "malicious"), [
-    (5, 1, 3), pytest.param(1000, 437, 999, marks=pytest.mark.slow)])
+    (5, 1, 3), pytest.param(1000, 437, 999, marks=pytest.mark.release)])
 def test_clicks_inspect_clients_and_set_their_roles(page, clients, excluded, malicious):
     find = open_lab(page, f"fl.Experiment(partition=fl.IID(clients={clients}))")
     page.kernel("before = lab.experiment")
@@ -150,7 +150,7 @@ def test_the_stage_and_all_plots_follow_the_round_slider(page):
     expect(find(".flb-stage")).to_have_attribute("data-round", "4")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("slider", [".fls input[type=range]", ".flb-slider"])
 def test_a_conflict_does_not_move_a_slider_that_is_held(page, slider):
     find = open_lab(page)
@@ -168,7 +168,7 @@ def test_a_conflict_does_not_move_a_slider_that_is_held(page, slider):
     expect(find(".fls-conflict")).to_be_in_viewport(ratio=0.99)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_setting_chip_is_edited_removed_and_restored(page):
     find = open_lab(page, "fl.Experiment(rounds=7).changed(**{'local.lr': 0.03})")
     rounds, rate = (find(".fls-chip", has_text=text).locator("button") for text in ("rounds", "Learning rate"))
@@ -185,7 +185,7 @@ def test_a_setting_chip_is_edited_removed_and_restored(page):
     expect(find(".fl-form").get_by_label("Learning rate").and_(find("input")).first).to_have_value("0.03")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_run_chip_is_selected_renamed_and_removed(page):
     find = open_lab(page)
     first = train(page)
@@ -219,7 +219,7 @@ def test_a_snapshot_of_an_earlier_release_is_drawn(page):
     expect(find(".flb-plots canvas:visible")).to_have_count(3)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_start_stays_in_sight_beneath_all_settings_in_a_narrow_window(page):
     page.page.set_viewport_size({"width": 800, "height": 768})
     find = open_lab(page)
@@ -231,7 +231,7 @@ def test_start_stays_in_sight_beneath_all_settings_in_a_narrow_window(page):
     assert find(".fedlab-lab").evaluate("lab => lab.scrollWidth <= lab.clientWidth")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_saved_page_has_the_stage_the_slider_and_the_baseline(page, chromium, tmp_path):
     find = open_lab(page, f"{SMALL}.changed(attack=fl.SignFlip(liars=(2,)), aggregate=fl.Krum(f=1))")
     find("[data-key=baseline]").select_option(index=1)
@@ -256,7 +256,7 @@ def test_the_saved_page_has_the_stage_the_slider_and_the_baseline(page, chromium
         expect(saved.locator(":is(.flb-inspector, .flb-buttons) button:visible")).to_have_text(["×"])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_reload_restores_the_stage_the_chips_and_the_slider(page):
     find = open_lab(page)
     train(page)

@@ -4,7 +4,7 @@ import pytest
 
 from ..tiny_language import tiny_model, tiny_texts
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 
 
 def test_from_the_menu_to_a_perplexity(notebook, tmp_path):

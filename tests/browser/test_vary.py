@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELL = """import fedlab_widgets as fl
 import fedlab_widgets.widgets.lab.lab
 fedlab_widgets.widgets.lab.lab.SEEDS = 1

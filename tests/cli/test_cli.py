@@ -78,7 +78,7 @@ def said(place, name):
 
 # --- what works -----------------------------------------------------------------------------------------------------
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_default_run(place):
     status, out, err = said(place, "default")
     assert status == 0, err
@@ -92,7 +92,7 @@ def test_the_default_run(place):
         "events.jsonl", "snapshot.safetensors", "spec.json"]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_every_form_of_set(place):
     status, out, err = said(place, "issue")
     assert status == 0, err
@@ -102,7 +102,6 @@ def test_every_form_of_set(place):
     assert "3 of 3 rounds" in out
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize(("words", "changes"), [
     ("aggregate=median", {"aggregate": fl.Median()}), ('name="a b"', {"name": "a b"}), ("name=me", {"name": "me"}),
     ("net.hidden=[32,16]", {"net.hidden": (32, 16)}), ("local.epochs=null local.steps=5", {"local.steps": 5}),
@@ -124,7 +123,7 @@ def test_recipes_and_spec_files(tmp_path, monkeypatch):
     assert cli.read("fedavg", [], None) == fl.recipe("fedavg")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_show_and_resume_print_what_run_printed(place):
     for word in ("show", "resume"):
         status, out, err = inside(word, "issue", cwd=place)
@@ -132,7 +131,7 @@ def test_show_and_resume_print_what_run_printed(place):
         assert out.startswith("\nfedavg in issue finished: 3 of 3 rounds\n") and out in said(place, "issue")[1]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_folder_of_runs_is_a_table(place):
     status, out, err = inside("show", ".", cwd=place)
     assert status == 0 and not err, err
@@ -143,7 +142,7 @@ def test_a_folder_of_runs_is_a_table(place):
     assert re.search(r"^7 runs in \.", out, re.M) and max(map(len, lines[:-1])) <= 80
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_resume_goes_on_with_every_seed(place, tmp_path):
     shutil.copytree(place / "seeds", tmp_path / "seeds")
     path = tmp_path / "seeds" / "seed-1" / "events.jsonl"
@@ -156,7 +155,7 @@ def test_resume_goes_on_with_every_seed(place, tmp_path):
     assert fl.open_run(tmp_path / "seeds" / "seed-1").status == "finished"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_list(tmp_path):
     status, out, err = inside("list", cwd=tmp_path)
     assert (status, err) == (0, "")
@@ -171,7 +170,7 @@ def test_list(tmp_path):
     assert cli.read(example[2], sets, None).encode == fl.TopK(fraction=0.05)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_doctor(tmp_path):
     status, out, _ = inside("doctor", cwd=tmp_path)
     assert status == 0, out
@@ -285,7 +284,7 @@ def test_a_mistake_is_one_sentence_and_status_2(mistakes, line):
     assert sorted(mistakes.rglob("*")) == before, "nothing is written"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_mistake_of_a_real_process(mistakes):
     done = fedlab("frobnicate", cwd=mistakes)
     assert done.returncode == 2 and done.stderr.startswith("fedlab: ") and done.stderr.count("\n") == 1
@@ -297,7 +296,7 @@ def test_no_command_prints_the_help(mistakes):
     assert all(word in out for word in ("run", "resume", "show", "list", "doctor"))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_an_exploding_run_has_status_1_and_keeps_its_rounds(place):
     status, out, err = said(place, "exploded")
     assert status == 1
@@ -321,7 +320,7 @@ def test_status_of_whatever_may_come(monkeypatch, tmp_path, error, status):
 
 # --- how it looks ---------------------------------------------------------------------------------------------------
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("columns", [40, 200])
 @pytest.mark.parametrize("name", ["issue", "dp", "tiny"])
 def test_no_figure_is_cut_off(place, columns, name):
@@ -332,7 +331,7 @@ def test_no_figure_is_cut_off(place, columns, name):
     assert ("epsilon" in out) == (name == "dp") and ("bits" in out) == (name != "tiny")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_figures_stand_beside_the_rows_they_rest_on(place):
     out = said(place, "tiny")[1]
     worst = fl.open_run(place / "tiny").clients.dropna(subset="accuracy")
@@ -342,13 +341,13 @@ def test_figures_stand_beside_the_rows_they_rest_on(place):
     assert re.search(r"\(2,\d{3} Female, 4,\d{3} Male\)", said(place, "issue")[1])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_privacy_is_said_with_its_delta(place):
     out = said(place, "dp")[1]
     assert fl.privacy_guarantees(fl.open_run(place / "dp"))[0].terms in " ".join(out.split())
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_repeated_notes_are_said_once_and_counted(place):
     _, out, err = said(place, "seeds")
     empty = [e for e in fl.open_run(place / "seeds" / "seed-0").events if type(e).__name__ == "Warned"]
@@ -357,7 +356,7 @@ def test_repeated_notes_are_said_once_and_counted(place):
         assert f"Note, in {len(empty)} rounds: no client participated" in out
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_pipe_in_a_plain_place(place):
     done = fedlab("show", "tiny", cwd=place, text=False, LC_ALL="C", PYTHONIOENCODING="ascii", PYTHONUTF8="0",
                   NO_COLOR="1", TERM="dumb")
@@ -366,7 +365,7 @@ def test_a_pipe_in_a_plain_place(place):
     assert done.stdout.decode("utf-8").strip() in said(place, "tiny")[1]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_reader_that_has_seen_enough():
     listing = subprocess.Popen([*FEDLAB, "list"], stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     listing.stdout.readline()
@@ -375,7 +374,7 @@ def test_a_reader_that_has_seen_enough():
     assert listing.wait(60) in (0, 1) and not err
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_bar_shows_the_time_left(tmp_path):
     """Under a real terminal, made with a pty."""
     pty = pytest.importorskip("pty", reason="Windows has no pty")

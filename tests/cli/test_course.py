@@ -39,7 +39,7 @@ def write_notebook(path):
     nbformat.write(nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell("1")]), path)   # with a random cell ID
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_every_shipped_notebook_is_trusted_and_no_other(tmp_path, monkeypatch):
     monkeypatch.setattr("fedlab_widgets.course.folder._INSTALLED", source := course_source())
     folder = course_folder(tmp_path / "mine")
@@ -49,7 +49,7 @@ def test_every_shipped_notebook_is_trusted_and_no_other(tmp_path, monkeypatch):
     assert trusted(course_folder(folder)) == shipped - {FIRST}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_in_a_checkout_only_committed_notebooks_are_trusted(tmp_path, monkeypatch):
     (source := tmp_path / "notebooks").mkdir()
     monkeypatch.setattr("fedlab_widgets.course.folder._INSTALLED", tmp_path / "absent")

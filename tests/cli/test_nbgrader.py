@@ -15,7 +15,7 @@ from fedlab_widgets.course.teacher import questions_of, teacher_folder
 LESSON = "02_federated_averaging"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_points_go_to_right_submissions_only(tmp_path):
     pytest.importorskip("nbgrader")
     shutil.copytree(teacher_folder(tmp_path / "notes") / "source" / LESSON, tmp_path / "source" / LESSON)

@@ -59,7 +59,6 @@ def run(folder):
     return points
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("cells", [
     ["fl.ask(\n  texts='../texts',  # ours\n  question='share',\n)"],
     ["# fl.ask('none')\nα = 'fl.ask(\"none\")'; fl.ask('share', ..., texts='../texts')"],
@@ -110,7 +109,7 @@ def test_a_faulty_course_is_refused_before_anything_is_written(course, tmp_path)
     refused(course(name="week/own.ipynb"), "week")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.filterwarnings("error:a cell of")
 def test_slides_of_an_own_lesson(course, tmp_path):
     write_slides(tmp_path, course=course(MIXED, "print(open('data.txt').read())"))

@@ -119,7 +119,7 @@ def test_formulas_are_mathml_and_prices_are_not():
     assert html("In `$a$`, from $5 to $10.") == "<p>In <code>$a$</code>, from $5 to $10.</p>"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("path", [*lessons(course_source()), *course_source().glob("de/*.ipynb")], ids=lambda p: p.stem)
 def test_a_deck_keeps_the_questions_formulas_and_pictures(path):
     note = json.loads(path.read_bytes())
@@ -138,7 +138,7 @@ def test_a_deck_keeps_the_questions_formulas_and_pictures(path):
             assert len(re.sub(r"<math.*?</math>|<.*?>", "", slide.text).split()) <= 70, slide.heading
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_cell_that_fails_is_said_and_the_others_run(tmp_path, monkeypatch):
     import nbformat.v4 as new
 
@@ -152,7 +152,7 @@ def test_a_cell_that_fails_is_said_and_the_others_run(tmp_path, monkeypatch):
     assert heard == ["01_it_fails"] and written.count("<section") == 2 and "goes on" in written
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_slides_of_the_first_lesson(tmp_path, monkeypatch):
     first = next(course_source().glob("01_*.ipynb"))
     shutil.copy(first, tmp_path)

@@ -6,7 +6,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.cli import _status
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_wish_then_tune(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     wish = ["wish", "points with 100 rows, iid, 2 clients, one round, lr 1e-5", "--model", "", "--out", "a.json"]

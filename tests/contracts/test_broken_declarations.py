@@ -38,7 +38,7 @@ def test_a_field_without_a_description(broken_by):
     assert "lr" in broken_by(Mute, "fields", only="fields")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_field_that_takes_anything(broken_by):
     class Lenient(Server):
         """Add the update to the model, with a step size that is put right silently.
@@ -95,7 +95,7 @@ def test_a_class_outside_the_catalogue_or_without_defaults():
         fl.check_part(int)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_style_is_advice_beside_what_is_wrong():
     class Terse(Server):
         """Add the update to the model."""

@@ -62,10 +62,10 @@ def test_every_part_keeps_what_it_declares(keeps, name, subject):
         keeps(SHORT.get(name, subject), promised)
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("subject", [
     pytest.param(SHORT.get(name, subject), id=f"{slot}-{name}",
-                 marks=() if name in REPRESENTATIVES[slot] else pytest.mark.slow) for slot, name, subject in SUBJECTS])
+                 marks=() if name in REPRESENTATIVES[slot] else pytest.mark.release)
+    for slot, name, subject in SUBJECTS])
 def test_every_part_keeps_the_contracts_of_running(keeps, subject):
     keeps(subject, {*contracts_of(subject.slot)} - DECLARED - promises(subject.slot))
 
@@ -99,7 +99,7 @@ SETTINGS = [
 ]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("subject", SETTINGS, ids=lambda p: repr(p)[:60])
 def test_other_settings_keep_the_contracts_of_running(keeps, subject):
     running = {"json", "rounds", "stacked", "chunk", "resume", "bytes", "cohorts", "terms"}
@@ -150,7 +150,7 @@ class Trimmed(Aggregate):
         return rows[off:len(rows) - off].mean(0)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("cls", [Pull, Trimmed])
 def test_good_parts_of_ones_own_pass(cls):
     report = fl.check_part(fl.part(cls))

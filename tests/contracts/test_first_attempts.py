@@ -13,7 +13,7 @@ from fedlab_widgets.core.user_code.fingerprint import code_fingerprint
 
 from ..grids import slow_except
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 SMALL = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.Quantity(clients=4, power=2), rounds=2,
                       local=fl.SGD(steps=2))
 FORMS = {"float64": lambda t: t.double() if t.is_floating_point() else t.int(), "list": torch.Tensor.tolist,

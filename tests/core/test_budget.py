@@ -18,7 +18,7 @@ MOST_CHECKS, MOST_PROBES = 50, 75
 PART_VARIABLES = {*"task net partition schedule sampler distribute local personalise encode network attack privatise "
                    "aggregate server topology probe part mechanism codec rule of then inner".split()}
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 
 @cache

@@ -47,7 +47,7 @@ def test_rows_are_what_was_written_last(monkeypatch, here, held, dtype):
     remembered.scatter(torch.arange(0), fill[None][:0])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_file_is_gone_with_the_table(monkeypatch, here):
     monkeypatch.setattr(client_table, "HELD", 0)
     remembered = Table(10, torch.zeros(1000))
@@ -73,7 +73,7 @@ def test_threads_that_train_gather_at_the_same_time(monkeypatch, here):
 
 # About one row of the six_rounds net fits the first, none the second: c [D] is 64 x 16 + 16 + 16 x 10 + 10 = 1 210
 # numbers, 4 840 bytes.
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("held", [5000, 0])
 def test_a_run_with_rows_in_a_file_is_the_same_and_resumes(six_rounds, whole, facts, same_bits, stopped, here, tmp_path,
                                                           monkeypatch, held):
@@ -108,7 +108,7 @@ print(HELD, grown, now("RssAnon") - own, float(table.gather(torch.tensor([99]))[
 """
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.skipif(sys.platform != "linux", reason="/proc is Linux")
 def test_memory_is_bounded_and_a_snapshot_does_not_double_it(python):
     held, grown, more, last = map(float, python(MEMORY).split())

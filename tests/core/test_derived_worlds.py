@@ -24,7 +24,6 @@ class Squared(fl.Digits):
         return outputs.square().sum(-1)
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("path", MODELS)
 def test_a_derived_world_has_the_gradient_of_its_own_model_and_loss(some, path):
     torch.manual_seed(0)
@@ -44,7 +43,7 @@ def test_a_derived_world_has_the_gradient_of_its_own_model_and_loss(some, path):
         torch.testing.assert_close(tuple(derived.layout.views(found[0]).values()), expected)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_a_distillation_loss_trains_alike_in_plain_pytorch(some, tmp_path):
     e = fl.recipe("fedmd").changed(task=some().task, partition=fl.IID(clients=3), rounds=2, precision="float64")

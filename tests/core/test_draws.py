@@ -35,7 +35,6 @@ def both(monkeypatch):
     return run
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("draw", [seeds.normals, seeds.uniforms])
 @pytest.mark.parametrize("n", [0, 1, 7, 65, 1024, 1025, 30_001])
 def test_the_same_numbers(both, draw, n):

@@ -22,7 +22,6 @@ def defined(*cells):
     return fingerprint(namespace["f"]), code_fingerprint(namespace["f"])
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("source", CODE_EDITS + VALUE_EDITS)
 def test_an_edit_is_noticed(source):
     first, again, edited = (defined(IMPORTS, source.format(value)) for value in (1, 1, 2))

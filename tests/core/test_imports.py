@@ -10,7 +10,7 @@ from fedlab_widgets.core.spec import index
 
 from ..api import write_index
 
-pytestmark = [pytest.mark.long, pytest.mark.skipif(not hasattr(os, "fork"), reason="each case is a fork")]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not hasattr(os, "fork"), reason="each case is a fork")]
 
 # Runs each line in a fork of its own, and answers with what went wrong there.
 FORKS = """

@@ -67,7 +67,7 @@ def test_steps_of_linear_layers(called, dtype, within, pull, pushed, momentum):
     assert called == ["steps"] and all(near(*pair, within) for pair in zip(*ends, strict=True))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @BOTH
 def test_convolutions(called, dtype, within):
     net = nn.Sequential(nn.Conv2d(3, 6, 5, padding=2), nn.ReLU(), nn.MaxPool2d(2), nn.Conv2d(6, 16, 3, bias=False),
@@ -86,7 +86,7 @@ def test_convolutions(called, dtype, within):
     assert by_hand.forward(layout.views(w), x).isnan().any(1).tolist() == [False, True, False, False, False]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @BOTH
 def test_the_transformer(dtype, within):
     net = Decoder(context=16, tokens=11, width=24, layers=3, heads=3)
@@ -113,7 +113,7 @@ def test_a_changed_transformer_is_left_to_autograd(change):
     assert FusedDecoder.of(net, Layout.of(net), fl.Austen()) is None
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [1, 7, 64, 1001])
 def test_the_largest_entries_are_those_of_a_stable_sort(called, width):
     rows = torch.randn(60, width + 2)[:, 1:-1]
@@ -136,7 +136,7 @@ def test_without_kernels_draws_are_the_same_and_a_run_nearly(called, monkeypatch
     assert not called and torch.equal(draws, again) and near(model, other, 1e-5)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_what_was_compiled_is_kept_and_needs_no_compiler(monkeypatch, tmp_path):
     def made(compiler, folder):
         monkeypatch.setenv("CC", compiler)

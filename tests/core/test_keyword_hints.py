@@ -55,7 +55,7 @@ def named(value):
     return tuple(map(named, value)) if isinstance(value, tuple) else getattr(value, "name", value)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_hint_for_every_name_of_a_setting_sets_it():
     for name in SETTINGS:
         value = VALUES.get(synonyms.paths_called(name)[0].split(".")[-1], 3)
@@ -68,7 +68,6 @@ def test_every_field_of_an_experiment_is_in_the_table():
     assert fl.Experiment.model_fields.keys() - KEYWORDS.keys() == set()
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("call", [
     fl.Experiment, DEFAULT.changed, fl.FedAvg, fl.QFedAvg, fl.Lockstep, fl.Mean,
     *(lambda f=f, **keywords: f(DEFAULT, **keywords) for f in (fl.run, fl.tune, fl.stream, fl.steps)),
@@ -78,7 +77,6 @@ def test_every_call_turns_a_fraction_into_a_sampler(call):
     assert experiments(hint(call, fraction_fit=0.5))["schedule.sampler.q"].schedule.sampler == fl.Poisson(q=0.5)
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize(("name", "value", "changes"), [
     ("fraction_evaluate", 0.5, {"evaluate.clients": 5}), ("fraction_eval", 0.0, {"evaluate.clients": 1}),
     ("num_clients_to_keep", 0, {"aggregate": fl.Krum(select=1)}),
@@ -91,13 +89,12 @@ def test_values_are_translated(name, value, changes):
     assert next(iter(experiments(hint(fl.recipe, "fedavg", **{name: value})).values())) == DEFAULT.changed(**changes)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_torch_optimiser_is_translated():
     made = torch.optim.SGD([torch.zeros(1)], lr=0.3, momentum=0.9)
     assert arguments(hint(fl.Experiment, optimizer=made)) == {"local": fl.SGD(lr=0.3, momentum=0.9)}
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize(("cls", "name", "field"), [
     (fl.FedProx, "proximal_mu", "mu"), (fl.FedAdam, "eta", "lr"), (fl.FedYogi, "beta_1", "beta1"),
     (fl.FedAvgM, "server_momentum", "beta"), (fl.FedAvgM, "server_learning_rate", "lr"), (fl.QFedAvg, "q_param", "q"),
@@ -125,7 +122,7 @@ def test_the_hints_of_readers_work(tmp_path):
     assert fl.from_frame(FRAME, "out", **found).groups == ("u", "v")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_every_name_of_an_argument_leads_to_one_that_exists():
     takers = {"task": (fl.from_frame, fl.from_arrays, fl.from_graph), "run": (fl.run, fl.sweep)}
     for path, others in KEYWORDS.items():
@@ -142,7 +139,6 @@ def test_the_arguments_of_a_run(name, value, meant):
     assert arguments(hint(fl.run, DEFAULT, **{name: value})) == arguments(hint(fl.Experiment, **{name: value})) == meant
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("name", [name for name in fl._LATER if name.startswith("from_")] + ["recipe"])
 def test_an_unknown_keyword_is_still_a_type_error(name):
     with pytest.raises(TypeError) as caught:

@@ -54,7 +54,7 @@ def values(sentence):
     return {name for _, name, *_ in Formatter().parse(sentence) if name is not None}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("other", TRANSLATED)
 def test_no_translation_is_of_a_sentence_that_is_gone(in_python, other):
     texts, _ = in_python
@@ -62,7 +62,7 @@ def test_no_translation_is_of_a_sentence_that_is_gone(in_python, other):
     assert {*_catalogue(other)} - there == set()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("other", TRANSLATED)
 def test_every_sentence_that_is_said_has_a_translation(in_python, other):
     _, said = in_python

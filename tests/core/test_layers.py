@@ -91,14 +91,14 @@ def files_of(layer):
     return [*(ROOT / layer).rglob("*.py"), *compat]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_imports_point_down():
     found = {(path.relative_to(ROOT).as_posix(), other) for here, layer in enumerate(LAYERS)
              for path in files_of(layer) for other in map(layer_of, imported(path)) if other in LAYERS[here + 1:]}
     assert found == DOORS
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("folder", ["parts", "widgets", "contrib"])
 def test_no_circle_between_its_folders(folder):
     inside = {p.name for p in (ROOT / folder).iterdir() if p.is_dir()}
@@ -116,7 +116,7 @@ def is_research(names):
     return any(path.startswith("contrib") for path in (names[0], *moved)) or part and index.family_of(part.module)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_core_reaches_research_code_only_through_the_listed_late_imports():
     found = {path.relative_to(ROOT).as_posix() for layer in LAYERS for path in files_of(layer)
              if any(map(is_research, imported(path)))}
@@ -124,7 +124,7 @@ def test_the_core_reaches_research_code_only_through_the_listed_late_imports():
     assert not [name for name in found if any(map(is_research, imported(ROOT / name, late=False)))]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_research_code_imports_no_application():
     used = {layer_of(other) for path in (ROOT / "contrib").rglob("*.py") for other in imported(path)}
     assert used.isdisjoint(LAYERS[LAYERS.index("sites"):])

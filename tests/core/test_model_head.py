@@ -84,14 +84,12 @@ def fedper(net, name="fedper", **changes):
     return fl.recipe(name).changed(task=fl.from_arrays(X, Y), net=net, partition=fl.IID(clients=2), rounds=2, **changes)
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("case", MODELS)
 def test_the_head_is_found(case):
     make, expected = MODELS[case]
     assert head_names(make().eval(), X[:4], main_output) == expected
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("name", ["fedper", "fedrep"])
 @pytest.mark.parametrize("case", ["head registered first", "normalisation on both sides"])
 def test_exactly_the_head_differs_between_clients(name, case, tmp_path):

@@ -49,7 +49,6 @@ def test_a_module_that_left_core_is_still_its_attribute():
     assert fl.core.part.Part is fl.core.spec.part.Part and not hasattr(fl.core, "nothing")
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize(("base", "in_0_5"), [
     ("Aggregate", "7a33acb4f0df"), ("Correct", "50ee7f972756"), ("SGD", "f1010767dc88"), ("TopK", "e6bd94192c5d"),
     ("Network", "ed27b451b732"), ("Personalise", "d9f0e0cb1d53"), ("Poisson", "2874feb4e6f8"), ("Task", "3e71e0a58eb0"),

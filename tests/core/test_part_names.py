@@ -39,7 +39,7 @@ def small(**fields):
     return fl.Experiment(**{"task": fl.Digits(), "partition": fl.IID(clients=3), "rounds": 1} | fields)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("default::UserWarning")
 def test_recipes_keep_their_parts_when_every_name_is_taken():
     recipes = [(entry.experiment, classes(entry.experiment)) for entry in BOOK.values()]

@@ -15,7 +15,6 @@ def printed(monkeypatch, text, encoding, errors="strict"):
     return sys.stdout.buffer.getvalue()
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("errors", ["strict", "surrogateescape"])   # the second is the default on Windows
 @pytest.mark.parametrize("text, encoding, expected", [
     ("ε = 3, δ ≤ 1e−5, λ ≈ ∞", "cp1252", b"epsilon = 3, delta <= 1e-5, lambda ~ inf"),

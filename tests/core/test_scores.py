@@ -29,7 +29,6 @@ def value(*args, **fields):
     return pytest.approx(*accumulated(*args, **fields).values().values(), rel=1e-9)
 
 
-@pytest.mark.cases("all")
 @pytest.mark.filterwarnings("ignore")
 @pytest.mark.parametrize("name", ["f1", "precision", "recall", "jaccard"])
 @pytest.mark.parametrize("average", ["macro", "micro", "weighted"])
@@ -66,7 +65,6 @@ def test_multiclass_auc():
     assert 0 < accumulated("auc", z, y % 3, 4).values()["auc"] < 1
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("shape", [(50,), (50, 1), (50, 3)])
 @pytest.mark.parametrize("name, reference", [
     ("rmse", sk.root_mean_squared_error), ("mae", sk.mean_absolute_error), ("r2", sk.r2_score),

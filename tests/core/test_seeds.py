@@ -79,7 +79,6 @@ def test_values_are_pinned():
     assert fingerprint() == EXPECTED
 
 
-@pytest.mark.cases(1)
 @every_draw
 def test_a_draw_does_not_depend_on_the_batch(draw):
     for n in (1, 2, 3, 4, 5, 15, 16, 17, 33):   # around the widths of a counter block and a SIMD register
@@ -93,7 +92,6 @@ def test_a_draw_does_not_depend_on_the_batch(draw):
         assert torch.equal(draw(key[:6].reshape(2, 3), n), batch[:6].reshape(2, 3, n))
 
 
-@pytest.mark.cases(1)
 @every_draw
 def test_a_draw_does_not_depend_on_the_chunking(draw, monkeypatch):
     key = some_keys(3)
@@ -183,7 +181,7 @@ def test_integers_are_uniform_and_take_one_high_per_key():
     assert torch.equal(draw[1], seeds.integers(some_keys(3)[1], 1000, 10))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @settings(max_examples=50, deadline=None)
 @given(st.lists(st.integers(0, 30), min_size=1, max_size=8), st.integers(0, 10), st.integers(0, 2**63 - 1))
 def test_ragged_permutations_are_valid_and_independent(sizes, extra, seed):
@@ -202,7 +200,7 @@ def test_permutations_are_uniform():
     assert len(counts) == 24 and stats.chisquare(counts.numpy()).pvalue > 0.01
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @settings(max_examples=100, deadline=None)
 @given(st.integers(0, 200), st.data())
 def test_subsets_are_valid(population, data):
@@ -212,7 +210,7 @@ def test_subsets_are_valid(population, data):
     assert all(0 <= c < population for c in chosen)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_subsets_are_uniform_and_reach_a_billion():
     counts = torch.zeros(3, 5)
     for key in some_keys(2000):
@@ -225,7 +223,7 @@ def test_subsets_are_uniform_and_reach_a_billion():
     assert stats.kstest(chosen.numpy() / 1e9, "uniform").pvalue > 0.01
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_binomial():
     draws = [seeds.binomial(key, 50, 0.2) for key in some_keys(2000)]
     assert abs(sum(draws) / 2000 - 10) < 4 * (50 * 0.2 * 0.8 / 2000) ** 0.5

@@ -7,7 +7,6 @@ from safetensors.torch import load_file
 from fedlab_widgets.core import tensor_file
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("kind", tensor_file.KINDS, ids=str)
 def test_goes_round(kind, tmp_path):
     kept = {"all": torch.tensor([0, 1, 1, 0]).to(kind), "one": torch.tensor(1).to(kind)}

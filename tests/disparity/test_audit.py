@@ -144,7 +144,6 @@ def test_ranges_of_one_of_several_columns():
     assert audit(nearly, **COLUMNS, bins=4).groups == ("0 to 2", "3 to 9")
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("more, words", [
     (dict(group="age"), "'age' has 60 different values.*bins=4"),
     (dict(group=["g", "age"]), "has .* different combinations; from 2 to 10 can be compared; name fewer columns"),

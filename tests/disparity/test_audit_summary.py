@@ -117,7 +117,7 @@ def known(shown, total, low, high):
     return width
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_nothing_hidden_can_be_worked_out():
     """From the printed table alone, by linear programming: no hidden number is known to less than ten values."""
     assert sum(map(attacked, range(25))) > 25
@@ -182,7 +182,7 @@ def test_corners_of_the_picture_are_of_tens():
             assert share == 1 or abs(people - 10 * round(people / 10)) < 0.06 / 176 * n    # a coordinate's rounding
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_many_clients_are_pooled():
     text = page(made(BIG * 100))
     rows = table(text)
@@ -195,7 +195,7 @@ def test_names_are_not_markup():
         BIG, groups=("<b>f", "<b>m")))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_three_groups_and_an_empty_one(monkeypatch):
     monkeypatch.setattr("fedlab_widgets.disparity.pid.CONE_CELLS", 0)   # three groups get 20 draws
     counts = np.zeros((3, 4, 2, 2), int)
@@ -219,7 +219,7 @@ def test_wrong_paths(name, words, tmp_path):
         made(BIG).save(tmp_path / name)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_two_pages(tmp_path):
     """Printed by a real browser, where there is one; with one client, the fewest lines, and with many."""
     assert made(BIG).save(tmp_path / "a.html").read_text().startswith("<!doctype html>")

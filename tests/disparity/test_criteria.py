@@ -53,7 +53,7 @@ def test_opposite_gaps_in_true_positive_rates_are_masked():
     assert explain(audit.reading).scope == "both"
 
 
-@pytest.mark.parametrize("groups", [2, pytest.param(3, marks=pytest.mark.long)])
+@pytest.mark.parametrize("groups", [2, pytest.param(3, marks=pytest.mark.slow)])
 def test_equalised_odds_is_mutual_information_given_the_label(groups):
     counts = np.random.default_rng(0).integers(1, 60, (3, groups, 2, 2))   # client, group, label, prediction
     found = Predictions(counts, "abc"[:groups], "ny", 1, criterion="odds").decomposition

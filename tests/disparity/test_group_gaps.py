@@ -49,9 +49,9 @@ def allowed(repeats):
     return binom.ppf(0.99, repeats, 0.05) / repeats
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize(("groups", "repeats"), [
-    (2, 100), (5, 100), *(pytest.param(groups, 1000, marks=pytest.mark.slow) for groups in (2, 3, 5, 10, 50))])
+    (2, 100), (5, 100), *(pytest.param(groups, 1000, marks=pytest.mark.release) for groups in (2, 3, 5, 10, 50))])
 def test_false_alarms_among_groups(groups, repeats):
     rng = np.random.default_rng(groups)
     repeats = {2: 10 * repeats, 50: repeats // 4}.get(groups, 2 * repeats)
@@ -61,10 +61,10 @@ def test_false_alarms_among_groups(groups, repeats):
     assert max(found.values()) <= allowed(repeats)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize(("groups", "clients", "size", "rate", "repeats"), [
     (2, 20, 100, 0.5, 100), (5, 1, 200, 0.3, 100), (3, 5, 400, 0.5, 100),
-    *(pytest.param(*case, 1000, marks=pytest.mark.slow) for case in (
+    *(pytest.param(*case, 1000, marks=pytest.mark.release) for case in (
         (2, 1, 200, 0.3), (2, 20, 100, 0.5), (2, 100, 20, 0.05), (5, 1, 200, 0.3), (3, 5, 400, 0.5),
         (10, 20, 30, 0.1)))])
 def test_false_alarms_of_each_verdict_of_a_report(groups, clients, size, rate, repeats):
@@ -82,8 +82,9 @@ def test_false_alarms_of_each_verdict_of_a_report(groups, clients, size, rate, r
 
 
 @pytest.mark.parametrize(("groups", "clients", "draws", "repeats"), [
-    pytest.param(2, 2, 200, 150, marks=pytest.mark.long),
-    *(pytest.param(*case, marks=pytest.mark.slow) for case in ((2, 2, 200, 600), (2, 10, 200, 400), (3, 3, 20, 60)))])
+    pytest.param(2, 2, 200, 150, marks=pytest.mark.slow),
+    *(pytest.param(*case, marks=pytest.mark.release)
+      for case in ((2, 2, 200, 600), (2, 10, 200, 400), (3, 3, 20, 60)))])
 def test_false_alarms_of_the_decomposition(groups, clients, draws, repeats):
     """Fair predictions at clients whose group mixes differ. Large tables of three or more groups get 20 draws."""
     rng, alarms = np.random.default_rng(0), []
@@ -96,7 +97,7 @@ def test_false_alarms_of_the_decomposition(groups, clients, draws, repeats):
     assert found.max() <= allowed(repeats)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_false_alarms_among_the_panels_of_the_hull():
     rng, alarms = np.random.default_rng(0), 0
     for _ in range(60):
@@ -106,8 +107,8 @@ def test_false_alarms_among_the_panels_of_the_hull():
     assert alarms / 60 <= allowed(60)
 
 
-@pytest.mark.parametrize("repeats", [pytest.param(100, marks=pytest.mark.long),
-                                     pytest.param(1000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("repeats", [pytest.param(100, marks=pytest.mark.slow),
+                                     pytest.param(1000, marks=pytest.mark.release)])
 def test_tiny_groups_take_almost_no_power(repeats):
     """A true gap of 6.3 points between two groups of 1,000, which a single test finds four times in five."""
     power = {}
@@ -122,7 +123,7 @@ def test_tiny_groups_take_almost_no_power(repeats):
     assert power[()] > 0.75 and min(power.values()) > power[()] - 0.05
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_intervals_cover_all_true_gaps_at_once():
     rng, sizes, rates = np.random.default_rng(0), [2000, 300, 40, 5, 1], [0.3, 0.02, 0.9, 0.05, 0.02]
     missed = sum(any(not g.low <= 100 * (rates[int(g.first.group)] - rates[int(g.second.group)]) <= g.high
@@ -179,7 +180,7 @@ def test_exact_limits_are_scipys(n, k):
     assert exact_limits(n, k, 10) == pytest.approx(tuple(binomtest(k, n).proportion_ci(0.995)))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_mitigations_intervals_cover_the_largest_gap_and_the_worst_client():
     rng, sizes, rates, missed = np.random.default_rng(0), [500, 500, 30, 2], [0.9, 0.8, 0.8, 0.6], np.zeros(2)
     for _ in range(300):

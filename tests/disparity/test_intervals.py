@@ -46,7 +46,7 @@ def coverage(case, repeats):
     return truth, ((ends[..., 0] - 1e-7 <= truth) & (truth <= ends[..., 1] + 1e-7)).mean(0), np.ptp(ends, 2).mean(0)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("case", CASES)
 def test_coverage(case):
     truth, covered, width = coverage(case, {"three groups": 20}.get(case, 100 if case.startswith("100") else 400))
@@ -54,7 +54,7 @@ def test_coverage(case):
     assert covered.min() >= 0.9
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("case", slow_except(["as the default run", "2 points, IID", "fair"], ["as the default run"]))
 def test_intervals_cover_and_are_narrow_enough_to_compare_runs(case):
     _, covered, width = coverage(case, 30)

@@ -89,7 +89,7 @@ def test_masked_clients_are_globally_fair_at_no_cost():
     assert best.local_more > 1 and best.local_price == math.inf and best.global_price == 0
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_one_client_against_brute_force():
     # One client, two groups of shares P(z) and base rates b(z). At a rate h(z) the least error is P(z) |h - b|: try
     # all pairs of rates on a fine grid. The grid finds no more than the best, and nearly that.
@@ -131,7 +131,7 @@ def test_monotone_and_concave():
         assert (np.diff(steps, axis=axis) <= 1e-6).all()     # each hundredth buys less than the one before
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_frontier_is_limits_on_a_grid():
     counts, seen = draw(2, (2, 2, 4)), []
     front = frontier(counts, [0, 0.004, 0.02], [0.001, 0.1], on_row=lambda *at: seen.append(at))
@@ -149,10 +149,10 @@ def test_the_frontier_is_limits_on_a_grid():
     assert plain.accuracy[-1, -1] == 1
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "shape", "shares"), [
-    (0, (2, 2, 3), (0.5, 0.3)), pytest.param(2, (2, 2, 8), (0.3, 0.7), marks=pytest.mark.slow),
-    (1, (3, 2, 2), (0.2, 0.6)), pytest.param(3, (4, 2, 3), (0.1, 0.05), marks=pytest.mark.slow)])
+    (0, (2, 2, 3), (0.5, 0.3)), pytest.param(2, (2, 2, 8), (0.3, 0.7), marks=pytest.mark.release),
+    (1, (3, 2, 2), (0.2, 0.6)), pytest.param(3, (4, 2, 3), (0.1, 0.05), marks=pytest.mark.release)])
 def test_prices_are_the_slopes(seed, shape, shares):
     counts = draw(seed, shape)
     truth = decompose(counts)      # perfect predictions: [group, prediction = label, client]
@@ -180,7 +180,7 @@ def test_a_limit_that_holds_anyway_is_free_and_words_say_so():
     assert f"would gain {zero.global_more:.2f} accuracy points" in zero.sentences[1]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_empty_groups_and_clients_change_nothing():
     counts = draw(5, (2, 2, 3))
     wide = np.zeros((4, 2, 6), int)
@@ -190,7 +190,7 @@ def test_empty_groups_and_clients_change_nothing():
         assert some.accuracy == pytest.approx(more.accuracy, abs=1e-7) and more.table.shape == (4, 2, 2, 6)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("most", [1e-4, 1e-6, 1e-8, 1e-12])
 def test_near_zero_the_gap_stays_honest(most):
     # A thousandth of a limit has at least a thousandth of the gain (concave), and never less than a limit of zero.
@@ -236,7 +236,7 @@ def test_opposite_mistakes_are_mended_only_by_who_knows_the_client():
 
 @pytest.mark.parametrize("each_client", [False, True])
 @pytest.mark.parametrize("caps", [(), (0.004, 0.01), (0, 0)])
-@pytest.mark.long
+@pytest.mark.slow
 def test_rates_stay_in_the_parallelogram(each_client, caps):
     counts = draw(4, (2, 2, 3), 200)
     rates = np.random.default_rng(4).uniform(0.1, 0.45, counts.shape) + np.array([0, 0.4])[:, None]
@@ -268,7 +268,6 @@ def test_an_audit_is_read_and_labels_beyond_two_are_one():
 GOOD = np.full((2, 2, 2), 5)
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize(("arguments", "said"), [
     ((np.full((2, 3, 2), 5),), "counts has 3 labels; exactly two"),
     ((np.full((11, 2, 2), 5),), "counts has 11 groups; at most 10"),

@@ -70,7 +70,6 @@ def test_canonical_tables_by_hand(name):
     assert found.gap <= 1e-12 and found.corrected is None and found.band is None
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("case", ORACLE["cases"], ids=lambda case: case["name"])
 def test_oracle(oracle_keys, case):
     found = decompose(case["pmf"])
@@ -110,7 +109,7 @@ def test_identities_and_bounds(info, counts):
     check_identities(info, counts, decompose(counts))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @QUICK
 @given(COUNTS)
 def test_corrected_parts_keep_the_identities(values, counts):
@@ -122,7 +121,7 @@ def test_corrected_parts_keep_the_identities(values, counts):
     assert found.corrected is None and found.band is None
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @QUICK
 @given(COUNTS, st.randoms(use_true_random=False))
 def test_names_of_groups_predictions_and_clients_do_not_matter(values, counts, random):
@@ -146,7 +145,7 @@ def test_only_masked_sees_more_than_the_pairs(counts):
         assert getattr(before, name) == pytest.approx(getattr(after, name), abs=1e-12)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @QUICK
 @given(COUNTS, st.integers(0, 5), st.floats(0.1, 0.9))
 def test_a_client_cut_in_two_changes_nothing_but_masked(values, counts, at, share):
@@ -167,7 +166,7 @@ def test_three_and_more_groups(info, values, shape, mean):
     np.testing.assert_allclose(values(decompose(split)), values(found), atol=found.gap + 1e-8)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_closed_form_and_cone_agree_on_two_groups():
     rng = np.random.default_rng(0)
     for draw in range(40):
@@ -183,7 +182,7 @@ def test_closed_form_and_cone_agree_on_two_groups():
         assert gap < 1e-5
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_certificate_holds_whatever_the_solver_says():
     rng = np.random.default_rng(1)
     for _ in range(20):

@@ -36,7 +36,6 @@ def test_by_hand():
     assert 0 <= unique[0] < 1e-7 and gap[0] < 1e-7
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("groups, clients, people, spread", [
     (3, 4, 500, 1), (3, 3, 20, 1), (4, 2, 1000, 0.3), (5, 20, 300, 0.2), (10, 20, 60, 1), (10, 8, 100_000, 5)])
 def test_a_batch_is_as_the_cone_one_by_one(groups, clients, people, spread):
@@ -56,7 +55,7 @@ def test_many_clients_are_certified():
     assert gap.max() < 1e-7 and (unique > 1e-4).all()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_what_nobody_belongs_to_changes_nothing():
     p = drawn(np.random.default_rng(1), 3, 5, 400)
     more = np.zeros((4, 2, 6))

@@ -24,7 +24,7 @@ def fair(seed, clients=100, people=2000):
     return counts
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_many_small_clients_look_masked_and_the_correction_undoes_it():
     found = [decompose(fair(seed)) for seed in range(8)]
     plain = np.mean([each.masked for each in found])
@@ -56,7 +56,7 @@ def test_correction_of_a_tiny_client_is_the_mean_over_all_shuffles():
     assert decompose(counts).corrected.local_disparity == pytest.approx(1 - 1 / 3)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_chance_is_the_mean_of_the_shuffles(info):
     counts = np.random.default_rng(3).poisson(3, (3, 2, 4))
     tables = pid.shuffled(counts, 4000, np.random.default_rng(0))
@@ -101,7 +101,7 @@ def test_chance_takes_the_further_of_shuffled_groups_and_dealt_people():
     assert chance(counts).draws == 200
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_band_is_repeatable_lazy_and_says_its_draws(oracle_keys, monkeypatch):
     counts = fair(0, clients=5)
     found = decompose(counts)
@@ -221,7 +221,6 @@ BAD = {
 }
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("name", BAD)
 def test_bad_counts_are_refused_in_a_sentence(name):
     counts, words = BAD[name]

@@ -108,7 +108,6 @@ def test_unique_is_flat_where_no_prediction_lies_on_the_hull():
 # --- kinks, ties, holes -----------------------------------------------------------------------------------
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("seed", range(20))
 def test_at_a_kink_between_the_one_sided_derivatives(seed):
     # Yhat and S have the same posteriors: every bend of one lies on a bend of the other. Unique is 0 and can only grow.
@@ -226,7 +225,7 @@ def test_the_penalty_of_the_clients_has_the_gradient_of_the_parts(knobs):
     torch.testing.assert_close(told, found, atol=2e-7, rtol=1e-5)    # float32 tables
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_steering_lowers_the_part_that_it_is_told_to():
     # Small steps on the predictions themselves, [client, group] -> share: unique falls, and masked with its own knob.
     rate = np.array([[0.2, 0.8], [0.3, 0.9], [0.6, 0.4]])              # [client, group]

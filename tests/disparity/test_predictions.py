@@ -80,7 +80,7 @@ def test_names_that_do_not_fit_and_noise_that_leaves_nobody_are_refused():
             assert Predictions(alone, "AB", ("no", "yes"), 1, private=Private(0.001, 0.0, seed, 1, 1)).decomposition
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @settings(deadline=None, max_examples=40, derandomize=True)
 @given(PARTS, st.integers(0, 5))
 def test_what_stands_still_does_so_to_the_last_bit(partition, seed):

@@ -112,7 +112,7 @@ def test_two_releases_by_hand():
     assert least <= TableLedger(e, delta).epsilon(2) <= 2 * e
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_what_is_shown_after_each_round_is_cheap_and_no_less_than_what_was_spent():
     # Five significant bits: 70 is 1000110, counted as 1001000 = 72; 32 and what is below it are counted exactly.
     ledger = TableLedger(0.1, 1e-5)
@@ -150,7 +150,7 @@ def test_a_real_part_survives_with_thousands_of_rows():
         assert release(unique, 1.0, seed).parts["unique"] == pytest.approx(pid.decompose(unique).unique, abs=0.02)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_hundred_small_fair_clients_are_no_alarm():
     # 20 rows each: plug-in masked is far above zero, further through noise, and the band covers it. 0.025 of fair
     # tables lie above by design: 20 of them with 3 or more alarms would be one case in 80.
@@ -167,7 +167,7 @@ def test_a_hundred_small_fair_clients_are_no_alarm():
     assert np.mean(reach) > 1.2 * np.mean(plain)      # wider for the noise
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_band_of_the_counts_would_cry_wolf():
     # What the widening is for: fair clients of 20 rows at epsilon 0.5, held against the band without noise.
     wolf = 0
@@ -177,7 +177,7 @@ def test_the_band_of_the_counts_would_cry_wolf():
     assert wolf >= 9
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_noise_that_outweighs_the_counts_raises_few_alarms():
     # epsilon 0.2: noise of deviation 7 on cells of 5. Without drawing noisy sums to their mean one release in five was
     # above its band (30 of 150, other seeds); with it 5 of 150.
@@ -248,7 +248,7 @@ def test_bad_arguments_are_refused_in_words():
         band(told, level=1)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", slow_except(range(3), [0]))
 def test_three_groups_are_held_against_a_band_of_their_own(seed):
     # Fair predictions of three groups at six clients of 150: nothing above; one group favoured everywhere: unique is.
@@ -263,7 +263,7 @@ def test_three_groups_are_held_against_a_band_of_their_own(seed):
 
 
 @pytest.mark.parametrize("clients", [1, 500])
-@pytest.mark.long
+@pytest.mark.slow
 def test_one_client_and_five_hundred(clients):
     told = release(people(clients, 40, lambda z, s: np.where(z == 1, 0.8, 0.2)), 1.0)
     assert all(math.isfinite(bits) for bits in told.parts.values())

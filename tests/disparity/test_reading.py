@@ -175,7 +175,7 @@ def test_without_draws_no_part_is_told_from_zero_or_not():
     assert "exceeds" not in text(r) and "nan" not in page and "null range pending" in page
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_chance_deals_of_alike_clients_are_not_called_redundant_or_masked():
     rng, alarms = np.random.default_rng(0), 0
     for _ in range(20):
@@ -239,7 +239,7 @@ def test_of_a_handful_of_people_no_number_stands_in_large_type():
     assert "class=big" not in few and "too few for a point estimate" in few
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_three_groups_show_the_pair_furthest_apart():
     r = told(((100, 50), (100, 20), (100, 30)), ((100, 60), (100, 10), (100, 30)), groups=("a", "b", "c"), draws=20)
     assert (r.gap.first.group, r.gap.second.group) == ("a", "b")
@@ -260,8 +260,8 @@ def tables(groups):
         np.int64, (clients, groups, 2, 2), elements=st.one_of(st.integers(0, 3), st.integers(0, 300))))
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("groups", [2, pytest.param(3, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("groups", [2, pytest.param(3, marks=pytest.mark.release)])
 @QUICK
 @given(data=st.data())
 def test_no_verdict_and_no_cause_over_generated_tables(groups, data):
@@ -328,7 +328,7 @@ def test_withheld_is_measured():
         withheld(from_arrays(x, g))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_withheld_on_the_default_data():
     assert re.match(r"Sex is not given to the model, but the other columns reveal it with 8\d% accuracy; "
                     r"the majority-class baseline is 67%", withheld(Adult()))

@@ -62,7 +62,7 @@ def test_clients_of_one_group_and_one_client():
     assert corners(alone.clients) == [(0, 0, None), (1, 1, 0)]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_equals_the_closed_form():
     rng, seen = np.random.default_rng(0), 0
     for _ in range(300):
@@ -78,7 +78,6 @@ def test_equals_the_closed_form():
     assert seen > 100
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("case", [c for c in ORACLE["cases"] if len(c["pmf"]) == 2], ids=lambda c: c["name"])
 def test_oracle(case):
     p = np.array(case["pmf"])
@@ -153,7 +152,7 @@ def test_sentence_where_nothing_is_shaded():
     assert sentence(hull(constant)) == NOTHING and hull(constant).unique == 0
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_many_small_fair_clients_are_a_false_alarm():
     rng, counts = np.random.default_rng(0), np.zeros((2, 2, 100), int)
     for z in (0, 1):
@@ -171,7 +170,7 @@ def test_many_small_fair_clients_are_a_false_alarm():
     assert LIFTED not in sentence(hull(REDUNDANT * 10)) and sentence(hull(counts / counts.sum())) == ALREADY
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_three_groups_in_small_multiples():
     counts = np.random.default_rng(3).integers(1, 60, (3, 2, 4))
     figure = hull_figure(given(counts, "abc", "wxyz", ("no", "yes")))
@@ -191,7 +190,7 @@ def test_three_groups_in_small_multiples():
     assert len(figure._charts) == 3
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_what_chance_reaches_is_what_the_record_says():
     known = {"redundant": (0.0, 0.1), "unique": (0.0, 0.2222), "masked": (0.0, 0.1)}
     assert "(null range up to 0.2222)" in words(hull_figure(given(AND, *NAMES, band=known)))

@@ -26,7 +26,6 @@ def audited(frame, bad=False, seed=0, **roles):
                     **{"outcome": "truth"} | roles)
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("query, words", [
     ("site == 3 and job == 'clerk'", "site = 3 and job = clerk"),
     ("30 <= age < 40 and job == 'nurse'", "30 ≤ age < 40 and job = nurse"),

@@ -123,7 +123,6 @@ def test_text_can_be_read_on_the_strongest_shade_behind_it(palette, ground, ink,
     assert (bright + 0.05) / (dim + 0.05) >= 4.5   # WCAG AA
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("formula", FORMULAS)
 @pytest.mark.parametrize("dtype", [object, "string", "category"])
 def test_no_header_or_cell_of_a_csv_is_a_formula(formula, dtype):
@@ -131,7 +130,7 @@ def test_no_header_or_cell_of_a_csv_is_a_formula(formula, dtype):
     assert list(csv.reader(io.StringIO(text, newline=""))) == [[f"'{formula}", "x"], [f"'{formula}", "-0.5"], ["", ""]]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_names_from_the_data_stay_text_in_every_figure_of_a_run(tmp_path):
     x = np.random.default_rng(0).normal(size=(240, 3))
     task = fl.from_arrays(x, x[:, 0] > 0, client=["=2+2", "<i>$a$", "round"] * 80, group=["@g", "<b>h"] * 120)

@@ -9,7 +9,7 @@ from fedlab_widgets.drawing.chart import Points, Segments
 from fedlab_widgets.drawing.figure import Figure
 from fedlab_widgets.runs.figures.run_figures import DRAWERS
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(scope="module")

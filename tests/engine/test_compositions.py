@@ -183,13 +183,13 @@ def off(found):
 ALL = list(itertools.product(CORRECT, SCHEDULE, AGGREGATE))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_compositions():
     found = compared(ALL[::13])
     assert len(found) > 20 and not off(found)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_all_compositions():
     found = compared(ALL)
     assert len(found) > 300 and not off(found)

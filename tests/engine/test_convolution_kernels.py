@@ -62,14 +62,14 @@ def check(monkeypatch):
     return compare
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", MODELS)
 def test_models(check, name):
     check(name, SGD)
     assert check(name, PRIVATE) == MODELS[name][1:]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("local, changes, whole", [
     (fl.SGD(batch=8), {}, True), (fl.SGD(batch=8, weight_decay=0.3), {}, True), (fl.SGD(batch=None), {}, True),
     (fl.SGD(batch=8, correct=[fl.Proximal(mu=1)]), {}, True), (SGD, {"personalise": fl.OwnModel()}, True),
@@ -78,12 +78,12 @@ def test_settings(check, local, changes, whole):
     assert check("lenet", local, **changes) == (whole, 0)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_batch_of_several_blocks(check):
     assert check("opacus", fl.PrivateSGD(batch=165, clip=0.9, noise_multiplier=1.0), sizes=(165,)) == (False, 2)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("local", [SGD, PRIVATE])
 def test_earlier_runs_keep_their_rounding(check, local):
     assert check("lenet", local, Change.CONVOLUTION_KERNELS.previous_revision) == (False, 0)

@@ -78,7 +78,7 @@ LARGE = {
 }
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", slow_except(LARGE, ["scaffold-topk"]))
 def test_a_round_costs_the_same_for_a_thousand_clients_and_for_two_hundred_thousand(many_rows, name):
     """Ten clients with one step each: counted are tensor operations, their largest tensor and Python calls."""

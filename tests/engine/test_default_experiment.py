@@ -35,7 +35,7 @@ def test_it_is_the_experiment_that_was_asked_for():
     assert e.attack is None and e.privatise is None and e.precision == "float32"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_it_learns(run):
     accuracy = run.history.set_index("round").accuracy
     assert run.status == "finished" and list(accuracy.index) == list(range(1, 31))
@@ -47,7 +47,7 @@ def test_it_learns(run):
     assert run.history.loss.iloc[-1] < run.history.loss.iloc[0] < math.log(2)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_history_has_the_columns_of_the_issue(run):
     assert list(run.history.columns[:len(ISSUE_COLUMNS)]) == ISSUE_COLUMNS
     h = run.history
@@ -62,7 +62,7 @@ def test_history_has_the_columns_of_the_issue(run):
     assert h[["accuracy", "loss", "global_disparity", *ATOMS, "parity_gap"]].notna().all().all()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_decomposition_adds_up_in_every_round(run):
     h = run.history
     assert len(h) == 30
@@ -73,7 +73,7 @@ def test_the_decomposition_adds_up_in_every_round(run):
     assert h.global_disparity.max() > 0.01
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_decomposition_is_read_from_the_recorded_table(run):
     """The events hold the counts, so anybody can read them again."""
     for round in (1, 30):
@@ -86,7 +86,7 @@ def test_the_decomposition_is_read_from_the_recorded_table(run):
         assert counts.sum() == sum(c["held_out"] for c in run.events[0].clients)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_bytes_are_four_a_parameter_and_client(run):
     parameters = sum(p.numel() for p in run.model().parameters())
     started = run.events[0]
@@ -98,7 +98,7 @@ def test_bytes_are_four_a_parameter_and_client(run):
     assert forecast.bytes_up == run.history.bytes_up.sum() and forecast.bytes_down == run.history.bytes_down.sum()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_rows_are_all_there_and_cut_four_to_one(run):
     clients = run.clients
     assert len(clients) == 10 and (clients.train + clients.held_out).sum() == 32_561
@@ -108,7 +108,7 @@ def test_rows_are_all_there_and_cut_four_to_one(run):
     assert (women[:5] > 0.75).all() and (women[5:] < 0.1).all() or (women[5:] > 0.75).all() and (women[:5] < 0.1).all()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_same_seed_gives_the_same_bits_and_other_seeds_others(run):
     short = fl.Experiment(rounds=3)
     first, events = readings(short)
@@ -121,7 +121,7 @@ def test_the_same_seed_gives_the_same_bits_and_other_seeds_others(run):
     assert max(losses.values()) - min(losses.values()) < 0.05, "other seeds, the same problem"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_seeds_make_runs_side_by_side(tmp_path):
     run = fl.run(fl.Experiment(rounds=1), out=tmp_path / "runs", seeds=3, progress=False)
     everyone = (run, *run.replicates)
@@ -135,7 +135,7 @@ SPLITS = {"redundant": fl.ByGroup(clients=10, skew=0.9), "masked": fl.Masked(cli
           "unique": fl.IID(clients=10)}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("dominates, split", SPLITS.items(), ids=lambda v: v if isinstance(v, str) else v.name)
 def test_each_split_has_its_own_kind_of_disparity(dominates, split):
     rounds = {"masked": 20}.get(dominates, 6)
@@ -151,7 +151,7 @@ def test_each_split_has_its_own_kind_of_disparity(dominates, split):
         assert last["local_disparity"] > 2 * last["global_disparity"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_race_is_there_too():
     """Five groups: the cone solver; its identities hold within the gap it certifies."""
     metrics, events = readings(fl.Experiment(task=fl.Adult(sensitive="race"), rounds=1))

@@ -61,7 +61,7 @@ def test_a_client_without_samples_is_left_out_of_the_training_loss(line):
     assert ended.train_loss == pytest.approx((0.25 + 2) / 2)   # the clients' means of y² / 2
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_an_empty_private_round_releases_noise_only(some, played):
     e = rare(some, privatise=fl.Gaussian(clip=0.5, noise_multiplier=0.8, delta=1e-5),
              aggregate=fl.Mean(weights="uniform", denominator="expected"))
@@ -147,7 +147,7 @@ STOPPING = SCAFFOLD | {"encode": fl.TopK(fraction=0.3), "server": fl.Adaptive(),
                                   "distribute": fl.KeepLayers(layers=("3.*",))}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_stop_drops_the_round_in_flight(some, played):
     """Stopped at every single look at the flag: the state is that of the round before, and going on gives the bits of
     the run that nobody stopped."""

@@ -92,7 +92,6 @@ def test_the_chunk_changes_no_bit(some, outcome, name, precision, batch):
             assert said == events, f"chunk {chunk}"
 
 
-@pytest.mark.cases(1)
 @each_value(method=METHODS, precision=A_ROUND)
 def test_the_chunk_changes_no_bit_of_any_method(some, outcome, method, precision):
     e = some(**METHODS[method], precision=precision, rounds=3)
@@ -102,7 +101,7 @@ def test_the_chunk_changes_no_bit_of_any_method(some, outcome, method, precision
         assert torch.equal(other, model) and said == events, f"chunk {chunk}"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @all_pairs(name=NETS, precision=A_ROUND, batch=[16, None])
 def test_one_by_one_is_within_tolerance_of_every_other_way(some, outcome, name, precision, batch):
     e = some(net=NETS[name], precision=precision, local=fl.SGD(batch=batch, lr=0.05))
@@ -111,7 +110,7 @@ def test_one_by_one_is_within_tolerance_of_every_other_way(some, outcome, name, 
         assert float((alone - outcome(e, other)[0]).abs().max()) <= A_ROUND[precision] * e.rounds, other
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", slow_except(NETS, ["odd-mlp", "cnn"]))
 def test_threads_change_no_bits(some, outcome, name):
     e = some(net=NETS[name], local=fl.SGD(lr=0.05))
@@ -122,7 +121,7 @@ def test_threads_change_no_bits(some, outcome, name):
         assert torch.equal(one, other) and said == events, pool
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_net_that_does_not_stack_runs_one_by_one_on_one_path(some, played, outcome):
     """Its clients go through the net one after another in any chunk, so even chunk 1 gives the same bits."""
     e = some(net=Stubborn())
@@ -135,7 +134,6 @@ def test_a_net_that_does_not_stack_runs_one_by_one_on_one_path(some, played, out
 
 # Folds go over fixed blocks of 16 clients in the order of the cohort.
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("count", [1, 15, 16, 17, 33])
 @pytest.mark.parametrize("chunk", [1, 7, 16, 33])
 def test_blocks_do_not_depend_on_the_chunk(count, chunk):
@@ -163,7 +161,7 @@ def test_the_fold_of_given_rows_is_the_same_in_any_chunk(some, played, aggregate
     assert torch.allclose(combined[0].double(), by_hand.double(), rtol=0, atol=1e-5)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @precisions
 def test_runs_of_33_clients(some, outcome, precision):
     e = some(partition=fl.IID(clients=33), schedule=fl.Lockstep(), precision=precision)
@@ -190,7 +188,7 @@ class Renamed(fl.Partition):
         return torch.tensor(self.order)[fl.Dirichlet(clients=len(self.order), alpha=0.4).assign(data, key)]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("method", ["fedavg", "scaffold"])
 def test_permuted_clients(some, played, method):
     """With full batches the order of the rows plays no part: only the folds see the clients in another order."""
@@ -222,7 +220,7 @@ said = [event.fixed() for event in fl.stream(e, executor=fl.Stacked(5))]
 """
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_another_process_has_the_same_cohorts_and_numbers():
     """Another hash seed, another number of threads asked for, another state of torch's own generator."""
     done = subprocess.run([sys.executable, "-c", SCRIPT + "print(json.dumps(said))"], capture_output=True, text=True,

@@ -18,7 +18,7 @@ def test_a_round_tells_how_many_clients_are_done(some, played):
     assert Counted(fl.Stacked(chunk=4), print).smaller().describe()["chunk"] == 2
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_text_is_shared_among_cores():
     text = world_of(fl.recipe("austen"), torch.device("cpu"))
     assert text.reads_tokens and fl.Stacked().settled(text).chunk == 5

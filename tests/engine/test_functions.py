@@ -41,7 +41,6 @@ COMPOSITIONS = {
     "personal layers": {"distribute": fl.KeepLayers(layers=["3.*"])}}
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("changes", COMPOSITIONS.values(), ids=COMPOSITIONS)
 def test_functions_compose_like_the_built_in_parts(some, changes, tmp_path):
     e = some(local=fl.SGD(epochs=1), precision="float64", schedule=fl.Lockstep())
@@ -77,7 +76,7 @@ def test_a_loader_built_on_the_clients_dataset_is_poisoned_too():
     assert labels[1] == [5, 4, 4] and labels[2] == [2, 2, 3]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_run_neither_uses_nor_changes_the_callers_generators(tmp_path, same_bits):
     e = experiment("numpy noise").changed(**FUNCTIONS)
     for seed in (1, 2):
@@ -107,7 +106,7 @@ def test_an_overridden_hook_is_called_without_a_flag(base, hooks, path, name):
     assert called == set(hooks)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_moon_finds_the_last_layer_of_any_module(tmp_path):
     layers, e = mlp(), experiment("mlp").changed(**{"local.correct": [fl.Contrastive(mu=5)]})
     as_class = Model(lambda m, x: m.head(m.body(x).tanh()), head=layers[2], body=layers[0])
@@ -164,7 +163,7 @@ def test_a_loss_without_gradient_is_refused_before_the_run(loss, net, refused):
     refused(lambda: fl.stream(fl.Experiment(task=fl.from_datasets(datasets("mlp"), loss=loss), net=net)), "no gradient")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_augmentation_is_the_same_in_the_foreground_and_beside_a_cell_that_draws(tmp_path, same_bits):
     class Noisy(torch.utils.data.TensorDataset):
         def __getitem__(self, i):

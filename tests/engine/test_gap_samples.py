@@ -44,7 +44,6 @@ def evaluated(e, revision=REVISION):
     return from_json(evaluation.readings(e, evaluation.measure(plan, begin(plan)), 1).to_json())
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize(
     "changes, source, count",
     [
@@ -66,7 +65,6 @@ def test_the_choice_of_samples(changes, source, count):
     assert (event.gap_source, group_counts(event).sum()) == (source, count)
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize(
     "clients, source, count",
     [(1, GapSource.TEST, 500), (10, GapSource.RANDOM_SUBSET, 850)],
@@ -94,7 +92,7 @@ def test_the_groups_table_is_recorded_when_that_of_the_clients_is_too_large(monk
     assert group_counts(event).sum() == 400
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("fairness", [[], [fl.FairThresholds(strength=0.5)]], ids=str)
 def test_every_report_has_the_gap_of_the_test_set(fairness, tmp_path):
     e = setting().changed(fairness=fairness, **{"evaluate.validation": 0})
@@ -111,7 +109,6 @@ def test_every_report_has_the_gap_of_the_test_set(fairness, tmp_path):
     assert "20" in run.clients.columns.name
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize(
     "selected, sizes, gap, earlier",
     [
@@ -131,7 +128,7 @@ def test_a_tiny_group_neither_blanks_nor_decides_a_gap(selected, sizes, gap, ear
     assert gap_columns(counts.numpy(), "abc", 1)["apart"] == pytest.approx(gap)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_tiny_group_is_not_the_worst_group_of_a_regression_and_is_named(tmp_path):
     frame = people().assign(target=lambda frame: 2 * frame.score)
     frame.loc[:30, ["sex", "target"]] = "rare", 50.0

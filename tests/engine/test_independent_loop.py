@@ -234,7 +234,7 @@ class Norms(fl.Net):
         return NormModule()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("net", [(Tied(), TiedModule), (Norms(), NormModule)], ids=["tied", "norms"])
 @METHODS
 def test_nets_of_a_user(net, method):

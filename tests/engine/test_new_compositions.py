@@ -24,7 +24,7 @@ def composed(some):
                                   "local": fl.SGD(batch=16, lr=0.1, epochs=2)} | fields)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.filterwarnings("ignore:the server learns only the sum")
 @pytest.mark.parametrize("fields, up, down", [
     (BUCKETS, ALL, ALL),

@@ -73,7 +73,7 @@ def assert_close(model, state):
             torch.testing.assert_close({key: value}, {key: state[key]}, atol=1e-5, rtol=0)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ARCHITECTURES)
 def test_matches_plain_fedavg(name, tmp_path):
     model = build(name)
@@ -114,7 +114,7 @@ OPTIMISERS = {
 }
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["mlp", "batch norm 1d"])
 @pytest.mark.parametrize("local, reference", OPTIMISERS.values(), ids=OPTIMISERS)
 def test_optimisers_match_torch(name, local, reference, tmp_path):
@@ -122,7 +122,6 @@ def test_optimisers_match_torch(name, local, reference, tmp_path):
     assert_close(fl.run(e, tmp_path / "run").model(), plain_fedavg(name, e, **reference)[0])
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("plain", [False, True])
 @pytest.mark.parametrize("method", ["scaffold", "fednova"])
 def test_scaffold_and_fednova_with_momentum(method, plain, tmp_path):
@@ -152,7 +151,6 @@ def test_scaffold_and_fednova_with_momentum(method, plain, tmp_path):
     torch.testing.assert_close(nn.utils.parameters_to_vector(run.model().parameters()), w, atol=1e-5, rtol=0)
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("changes", [
     {"local": fl.AdamW(steps=5, batch=BATCH, clip=0.3, keep=True)},
     {"local": fl.PrivateSGD(batch=4, noise_multiplier=1.0)},
@@ -168,7 +166,7 @@ def test_methods_agree_on_the_plain_and_fused_paths(changes, tmp_path):
     torch.testing.assert_close(plain.model(1).state_dict(), fused.model(1).state_dict(), atol=1e-10, rtol=0)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("name", ["batch norm and dropout", "numpy noise"])
 def test_the_executor_changes_no_bit(name, tmp_path, same_bits):
     executors = fl.OneByOne(1), fl.OneByOne(3), fl.Stacked(chunk=2, way="fused")
@@ -183,7 +181,7 @@ def test_running_statistics_are_counted_in_bytes(tmp_path):
     assert row["bytes_up"] == row["bytes_down"] == forecast.bytes_up / 2 == forecast.bytes_down / 2 == 3 * 4 * values
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{"server": fl.Momentum(lr=5)}, {"server": fl.Adaptive()}, {"encode": fl.Sign()},
                                      {"encode": fl.TopK()}, {"local.correct": [fl.NormaliseSteps()]}], ids=str)
 def test_running_statistics_bypass_optimisers_and_codecs(changes, tmp_path):
@@ -192,7 +190,7 @@ def test_running_statistics_bypass_optimisers_and_codecs(changes, tmp_path):
                                plain_fedavg("batch norm 1d", e)[0]["1.running_var"])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_running_statistics_are_updated_by_any_local_method(tmp_path):
     e = experiment("batch norm 1d").changed(rounds=1)
     runs = [fl.run(e.changed(local=kind(steps=3, weight_decay=1, eps=1e-3, **more)), tmp_path / kind.name)
@@ -200,7 +198,7 @@ def test_running_statistics_are_updated_by_any_local_method(tmp_path):
     assert_close(runs[0].model(), runs[1].model().state_dict())
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["batch norm 1d", "cumulative batch norm"])
 def test_fedbn_keeps_statistics_and_affine_parameters_local(name, tmp_path, refused):
     e = experiment(name).changed(distribute=fl.recipe("fedbn").distribute)
@@ -213,7 +211,7 @@ def test_fedbn_keeps_statistics_and_affine_parameters_local(name, tmp_path, refu
     refused(run.model, "client=0")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 @pytest.mark.parametrize("changes", [
     {"privatise": fl.Gaussian(noise_multiplier=1.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")},
@@ -226,7 +224,7 @@ def test_privacy_refuses_running_statistics_and_the_offered_fix_works(changes, t
     assert fl.run(fixed, tmp_path / "run").status == "finished"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_last_batch_of_one_sample_is_skipped_only_if_it_would_fail(tmp_path, refused):
     for name, batches in (("batch norm 1d", [4, 2, 1]), ("batch norm and dropout", [4, 3, 2])):
         counting = fl.TrainingFunction.of(lambda model, loader, client: {str(client.id): len([*loader])}, batch=6)
@@ -236,7 +234,7 @@ def test_a_last_batch_of_one_sample_is_skipped_only_if_it_would_fail(tmp_path, r
     refused(lambda: fl.stream(experiment("batch norm 1d").changed(**{"local.batch": 1})), "local.batch = 1")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
 @pytest.mark.parametrize("net", [
     lambda: mlp(nn.BatchNorm1d(8), nn.Dropout()).eval(), lambda: nn.Sequential(nn.LazyLinear(3), nn.LazyBatchNorm1d()),
@@ -260,7 +258,7 @@ def test_menu_models_have_their_usual_size(net, inputs, outputs, count):
     assert sum(p.numel() for p in model.parameters()) == count
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("wrapper", [fl.Lora, fl.SoftMask, fl.SharedWeights, fl.Xavier])
 def test_wrappers_pass_dict_inputs_on_and_leave_the_module_alone(wrapper, tmp_path):
     model = build("dict in and out")
@@ -269,13 +267,12 @@ def test_wrappers_pass_dict_inputs_on_and_leave_the_module_alone(wrapper, tmp_pa
     assert run.rows[0]["loss"] != run.rows[1]["loss"] and fingerprint(model) == before
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_gradient_inversion_runs_on_the_plain_path(tmp_path):
     e = experiment("batch norm and dropout").changed(rounds=1, probe=fl.GradientInversion(steps=8))
     assert fl.run(e, tmp_path / "run").rows[0]["rebuilt_psnr"] > 0
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("output", [None, 1])
 def test_outputs_that_look_alike_give_a_warning_unless_one_is_chosen(output):
     net = Model(lambda m, x: (m.first(x), m.second(x)), first=mlp(), second=mlp())
@@ -290,7 +287,6 @@ def test_a_model_that_squeezes_is_evaluated_on_a_single_sample(tmp_path):
     assert run.rows[0]["loss"] == pytest.approx(F.cross_entropy(run.model().f(x), y).item())
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("nested", [True, False])
 def test_an_optional_argument_takes_a_second_field_but_not_half_of_a_nested_one(nested):
     class Optional(nn.Linear):

@@ -77,13 +77,13 @@ SETTINGS = {
 }
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SETTINGS)
 def test_neighbouring_settings(name):
     check(toy.plan_of(setting(personalise=fl.OwnModel(), **SETTINGS[name]())))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", slow_except(["batch norm", "random model", "random test set", "attack"],
                                              ["random model"]))
 def test_on_a_gpu(name):

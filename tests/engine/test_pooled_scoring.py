@@ -35,7 +35,6 @@ def plan_of(e, revision=REVISION):
     return prepare(e, world_of(e, torch.device("cpu"), revision))
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize(
     "changes",
     [
@@ -61,8 +60,7 @@ def test_it_has_the_clients_and_validation_samples_of_the_federated_run(setting,
     assert found[0] == found[1]
 
 
-@pytest.mark.long
-@pytest.mark.cases("all")
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "changes",
     [
@@ -95,7 +93,7 @@ def test_results_are_those_of_each_client(setting, changes, tmp_path):
     assert federation.count == exchange.participants == len(exchange.cohort) == 3
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_it_trains_the_stored_model_in_every_round(setting, tmp_path):
     central = setting.changed(method=fl.Centralised())
     plain = fl.run(central, tmp_path / "plain", progress=False)

@@ -33,7 +33,8 @@ from ..grids import slow_except
 from . import architectures
 
 ray = pytest.importorskip("ray")
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="Ray's clusters of several nodes are tested on Linux")
+pytestmark = [pytest.mark.slow,
+              pytest.mark.skipif(sys.platform != "linux", reason="Ray's clusters of several nodes are tested on Linux")]
 STORE = 80 * 2**20   # the least that Ray takes
 
 
@@ -230,7 +231,7 @@ METHODS = {
 
 
 @pytest.mark.parametrize("name, changes", [
-    *(pytest.param(name, {}, marks=pytest.mark.slow) for name in architectures.REPRESENTATIVES),
+    *(pytest.param(name, {}, marks=pytest.mark.release) for name in architectures.REPRESENTATIVES),
     ("batch norm and dropout", architectures.FUNCTIONS | {"distribute": fl.KeepLayers(layers=["@norm"])})])
 def test_own_models_data_and_functions_are_bit_identical(cluster, tmp_path, same_bits, name, changes):
     ray.cloudpickle.register_pickle_by_value(architectures)
@@ -295,7 +296,7 @@ print(facts(fl.Ray(sys.argv[1], chunk=2)) == facts(fl.Stacked(2)))
 """
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_parts_of_a_cell_travel(cluster, python):
     """In a process of its own, whose __main__ is the cell. The workers have never heard of the part."""
     assert python(CELL, cluster.address).strip() == "True"
@@ -402,7 +403,7 @@ def test_a_wrong_address_leaves_the_connection_alone(some, there, refused, close
     assert ray.is_initialized() and len(ray_connection.nodes()) == 2
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_another_cluster_than_the_users_own(some, refused, cluster, closed):
     """Who has called ray.init is not taken elsewhere; without an address that connection is used."""
     ray_connection.leave(ray)
@@ -436,7 +437,7 @@ def test_claims_that_no_machine_meets(some, there, refused):
     refused(lambda: fl.run(some(), executor=there(num_gpus=7)), "num_gpus = 7")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_gpu_that_torch_does_not_see(some, there, tmp_path):
     """The node promises six GPUs: a quarter of one is given, and the task finds none."""
     if torch.cuda.is_available():
@@ -487,7 +488,7 @@ def test_a_part_that_cannot_travel(some, there, tmp_path):
 
 # --- what dies ------------------------------------------------------------------------------------------------------
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_worker_killed_in_the_middle_of_a_round(there, underway, same_bits):
     going = underway(there(2))
     _, chunk, _, pid = going.begun(2)[0]

@@ -32,14 +32,14 @@ def peak(name):
     return json.loads(subprocess.run(command, capture_output=True, text=True, check=True).stdout)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_million_registered_clients_take_no_more_memory():
     few, many = peak("W4s-1e3"), peak("W4s-1e6")
     assert few["steps"] == many["steps"] == 300      # 100 clients, 45 rows in batches of 16
     assert many["peak_mb"] - few["peak_mb"] < 64     # 24 bytes each are 24 MB
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_sweep_is_the_same_work():
     """Only who is asked differs: rows, weights and steps are those of W3."""
     plans = [ready(work(name), None, "cpu")[0] for name in ("W3", "W4s-1e6")]
@@ -67,7 +67,7 @@ def test_clients_that_share_rows_shuffle_them_each_in_its_own_order():
     assert not torch.allclose(whole[0], whole[1], atol=1e-3), "clients 0 and 1 have other rows"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_privacy_at_a_million(tmp_path):
     """Poisson sampling at q = 1e-4: about a hundred come, and the account is that of the accountant itself."""
     e = small(schedule=fl.Lockstep(sampler=fl.Poisson(q=1e-4)), rounds=3, privatise=fl.Gaussian(noise_multiplier=1.0),
@@ -80,7 +80,7 @@ def test_privacy_at_a_million(tmp_path):
     assert len(run.clients) == 100 and run.clients.index.max() > 100_000
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_what_clients_remember_is_forecast():
     # c [D] is 64 x 16 + 16 + 16 x 10 + 10 = 1 210 numbers, 4 840 bytes. Of 100 clients 5 come, twice: 100 (1 - 0.95^2)
     # = 9.75 of them at least once, 10 at most.
@@ -134,7 +134,7 @@ def wide():
     return {"task": task, "net": fl.MLP(hidden=(8192, 1) * 4), "schedule": fl.Lockstep()}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_client_larger_than_memory(wide, tmp_path):
     """3.2 million are no test rows, 2.56 million of them not held out: 4 bytes x (1 + 65 546) x 2 560 000 = 671 GB."""
     e = small(**wide, partition=fl.IID(clients=1), local=fl.SGD(batch=None))
@@ -146,7 +146,7 @@ def test_a_client_larger_than_memory(wide, tmp_path):
     ready(e.changed(**{"local.batch": 32}), None, "cpu")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_clients_side_by_side_larger_than_memory(wide):
     """Four clients at once need what one with all their rows needs."""
     e = small(**wide, partition=fl.IID(clients=4), local=fl.SGD(batch=None))

@@ -44,7 +44,6 @@ def test_enough_shares_give_the_secret(secret, enough, data):
         assert join({i: shares[i] for i in some[1:]}) != secret
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("bits", [16, 32])
 @pytest.mark.parametrize("gone", [(), (3,), (0, 9, 27)])
 @pytest.mark.parametrize("pieces", [1, 4, 12])

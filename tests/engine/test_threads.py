@@ -12,7 +12,7 @@ from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.runs import session
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("net", [fl.MLP(), fl.CNN()], ids=["mlp", "cnn"])
 def test_runs_side_by_side_in_threads_come_out_as_alone(net):
     e = fl.Experiment(task=fl.Digits(), net=net, partition=fl.IID(clients=4), rounds=2)
@@ -106,7 +106,7 @@ aside(late)
 """
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_process_ends_quietly_while_background_work_computes_or_imports(python):
     """Alone on its thread, torch aborts a process that ends meanwhile. And some modules, such as scikit-learn's, cannot
     be imported once threads are shut down."""

@@ -64,7 +64,7 @@ def test_sgd(name):
     assert_equals_plain(experiment(name), RELATIVES[name][0])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", PRIVATE)
 def test_dp_sgd(name):
     assert_equals_plain(experiment(name, (9, 5), local=fl.PrivateSGD(batch=4, clip=0.9, noise_multiplier=1.0)),
@@ -84,7 +84,6 @@ METHODS = {
 }
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("name", ["mlp, dropout", "lenet"])
 @pytest.mark.parametrize("method", METHODS)
 def test_other_methods(name, method):
@@ -99,7 +98,7 @@ def test_fairness(fairness):
     assert_equals_plain(e, "traced stack")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_negative_log_likelihood_is_cross_entropy_only_after_a_log_softmax():
     assert_equals_plain(experiment("lenet, channel dropout", loss=nn.NLLLoss()), "traced")
     assert_equals_plain(experiment("mlp, log-softmax", loss=nn.NLLLoss()), "fused")
@@ -116,7 +115,7 @@ def test_without_a_compiler(monkeypatch):
     assert_equals_plain(experiment("mlp, dropout"), "traced stack")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name, changes", [
     ("mlp, dropout", {}), ("lenet", {}), ("resnet", {}),
     ("opacus, dropout", {"sizes": (200,), "local": fl.PrivateSGD(batch=170, steps=2, noise_multiplier=1.0)})])
@@ -125,13 +124,13 @@ def test_threads_change_no_bit(name, changes):
     torch.testing.assert_close(trained(e, fl.OneByOne(1))[1], trained(e, fl.OneByOne(3))[1], rtol=0, atol=0)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_blocks_of_a_large_batch_are_clipped_like_single_samples():
     e = experiment("opacus, dropout", (120,), local=fl.PrivateSGD(batch=100, steps=1, clip=0.9, noise_multiplier=1.0))
     assert_equals_plain(e, "traced")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("channels", [3, 12])
 @pytest.mark.parametrize("expected, norm", [("conv", nn.Identity()), ("vmap", nn.GroupNorm(2, 4)),
                                             ("plain", nn.BatchNorm2d(4))], ids=["conv", "vmap", "plain"])

@@ -76,13 +76,13 @@ def equally_fast_clients_are_in_step(cls: type[Part]) -> str | None:
 PROPERTIES = pytest.mark.parametrize("holds", [idle_clients_change_nothing, equally_fast_clients_are_in_step])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @PROPERTIES
 def test_some_parts(holds):
     assert not {cls.name: what for cls in PARTS[::18] if (what := holds(cls))}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @PROPERTIES
 def test_every_part(holds):
     assert not {cls.name: what for cls in PARTS if (what := holds(cls))}

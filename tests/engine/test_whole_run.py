@@ -78,13 +78,12 @@ def assert_equals_plain(e):
     torch.testing.assert_close(trained(e), trained(e, fl.OneByOne(plain=True)), rtol=0, atol=1e-10)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FEATURES)
 def test_functions_of_the_batch(name):
     assert_equals_plain(experiment(lambda: Around(FEATURES[name]), local=fl.SGD(lr=0.1, batch=16, epochs=5)))
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("local", [fl.SGD(lr=0.3, epochs=1, batch=16),
                                    fl.PrivateSGD(epochs=1, batch=64, noise_multiplier=0)])
 @pytest.mark.parametrize("name", TOKENS)
@@ -102,7 +101,7 @@ def test_a_token_beyond_the_vocabulary_raises_as_in_plain_pytorch():
         trained(experiment(lambda: Around(pooled, nn.Embedding(200, 6)), tokens=True, rare=205))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("make, tokens", [
     (lambda: Around(lambda m, x: m.first(x.view(len(x), -1) / x.norm(dim=1, keepdim=True))), False),
     (lambda: Around(pooled, nn.Embedding(200, 6)), True),

@@ -33,7 +33,7 @@ from fedlab_widgets.runs import parallel
 
 from ..grids import slow_except
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 SEEN = []
 SETTINGS = {"lr": 0.1}
 
@@ -181,7 +181,7 @@ def test_torchs_switches_can_be_taken_over_and_back(change):
         torch_switches(usual)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_worker_has_the_precision_of_this_process(tmp_path):
     def reads(model, loader, client):
         return train(model, loader, client) | {"high": torch.get_float32_matmul_precision() == "high"}
@@ -439,7 +439,7 @@ def test_the_hash_seed_of_a_worker_changes_no_result(tmp_path, names, since, sha
         assert away(together)[0] == shares[0] and away(together)[-1] == shares[-1]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_seeds_that_hash_strings_have_the_values_of_this_process(tmp_path):
     e = experiment(perturbing(lambda client: [str(hash("a"))], 2))
     together = with_notices(fl.run, e, tmp_path / "together", seeds=2, workers=2)[0]
@@ -547,7 +547,7 @@ def waits(flag):
     return waiting
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seeds, reason", [(1, "stopped"), (2, "stopped"), (2, "interrupted")])
 def test_stop_does_not_wait_for_a_call_that_never_ends(tmp_path, monkeypatch, seeds, reason):
     def stop():
@@ -570,7 +570,7 @@ def test_stop_does_not_wait_for_a_call_that_never_ends(tmp_path, monkeypatch, se
     assert_same(fl.run(e, tmp_path / "alone", workers=1), run.resume(workers=1, strict=False))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_stopped_sweep_resumes_in_workers(tmp_path):
     e, axes = experiment(), {"rounds": [3]}
     whole = fl.sweep(e, axes, 2, tmp_path / "whole", workers=1)
@@ -581,7 +581,7 @@ def test_a_stopped_sweep_resumes_in_workers(tmp_path):
         assert away(other) == [0, 1, 1] and sum(isinstance(event, Started) for event in other.events) == 2
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seeds", [1, 2])
 def test_a_killed_worker_is_replaced_by_this_process(tmp_path, seeds):
     def dies(model, loader, client):
@@ -594,7 +594,7 @@ def test_a_killed_worker_is_replaced_by_this_process(tmp_path, seeds):
     assert notices == 1
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_worker_that_exited_while_idle_gets_the_data_again(tmp_path, monkeypatch):
     def until_they_exit(result):
         while result.round == 1 and any(worker._process._processes for worker in pool._FREE):
@@ -621,7 +621,7 @@ sys.stdin.read()
 """
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("killed", [False, True])
 def test_a_script_needs_no_main_guard_and_leaves_no_process(tmp_path, killed):
     (tmp_path / "script.py").write_text(SCRIPT)

@@ -159,7 +159,7 @@ def test_the_lab_can_reset_a_chosen_rate_that_equals_the_usual_one():
     assert without(e.changed(**{"local.lr": 0.1}), "local.lr") == e
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("noise", [{"epsilon": 0.1}, {"noise_multiplier": 50}], ids=str)
 def test_a_run_that_continues_keeps_its_numbers(noise, tmp_path):
     e = fl.Experiment(task=table(100, 40), local=fl.PrivateSGD(**noise), partition=fl.IID(clients=2), rounds=2)
@@ -169,7 +169,7 @@ def test_a_run_that_continues_keeps_its_numbers(noise, tmp_path):
     assert numbers(run.resume(rounds=4).experiment) == numbers(e)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_private_default_learns_a_small_table(tmp_path):
     e = fl.Experiment(task=fl.from_frame(load_breast_cancer(as_frame=True).frame, "target"))
     before, after = fl.run(e, tmp_path / "plain"), fl.run(private(e, 3), tmp_path / "private")
@@ -177,7 +177,7 @@ def test_the_private_default_learns_a_small_table(tmp_path):
     assert {"local.lr", "local.epochs"} < fl.difference(before, after).changes.keys()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_named_datasets_state_their_sizes():
     tasks = [cls() for cls in fl.catalogue("task").values() if built_in_name(cls) and not hasattr(cls, "download")]
     stating = [task for task in tasks if task._sizes() != Sizes()]

@@ -16,7 +16,6 @@ def arrays(samples=600, **options):
     return fl.from_arrays(x, x[:, 0] > 0, **options)
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize(
     "local",
     [fl.SGD(lr=0.1), fl.Adam(), fl.AdamW(), fl.Adam().private(), fl.FedLC(), fl.HeadThenBody()],
@@ -63,7 +62,7 @@ def test_a_chosen_value_is_printed_even_if_it_equals_the_automatic_one():
     assert eval(repr(e), names) == e != fl.Experiment(method=fl.FedProx())
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_run_trains_with_the_automatic_values_and_shows_them(tmp_path):
     e = fl.Experiment(task=arrays(), rounds=1)
     run = fl.open_run(fl.run(e, tmp_path / "automatic", progress=False).path)

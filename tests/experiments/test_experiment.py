@@ -76,7 +76,6 @@ def test_own_arrays_go_round():
     assert cell["experiment"] == e
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("text, words", [
     ('{"schema": 2}', ["schema = 2", "update"]), ('{"schema": 0}', ["schema = 0"]), ('{"schema": "1"}', ["schema"]),
     ('{"schema": null}', ["schema"]), ("[1]", ["list", "to_json"]), ("null", ["to_json"]), ("{", ["JSON"]),
@@ -202,7 +201,6 @@ def test_a_part_named_in_the_same_call_has_its_fields(changes, due):
     assert same_in_any_order(**changes) == fl.Experiment(**due)
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("changes, words", [
     ({"local.lr": 0}, ["local.lr = 0", "above 0", "at most 100", "auto"]),
     ({"local.lr": "fast"}, ["local.lr = 'fast'", "a number"]),
@@ -261,7 +259,6 @@ def test_values_are_frozen_and_equal_by_content():
     assert e == fl.Experiment() and len({e, fl.Experiment(), e.changed(rounds=3)}) == 2
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("path, most, too_much", [     # by hand: generated values only know the ranges they are given
     ("schedule.dropout", 0.99, 1), ("local.momentum", 0.99, 1), ("local.lr", 100, 101), ("local.lr_end", 1, 1.1),
     ("local.weight_decay", 10, 11), ("local.epochs", 1000, 1001), ("local.steps", 100_000, 100_001),

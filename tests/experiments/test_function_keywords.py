@@ -67,8 +67,8 @@ def test_a_keyword_reaches_any_callable(rule, tmp_path):
     assert torch.equal(weights_of(swept), weights_of(fixed))
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("workers", [1, pytest.param(2, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("workers", [1, pytest.param(2, marks=pytest.mark.release)])
 def test_sweep_equals_partial(workers, tmp_path):
     found = fl.sweep(BASE.changed(local=train), {"local.smoothing": [0.0, 0.5]}, seeds=1, out=tmp_path / "sweep",
                      workers=workers)
@@ -77,7 +77,6 @@ def test_sweep_equals_partial(workers, tmp_path):
     assert "smoothing = 0.5" in found.methods_text()
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize(("name", "given", "stored"), [
     ("steps", np.int64(3), 3), ("mu", 1, 1.0), ("flag", True, True), ("mode", "b", "b"), ("clip", 0.5, 0.5),
     ("clip", "max", "max"), ("clip", 2, 2), ("clip", [1, 2], (1, 2)), ("betas", [0.5, 0.6], (0.5, 0.6)),
@@ -88,7 +87,6 @@ def test_values_survive_json_and_pickle(name, given, stored):
         assert again == e and repr(value_at(again, f"local.{name}")) == repr(stored)
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize(("name", "value"), [
     ("steps", 1.5), ("mu", "much"), ("flag", 0.5), ("mode", "c"), ("clip", print), ("betas", 0.9),
     ("share", 2), ("top", "x"), ("mu", math.nan), ("loss", 1), ("client", 1), ("stepz", 1)])
@@ -132,7 +130,7 @@ def test_equal_functions_stay_apart():
     assert e.changed(**{"aggregate.scale": 2}).aggregate.value is first
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_resume_with_the_function_passed_again(tmp_path):
     def make():
         return lambda updates, weights, resumed=(1.0,): resumed[0] * weights @ updates
@@ -160,7 +158,7 @@ def test_python_code_and_differences():
     assert settings_of(other)["local.lr"].kinds == (float,)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_tuning_varies_lr_and_epochs():
     tried = candidates(BASE.changed(local=train))
     assert tried[0] == {"local.lr": 0.1, "local.epochs": 1}
@@ -168,14 +166,14 @@ def test_tuning_varies_lr_and_epochs():
     assert not any(trial.problem for trial in fl.tune(BASE.changed(local=train), 60, fixed=("local.epochs",)).trials)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_fine_tuning_sets_lr_and_epochs(tmp_path):
     e = BASE.changed(local=train, personalise=fl.FineTune(scale=1e-9))
     idle, tuned = (fl.run(e.changed(**{"personalise.scale": scale}), tmp_path / str(scale)) for scale in (1e-9, 5))
     assert tuned.history.mean_client.iloc[-1] > idle.history.mean_client.iloc[-1]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_form_has_a_control_for_each_keyword(tmp_path):
     lab = fl.Lab(BASE.changed(local=typed), tmp_path, name=str(tmp_path))
     try:

@@ -145,7 +145,7 @@ def outcome(fields):
     return "finished"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*delta.*")
 @settings(GENERATED, max_examples=20)
 @given(experiments())
@@ -163,14 +163,14 @@ def offline():
         yield
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @settings(GENERATED, max_examples=1500)
 @given(experiments())
 def test_many_generated_specs_run_or_are_refused_in_a_sentence(fields):
     outcome(fields)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("slot", sorted(set(SLOTS) & set(fl.catalogue()) - {"evaluate"}))
 def test_every_part_of_the_house_runs_with_its_defaults(slot):
     for cls in house(slot):
@@ -282,8 +282,8 @@ def wrong_values(annotation, marks, optional, count):
     return drawn
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("count", [4, pytest.param(25, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("count", [4, pytest.param(25, marks=pytest.mark.release)])
 @pytest.mark.parametrize("slot", SLOTS)
 def test_generated_wrong_values_are_refused_by_the_name_of_their_field(refused, slot, count):
     fields = [field for field in all_paths() if field[1].partition(".")[0] == slot]
@@ -303,7 +303,7 @@ ANY_PATH = st.lists(st.sampled_from([*SLOTS, "lr", "correct", "0", "mu", "sample
                     max_size=4).map(".".join)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @settings(GENERATED, max_examples=75)
 @given(st.dictionaries(st.sampled_from([*SLOTS, "schema", "x"]), JSON, max_size=3))
 def test_any_json_is_an_experiment_or_refused(fields):
@@ -315,7 +315,7 @@ def test_any_json_is_an_experiment_or_refused(fields):
         assert fl.Experiment.from_json(e.to_json()) == e
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @settings(GENERATED, max_examples=75)
 @given(st.dictionaries(ANY_PATH, JSON, min_size=1, max_size=3))
 def test_any_change_is_made_or_refused(changes):

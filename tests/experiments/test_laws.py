@@ -24,7 +24,7 @@ from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.studies import sweep_methods
 from fedlab_widgets.widgets.form.form_state import FormState
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 METHODS = [
     *(cls() for cls in NAMED),

@@ -28,7 +28,7 @@ def masked_by_round(e, folder):
     return found
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_masked_disparity_depends_on_the_round_and_the_split(tmp_path):
     released = masked_by_round(RELEASED, tmp_path / "released")
     separated = masked_by_round(RELEASED.changed(rounds=5, **{"partition.lam": 1.0}), tmp_path / "separated")

@@ -59,7 +59,7 @@ def test_a_users_message_is_a_problem_of_its_part_and_a_broken_check_is_not_hidd
         BASE.problems(aggregate=Broken())
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_conflicts_between_recipes_name_settings_that_exist():
     draw, recipes, refused = np.random.default_rng(0), [entry.experiment for entry in BOOK.values()], 0
     for one, other in draw.integers(len(recipes), size=(400, 2)):
@@ -75,7 +75,6 @@ def test_conflicts_between_recipes_name_settings_that_exist():
     assert refused > 50
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("parent", [cls for shelf in fl.catalogue().values() for cls in shelf.values()
                                     if cls.needs_classes and cls.slot in ("fairness", "attack", "probe")])
 def test_a_subclass_needs_what_its_parent_needs(parent):

@@ -93,7 +93,6 @@ def test_momentum_is_kept_by_each_client(net, batch):
     close(ours, w)
 
 
-@pytest.mark.cases(1)
 @PATHS
 def test_stragglers_send_partial_work(net):
     ours, cohorts, w, clients = loop(BASE.changed(net=net, local=fl.SGD(epochs=4, batch=8, stragglers=0.6)))
@@ -107,7 +106,6 @@ def test_stragglers_send_partial_work(net):
     assert seen == {1, 2, 3, 4}
 
 
-@pytest.mark.cases(1)
 @PATHS
 def test_weighted_scaffold_under_client_sampling(net):
     ours, cohorts, w, clients = loop(BASE.changed(
@@ -144,7 +142,7 @@ def test_new_state_resumes_exactly(tmp_path):
     close(parameters_to_vector(run.resume().model().parameters()).detach(), trained(e)[1])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_sampling_by_size_equals_successive_weighted_draws():
     world, sizes = world_of(BASE, "cpu"), np.array(SIZES) / sum(SIZES)
     sampler, keys = fl.BySize(m=2), world.keys("sampling", 1, torch.arange(1500))
@@ -179,7 +177,6 @@ def class_counts(partition, seed=0):
     return torch.bincount(owner * 10 + y, minlength=partition.clients * 10).view(-1, 10)
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("adjacent", [False, True])
 @pytest.mark.parametrize(("clients", "labels"), [(10, 1), (10, 2), (4, 3), (3, 4), (7, 2), (23, 3), (1, 10)])
 def test_every_client_has_exactly_so_many_labels(clients, labels, adjacent):
@@ -213,7 +210,7 @@ def test_flambys_split_and_scaling_by_client():
     assert seen.test_x is data.test_x and not seen.x[data.client == 2, data.features.index("chol")].any()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_adult_with_all_columns():
     data = fl.AdultAllColumns().load()
     assert (data.x.shape, len(data.test_y), int(data.y.sum())) == ((32561, 108), 16281, 7841)

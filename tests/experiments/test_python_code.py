@@ -19,7 +19,7 @@ def made(e, **names):
     return eval(expression(e), {"fl": fl, "task": e.task, **names})
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_recipe_is_its_name():
     for name, entry in BOOK.items():
         short = "fl.Experiment()" if name == "fedavg" else f'fl.recipe("{name}")'
@@ -49,7 +49,7 @@ def test_a_cell_can_be_run(tmp_path, monkeypatch):
     assert space["experiment"] == e and space["run"].status == "finished" and space["run"].code() == as_python(e)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @settings(generator.GENERATED, max_examples=40)
 @given(generator.experiments())
 def test_generated_experiments_come_back(fields):

@@ -53,7 +53,7 @@ def effect_of(run, baseline, column, seeds=SEEDS):
     return over_seeds(describe(column), by_seed(baseline, column, seeds), by_seed(run, column, seeds), samples)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @each_entry
 def test_a_scenario_compares_its_entry_on_the_same_data(entry):
     run, baseline = experiments_of(entry)
@@ -68,7 +68,7 @@ def test_a_scenario_compares_its_entry_on_the_same_data(entry):
     assert entry.name in [run.encode.name, *(control.value for control in controls(run, None).values())]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @each_entry
 def test_a_scenario_fits_its_data(entry):
     run, baseline = experiments_of(entry)
@@ -112,7 +112,7 @@ def test_a_scenario_is_not_inherited_and_a_field_may_have_its_name():
     assert fl.Experiment.from_json(experiment.to_json()).aggregate.scenario == "bank"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_users_classes_that_take_built_in_names_change_no_scenario():
     entries = featured()
     before = [experiments_of(entry) for entry in entries]
@@ -121,7 +121,7 @@ def test_users_classes_that_take_built_in_names_change_no_scenario():
     assert [experiments_of(entry) for entry in entries] == before
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @each_entry
 def test_the_effect_holds_over_seeds(entry):
     seeds = (FRESH_SEEDS | ON_AVERAGE).get(entry.name, SEEDS)
@@ -135,7 +135,7 @@ def test_the_effect_holds_over_seeds(entry):
             assert effect.direction == (1 if direction == "higher" else -1)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_fedprox_owes_its_gain_to_partial_work_as_its_sentence_says():
     run, _ = experiments_of(BOOK["fedprox"])
     without_term = run.changed(**{"local.correct": ()})
@@ -143,7 +143,7 @@ def test_fedprox_owes_its_gain_to_partial_work_as_its_sentence_says():
     assert -SIMILAR <= effect.low <= effect.high <= SIMILAR
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_ferret_trails_whole_updates_at_their_best_learning_rate():
     run, baseline = (by_seed(experiment.changed(**{"local.lr": 0.1}), "loss", (0,))
                      for experiment in experiments_of(BOOK["ferret"]))
@@ -151,7 +151,7 @@ def test_ferret_trails_whole_updates_at_their_best_learning_rate():
     assert (run > baseline + SIMILAR).all()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @each_entry
 def test_no_other_learning_rate_is_clearly_better_for_the_baseline(entry):
     baseline = experiments_of(entry)[1]

@@ -90,7 +90,7 @@ def waits_in(card, *files):
     return [place for kind, place in card.places if kind == "waits" and any(file in place for file in files)]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("name", sorted(BOOK))
 def test_every_recipe_on_an_apple_gpu(gpu, run, compare, refused, name, shortened):
     e = shortened(name, rounds=1)
@@ -104,7 +104,7 @@ def test_every_recipe_on_an_apple_gpu(gpu, run, compare, refused, name, shortene
             run(e, "mps")
 
 
-@pytest.mark.parametrize("cls", [pytest.param(cls, marks=pytest.mark.slow if i % 24 else pytest.mark.long)
+@pytest.mark.parametrize("cls", [pytest.param(cls, marks=pytest.mark.release if i % 24 else pytest.mark.slow)
                                  for i, cls in enumerate(PARTS)], ids=lambda cls: f"{cls.slot}-{cls.name}")
 def test_parts(gpu, cls):
     contracts = ["cuda rounds"] if issubclass(cls, fl.Method) else ["cuda", "cuda rounds"]   # its hooks need a round
@@ -112,7 +112,7 @@ def test_parts(gpu, cls):
         assert [*fl.check_part(cls, only=contracts).kept] == contracts
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("cls", PARTS, ids=lambda cls: f"{cls.slot}-{cls.name}")
 def test_parts_on_an_apple_gpu(gpu, run, refused, cls):
     e = toy.Case(cls()).experiment(rounds=2)
@@ -123,7 +123,7 @@ def test_parts_on_an_apple_gpu(gpu, run, refused, cls):
             run(e, "mps")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["cuda", "mps"])
 def test_a_run_moves_to_the_gpu_and_back(whole, half, gpu, kind):
     with gpu(kind=kind):
@@ -133,7 +133,7 @@ def test_a_run_moves_to_the_gpu_and_back(whole, half, gpu, kind):
     assert torch.allclose(run.tensor("model"), whole.tensor("model"), atol=1e-5)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", slow_except(architectures.REPRESENTATIVES, ["batch norm and dropout", "transformer"]))
 def test_own_models(compare, name):
     e = architectures.experiment(name)
@@ -143,17 +143,17 @@ def test_own_models(compare, name):
     assert not waits_in(compare(e), "plain_path")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [
     architectures.FUNCTIONS, {"local": fl.AdamW(epochs=1, correct=[fl.Proximal()], keep=True), "fairness": fl.TERM()},
     {"distribute": fl.KeepLayers(layers=["@norm"])},
-    pytest.param({"net": fl.ResNet18(width=2), "rounds": 1}, marks=pytest.mark.slow)],
+    pytest.param({"net": fl.ResNet18(width=2), "rounds": 1}, marks=pytest.mark.release)],
     ids=["functions", "adam", "fedbn", "resnet"])
 def test_methods_on_a_batch_norm_model(compare, changes):
     compare(architectures.experiment("batch norm and dropout").changed(precision="float64", **changes))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("kind", ["cuda", "mps"])
 @pytest.mark.parametrize("model, options", [("gpt2", {}), ("llama", {"responses": tiny_texts(16, 1)}),
                                             ("bert", {"labels": [0, 1] * 8})], ids=["gpt2", "llama", "bert"])
@@ -171,7 +171,7 @@ def test_text_tasks_train_evaluate_and_generate(gpu, run, tmp_path, kind, model,
     assert texts[0] == texts[1]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["cuda", "mps"])
 def test_a_backbone_computes_its_features_on_the_gpu(kind, tmp_path):
     tiny_photos(tmp_path / "photos")

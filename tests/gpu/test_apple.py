@@ -11,7 +11,7 @@ from fedlab_widgets.core.random.rng import seeded
 from fedlab_widgets.engine.build_world import pick_device
 from fedlab_widgets.widgets.lab.devices import DevicePicker
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 X = np.random.default_rng(0).normal(size=(60, 3))   # float64, as users' arrays are
 Y = (X[:, 0] > 0).astype(int)
 

@@ -7,7 +7,7 @@ import fedlab_widgets as fl
 from ..contrib.distillation.test_shared_within_architectures import setting
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.filterwarnings("ignore")
 def test_feddf_agrees(gpu, tmp_path):
     e = setting(method=fl.FedDF(server_steps=2, public_samples=8), rounds=1)[0]

@@ -7,7 +7,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import Started
 from fedlab_widgets.engine import round as engine
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
@@ -34,7 +34,7 @@ def failing_chunks(monkeypatch, error, when):
     monkeypatch.setattr(engine, "train_chunk", train_chunk)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_recomputed_rounds_fall_back_to_plain_pytorch(gpu, tmp_path, monkeypatch, three_rounds):
     """The parent ran on an optimised path that fails where it is branched."""

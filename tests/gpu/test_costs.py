@@ -19,7 +19,7 @@ def second_round(card, steps):
     return second - first
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("name", WORKLOADS)
 def test_launches_and_synchronisations(gpu, name):
     workload, device = WORKLOADS[name], torch.device("cuda", 0)
@@ -32,7 +32,7 @@ def test_launches_and_synchronisations(gpu, name):
     assert ours["waits"] <= 100
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("changes", [{}, {"aggregate": fl.Krum()}, {"privatise": fl.Gaussian(), "aggregate": fl.Mean(
     weights="uniform", denominator="expected")}], ids=["mean", "Krum", "central DP"])
 def test_recording_the_round_picture_adds_no_synchronisation_per_client(gpu, changes):

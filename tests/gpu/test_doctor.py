@@ -13,7 +13,7 @@ from fedlab_widgets.cli.bench.gpu_workloads import WORKLOADS, Size
 TINY = Size(clients=2, cohort=2, samples=10, test=10, side=8, width=2)
 SOME = {"noisy": fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=2), rounds=1,
                                local=fl.PrivateSGD(steps=1, noise_multiplier=1.0))}
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 
 def report(kind="cuda", some=SOME):
@@ -40,7 +40,7 @@ def test_a_sound_gpu_passes(gpu, one_workload):
         assert report() == (True, ["ok"] * 7)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_gpu_with_erratic_products_fails_and_timing_ends_at_the_deadline(gpu, one_workload, monkeypatch):
     calls = iter(range(10**9))
     monkeypatch.setattr(gpu_check, "SECONDS", 0)
@@ -49,7 +49,7 @@ def test_a_gpu_with_erratic_products_fails_and_timing_ends_at_the_deadline(gpu, 
     assert not passed and [result.split(":")[0] for result in results] == ["WRONG"] * 3 + ["skipped"] * 4
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("kind", ["cuda", "mps"])
 def test_the_whole_report(gpu, kind):
     with gpu(kind=kind):

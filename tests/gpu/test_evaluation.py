@@ -16,7 +16,7 @@ from fedlab_widgets.engine.plan import begin, prepare
 
 from ..tiny_language import tiny_model, tiny_texts
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 N = 600
 GENERATOR = torch.Generator().manual_seed(0)
 X, Y = torch.randn(N, 1, 6, 6, generator=GENERATOR), torch.randint(3, (N,), generator=GENERATOR)
@@ -151,7 +151,7 @@ def test_passes_shrink_when_memory_runs_out(gpu, lazy, plain, most):
             evaluated(plan, state)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("kind, labels", [("gpt2", None), ("bert", [0, 1] * 40)])
 def test_text_of_several_clients_is_padded_into_one_pass(gpu, tmp_path, kind, labels):
     pytest.importorskip("transformers")
@@ -166,7 +166,7 @@ def test_text_of_several_clients_is_padded_into_one_pass(gpu, tmp_path, kind, la
     assert 2 <= len(passes) <= 4 and card.counts["launches"]   # clients, the test set, and two for the trial
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_loss_that_reads_the_outputs_of_a_hugging_face_model(gpu):
     transformers = pytest.importorskip("transformers")
     config = transformers.ResNetConfig(num_channels=1, embedding_size=4, hidden_sizes=[4], depths=[1], num_labels=3)

@@ -16,7 +16,7 @@ from fedlab_widgets.engine import round as round_module
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.runs import session
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 X = torch.randn(60, 6, generator=torch.Generator().manual_seed(0))
 Y = (X[:, 0] > 0).long()
 
@@ -171,7 +171,7 @@ def test_one_copy_of_tokens_during_a_run(gpu):
         assert tokens.nbytes < card.used < 1.1 * tokens.nbytes
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_one_copy_of_the_data_in_a_sweep(gpu, tmp_path):
     with gpu() as card:
         fl.sweep(large(), {"partition.clients": [2, 3]}, out=tmp_path / "sweep", progress=False)

@@ -6,7 +6,7 @@ import torch
 
 import fedlab_widgets as fl
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 
 def graph():
@@ -20,7 +20,7 @@ def search():
     return fl.recipe("g-rank").changed(rounds=2, **{"task.min_visits": 22})
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("experiment, column", [(graph, "loss"), (search, "search_mrr")])
 def test_results_agree(gpu, tmp_path, experiment, column):
     expected = fl.run(experiment(), out=tmp_path / "cpu", device="cpu", progress=False).history[column].iloc[-1]

@@ -11,7 +11,7 @@ from fedlab_widgets.engine.plan import prepare
 
 from ..parts.fairness.private_settings import experiment, planned
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 KEYS, N = seeds.keys(3, "noise", 1, torch.arange(4)), 20_000
 DRAWS = [(noise.normals, seeds.normals), (noise.uniforms, seeds.uniforms)]
 

@@ -9,7 +9,7 @@ from fedlab_widgets.runs import session
 BASE = fl.Experiment(task="digits", partition=fl.IID(clients=2), net="logistic")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_constant_tensor_is_read_a_fixed_number_of_times(gpu, tmp_path, monkeypatch):
     monkeypatch.setattr(session, "KEEP_EVERY", 1e9)   # on a slow machine, a timed checkpoint would add waits
 
@@ -27,7 +27,7 @@ def test_a_constant_tensor_is_read_a_fixed_number_of_times(gpu, tmp_path, monkey
     assert extra_waits(2) == extra_waits(6) > 0
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("through_data", [False, True])
 def test_a_change_is_found(through_data, gpu, tmp_path):
     with gpu():

@@ -21,7 +21,7 @@ from fedlab_widgets.core.user_code.module_copy import copy_module, first_changed
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.parts.local.client_batches import ClientBatches
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore:my data")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:my data")]
 
 
 def dataset(log=None, **attributes):
@@ -64,7 +64,7 @@ def results(run):
     return run.tensor("model").tolist(), [(row["loss"], row["train_loss"]) for row in run.rows]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_workers_read_ahead_and_change_no_result(gpu, tmp_path):
     (log := tmp_path / "log").mkdir()
     data = dataset(log)
@@ -80,7 +80,7 @@ def test_workers_read_ahead_and_change_no_result(gpu, tmp_path):
         assert not thread.is_alive()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_stopped_run_ends_its_workers_and_resumes_without_them(gpu, tmp_path):
     data = dataset(log := tmp_path / "log")
 
@@ -96,7 +96,7 @@ def test_a_stopped_run_ends_its_workers_and_resumes_without_them(gpu, tmp_path):
         assert results(run.resume(task=experiment(data).task, progress=False)) == results(whole)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_error_in_a_worker_has_the_datasets_traceback(gpu):
     data = dataset()
     with gpu():
@@ -146,7 +146,7 @@ def test_batches_are_uploaded_in_the_runs_type(gpu, kind):
         assert (x.device.type, x.dtype, x.tolist()) == (kind, torch.float32, [[3, 3], [1, 1]])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("local", [train, fl.SGD(momentum=0.9)], ids=["function", "sgd"])
 def test_waits_do_not_grow_with_the_clients(gpu, local):
     def waits(clients):

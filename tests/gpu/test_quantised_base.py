@@ -6,7 +6,7 @@ import fedlab_widgets as fl
 from tests.tiny_language import tiny_model, tiny_texts
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("quantisation", ["int8", "nf4"])
 def test_agrees_with_the_cpu(gpu, tmp_path, quantisation):
     pytest.importorskip("bitsandbytes")

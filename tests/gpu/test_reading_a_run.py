@@ -10,7 +10,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.user_code.cpu_only import cpu_only
 from fedlab_widgets.widgets.form.verdict import verdict_of
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 X = torch.randn(400, 6, generator=torch.Generator().manual_seed(0))
 Y = (X[:, 0] > 0).long()
 
@@ -79,7 +79,7 @@ def test_a_device_in_forward_with_and_without_the_gpu(gpu, tmp_path):
     assert elsewhere.slices(["client"]) is not None
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("gpu_present", [True, False])
 def test_the_export_loads_without_a_gpu(gpu, tmp_path, gpu_present):
     with gpu():
@@ -99,7 +99,7 @@ def test_the_export_loads_without_a_gpu(gpu, tmp_path, gpu_present):
     torch.testing.assert_close(program.module()(X), by_hand(run.model()) + torch.tensor([0.0, 5.0 * gpu_present]))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_tokens_and_a_hidden_state_on_the_gpu_with_local_layers(gpu, tmp_path):
     tokens = (X.abs() * 4).long() % 9
     with gpu():
@@ -110,7 +110,7 @@ def test_tokens_and_a_hidden_state_on_the_gpu_with_local_layers(gpu, tmp_path):
         assert run.slices(["client"]) is not None
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_character_model_writes(gpu, tmp_path):
     class Writer(nn.Module):
         def __init__(self, _shape, outputs):

@@ -9,7 +9,7 @@ from torch import nn
 
 import fedlab_widgets as fl
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 
 class Recurrent(nn.Module):

@@ -16,7 +16,7 @@ from fedlab_widgets.engine.workers import inside, payload, pool
 
 from .torch_patches import OnCard
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("error:.*Results are not affected")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("error:.*Results are not affected")]
 
 
 @pytest.fixture
@@ -57,7 +57,7 @@ def train(model, loader, client):
     return {"gpu": x.device.index}
 
 
-@pytest.mark.parametrize("fields", [{"local": train}, *(pytest.param(fields, marks=pytest.mark.slow) for fields in (
+@pytest.mark.parametrize("fields", [{"local": train}, *(pytest.param(fields, marks=pytest.mark.release) for fields in (
     {"encode": fl.TopK()}, {"net": fl.CNN()}))])
 def test_two_gpus_share_the_clients(gpu, pretended_workers, some, tmp_path, fields):
     with gpu(count=2) as card:
@@ -69,7 +69,7 @@ def test_two_gpus_share_the_clients(gpu, pretended_workers, some, tmp_path, fiel
     assert torch.equal(alone.tensor("model"), together.tensor("model"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_two_gpus_share_the_runs(gpu, pretended_workers, some, tmp_path):
     with gpu(count=2):
         alone, together = (fl.sweep(some(local=train), {"rounds": [1]}, 2, tmp_path / f"{workers}", device="cuda",

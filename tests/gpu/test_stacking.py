@@ -25,7 +25,7 @@ from fedlab_widgets.parts.local.private_loop import step_masks
 from fedlab_widgets.parts.local.task_gradients import TaskGradients
 from fedlab_widgets.runs.session import ready, settings
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 SIZES = (6, 9, 3, 10)   # in batches of 4, the last batches have 2, 1, 3 and 2 samples
 SGD = fl.SGD(batch=4)
 
@@ -216,7 +216,7 @@ def test_the_choice_of_path(gpu, monkeypatch):
         assert (choice(), choice(fl.Stacked())) == ("plain", "vmap")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("executor, path", [(None, "vmap"), (fl.OneByOne(), "plain")])
 def test_a_run_resumes_on_its_path(gpu, tmp_path, executor, path):
     with gpu():
@@ -234,7 +234,7 @@ def counts(card, e, executor=None):
     return card.counts - before
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("net, local", [
     (cnn, fl.SGD(batch=4, steps=4)), (dropout_only, fl.PrivateSGD(batch=4, steps=4, noise_multiplier=1.0)),
     (lambda: nn.Sequential(nn.Conv2d(1, 2, 3), nn.Flatten(), nn.Linear(8, 3)),
@@ -271,7 +271,7 @@ def test_private_gradients_are_clipped_one_by_one_with_masks_of_their_own(gpu):
     torch.testing.assert_close(found, expected)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("limits", [{}, {"FEW": 0}, {"HELD_ON_GPU": 200}], ids=["stacked", "traced", "in pieces"])
 def test_private_training_equals_plain_pytorch(gpu, monkeypatch, limits):
     for name, value in limits.items():
@@ -281,7 +281,7 @@ def test_private_training_equals_plain_pytorch(gpu, monkeypatch, limits):
                                        fl.PrivateSGD(batch=3, steps=2, clip=0.5, noise_multiplier=1.0)))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_private_training_keeps_class_weights(gpu):
     task = {"loss": nn.CrossEntropyLoss(torch.tensor([0.1, 0.2, 5.0]))}
     with gpu():
@@ -290,7 +290,7 @@ def test_private_training_keeps_class_weights(gpu):
                                        task=task))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_tf32_does_not_change_the_path(gpu):
     x, y = torch.rand(16, 1, 28, 28), torch.arange(16) % 4
     for net in (fl.CNN(hidden=8), fl.CNN(hidden=8, batch_norm=True)):

@@ -9,7 +9,7 @@ from torch.utils.data import DataLoader, TensorDataset
 
 import fedlab_widgets as fl
 
-pytestmark = pytest.mark.long   # the first test to enter the stand-in imports torch's compiler
+pytestmark = pytest.mark.slow   # the first test to enter the stand-in imports torch's compiler
 
 
 def test_a_run_uses_the_gpu_and_later_runs_do_not(gpu, some, tmp_path):

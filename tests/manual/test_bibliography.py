@@ -45,18 +45,18 @@ def texts():
     return found
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_every_citation_is_known(texts):
     problems = [f"{path}: {citation!r}" for path, text in texts.items() for citation in unknown(text)]
     assert not problems, "\n".join(["Cite by a key of bibliography.toml:", *problems])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_every_work_is_cited(texts):
     assert works().keys() - {work.key for work in cited("\n\n".join(texts.values()))} == set()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_page_and_the_lists_are_current():
     assert [path.name for path, _ in stale_files()] == [], "run python -m tests.regenerate reference"
 
@@ -67,7 +67,7 @@ def test_an_unknown_citation_is_noticed_and_left_alone(text):
     assert unknown(text) and not cited(text) and expand(text) == text
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_entries_are_consistent_and_found_in_both_forms():
     for work in works().values():
         assert re.fullmatch(YEAR, work.year) and (work.checked or work.unverified), work

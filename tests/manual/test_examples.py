@@ -19,7 +19,6 @@ Figure("bars", go.Figure(go.Bar(x=["a", "b"], y=np.array([0.5, 0.9]))), pd.DataF
 """
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("stored, found, same", [
     ("92.8 ± 0.6", "92.9  ± 0.7", True), ("0.00", "-0.00", True), ("1.0e-5", "1.1e-05", True),
     ("92.8", "90.8", False), ("1000 bytes", "1001 bytes", False), ("1.0e-5", "1.0e-6", False), ("0.5", "-0.5", False),
@@ -31,7 +30,7 @@ def test_outputs_differ_only_by_rounding(stored, found, same):
 @pytest.mark.parametrize("text, old, new", [
     (PRINTS, "x = 92.8", "x = 72.8"), (PRINTS, "print(", "("),
     pytest.param(DRAWS, "0.9]", "0.8]", marks=[
-        pytest.mark.long, pytest.mark.skipif("BROWSER_PATH" not in os.environ, reason="needs Chromium")]),
+        pytest.mark.slow, pytest.mark.skipif("BROWSER_PATH" not in os.environ, reason="needs Chromium")]),
 ], ids=["number", "silence", "figure"])
 def test_a_saved_result_goes_stale_when_its_code_changes(text, old, new, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

@@ -5,7 +5,7 @@ from fedlab_widgets.core.spec.plain_version import PLAIN_VERSIONS
 from . import write_commands, write_glossary, write_measurements, write_parts, write_sources
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("writer", [write_commands, write_glossary, write_measurements, write_parts],
                          ids=lambda one: one.PAGE.name)
 def test_the_page_is_current(writer):

@@ -8,7 +8,7 @@ from ..stored_png import stored_values
 from .write_measurements import DATA, DOCS, agreement, figures, plotted
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_figures_are_current():
     for path, figure in figures().items():
         assert stored_values(path) == plotted(figure), "run python -m tests.regenerate results"

@@ -17,7 +17,7 @@ def test_every_row_of_the_table_is_found():
     assert len(LINES) == TABLE.count("\n|") - 2 > 0
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("error::UserWarning")
 @pytest.mark.parametrize("line", LINES)
 def test_a_one_liner_runs(line, tmp_path, monkeypatch):

@@ -11,7 +11,7 @@ EVERY_COMMIT = [page for page in PAGES if page.stem in (
     "predict-and-export", "privacy", "runs", "teaching", "writing-a-part")]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("page", slow_except(PAGES, EVERY_COMMIT), ids=lambda page: page.name)
 def test_outputs_are_current(page, tmp_path, monkeypatch):
     if reason := missing_requirement(page):

@@ -87,7 +87,7 @@ def test_a_cell_may_send_more_messages_than_a_socket_holds(execute, tmp_path):
     execute(tmp_path / "busy.ipynb", tmp_path)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("right", [True, False])
 def test_lessons_in_full_with_every_question_answered(tmp_path, execute, right):
     """A teacher's solved copies, without a limit on rounds; and with a wrong answer before each right one."""

@@ -9,7 +9,7 @@ from fedlab_widgets.core.events import Evaluated, RoundEnded, Warned
 from fedlab_widgets.core.spec.part import paths_in
 from fedlab_widgets.engine.plan import examined
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 BASE = fl.Experiment(task=fl.TwoGaussians(rows=400, agree=0.7), partition=fl.Quantity(clients=4, min_rows=20),
                      net=fl.MLP(hidden=(8,)), local=fl.SGD(batch=8), aggregate=fl.Mean(weights="uniform"), rounds=3,
                      evaluate=fl.Evaluation(readings="accuracy"), precision="float64")

@@ -7,7 +7,7 @@ import pytest
 
 from .__main__ import TARGETS, main
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 
 def test_every_target_lists_its_names(capsys):

@@ -8,7 +8,7 @@ from nbformat.v4 import new_code_cell, new_output
 from ..manual.examples import same_output
 from .notes import BLOCK, NAMES, digest, is_current, markdown_table, notes_of, refreshed, results
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 
 @pytest.mark.parametrize("name", NAMES)
@@ -18,7 +18,7 @@ def test_notes_are_current(name):
     assert [block["start"] for block in blocks if not is_current(block, cells)] == []
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("name", NAMES)
 def test_the_package_still_gives_these_results(name):
     written = BLOCK.finditer(notes_of(NAMES[name]).read_text(encoding="utf-8"))

@@ -49,7 +49,7 @@ def test_only_methods_that_need_their_own_weights_bring_them():
     assert own == {"FedBuff", "PowerOfChoice", "KMeans", "BoostedTrees"}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("method", [fl.Scaffold(), fl.FedDyn(alpha=1.0)], ids=str)
 @pytest.mark.parametrize("mean, sampled", [(fl.Mean(), 2), (fl.Mean(denominator="expected"), 2), (UNIFORM, 3)])
 def test_drift_corrections_find_the_minimum_of_the_weighted_loss(line, played, method, mean, sampled):
@@ -86,7 +86,7 @@ TABLES = {**{name: partial(getattr(datasets, f"load_{name}"), return_X_y=True, a
           "heart disease": lambda: shipped(fl.HeartDisease()), "2,000 of Adult": lambda: shipped(fl.Adult(), 2000)}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", slow_except(TABLES, ["5% eights", "iris"]))
 def test_a_small_table_comes_close_to_pooled_logistic_regression(name, tmp_path):
     (x, y), scores = TABLES[name](), []
@@ -130,7 +130,6 @@ def test_exported_code_keeps_the_epochs(local):
 
 # --- the best model --------------------------------------------------------------------------------------------------
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("validation, saved_earlier, column", [
     (0.2, False, "mean_client"), (0.0, False, "accuracy"), (0.2, True, "accuracy")])
 def test_the_best_model_is_chosen_on_validation_samples_if_there_are_any(validation, saved_earlier, column, some,
@@ -156,7 +155,7 @@ def test_every_defence_has_an_attacker():
     assert len(defences) > 10 and [recipe.name for recipe in defences if recipe.experiment.attack is None] == ["frl"]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name, changes", [
     ("scaffold", {"partition.skew": 0.5}), ("krum", {"fairness": fl.Reweigh()}), ("bulyan", {"partition.skew": 0.5}),
     ("fedadam", {"method": fl.FairFed()}), ("krum", {"task": "digits"}), ("qsgd", {"task": fl.Parkinsons()}),
@@ -169,7 +168,7 @@ def test_a_change_that_fits_only_a_recipes_former_setting_keeps_it(name, changes
     assert found == former.changed(**changes)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name, changes", [
     ("flag", {"attack.std": 3.0}), ("fedd2s", {"local.mu": 1.0}), ("crash", {"net.kept": 1}),
     ("dp-fedavg", {"task": "digits"}), ("dp-fedavg", {"fairness": fl.Reweigh()}), ("backdoor", {"task": "digits"}),
@@ -180,20 +179,20 @@ def test_an_earlier_program_gets_the_recipe_that_it_was_written_for(name, change
     assert found == former_recipe(name).changed(**changes) and former_recipe(name) != fl.recipe(name)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["ditto", "heterofl", "dp-fedavg", "fairfed", "crash"])
 def test_exported_code_does_not_fall_back_to_a_former_recipe(name):
     e = fl.recipe(name).changed(**{"partition.clients": 50 if name != "crash" else 3})
     assert eval(expression(e), {"fl": fl}) == e
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_all_rows_of_a_sweep_share_the_setting_of_a_recipe():
     grid = sweep_grid.Grid.of(fl.recipe("krum"), {"fairness": {"none": (), "reweighing": fl.Reweigh()}})
     assert {cell.task for cell in grid.cells.values()} == {fl.Adult()}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("then, now", [
     (lambda: {"local": fl.PrivateSGD(clip=1)}, lambda: {"local": fl.PrivateSGD()}),
     (lambda: {"method": fl.Scaffold(weighted=False), "aggregate": UNIFORM, "name": "scaffold"},
@@ -221,7 +220,7 @@ def test_a_stored_sweep_keeps_the_former_defaults(then, now, tmp_path, monkeypat
     assert sweep(now()).data[["folder", "seconds"]].equals(stored[["folder", "seconds"]])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["fedka", "fedd2s"])
 def test_a_stored_row_keeps_its_recipes_former_method(name, tmp_path, monkeypatch):
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), schedule=fl.Lockstep(clients=(1, 2)), rounds=1,

@@ -159,7 +159,7 @@ def checks():
         if slot != "task" and isinstance(cls, type) and cls.model_fields:   # tasks may need a download
             quick = slot in QUICK_SLOTS and "contrib" not in cls.__module__ or cls is fl.SGD
             yield pytest.param(partial(fields_matter, SHORT.get(name) or cls()), id=f"fields-{slot}-{name}",
-                               marks=() if quick else pytest.mark.slow)
+                               marks=() if quick else pytest.mark.release)
 
 
 @pytest.mark.parametrize("check", [*checks()])

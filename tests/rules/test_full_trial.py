@@ -93,7 +93,7 @@ def test_every_field_of_the_optimisers_is_tried():
     assert {*fl.SGD.model_fields, *fl.Adam.model_fields, *fl.AdamW.model_fields} - {"correct"} == FIELDS.keys()
 
 
-@pytest.mark.parametrize("every_field", [False, pytest.param(True, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("every_field", [False, pytest.param(True, marks=pytest.mark.release)])
 @pytest.mark.parametrize("cls", METHODS, ids=lambda cls: cls.__name__)
 def test_each_field_of_the_optimiser_has_an_effect_or_a_reason_to_be_refused(cls, every_field):
     accepted, drawn = {}, random.Random(cls.__name__).choice([*FIELDS])

@@ -24,7 +24,7 @@ from fedlab_widgets.contracts import toy
 from fedlab_widgets.core.threads import torch_switches
 from fedlab_widgets.core.user_code.user_objects import UserObject
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 X = np.random.default_rng(0).normal(size=(40, 3))
 
 

@@ -11,7 +11,7 @@ from fedlab_widgets.widgets.runs.baselines import baseline_of
 
 from ..grids import slow_except
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 STARTS = {"adult": fl.Experiment(), "digits": fl.Experiment(task=fl.Digits())}
 DIRICHLET, SHARDS = {"partition": fl.Dirichlet(alpha=0.1)}, {"partition": fl.Shards()}
 VISIBLE = 0.5   # points

@@ -16,7 +16,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.runs.run import resume
 from fedlab_widgets.runs.session import Mismatch
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 MANY = settings(max_examples=int(os.environ.get("FUZZ", "30")), deadline=None, derandomize="FUZZ" not in os.environ,
                 database=None, suppress_health_check=list(HealthCheck))

@@ -60,7 +60,7 @@ def test_a_branch_shares_the_first_rounds_and_leaves_its_parent_alone(whole):
     assert branch.clients.liar.tolist() == [False, False, False, True]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_checkpoint_saves_the_recomputation(half, whole, monkeypatch):
     recomputed = whole.branch(round=3, attack=ATTACK)
     monkeypatch.setattr(branching, "Driver", None)
@@ -76,7 +76,7 @@ def test_a_new_learning_rate_matches_plain_pytorch():
     torch.testing.assert_close(parent.branch(1, **{"local.lr": 0.7}).model().state_dict(), model.state_dict())
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_branches_of_branches_need_no_other_folder(facts):
     root = fl.run(SMALL.changed(server=fl.recipe("fedadam").server))
     attacked = root.branch(2, attack=ATTACK)
@@ -92,7 +92,7 @@ def test_branches_of_branches_need_no_other_folder(facts):
     assert same_state(defended.branch(1, aggregate=fl.Median()), early)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [
     {"attack": ATTACK}, {"personalise": fl.recipe("ditto").personalise}, {"server": fl.recipe("fedadam").server},
     {"local": fl.recipe("scaffold").local, "aggregate": fl.Mean(weights="uniform")}, {"schedule.clients": (0, 1)}])
@@ -109,7 +109,7 @@ def test_a_branch_resumes_and_extends_exactly(changes, facts):
     assert same_state(run, straight) and run.history.accuracy[tested.index].equals(tested)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_state_is_kept_where_it_fits_and_else_starts_from_the_global_model():
     scaffold, prox = fl.ControlVariate(), fl.recipe("fedprox").local.correct[0]
     e = SMALL.changed(server=fl.recipe("fedadam").server, aggregate=fl.Mean(weights="uniform"),
@@ -174,7 +174,7 @@ def test_a_change_of_the_privacy_account_is_refused(private, changes):
         parent.branch(**changes)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("private", [TARGET, {"local": fl.PrivateSGD(epsilon=3.0)}])
 def test_fewer_rounds_keep_the_noise_of_a_target_epsilon(private):
     parent = fl.run(SMALL.changed(rounds=4, **private))
@@ -190,7 +190,7 @@ def test_more_rounds_keep_the_noise_of_a_target_epsilon():
     assert spent[:3] == pytest.approx(fl.privacy_guarantees(parent)[0].by_round) and spent[3] > 4
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize(("private", "changes"), [
     (CENTRAL, {"privatise.clip": 0.1}), (CENTRAL, {"rounds": 7}), (TARGET, {"attack": ATTACK}),
     (DP_SGD, {"local.lr": 0.5, "local.clip": 0.5, "aggregate": fl.Median()}), (FTRL, {"local.lr": 0.5}),
@@ -202,7 +202,7 @@ def test_epsilon_accumulates_over_a_change(private, changes):
     assert spent[0] == pytest.approx(spent[1]) and spent[0][2] > spent[0][1] > 0
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_best_model_may_be_one_of_the_parents_rounds():
     parent = fl.run(SMALL.changed(**{"evaluate.keep_best": True, "local.lr": 0.5}))
     branch = parent.branch(3, attack=fl.SignFlip(liars=1.0), server=fl.recipe("fedadam").server)
@@ -230,7 +230,7 @@ def test_rounds_that_do_not_repeat_are_reported():
     assert any(branching.NOT_REPEATED in str(warning.message) for warning in caught)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_users_model_and_training_function_are_passed_again_after_a_restart(monkeypatch):
     from fedlab_widgets.core.user_code import user_objects
 
@@ -252,7 +252,7 @@ def test_a_users_model_and_training_function_are_passed_again_after_a_restart(mo
     assert same_state(fl.open_run(branch.path).branch(3, net=net(), local=train), branch)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_code_of_a_branch_repeats_it():
     branch = fl.run(SMALL).branch(2, attack=ATTACK).branch(4, aggregate=fl.Median(), **{"local.lr": 0.3})
     branch = branch.resume(rounds=7)
@@ -260,7 +260,7 @@ def test_the_code_of_a_branch_repeats_it():
     assert same_state(scope["run"], branch)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("archive", sorted(Path(__file__).parent.glob("written_by_*/*.zip")), ids=lambda p: p.stem)
 def test_runs_of_earlier_releases_can_be_branched(archive):
     with zipfile.ZipFile(archive) as file:
@@ -276,7 +276,7 @@ def test_runs_of_earlier_releases_can_be_branched(archive):
             assert branch.rows[0] == parent.rows[0] and len(branch.rows) == 2
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_what_describes_a_branch_tells_it_from_a_run_with_its_last_settings():
     branch = fl.run(SMALL).branch(2, attack=ATTACK).branch(4, aggregate=fl.Median())
     plain = fl.run(branch.experiment)
@@ -289,7 +289,7 @@ def test_what_describes_a_branch_tells_it_from_a_run_with_its_last_settings():
         fl.contributions(branch)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("x", ["rounds", "MB"])
 def test_figures_show_the_changes_and_the_parent(x):
     parent = fl.run(SMALL)
@@ -303,7 +303,7 @@ def test_figures_show_the_changes_and_the_parent(x):
     assert len(branch.figure("convergence", x).data) == len(branch.figure("communication").data) == 4
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_mitigation_is_compared_only_with_a_run_that_had_the_same_history():
     e = fl.Experiment(task=fl.TwoGaussians(), rounds=2, partition=fl.IID(clients=3))
     parent, reweighing = fl.run(e), ({"part": "reweigh"},)

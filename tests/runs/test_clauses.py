@@ -120,7 +120,7 @@ def _untrue(e, only=()):
     return found
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", slow_except(RECIPES, ["fedbuff-trimmed-mean"]))
 def test_clauses_of_every_recipe(name, shortened):
     assert not untrue(name, shortened)

@@ -114,7 +114,7 @@ def test_the_clients_results_average_to_the_global_one(recipe, tmp_path):
     assert mean == pytest.approx(run.reported[run.metric])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_stopped_run_resumes_in_another_process(tmp_path, stopped, python):
     half = fl.open_run(stopped(experiment(), tmp_path / "half", 1))
     assert half.clients.test_accuracy.tolist() == pytest.approx(accuracies(half, TEST))
@@ -122,7 +122,7 @@ def test_a_stopped_run_resumes_in_another_process(tmp_path, stopped, python):
     assert fl.open_run(half.path).clients.equals(fl.run(experiment(), out=tmp_path / "whole").clients)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_tuning_accepts_the_clients_validation_data(tmp_path):
     fl.sweep(experiment(), seeds=1, tune={"local.lr": [1e-9, 0.1]}, tune_seeds=1, workers=1, out=tmp_path / "sweep")
     run = max((fl.open_run(file.parent) for file in tmp_path.rglob("events.jsonl")), key=lambda run: len(run.rows))

@@ -54,7 +54,7 @@ def as_if(run, **settings):
     (run.path / "snapshot.safetensors").unlink()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, 2, 8])
 def test_other_workers_give_the_same_bits(both, run, workers, facts, same_bits):
     done = run.resume(workers=workers)
@@ -128,7 +128,7 @@ def test_an_older_snapshot_with_rows_in_the_order_of_arrival(run):
     assert run.tensor("own/rows", client=3).tolist() == [0, 1]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_command_line(both, run, tmp_path, capsys):
     folder, out = str(run.path), str(tmp_path / "bias.npy")
     for words, said in [("resume --workers 0", "workers = 0 is not allowed"), ("resume --device tpu", "valid device"),
@@ -149,7 +149,7 @@ def test_a_spec_runs_again_with_the_rows_that_its_folder_keeps(tmp_path):
     assert cli.read(str(tmp_path / "run/spec.json"), [], None).task.load().x.shape[1] == 20
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", [3, 4, 5])
 def test_twenty_rounds_stopped_after_ten(seed, tmp_path, same_bits):
     warnings.simplefilter("ignore")
@@ -165,7 +165,7 @@ def test_twenty_rounds_stopped_after_ten(seed, tmp_path, same_bits):
     print(f"seed {seed}, one by one without top-k: weights apart by {apart:.1g}")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_one_tensor_of_a_large_snapshot(tmp_path):
     run = fl.run(SPARSE.changed(rounds=1, net=fl.MLP(hidden=(512,)), partition=fl.IID(clients=700)), tmp_path / "run")
     table = next(name for name in run.tensors().index if name.endswith("/rows"))

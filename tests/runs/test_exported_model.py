@@ -20,7 +20,7 @@ from fedlab_widgets.runs.export import save_model
 
 from ..grids import slow_except
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 
 FEWER = {"dp-opt": {"task.households": 50, "privatise": None, "rounds": 4}}
 
@@ -115,7 +115,7 @@ COMBINATIONS = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("name", slow_except(COMBINATIONS, [
     "a model that calls len", "thresholds on one logit", "local batch norm"]))
 def test_combinations_that_no_recipe_has(name, base, tmp_path):
@@ -126,7 +126,7 @@ def test_combinations_that_no_recipe_has(name, base, tmp_path):
         assert exported(folder)(one, group=["m"]).tolist() == [base.task.labels[run.predict(one, group=["m"])[0]]]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("recipe", ["dp-opt", "lora", "prompt-tuning", "offsite"])
 def test_a_model_of_the_transformers_library(recipe, tmp_path, shortened):
     hf, tokenizers = pytest.importorskip("transformers"), pytest.importorskip("tokenizers")

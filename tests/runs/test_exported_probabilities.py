@@ -7,7 +7,7 @@ from torch import nn
 import fedlab_widgets as fl
 from fedlab_widgets.runs.export.new_rows import predict
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ from fedlab_widgets.runs.report.federation_history import FederationHistory
 from fedlab_widgets.runs.session import once
 from fedlab_widgets.widgets.form.partition_preview import Preview
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 BASE = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=8), net=fl.MLP(hidden=(16,)), rounds=2,
                      evaluate=fl.Evaluation(clients=3, readings=()))

@@ -19,7 +19,7 @@ from fedlab_widgets.runs.store.run_folder import FILES, RunFolder
 
 from ..grids import slow_except
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 NAMES = [*FILES, *(f"{name}.part" for name in FILES), WRITER, ABOUT_WRITER]
 

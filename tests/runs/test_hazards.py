@@ -20,7 +20,7 @@ from fedlab_widgets.runs import session
 from fedlab_widgets.runs.run import resume
 from fedlab_widgets.runs.store import run_folder
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 PACKAGE = Path(fl.__file__).parent
 
@@ -105,7 +105,7 @@ def tiny_disk(tmp_path):
         libc.umount2(str(place).encode(), 2)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(("every", "room"), [(0.0, 300), (1e9, 100)], ids=["at a snapshot", "at an event"])
 def test_a_full_disk(six_rounds, facts, same_bits, tmp_path, tiny_disk, monkeypatch, every, room):
     disk, size = tiny_disk
@@ -187,7 +187,7 @@ print(run.status, len(run.history), run.reason, sep="|")
 """
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.skipif(not sys.platform.startswith("linux"), reason="RLIMIT_AS and /proc are Linux")
 def test_out_of_memory(python, tmp_path):
     """The system itself refuses the memory, even for one client: a remedy, and the rounds before are kept."""
@@ -199,7 +199,7 @@ def test_out_of_memory(python, tmp_path):
     assert "failed, 2 of 9 rounds" in repr(run)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.skipif(not sys.platform.startswith("linux"), reason="RLIMIT_AS and /proc are Linux")
 def test_out_of_memory_with_all_clients_goes_on_with_fewer(python, tmp_path):
     """What does not fit is done again with half the clients side by side, and the bits stay."""

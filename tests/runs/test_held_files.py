@@ -31,14 +31,13 @@ def hold(monkeypatch):
     return start
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["events.jsonl", "snapshot.safetensors", "snapshot.safetensors.part", "spec.json"])
 def test_a_resume_waits_for_its_files(half, whole, hold, same_bits, name):
     left = hold(name, 2)
     assert fl.open_run(half).resume(progress=False).status == "finished" and not left and same_bits(half, whole.path)
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("name", ["events.jsonl", "snapshot.safetensors", "best.safetensors"])
 def test_what_a_run_must_write_gets_more_patience(six_rounds, tmp_path, hold, monkeypatch, name):
     monkeypatch.setattr(files, "PATIENCE", 0.0)

@@ -11,7 +11,7 @@ from fedlab_widgets.engine.metrics.early_stopping import Monitor
 from ..engine.architectures import FUNCTIONS, experiment, mlp
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_on_round_sees_metrics_model_and_updates_and_changes_nothing(tmp_path, same_bits):
     e, seen = experiment("batch norm and dropout"), []
 
@@ -31,7 +31,6 @@ def test_on_round_sees_metrics_model_and_updates_and_changes_nothing(tmp_path, s
     torch.testing.assert_close(stepped.updates, second.updates, atol=0, rtol=0)
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("way", ["return", "tensor", "stop", "raise", "break"])
 def test_a_stopped_run_has_a_checkpoint_and_resumes(way, six_rounds, whole, tmp_path, same_bits, facts):
     out, callbacks = tmp_path / "run", {"return": lambda r: r.round == 2, "stop": lambda r: r.round == 2 and r.stop(),
@@ -68,7 +67,7 @@ def test_stopping_rules(settings, higher, values, stop, best):
     assert monitor.verdict and monitor.best_round == best
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_early_stopping_keeps_the_best_model_and_survives_a_resume(tmp_path, facts):
     e, models = experiment("batch norm 1d").changed(rounds=40, evaluate=fl.Evaluation(monitor="loss", patience=3)), {}
     run = fl.run(e, tmp_path / "run", on_round=lambda r: models.update({r.round: r.model.state_dict()}))
@@ -91,7 +90,7 @@ def test_target_metric(six_rounds, whole, tmp_path, refused):
     refused(lambda: list(fl.stream(e)), "mean_client", "validation")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [FUNCTIONS, {"local.schedule": "exponential", "server": fl.Momentum()}])
 def test_an_extended_run_equals_one_that_was_planned_longer(changes, tmp_path, same_bits):
     e = experiment("batch norm and dropout").changed(**changes)

@@ -159,7 +159,7 @@ def survive(processes, folder, spec, seconds, kills, dice):
 @pytest.mark.parametrize(("at", "n", "every"), [
     ("before the rename", 2, 0), ("after the rename", 2, 0), ("before the rename", 5, 0), ("half a line", 44, 1e9),
     ("client rows half written", 7, 0),
-    *(pytest.param(*moment, marks=pytest.mark.slow) for moment in [
+    *(pytest.param(*moment, marks=pytest.mark.release) for moment in [
         ("before the rename", 1, 0), ("after the rename", 5, 0), ("half a line", 1, 0), ("half a line", 17, 0),
         ("client rows half written", 8, 0), ("before the rename", 3, 1e9), ("after the rename", 3, 1e9)])])
 def test_the_worst_moments(tmp_path, warm_processes, undisturbed, at, n, every):
@@ -181,7 +181,7 @@ def test_the_worst_moments(tmp_path, warm_processes, undisturbed, at, n, every):
     assert_same_bits(folder, reference)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_hundred_kills(tmp_path, warm_processes, undisturbed, capsys):
     dice, survived, runs = random.Random(), dict.fromkeys(RECIPES, 0), 0
     for name, spec in RECIPES.items():

@@ -13,7 +13,7 @@ from fedlab_widgets.runs.report.predictions import group_counts, last_of_groups
 
 from ..grids import slow_except
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 ADDS = {"pid-iid": "uniformly at random", "pid-sex-skew": "a fraction 0.92 of each group",
         "pid-masked": "if label and group agreed", "fedavg": "weighted by number of training samples",

@@ -363,7 +363,7 @@ def test_the_recorded_settings_give_the_executor_that_wrote_them():
     assert session.as_described(found[0], here=True) == fl.Stacked(4, "fused")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("axis", ["local.lr", "method"])
 def test_a_stored_sweep_keeps_the_defaults_of_its_version(axis, tmp_path, monkeypatch):
     trees = fl.recipe("boosted-trees").changed(task=fl.Digits(), partition=fl.IID(clients=2), rounds=1)

@@ -19,7 +19,7 @@ from fedlab_widgets.runs.store.run_list import find
 
 from ..grids import slow_except
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 BUSY = "is being written by another process or cell"
 HOLDER = """

@@ -109,7 +109,6 @@ def shown(work):
     return result, [str(each.message) for each in seen if "server.state" in str(each.message)]
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("kind", CHANGING)
 def test_one_warning_after_the_first_round(kind, cell):
     events, texts = shown(lambda: [*fl.stream(cell(CHANGING[kind]))])
@@ -130,7 +129,7 @@ def test_a_late_change_is_found_at_the_end(cell, tmp_path):
     assert len(recorded(run.events)) == 2
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_changes_between_rounds_are_the_callers(cell, tmp_path):
     e = cell(FUNCTION.format("CONFIG, LR, A = {'lr': 1}, 1, []", "CONFIG, LR, client.round == 3 and A.append(1)"))
     names = vars(sys.modules["cells"])
@@ -150,15 +149,15 @@ def test_a_name_that_another_cell_assigns_during_a_round(cell, tmp_path):
     assert run.history.train_loss.nunique() == 3 and not recorded(run.events)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("workers", [1, pytest.param(2, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("workers", [1, pytest.param(2, marks=pytest.mark.release)])
 def test_sweeps_show_it(workers, cell, tmp_path):
     e = cell(CHANGING["dict"])
     found, texts = shown(lambda: fl.sweep(e, {"rounds": [1]}, seeds=2, out=tmp_path, workers=workers))
     assert texts and all(len(recorded(fl.open_run(tmp_path / at).events)) == 1 for at in found.data.folder)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_lab_records_it(cell, tmp_path):
     lab = fl.Lab(cell(CHANGING["list"]), tmp_path, name=str(tmp_path))
     try:
@@ -169,7 +168,7 @@ def test_the_lab_records_it(cell, tmp_path):
         lab.retire()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_work_is_bounded(cell, tmp_path, monkeypatch):
     read, digest = [], state_sample._array_digest
     monkeypatch.setattr(state_sample, "_array_digest", lambda array: read.append(len(array)) or digest(array))

@@ -14,7 +14,7 @@ def quick(monkeypatch):
     return fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=2), net=fl.Logistic(), rounds=9)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_every_run_is_cut(quick, tmp_path):
     run = fl.run(quick, out=tmp_path / "run", progress=False)
     assert (run.status, len(run.history), run.experiment.rounds) == ("finished", 2, 2)

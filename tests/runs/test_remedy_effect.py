@@ -18,7 +18,7 @@ from fedlab_widgets.runs.report.remedy_effect import (
     without_remedy,
 )
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(scope="module")

@@ -13,7 +13,7 @@ from fedlab_widgets.core.user_code import user_objects
 
 from ..engine import architectures
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("error::UserWarning")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("error::UserWarning")]
 CNN = "batch norm and dropout"
 # Each run has a checkpoint after round 1 and a record up to round 2 when the process is killed.
 SCRIPT = f"""
@@ -83,7 +83,7 @@ def test_other_code_or_data_is_refused(killed, refused):
     refused(lambda: run.resume(**objects), "initial.safetensors is damaged")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_run_that_is_being_stepped_gets_its_checkpoint_at_exit(python, tmp_path):
     python("import sys, fedlab_widgets as fl; rounds = fl.steps(fl.Experiment(task='two_gaussians'), sys.argv[1]); "
            "next(rounds)", tmp_path / "run")

@@ -10,7 +10,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.engine.build_world import pick_device, world_of
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_seeds(six_rounds, same_bits, tmp_path, whole):
     run = fl.run(six_rounds, out=tmp_path / "many", seeds=3, progress=False)
     assert sorted(p.name for p in (tmp_path / "many").iterdir()) == ["seed-0", "seed-1", "seed-2"]

@@ -28,7 +28,7 @@ def test_recorded_events_come_back_equal(whole):
         assert again == event and again.fixed() == event.fixed()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @given(st.text(), st.integers(0, 10**6), st.floats(allow_nan=False, allow_infinity=False),
        st.lists(st.integers(0, 2**40), max_size=5))
 def test_any_event_survives_json(text, count, number, ids):
@@ -67,7 +67,7 @@ def test_a_torn_last_line_is_dropped_and_the_run_goes_on(facts, same_bits, half,
     assert facts(half) == facts(whole.path) and same_bits(half, whole.path)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("damage", [b"garbage", b'{"event":"RoundEnded"}', b"\xff\xfe\x00", b'{"event":"Rou', b""])
 def test_a_damaged_line_in_the_middle_is_named(facts, same_bits, half, whole, damage):
     path = half / "events.jsonl"
@@ -94,7 +94,7 @@ def flip(at):
     return damage
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("damage", [
     lambda raw: b"", lambda raw: raw[:5], lambda raw: raw[:len(raw) // 2], lambda raw: raw[:-1], lambda raw: b"x" * 500,
     flip(0), flip(0.02), flip(0.5), flip(1)],
@@ -113,7 +113,6 @@ def test_a_damaged_snapshot(facts, same_bits, half, whole, damage):
     assert facts(half) == facts(whole.path) and same_bits(half, whole.path)
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("other", [{"net.hidden": (8,)}, {"net": "logistic"}, {"partition.clients": 2},
                                    {"local.correct": ()}, {"precision": "float64"}])
 def test_the_snapshot_of_another_experiment(six_rounds, half, other):
@@ -137,7 +136,6 @@ def test_without_a_snapshot_rounds_are_computed_again_and_verified(facts, same_b
     assert facts(half) == facts(whole.path) and same_bits(half, whole.path)
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize(("event", "field"), [("RoundEnded", "bytes_up"), ("RoundEnded", "update_norm"),
                                              ("Evaluated", "metrics")])
 def test_a_tampered_record_is_a_mismatch_and_nothing_is_overwritten(half, event, field):
@@ -257,7 +255,7 @@ def own(tmp_path, six_rounds, stopped):
     return kept, experiment
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_small_rows_are_copied_and_a_fresh_process_resumes(facts, same_bits, warm_python, own, tmp_path):
     kept, experiment = own
     whole = fl.run(experiment, out=tmp_path / "whole", progress=False)
@@ -272,7 +270,7 @@ def test_small_rows_are_copied_and_a_fresh_process_resumes(facts, same_bits, war
         fl.open_run(tmp_path / "damaged").experiment  # noqa: B018
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_large_rows_are_asked_for(stopped, warm_python, own, tmp_path, monkeypatch):
     kept, experiment = own
     monkeypatch.setattr(run_folder, "LARGEST_COPY", 100)
@@ -306,7 +304,7 @@ class Halved(fl.Aggregate):
 """
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_parts_of_a_script(six_rounds, warm_python, tmp_path):
     """Their source is kept; without them a resume says so, with them it goes on."""
     spec = six_rounds.changed(**{"local.correct": (), "rounds": 3}).to_json()

@@ -65,7 +65,7 @@ def test_short_names_state_the_choice(changes, expected):
     assert run_names([DIGITS.changed(**each) for each in changes]) == expected
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("language, most", [("en", 40), ("de", 20)])
 def test_short_names_are_distinct_and_fit(language, most):
     every = [*(e for entry in featured() for e in experiments_of(entry)), *(r.experiment for r in BOOK.values())]

@@ -33,7 +33,7 @@ def run(tmp_path_factory):
     return fl.run(e, out=tmp_path_factory.mktemp("model") / "run", progress=False)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_new_people_are_predicted_alike_without_the_package(run, tmp_path):
     folder, new = run.save_model(tmp_path / "model"), people(50, 1)
     assert {p.name for p in folder.iterdir()} == {"model.pt2", "model.json", "new_rows.py", "table_reader"}
@@ -48,7 +48,7 @@ def test_new_people_are_predicted_alike_without_the_package(run, tmp_path):
         run.save_model(folder)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_thresholds_follow_the_sensitive_column_of_a_file(tmp_path, refused, monkeypatch, capsys):
     """Groups whose codes differ only as text, in a German export; the column is withheld from the features."""
     draw = np.random.default_rng(0)
@@ -76,7 +76,7 @@ def test_thresholds_follow_the_sensitive_column_of_a_file(tmp_path, refused, mon
     assert found.prediction.tolist() == predicted.tolist() and found.id.tolist() == frame.id.tolist()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_cnn_has_a_graph(tmp_path):
     run = fl.run(fl.Experiment(task="digits", partition=fl.IID(clients=3), net="cnn", rounds=1, local=fl.SGD(steps=1)),
                  out=tmp_path / "run", progress=False)

@@ -17,7 +17,7 @@ from fedlab_widgets.core.errors import BadInput
 from fedlab_widgets.core.text import without_folders
 from fedlab_widgets.widgets.share import page
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 QUICK = fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), partition=fl.IID(clients=4), rounds=2)
 
@@ -203,7 +203,7 @@ def test_runs_of_the_first_release_save(tmp_path, name):
         assert (full(found)[0]["n"], found["runs"][0]["status"]) == (len(run.rows), run.status)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_dozen_default_runs_stay_under_3_mb(train, tmp_path):
     path = train(fl.Experiment(), seeds=12, workers=1).save_page(tmp_path / "a.html")
     assert sum("fl-vector" in message for message in content(path)["messages"]) == 12   # once for all criteria

@@ -14,7 +14,7 @@ from fedlab_widgets.disparity.slices import SampleErrors, discover
 from fedlab_widgets.readers import shipped as readers
 from fedlab_widgets.readers.tables.original_columns import original_columns
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 UNTUNED = (101, 102, 103)
 
 
@@ -111,7 +111,7 @@ def test_shared_samples_count_once_and_the_test_set_needs_one_model(run):
         shared.slices(on="train")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_slice_of_three_percent_with_random_labels_is_first_on_adult(run):
     data = fl.Adult(withhold=False).load()
     frame = original_columns(data, data.x, torch.arange(len(data.y)))
@@ -131,7 +131,7 @@ def test_a_slice_of_three_percent_with_random_labels_is_first_on_adult(run):
     assert min(overlaps) > 0.5
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_false_findings_on_adult_with_shuffled_errors(run):
     wrong = []
     for seed in UNTUNED:

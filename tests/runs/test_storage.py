@@ -19,7 +19,7 @@ from fedlab_widgets.core.errors import DiskProblem
 from fedlab_widgets.core.user_code.client_state import BytesTable, decode, encode
 from fedlab_widgets.runs.store.run_folder import DATA, INITIAL, SNAPSHOT, RunFolder
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 X = np.random.default_rng(0).normal(size=(120, 4)).astype("float32")
 
@@ -143,7 +143,7 @@ print(peak() - before, branch.state(7)["values"].mean().item())
 """
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.skipif(sys.platform != "linux", reason="/proc is Linux")
 def test_240_mb_of_state_are_never_in_memory(python, tmp_path, monkeypatch):
     monkeypatch.setenv("MALLOC_MMAP_THRESHOLD_", "1000000")   # otherwise glibc keeps a varying amount of freed memory

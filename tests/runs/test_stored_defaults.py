@@ -19,7 +19,7 @@ from fedlab_widgets.widgets.lab import earlier_session
 from .test_older_versions import SAME_PYDANTIC, lines, runs_in
 from .test_stored_edits import stored_spec
 
-pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.long]
+pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.slow]
 
 FOLDER = Path(__file__).parent / "written_during_0_8"
 ARCHIVES = {path.name.removesuffix(".tar.xz"): path for path in sorted(FOLDER.glob("*/*.tar.xz"))}

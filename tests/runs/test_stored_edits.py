@@ -13,7 +13,7 @@ from fedlab_widgets.core.spec.part import _CATALOGUE
 
 from .test_older_versions import SAME_PYDANTIC, assert_like_the_undisturbed, lines, runs_in
 
-pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.long]
+pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.slow]
 
 FOLDER = Path(__file__).parent / "written_during_0_7"
 ARCHIVES = {path.name.removesuffix(".tar.xz"): path for path in sorted(FOLDER.glob("*/*.tar.xz"))}

@@ -90,7 +90,7 @@ def test_without_groups_clients_are_compared():
     assert "95.0% (n = 200" in found.text
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(("clients", "samples", "rate"), [(50, 7, 0.8), (50, 7, 0.95), (10, 36, 0.9), (2, 100, 0.8)])
 def test_iid_clients_are_said_to_differ_at_most_at_the_stated_rate(clients, samples, rate):
     rng, runs, findings = np.random.default_rng(7), 400, 0
@@ -100,7 +100,7 @@ def test_iid_clients_are_said_to_differ_at_most_at_the_stated_rate(clients, samp
     assert findings <= 0.05 * runs
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_client_that_is_truly_worse_is_found_among_fifty():
     rng = np.random.default_rng(7)
     found = [by_client(*((k, 12) for k in (*rng.binomial(12, 0.8, 49), rng.binomial(12, 0.2)))) for _ in range(200)]

@@ -9,7 +9,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.runs import trackers
 
 os.environ |= {"MLFLOW_DISABLE_TELEMETRY": "true", "DO_NOT_TRACK": "true"}
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 E = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), net=fl.Logistic(), rounds=4,
                   evaluate=fl.Evaluation(every=2))
 
@@ -121,7 +121,7 @@ def selectable(store, tmp_path, monkeypatch):
     return mlflow, experiments
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_mlflow_prefers_the_named_experiment_then_the_parents_then_the_selected(tmp_path, selectable, monkeypatch):
     mlflow, experiments = selectable
 

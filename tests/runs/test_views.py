@@ -8,7 +8,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.spec.part import _CATALOGUE
 from fedlab_widgets.core.types import View
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 pytest.importorskip("plotly")
 NAMES = ("client 0", "client 1", "client 2")

@@ -18,7 +18,7 @@ from fedlab_widgets.runs.store import folder_lock, run_folder
 from fedlab_widgets.runs.store.folder_lock import new_folder
 from fedlab_widgets.runs.store.run_list import find
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 X = np.random.default_rng(0).normal(size=(40, 3)).astype("float32")
 

@@ -22,7 +22,7 @@ from fedlab_widgets.sites.serve import serving
 from fedlab_widgets.sites.site import Invitation, Site, write
 from fedlab_widgets.sites.study import _write_study
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture

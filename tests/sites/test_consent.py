@@ -17,7 +17,7 @@ from fedlab_widgets.sites.messages import experiment_id
 from ..grids import slow_except
 from .test_worker import ask, small
 
-pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.long]
+pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.slow]
 # Several tests use full batches, whose epsilon has a formula and is quick.
 LOCAL = fl.Reweigh(scope="local")
 ODDS = fl.FairThresholds(gap="odds")

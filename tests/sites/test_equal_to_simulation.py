@@ -32,8 +32,7 @@ OTHERS = [*({"method": getattr(fl, name)()} for name in METHODS),
           {"local.correct": fl.ControlVariate(weighted=True)}]
 
 
-@pytest.mark.cases(1)
-@pytest.mark.parametrize("changes", [*PROTOCOLS, *(pytest.param(case, marks=pytest.mark.slow) for case in OTHERS)],
+@pytest.mark.parametrize("changes", [*PROTOCOLS, *(pytest.param(case, marks=pytest.mark.release) for case in OTHERS)],
                          ids=lambda changes: f"{changes!s:.60}")
 def test_a_run_equals_the_simulation(changes, direct, equals_simulation):
     sites = direct()
@@ -45,7 +44,7 @@ def test_a_run_equals_the_simulation(changes, direct, equals_simulation):
     torch.testing.assert_close(load_file(own), dict(simulated.model("va").state_dict()))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_cases_cover_the_list(direct):
     e = fl.Experiment(task=direct().task)
     used = {(part.slot, part.name) for changes in PROTOCOLS + OTHERS for part in parts_in(e.changed(**changes))}
@@ -53,7 +52,7 @@ def test_the_cases_cover_the_list(direct):
     assert {(slot, name) for slot, names in ALLOWED.items() for name in names} - used == elsewhere
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize(("method", "trips"), [("scaffold", 3), ("fairfed", 5)])
 def test_a_round_is_one_trip_and_a_fairness_query_another(method, trips, direct):
     sites = direct()

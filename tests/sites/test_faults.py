@@ -15,7 +15,7 @@ from fedlab_widgets.sites.messages import experiment_id, pack
 
 from ..grids import each_value, slow_except
 
-pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.long]
+pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.slow]
 
 
 @pytest.fixture(autouse=True)

@@ -19,7 +19,7 @@ from .conftest import Direct
 from .test_consent import constant_noise
 from .test_worker import ask, small, update, zeros
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
 PUBLIC = {"moments", "far", "noisy", "validation"}
 UNITS = {"sample": None, "person": "patient"}
 

@@ -25,7 +25,7 @@ from fedlab_widgets.sites.programs import Program, RelaySocket, as_user, flower,
 from fedlab_widgets.sites.serve import isolation
 from fedlab_widgets.sites.site import Site
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore"),
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore"),
               pytest.mark.skipif("FEDLAB_FLOWER" not in os.environ, reason="FEDLAB_FLOWER is not set")]
 
 
@@ -126,7 +126,7 @@ def test_a_stored_study_trains_across_a_lost_message_and_a_lost_relay(stored_pil
     assert [*Path("hungarian").glob("exports/*/model.pt2")]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_three_hospitals_with_a_killed_site_and_a_restarted_server(files, schema, tmp_path, monkeypatch, serve,
                                                                   equals_simulation, refused):
     def kill_and_restart(result):
@@ -160,7 +160,7 @@ def test_three_hospitals_with_a_killed_site_and_a_restarted_server(files, schema
     assert len(own) >= 4 and not alive(own)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_rehearsal_ends_with_its_process(files, schema, tmp_path):
     code = (f"import fedlab_widgets as fl; study = fl.Sites.local({{'va': {str(files['va'])!r}}}, fl.{schema!r}, 'a')\n"
             "print(study.task.clients, flush=True); input()")

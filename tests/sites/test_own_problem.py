@@ -16,7 +16,7 @@ from fedlab_widgets.sites.messages import experiment_id, unpack
 from ..grids import slow_except
 from .test_worker import ask, small, update, zeros
 
-pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.long]
+pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.slow]
 SCHEMAS = {
     "counts": {"metrics": ["recall", "precision", "f1", "balanced_accuracy"], "positive": "no"},
     "auc": {"metrics": ["auc", "recall"]},

@@ -33,7 +33,6 @@ def test_the_form_of_a_file_does_not_matter(write, files, schema, tmp_path):
     assert other.summary() == plain.summary() and (other.features(()) == plain.features(())).all()
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize(("damage", "words"), [
     (lambda t: t.drop(columns="chol"), ["'chol'"]), (lambda t: t.drop(columns="disease"), ["'disease'"]),
     (lambda t: t.replace({"cp": {2: 7}}), ["'cp'", "'7'"]), (lambda t: t.assign(age="old"), ["'age'", "'old'"]),
@@ -45,7 +44,7 @@ def test_a_file_that_does_not_fit_names_the_column(damage, words, files, direct,
     assert not (tmp_path / "va").exists()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_few_values_are_not_summarised_and_a_changed_file_must_join_again(files, direct, tmp_path, refused):
     table = pd.read_csv(files["va"])
     table.assign(chol=table.chol[:5]).to_csv("va.csv", index=False)
@@ -66,7 +65,6 @@ def test_removing_a_row_keeps_the_split_and_equal_rows_are_spread(files, schema,
     assert min(table.summary()["test_counts"]) > 80
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize(("change", "word"), [
     ({"labels": ["a"]}, "labels"), ({"labels": [1, 1.0]}, "labels"), ({"numbers": []}, "numbers"),
     ({"numbers": ["y"]}, "'y'"), ({"numbers": {"x": (0, 0)}}, "column 'x'"), ({"categories": ["c"]}, "column 'c'"),

@@ -19,7 +19,7 @@ from fedlab_widgets.widgets.form.main_choices import MainChoices
 
 from .test_worker import ask, small
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
 MODEL = """
 from torch import nn
 

@@ -14,7 +14,7 @@ from fedlab_widgets.sites.site import Invitation, Site, Study, read, write
 
 from .conftest import Direct
 
-pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.long]
+pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.slow]
 
 
 class Stored(Direct):

@@ -56,7 +56,7 @@ def test_only_listed_parts_in_json_and_safetensors_are_accepted(direct):
     assert len(update(ask(sites, e))) == 22
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_nothing_leaves_without_approval_and_an_approval_runs_out(direct, monkeypatch, capsys):
     def decide(answer, *words):
         monkeypatch.setattr("typer.confirm", lambda text, _: print(text) or answer)
@@ -77,7 +77,7 @@ def test_nothing_leaves_without_approval_and_an_approval_runs_out(direct, monkey
     assert ask(sites, e, run="one more") == pending
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("method", ["fedavg", "fedproto", "fairfed", "qfedavg", "fedfb", "ifca", "ditto", "heterofl"])
 def test_the_operator_saw_every_message_of_a_run(method, direct):
     sites = direct(approve_all=False).approve()
@@ -103,7 +103,7 @@ def test_secret_numbers_have_the_right_distribution():
     assert kstest(secret.bits(torch.zeros(1), 200_000)[0] / 2**32, "uniform").pvalue > 1e-8
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_dp_sgd_has_noise_and_batches_that_the_seed_does_not_give(direct):
     sites = direct()
     private = fl.PrivateSGD(steps=1, batch=128, noise_multiplier=3, clip=2)
@@ -117,7 +117,7 @@ def test_dp_sgd_has_noise_and_batches_that_the_seed_does_not_give(direct):
     assert ask(sites, sampled)[0] == {"epsilon": math.inf}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_dp_sgd_clips_as_in_the_simulation_also_for_weights_that_overflow(direct, files, schema):
     sites = direct()
     e = small(sites, local=fl.PrivateSGD(steps=1, batch=1000, noise_multiplier=0, clip=0.5))
@@ -127,7 +127,7 @@ def test_dp_sgd_clips_as_in_the_simulation_also_for_weights_that_overflow(direct
     assert update(ask(sites, e, zeros(e).index_fill(0, torch.tensor(0), 3e38))).norm() <= 0.1 * 0.5
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_ledger_adds_up_runs_and_enforces_the_budget(direct, declared, refused):
     def run(**changes):
         return fl.run(small(sites, **changes), executor=sites.executor(), progress=False)
@@ -149,7 +149,7 @@ def test_the_ledger_adds_up_runs_and_enforces_the_budget(direct, declared, refus
     assert max(site.ledger.epsilon() for site in sites.sites.values()) == total
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("epsilon", [0.5, 3, 8])
 def test_a_run_may_use_the_whole_budget(epsilon, direct, declared):
     sites = direct(schema=declared, epsilon=epsilon)

@@ -1,4 +1,4 @@
-"""A round of each benchmark work beside the raw loop, in one process: `pytest tests/speed -m slow -n 0 -s`.
+"""A round of each benchmark work beside the raw loop, in one process: `pytest tests/speed -m release -n 0 -s`.
 
 Timings are printed beside those of baseline.json (a shared machine) and judged by people: a busy machine
 may halve a ratio. What can fail here is that both sides no longer do the same work.
@@ -16,7 +16,7 @@ from fedlab_widgets.cli.bench.extras import extras
 from fedlab_widgets.engine.execution.executors import Stacked
 
 BASELINE = json.loads(Path(__file__).with_name("baseline.json").read_text(encoding="utf-8"))
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 REPEATS = {"W2": 2}
 
 

@@ -54,9 +54,8 @@ def test_the_bound_stays_below_the_true_epsilon_and_the_estimate_near_it(noise):
     assert np.mean([each.estimate() for each in found]) == pytest.approx(true, rel=0.05)
 
 
-@pytest.mark.long
-@pytest.mark.cases("all")
-@pytest.mark.parametrize("seeds", [1, pytest.param(10, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("seeds", [1, pytest.param(10, marks=pytest.mark.release)])
 @pytest.mark.parametrize("kind", ["central", "gaussian", "laplace", "sample", "person"])
 def test_a_quarter_of_the_noise_is_caught_and_all_of_it_passes(private, kind, seeds):
     for factor, verdict in ((1, "consistent"), (0.25, "contradicted")):
@@ -66,7 +65,7 @@ def test_a_quarter_of_the_noise_is_caught_and_all_of_it_passes(private, kind, se
             assert found.epsilon_lower <= found.epsilon_estimate
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_an_audit_knows_when_it_is_too_weak(private):
     assert fl.audit_privacy(private.changed(**weakened("central", 0))).verdict == "contradicted"
     for change in (weakened("central", 0.7), {"privatise.epsilon": 30}):
@@ -87,7 +86,7 @@ def test_only_experiments_are_audited(refused):
     refused(lambda: fl.audit_privacy("dp-fedavg"), "experiment = 'dp-fedavg'", "fl.recipe")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("name", PRIVATE)
 def test_no_private_recipe_tells_more_than_it_reports(name):
     """-s prints the table."""
@@ -102,7 +101,7 @@ def test_no_private_recipe_tells_more_than_it_reports(name):
         assert kept.epsilon_lower <= kept.epsilon and off.epsilon_lower > 1
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_reported_epsilon_comes_with_its_caveats(private):
     frame = pd.DataFrame(np.random.default_rng(0).normal(size=(1000, 3))).assign(y=np.arange(1000) % 2)
     own = private.changed(task=fl.from_frame(frame, "y"), net=fl.MLP(), **{"partition.clients": 200})
@@ -110,7 +109,7 @@ def test_the_reported_epsilon_comes_with_its_caveats(private):
     assert guarantee.caveats and guarantee.qualification in str(found)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_noise_that_skips_coordinates_or_repeats_is_caught(private):
     class Half(fl.Gaussian):
         def noise(self, total, ledger, sensitivity, key, mine):
@@ -127,7 +126,7 @@ def test_noise_that_skips_coordinates_or_repeats_is_caught(private):
         assert fl.audit_privacy(e.changed(privatise=mechanism(epsilon=3))).verdict == "contradicted"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_few_coordinates_without_noise_are_not_consistent():
     class WithoutBias(fl.Gaussian):
         def noise(self, total, *arguments):

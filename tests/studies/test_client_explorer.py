@@ -10,7 +10,7 @@ from fedlab_widgets import cli
 from fedlab_widgets.widgets.form.partition_preview import Preview
 from fedlab_widgets.widgets.lab.client_table import ClientTable
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 TURNED = fl.Experiment(task=fl.Digits(), partition=fl.Rotated(turns=2, of=fl.IID(clients=6)), net=fl.Logistic(),
                        local=fl.SGD(lr=0.2), rounds=1)
@@ -91,7 +91,7 @@ def test_the_panel_answers_and_follows_the_form(explorer):
     assert after(op="alike") == {}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.filterwarnings("ignore:local.clusters")
 @pytest.mark.parametrize("seed", [3, 4, 5])
 def test_turned_digits(seed, tmp_path):
@@ -110,7 +110,7 @@ def test_turned_digits(seed, tmp_path):
     assert right >= 0.95
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", [3, 4, 5])
 def test_five_thousand_clients(seed):
     from fedlab_widgets.widgets.lab.who_is_alike import content

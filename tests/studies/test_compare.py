@@ -13,7 +13,7 @@ from fedlab_widgets.studies.sweep_methods import changed
 from fedlab_widgets.widgets.runs.comparison import comparison
 from fedlab_widgets.widgets.runs.runs_table import RunsTable
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 GAP = "parity_gap(b - a)"
 DP = {"privatise": fl.Gaussian(noise_multiplier=2.0), "aggregate": fl.Mean(weights="uniform", denominator="expected")}

@@ -50,7 +50,7 @@ def test_exact_values_are_the_mean_over_all_orders(players):
     assert phi == pytest.approx(by_orders(players, values), abs=1e-12) and not half.any()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_sampled_values_are_unbiased_add_up_and_are_covered():
     players = tuple(range(7))
     values = random_game(players, 1)
@@ -62,7 +62,7 @@ def test_sampled_values_are_unbiased_add_up_and_are_covered():
     assert coalitions(players, 8, 0)[:len(coalitions(players, 5, 0))] == coalitions(players, 5, 0)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_coalition_is_fedavg_on_the_data_that_its_clients_always_have():
     x = torch.randn(60, 4, generator=torch.Generator().manual_seed(0))
     y, owner, model = (x[:, 0] > 0).long(), torch.arange(60) // 25, nn.Linear(4, 2)
@@ -78,7 +78,7 @@ def test_a_coalition_is_fedavg_on_the_data_that_its_clients_always_have():
     assert found.table.leave_one_out[1] == found.coalitions[0, 2] - found.coalitions[0, 1, 2]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_malicious_client_is_the_same_in_every_coalition_and_ranks_last(trained):
     run = fl.run(SMALL.changed(attack=fl.LabelFlip(liars=0.34)), progress=False)
     found, (bad,) = contributions(run), run.clients.index[run.clients.liar]
@@ -87,7 +87,7 @@ def test_the_malicious_client_is_the_same_in_every_coalition_and_ranks_last(trai
     assert "Exact Shapley values from 7" in str(found) and "No ε" in found._repr_html_()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_stopping_keeps_what_is_done_and_the_same_call_continues(trained, tmp_path):
     stopped = contributions(SMALL, stop=lambda: len(trained) > 5)
     assert not stopped.complete and "Stopped after 5 of 7" in str(stopped)
@@ -114,7 +114,7 @@ def test_an_interrupt_says_how_to_continue():
         contributions(SMALL, stop=stop)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [
     {"personalise": fl.FineTune()}, {"distribute": fl.KeepLayers()}, {"evaluate.patience": 1},
     {"schedule": fl.Lockstep(clients=(0, 2), sampler=fl.Fixed(m=1))},
@@ -127,14 +127,14 @@ def test_values_add_up_to_the_gain_of_the_whole_run(changes):
     assert found.table.index.tolist() == [*e.schedule.eligible(3)]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_methods_own_headline_is_used_only_on_request():
     e = SMALL.changed(local=fl.PaidLabels(steps=2), rounds=1)
     assert contributions(e, "leave-one-out").metric.column == "accuracy"
     assert contributions(e, "leave-one-out", metric="server_utility").metric.higher_is_better
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_diverged_coalition_counts_as_the_initial_model():
     def fragile(updates, weights):
         return updates.mean(0) if len(updates) > 1 else torch.full_like(updates[0], 3e38)
@@ -159,7 +159,7 @@ def test_bad_input_is_refused_before_any_training(trained, changes, arguments, w
     assert not trained
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("clients, per_size", [(5, 5), (8, 10)])
 def test_on_digits_with_a_label_flipping_client(clients, per_size):
     players, covered = tuple(range(clients)), []

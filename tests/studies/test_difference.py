@@ -91,7 +91,7 @@ def test_a_run_equals_itself(plain):
     assert set(fl.difference(plain, fl.open_run(plain.path)).verdicts.values()) == {"equal"}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_harmless_change_rarely_gets_a_verdict_and_a_real_one_always(train):
     false, true = [], []
     for seed in range(20):
@@ -184,7 +184,7 @@ def test_clients_are_compared_only_if_they_are_the_same(plain, train):
         assert len(Pair(Record.of(plain), Record.of(other)).client_effects()) == 4 * same
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize(("clients", "is_clear"), [(200, False), (5, True)])
 def test_a_sample_or_two_give_a_client_no_verdict(tmp_path, clients, is_clear):
     setting = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=clients), rounds=12)

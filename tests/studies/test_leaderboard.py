@@ -48,7 +48,6 @@ def small(monkeypatch, tmp_path):
     monkeypatch.setitem(SETTINGS, "concept-shift", SETTINGS["concept-shift"].changed(rounds=2))
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("problem", CHALLENGES)
 def test_the_stored_rows_have_the_current_settings(problem):
     results = stored_results()
@@ -58,7 +57,7 @@ def test_the_stored_rows_have_the_current_settings(problem):
         assert row.seeds == 10 and bool(row.marks) == name.startswith("Pooled data")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("case", slow_except([(problem, name) for problem in CHALLENGES for name in baselines(problem)],
                                              [("attacks", "Multi-Krum"), ("bytes", "Top 1%"), ("skew", "FedDyn"),
                                               ("fairness", "Reweighing")]), ids=" ".join)
@@ -128,7 +127,7 @@ def test_failed_rows_neither_tie_nor_unsettle_the_frontier():
     assert table.tied_with.tolist() == [()] * 3 and table.frontier.tolist() == ["yes", "", ""]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_an_aggregator_that_returns_nan_fails_alone(small):
     def undefined(updates, weights):
         return updates.mean(0) / 0
@@ -138,7 +137,6 @@ def test_an_aggregator_that_returns_nan_fails_alone(small):
     assert None not in board.rows["sound"].values["accuracy"] and board.table().method.iloc[-1] == "broken"
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("method, tuned, leaves", [
     (fl.FedAvg(), {"local.lr": 0.3, "server.lr": 2}, False), (fl.FedProx(), {"method.mu": 1}, False),
     (fl.FineTune(), {}, False), (fl.FineTune(epochs=5), {}, True), (fl.FedRep(head_epochs=3), {}, True),
@@ -161,7 +159,7 @@ class Longer(fl.Method):
         return self.sgd(model, loader, lambda x, y: client.loss(model, x, y), epochs=3)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("problem, method, tune, leaves", [
     ("skew", Longer(), {}, True), ("skew", fl.Adam(), {}, True), ("bytes", fl.TopK(), {"local.steps": [25]}, True),
     ("bytes", fl.Centralised(), {}, True), ("attacks", "fedsgd", {}, True), ("bytes", one_step, {}, True),
@@ -189,7 +187,7 @@ def test_only_the_last_rounds_are_scored_or_the_model_after_post_processing(base
     assert fl.FairThresholds().post_processes and not fl.Reweigh().post_processes
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_personalisation_has_two_settings_and_skips_the_test_set(small):
     board = fl.leaderboard("personalisation", {"mine": fl.FedPer()}, seeds=2, workers=1)
     values = board.rows["mine"].values
@@ -202,7 +200,7 @@ def test_personalisation_has_two_settings_and_skips_the_test_set(small):
     assert fl.leaderboard("personalisation", {"mine": fl.FedPer()}, seeds=2, workers=1).rows == board.rows
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_runs_of_another_edition_of_the_setting_are_left_alone(small, monkeypatch):
     fl.sweep(SETTINGS["skew"].changed(seed=1), {"method": {"mine": fl.FedAvg()}}, 1, "runs/leaderboard/skew/mine",
              tune={"local.lr": [0.3]}, tune_seeds=1)
@@ -244,7 +242,7 @@ def test_a_name_stays_text():
     assert "<i>" not in board._repr_html_() and r"R\&D\_1" in board.to_latex()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_users_method_is_tuned_ranked_and_not_trained_twice(small):
     trained = []
 
@@ -270,7 +268,7 @@ def test_a_users_method_is_tuned_ranked_and_not_trained_twice(small):
     assert more[:-1] == board.rows["Shrunk"].values["accuracy"] and len(trained) == rounds + 2
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_an_interrupted_call_resumes(small, monkeypatch):
     def interrupted(*args, **how):
         if len(begun) == 3:   # both trials and the first seed
@@ -288,7 +286,7 @@ def test_an_interrupted_call_resumes(small, monkeypatch):
     assert {path: path.stat().st_mtime_ns for path in finished} == finished
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_function_counts_with_its_worst_attack_and_a_codec_with_its_bytes(small):
     def middle(updates, weights):
         return updates.median(0).values
@@ -308,7 +306,7 @@ def test_a_function_counts_with_its_worst_attack_and_a_codec_with_its_bytes(smal
     assert megabytes["all"] == pytest.approx(2 * megabytes["Float16 (yours)"], rel=1e-3)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("problem, method, how", [
     ("drift", None, {}), ("skew", fl.Ditto(), {}), ("skew", fl.Reweigh(), {}), ("skew", fl.Gaussian(), {}),
     ("privacy", fl.Median(), {}), ("attacks", fl.Bulyan(f=4), {}), ("skew", 3, {}),

@@ -9,7 +9,7 @@ from fedlab_widgets.contracts.toy import plan_of
 from fedlab_widgets.engine.build_world import rows_of
 from fedlab_widgets.studies.membership import _numbers, _ratio, _run
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 QUICK = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), rounds=10, local=fl.SGD(epochs=5, lr=0.3))
 

@@ -12,7 +12,7 @@ from fedlab_widgets.studies.group_costs import Change, payers
 from fedlab_widgets.studies.privacy_tradeoff import PrivacyTradeoff
 from fedlab_widgets.studies.tradeoff_design import CLIPPING, NO_PRIVACY, WITH, WITHOUT, Design
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 
 def small(groups=("<a>", "b"), **changes):

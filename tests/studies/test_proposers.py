@@ -64,7 +64,7 @@ def test_a_model_without_a_usable_answer_is_random_search(log, says):
         fl.tune(START, 600, proposer=URL, space=SPACE)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_local_model_proposes_only_untried_settings(log, tmp_path):
     pytest.importorskip("transformers")
     tiny_model(tmp_path / "model", positions=1024)   # untrained, so on its own it would never write JSON
@@ -73,7 +73,7 @@ def test_a_local_model_proposes_only_untried_settings(log, tmp_path):
     assert found.rejected == () and len({tuple(settings.values()) for settings in log[1:]}) == 6
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("sign", [1, -1])
 def test_tpe_moves_towards_better_scores(log, sign, monkeypatch):
     pytest.importorskip("optuna")
@@ -89,7 +89,7 @@ def test_the_default_space_has_depths_and_is_exhausted_once(log):
     assert sorted(s["net.hidden"] for s in log) == [(32,), (32, 32), (64,), (64, 64), (128,), (128, 128)]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_users_architecture_scores_as_in_a_run_and_a_broken_one_fails_alone(tmp_path):
     nets = {"own": nn.Sequential(nn.Linear(2, 8), nn.BatchNorm1d(8), nn.Linear(8, 2)), "broken": nn.Linear(5, 2)}
     found = fl.tune(START, 600, proposer="random", space={"net": nets}, tune_seeds=1)

@@ -11,7 +11,7 @@ from fedlab_widgets.experiments.published import ROUNDS, SETTINGS, TARGET, Contr
 from fedlab_widgets.experiments.published_titles import TITLES
 from fedlab_widgets.studies.reproduce import Outcome
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 UNTESTED = "consistent, but does not test the method"
 UNFINISHED = "consistent, but the control has not finished"
@@ -33,7 +33,7 @@ def tiny(monkeypatch):
     return shorten(monkeypatch, published=10.0)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_cheapest_setting_is_reproduced(tmp_path, capsys):
     assert _status(["reproduce", "niid-bench-cube", "--seeds", "1", "--out", str(tmp_path)]) == 0
     printed = capsys.readouterr()

@@ -26,7 +26,7 @@ def found(tmp_path_factory):
                  read=lambda run: {"rows sent": float(run.history.trips.iloc[-1])})
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_every_combination_with_every_seed_is_a_run_of_its_own(found):
     assert found.data[["attack", "aggregate", "seed"]].values.tolist() == [
         [a, b, s] for a in ("none", "sign flip") for b in ("mean", "median") for s in (0, 1)]
@@ -297,7 +297,7 @@ def test_a_sweep_from_before_name_independent_splits_keeps_its_split(tmp_path):
     assert task.stratified and [(each.split, each.stratified) for each in tasks] == [("", False)] * 2
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_summary_still_exports_itself_and_names_the_best_rows(tmp_path):
     base = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=2), rounds=1)
     found = fl.sweep(base, {"local.lr": [1e-4, 0.3], "local.batch": [32, 64]}, seeds=1, out=tmp_path, progress=False)

@@ -6,7 +6,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.studies.sweep_grid import Grid
 
 SETTING = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=2), rounds=1)
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 
 def test_a_sweep_without_axes_has_one_row_over_its_seeds(tmp_path):

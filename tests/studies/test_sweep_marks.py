@@ -12,7 +12,7 @@ from fedlab_widgets.studies.sweep_marks import shared_setting
 BASE = fl.Experiment(task=fl.Digits(), net=fl.MLP(hidden=(8,)), partition=fl.IID(clients=6), rounds=1,
                      local=fl.SGD(lr=0.3, batch=128), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
 PRIVATE = BASE.changed(local=fl.PrivateSGD(lr=0.3, batch=128, noise_multiplier=1.0))
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 
 
 class Empty(fl.Method):

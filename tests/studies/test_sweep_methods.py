@@ -83,7 +83,7 @@ def test_the_users_model_stays_and_a_methods_wrapper_goes():
     assert changed(e, {"method": "fedavg"}).net == changed(e, {"method": "gossip"}).net == fl.Logistic()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_stored_sweep_keeps_its_runs(tmp_path, monkeypatch):
     e = BASE.changed(aggregate=fl.Median())
     stored = {"FedAvg": e, "FedPer": e.changed(name="fedper", distribute=fl.KeepLayers(layers=("3.*",)),
@@ -118,7 +118,6 @@ def test_personalised_methods_are_ranked_on_the_clients_own_data(personalised):
     assert shown == {f"{personalised.data.accuracy[0]:.1%}", f"Personalised {own[1]:.1%}"}
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("methods, changes, metric", [
     (["fedavg", "centralised"], {}, "accuracy"), (["fedavg", "local-only"], {}, "mean_client"),
     (["ditto"], {"attack": fl.Backdoor()}, "mean_client"), (["ditto"], {"evaluate.validation": 0}, "accuracy")])

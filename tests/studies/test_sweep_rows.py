@@ -11,7 +11,7 @@ from fedlab_widgets.experiments.methods.recipes import is_method
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.studies.sweep import Grid
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 BASE = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.Dirichlet(clients=3, alpha=0.5), rounds=2,
                      local=fl.SGD(lr=0.3, epochs=2, batch=128), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
@@ -193,7 +193,7 @@ def test_an_interrupted_row_resumes(tmp_path):
     assert swept([Shrink], tmp_path / "cut").data[["loss", "folder"]].equals(whole.data[["loss", "folder"]])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_workers_give_the_same_results_and_runs_open_without_the_code(tmp_path, warm_python):
     methods, tune = ["fedprox", Shrink, smoothed], {"local.lr": [0.01, 0.3, 100]}
     with warnings.catch_warnings(record=True, action="always") as seen:

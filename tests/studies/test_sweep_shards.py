@@ -21,7 +21,7 @@ BASE = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clien
                      local=fl.SGD(batch=512), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
 AXES, TUNE = {"method": [fl.FedAvg(), fl.FedProx()]}, {"tune": {"local.lr": [0.01, 1]}, "tune_seeds": 1}
 OLD, SCALE = Path(__file__).parents[1] / "runs", {"by": 1}
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore:the best value", "ignore:Incomplete")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:the best value", "ignore:Incomplete")]
 
 
 def sweep(out, **changes):
@@ -46,7 +46,7 @@ def whole(tmp_path_factory):
 @pytest.mark.parametrize("count, more", [
     (5, {}), (2, TUNE), (2, {"experiment": BASE.changed(net=fl.MLP()), "tune": {"net.hidden": [(2,), (4, 4)]},
                              "tune_seeds": 1, "axes": {"method": ["fedsgd"]}}),
-    pytest.param(2, TUNE | {"workers": 2}, marks=pytest.mark.slow)])
+    pytest.param(2, TUNE | {"workers": 2}, marks=pytest.mark.release)])
 @pytest.mark.filterwarnings("ignore:.*is marked")
 def test_shards_one_after_another_equal_the_sweep(tmp_path, count, more):
     for index in reversed(range(count)):
@@ -62,7 +62,7 @@ def job(*words):
     return subprocess.Popen([sys.executable, Path(__file__).with_name("shard_script.py"), *map(str, words)])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_concurrent_and_killed_processes_and_a_reader_without_their_classes(tmp_path):
     assert job(tmp_path / "whole", 0, 0).wait() == 0
     for write in ("sweep.json", "seed-1000", "snapshot.safetensors", "results-*", "Only*/*/seed-0/snapshot.*"):

@@ -32,7 +32,7 @@ def tuned(out, methods=("fedavg",), rates=RATES, base=BASE, tune_seeds=1, **more
                     tune_seeds=tune_seeds)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_each_method_and_setting_gets_the_best_candidate_of_an_independent_search(tmp_path):
     found = fl.sweep(BASE, {"method": ["fedavg", "ditto"], "partition.alpha": [0.1, 10]}, seeds=2, progress=False,
                      out=tmp_path / "sweep", tune={"local.lr": RATES})
@@ -51,7 +51,7 @@ def test_each_method_and_setting_gets_the_best_candidate_of_an_independent_searc
     assert NOT_COVERED not in found.notes and f"{100 * chosen.validation_std.max():.1f}%" in found.summary().caption
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_test_set_has_no_say(tmp_path):
     x = np.random.default_rng(0).normal(size=(300, 2)).astype("float32")
     y = (x[:, 0] > 0).astype(int)
@@ -70,7 +70,7 @@ def test_lower_is_better_for_an_error(tmp_path):
     assert found.data["local.lr"][0] == 0.3 and found.trials.validation.idxmin() == 1
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_edge_is_reported_and_a_wider_grid_reuses_the_trials(tmp_path):
     with pytest.warns(match="edge"):
         narrow = tuned(tmp_path, rates=[0.001, 0.01])
@@ -82,7 +82,7 @@ def test_the_edge_is_reported_and_a_wider_grid_reuses_the_trials(tmp_path):
     assert written == {path: path.stat().st_mtime_ns for path in written}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_candidates_may_diverge_or_raise(tmp_path):
     base = BASE.changed(**{"local.weight_decay": 10.0, "local.batch": 8})
     found = tuned(tmp_path / "some", ["fedavg", Fragile], [0.01, 100], base)
@@ -98,7 +98,7 @@ class Unlucky(fl.Method):
             raise ValueError("diverged")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
 def test_one_seed_that_fails_rules_a_candidate_out(tmp_path):
     found = tuned(tmp_path, [Unlucky], [0.001, 1], BASE.changed(rounds=1), tune_seeds=2)
@@ -125,7 +125,7 @@ def excluding_a_client(flipped, kind):
         rounds=1, **changes)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:test has labels")
 @pytest.mark.parametrize("kind", slow_except(["classes", "many classes", "regression", "personalised", "few evaluated"],
                                              ["classes", "regression"]))
@@ -142,7 +142,7 @@ def test_a_client_that_takes_no_part_has_no_say(tmp_path, kind):
     assert scores(0) == scores(None) != scores(1)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_search_of_an_earlier_version_continues_as_it_began_unless_seeds_are_given(tmp_path):
     tuned(tmp_path, rates=[0.1, 1])
     shutil.move(tmp_path / "tuning/trials/FedAvg", tmp_path / "tuning")
@@ -154,14 +154,14 @@ def test_a_search_of_an_earlier_version_continues_as_it_began_unless_seeds_are_g
     assert len([*tmp_path.glob("tuning/**/events.jsonl")]) == 4
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_caption_lists_values_by_method_wherever_its_axis_is(tmp_path):
     found = fl.sweep(BASE, {"local.epochs": [1, 2], "method": ["fedavg"]}, seeds=1, out=tmp_path, progress=False,
                      tune={"local.lr": np.array([1 / 3])})
     assert "FedAvg (0.333, 0.333)" in found.notes[0] and set(found.data["local.lr"]) == {1 / 3}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_epsilon_does_not_cover_the_search(tmp_path):
     assert NOT_COVERED in tuned(tmp_path, rates=[0.1],
                                 base=BASE.changed(local=fl.PrivateSGD(batch=128, noise_multiplier=1.0))).notes

@@ -86,7 +86,7 @@ def test_other_test_data_and_other_clients_get_no_verdict(tmp_path):
         assert not table.winners and ranking.obstacle and ranking.obstacle in table_html(table)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:constant has its own weight decay")
 def test_a_constant_model_is_marked_and_does_not_win_by_its_gap(tmp_path):
     methods = {

@@ -44,7 +44,7 @@ def test_a_private_search_says_what_epsilon_leaves_out(pretended):
     assert "not this search" in fl.tune(BAD.changed(local=fl.PrivateSGD(noise_multiplier=1.0)), 100).summary()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_figures_are_those_of_a_run(tmp_path):
     found = fl.tune(BAD.changed(rounds=3), 600, fixed=("net", "local.epochs"), tune_seeds=2)
     a, b = (fl.run(found.experiment.changed(seed=seed), tmp_path / str(seed), progress=False).history.iloc[[0, 2]]
@@ -70,7 +70,7 @@ def test_bad_input(given, said):
         fl.tune(**{"experiment": BAD} | given)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_it_gains_ten_points_on_a_bad_start(seed):
     found = fl.tune(fl.Experiment(task=fl.Digits(), partition=fl.IID(), local=fl.SGD(lr=1e-3), seed=seed))

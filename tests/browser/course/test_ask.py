@@ -6,7 +6,7 @@ import pytest
 
 axe_playwright = pytest.importorskip("axe_playwright_python.sync_playwright",
                                      reason="axe-playwright-python is not installed")
-pytestmark = [pytest.mark.browser]
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
 TEXTS = """
 [mean]
 question = "Client A has 1 row and says 2. Client B has 3 rows and says 6. What is their **weighted mean**?"

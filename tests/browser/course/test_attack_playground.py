@@ -9,7 +9,7 @@ import torch
 import fedlab_widgets as fl
 
 axe_playwright = pytest.importorskip("axe_playwright_python.sync_playwright")
-pytestmark = [pytest.mark.browser]
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
 RULES = (fl.Mean(weights="uniform"), fl.Median(), fl.Krum(f=2))
 
 
@@ -89,7 +89,7 @@ def test_keys_and_python(page):
     np.testing.assert_allclose(shown(page), expected([-3.5, -3.25], 3))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_both_themes(page):
     colours = set()
     for theme, light in (("Dark", "false"), ("Light", "true")):

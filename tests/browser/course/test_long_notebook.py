@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 COLOURED_PIXELS = """[...b.querySelectorAll('canvas')].some(canvas => canvas.width && canvas.height &&
     canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height).data.some(
         (blue, i, pixels) => i % 4 === 2 && blue > pixels[i - 2] + 80))"""

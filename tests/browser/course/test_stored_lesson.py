@@ -8,7 +8,7 @@ import pytest
 
 from fedlab_widgets.course.questions import find
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 LESSON = Path(__file__).parents[3] / "notebooks" / "04_clients_that_differ.ipynb"
 SWEEP = """quick = fl.Experiment(task="digits", partition=fl.IID(clients=2), rounds=1)
 len(fl.sweep(quick, {"local.epochs": [1, 2]}, seeds=1).data) * 1000"""

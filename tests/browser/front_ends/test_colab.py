@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 LONG = 100_000
 IMITATION = """import sys, threading, types
 from ipykernel.comm import Comm

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(out='runs')\nlab"]
 SAID = "No page has shown this lab for 5 s"
 SEEN = "[...document.querySelectorAll('.jp-OutputArea-output')].some(o => o.textContent.includes('No page has shown'))"

@@ -12,7 +12,7 @@ import time
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(out='runs-kernels')\nlab"]
 CELL = """async code => { const k = window.jupyterapp.shell.currentWidget.sessionContext.session.kernel;
     const began = performance.now(); await k.requestExecute({code}).done; return performance.now() - began; }"""

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 UP = 'ip link set lo up && exec "$@"'
 
 
@@ -26,7 +26,7 @@ def cut_off() -> list[str]:
 
 def test_everything_works_with_networking_cut():
     here = f"{Path(__file__)}::test_from_opening_to_what_if"
-    command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-n", "0", "-m", "slow", "-sq", "-rs", here]
+    command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-n", "0", "-m", "release", "-sq", "-rs", here]
     done = subprocess.run([*cut_off(), *command], env=os.environ | {"FEDLAB_CUT_OFF": "1"}, capture_output=True,
                           text=True, timeout=600, cwd=Path(__file__).parents[3])
     print(done.stdout[-3000:])

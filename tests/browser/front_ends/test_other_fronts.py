@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(out='runs')\nlab"]
 WIDE = """() => ['html', '.fedlab-lab', '.jp-OutputArea'].map(s => document.querySelector(s))
     .map(e => e.scrollWidth - e.clientWidth)"""

@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 
 
 @pytest.mark.parametrize("name, headline", [("k-means", "Inertia per sample"), ("boosted-trees", "Trees 8")])

@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELL = """import fedlab_widgets as fl
 model = "distilbert/distilgpt2"
 texts = [f"Order {n} left the warehouse on day {n % 28 + 1}, and it should reach you within {n % 5 + 2} working days."

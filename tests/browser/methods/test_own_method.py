@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 LAB = """import fedlab_widgets as fl
 lab = fl.Lab(fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=2), local=fl.SGD(epochs=2), rounds=2,
                            method=fl.FedProx()))

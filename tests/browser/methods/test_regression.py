@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELL = """import numpy as np, fedlab_widgets as fl
 x = np.random.default_rng(0).normal(size=(300, 3))
 task = fl.from_arrays(x, 50_000 * x[:, 0], group=["a", "b"] * 150)

@@ -29,7 +29,7 @@ def test_every_client_trains_on_as_many_rows_and_steps_as_said():
     assert len(rows_of(e.task).y) == 56_000                                  # 56 - 11 held out = 45
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_both_sides_take_the_same_steps_and_shares_add_up():
     found = compare("W3", repeats=1)
     assert found["steps"] == 300 and found["steps_agree"] and found["path"]["path"] == "fused"
@@ -38,7 +38,7 @@ def test_both_sides_take_the_same_steps_and_shares_add_up():
     assert found["ratio_raw"] == pytest.approx(found["ms_raw"] / found["ms_round"])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_command_prints_one_object(capsys):
     assert _status("bench W3 --repeats 1 --no-raw --json".split()) == 0
     found = json.loads(capsys.readouterr().out)

@@ -207,7 +207,7 @@ def test_bytes_are_a_triangle_and_a_vector_a_synchronisation_each_way():
         assert sum(e["bytes_up"] for e in ended) == sum(e["bytes_down"] for e in ended) == 9 * size * 4 * 8
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_times_of_messages_do_not_depend_on_users_here_and_do_elsewhere():
     """All users but one have arm (1, 0), so V = diag(1 + t, 1) doubles after users 1, 3, 7, 15, 31 …; user 42, with
     (0, 1), doubles it at once (1 + 1 = 2). Who it was can be read off the times alone; noise never entered them."""
@@ -264,7 +264,7 @@ def test_what_it_cannot_work_with_is_said():
         prepare(e, world_of(e, torch.device("cpu")))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", [11, 12, 13])
 def test_regret_against_random_arms_and_no_privacy(seed):
     """Each seed draws its own users and rewards, so no setting was chosen on them."""

@@ -23,7 +23,7 @@ def forward(w, x, widths):
     return F.linear(F.linear(F.linear(x, w[0][:a], w[1][:a]).relu(), w[2][:b, :a], w[3][:b]).relu(), w[4][:, :b], w[5])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_paths_and_samples_are_drawn_by_gradient_norm():
     local = fl.OrderedDropout(widths=(1,), layer_widths=CHOICES, sampling="gradient_norm",
                               data_sampling="gradient_norm", epochs=2, batch=16)
@@ -62,7 +62,7 @@ def run(tmp_path_factory):
     return fl.run(e, tmp_path_factory.mktemp("supernet") / "run", progress=False)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_every_router_sees_the_width_of_every_layer(run):
     model, mixed, x = run.model(), [], torch.randn(5, 64, dtype=torch.float64)
     for layer, experts in zip(model.net[1::2], model.experts, strict=True):
@@ -72,7 +72,7 @@ def test_every_router_sees_the_width_of_every_layer(run):
     torch.testing.assert_close(run.submodel((1, 0.5))(x), forward(mixed, x, (1, 0.5)), rtol=0, atol=1e-12)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_search_equals_brute_force_on_validation_samples(run):
     shards = toy.plan_of(run.experiment).world.shards
     x, y = (values[~shards.owners()[1]] for values in (shards.x, shards.y))
@@ -90,7 +90,7 @@ def test_evolution_finds_an_optimum_among_65536_architectures():
     assert best in found and len(found) <= 305 and max(map(sum, found)) <= 12
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_from_scratch_is_fedavg_on_a_new_model(run, tmp_path):
     torch.manual_seed(0)
     model = fl.MLP(hidden=(8, 4)).build(torch.Size([64]), 10).double()
@@ -103,7 +103,7 @@ def test_from_scratch_is_fedavg_on_a_new_model(run, tmp_path):
     assert found.test_accuracy[0] == pytest.approx(alone.history.accuracy.iloc[-1])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_consistency_counts_concordant_pairs(run):
     table = (space := fl.SearchSpace(run)).evaluate(product(CHOICES, repeat=2))
     truth = np.array([3, 1, 4, 0, 5, 9, 2, 6, 8]) / 10
@@ -113,7 +113,7 @@ def test_consistency_counts_concordant_pairs(run):
         "kendall_tau": sum(signs) / (36 * np.count_nonzero(signs))**0.5, "gap": (truth - table.test_accuracy).mean()})
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_bad_input(run):
     space = fl.SearchSpace(run)
     for call, value in ((space.search, 10), (space.evaluate, [(1, 1, 1)]), (run.submodel, (1, 0)),

@@ -60,7 +60,6 @@ def assert_same(plan, state, expected):
     torch.testing.assert_close([*plan.world.layout.views(state.model).values()], expected, rtol=0, atol=1e-12)
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("widths, shift, scale", [(WIDTHS, 0, True), (WIDTHS, 1, False), ((0.5, 0.25, 0.3), 3, True)])
 def test_heterofl_and_fedrolex_equal_a_plain_loop(widths, shift, scale):
     def loss(weights, x, y, units, width, _):
@@ -70,7 +69,6 @@ def test_heterofl_and_fedrolex_equal_a_plain_loop(widths, shift, scale):
     assert_same(plan, state, reference(plan, widths, loss, shift))
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("distil", [False, True])
 def test_fjord_equals_a_plain_loop(distil):
     def loss(weights, x, y, units, width, generator):
@@ -84,7 +82,6 @@ def test_fjord_equals_a_plain_loop(distil):
     assert_same(plan, state, reference(plan, WIDTHS, loss))
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("part", [fl.SubModels(shift=1, epochs=1),
                                   fl.OrderedDropout(distil=True, sampling="gradient_norm", epochs=1)])
 def test_full_width_equals_fedavg(part):
@@ -113,7 +110,7 @@ def test_an_attacker_cannot_write_outside_its_sub_model():
     assert any("never trained" in note for note in plan.notes)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_sampling_by_gradient_norm():
     assert probabilities(torch.tensor([1.0, 0.0, 3.0]), 1.0).tolist() == pytest.approx([1 / 6, 2 / 6, 3 / 6])
     e = experiment(fl.OrderedDropout(widths=WIDTHS, sampling="gradient_norm", steps=12, batch=4))
@@ -123,7 +120,7 @@ def test_sampling_by_gradient_norm():
     assert not torch.equal(state.model, trained(e.changed(**{"local.sampling": "uniform"}))[1].model)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("routing", ["neuron", "layer"])
 def test_a_mixture_collapses_to_the_routed_slices_of_its_experts(routing):
     net = fl.SupernetMixture(of=fl.MLP(hidden=(HIDDEN,)), experts=3, routing=routing)
@@ -148,7 +145,7 @@ class ConvNet(nn.Module):
         return self.head(F.max_pool2d(F.dropout(x + self.conv(x), 0.1, self.training), 2).flatten(1))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:BatchNorm statistics")
 def test_a_users_class_resumes_and_gives_the_sub_model_that_was_evaluated(tmp_path, stopped, same_bits, refused):
     e = experiment(fl.SubModels(widths=WIDTHS), task=toy.images(), net=ConvNet, precision="float32")

@@ -29,7 +29,7 @@ METHODS = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_sub_models_against_dropping_weak_clients_and_the_smallest_model(tmp_path, seed):
     found = {}
@@ -42,7 +42,7 @@ def test_sub_models_against_dropping_weak_clients_and_the_smallest_model(tmp_pat
         assert found[name]["MB"] < 0.45 * found["full model for all"]["MB"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", [11, 12, 13])
 def test_fedrolex_against_heterofl_with_two_labels_per_client(tmp_path, seed):
     """The regime of the authors' example, on Digits."""

@@ -124,7 +124,7 @@ def test_a_model_that_cannot_be_narrowed_is_refused(refused, name, words):
     refused(lambda: toy.plan_of(e), "cannot be narrowed to local.widths = 0.5", words, "fedmd")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("mixture", [False, True])
 @pytest.mark.parametrize("name", architectures.ARCHITECTURES)
 def test_every_architecture_trains_or_is_refused(name, mixture):

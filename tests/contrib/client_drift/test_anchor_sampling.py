@@ -68,7 +68,7 @@ def test_the_forecast_knows_who_downloads_the_mean_slope(played):
     assert e.forecast().bytes_down == 70 * model and e.forecast().bytes_up == 50 * model
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("local", [TWO_STEPS, AnchorSampling(lr=0.1, steps=2, batch=None, anchors=0.5)])
 def test_with_clients_that_drop_out_it_comes_to_the_common_minimum(line, local):
     """The mean loss is least at 5/7 (see test_drift). Half of the reports are lost; without a miner nothing moves."""
@@ -159,7 +159,7 @@ def excess(local, seed, rounds=200):
     return np.array([loss(state.model[:20]) - loss(best) for state, _ in states(plan, rounds)])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_on_least_squares_the_excess_falls_by_the_same_factor_each_round():
     """In turn, that is; the figures are on the page of the recipes."""
     for seed in range(3):
@@ -172,7 +172,7 @@ def test_on_least_squares_the_excess_falls_by_the_same_factor_each_round():
         assert in_turn[-1] <= 1e-4 * average[-1] and straight > 0.95 and at_once[-1] <= 1e-2 * average[-1]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_on_digits_it_ends_where_fedavg_does(played):
     """Accuracy after 80 rounds, each client with about two kinds of digits: no more is promised than as much."""
     def accuracy(e):

@@ -80,7 +80,7 @@ def test_neighbours(some, played, refused):
     assert len(plan.notes) == 1 and "60 participate per round" in plan.notes[0]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_half_the_rounds_of_fedavg_and_more_than_those_of_longer_steps(played):
     """Rounds to 95 % on digits where each client has about two kinds; the figures are on the page of the recipes. With
     one scale for all pixels instead of one for each, or with 70 clients, it is not twice as fast."""
@@ -105,7 +105,7 @@ def test_half_the_rounds_of_fedavg_and_more_than_those_of_longer_steps(played):
     assert sum(crowd[0]) > sum(crowd[1]) / 2
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_one_merge_of_clients_that_begin_from_a_trained_net(played):
     """What the paper is about, with five clients of about two digits each: no better than a mean and a longer step."""
     def accuracies(**changes):

@@ -133,7 +133,7 @@ WAYS = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_worst_group_is_better_off_than_with_equal_or_proportional_budgets():
     """Seeds 0 to 19, budget 300, on the test set, ± standard errors. The oracle is the best of 12 fixed splits by the
     worst loss on seeds 100 to 102: (2, 3, 5). By its worst loss "worst" beats an equal split on 19 of the 20 seeds.

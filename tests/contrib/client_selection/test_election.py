@@ -74,7 +74,7 @@ def test_it_runs_on_a_network_with_liars_and_secure_sums():
         assert state.model.isfinite().all() and len(said[-1].cohort) == (20 if "schedule.size" in changes else 6)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("task", [fl.TwoGaussians(), fl.Adult()], ids=["points", "adult"])
 def test_what_quotas_change_for_the_model(task):
     """Accuracy in the underrated group and in the other, and units of time for 20 rounds; means of seeds 0 to 4:

@@ -79,7 +79,7 @@ def regained(score, voters, seed, bias, crowd=1000):
     return [quality(fair, elected(biased, 12, score, ties, group, quotas), score) / best for quotas in (none, half)]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_how_many_rankings_quotas_need():
     """Seeds 0 to 4, means, without quotas -> with them:
 

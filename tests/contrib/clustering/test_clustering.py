@@ -140,7 +140,7 @@ WORK = {"untouched", "precision", "permuted", "pieces", "terms", "wire", "stacke
         "cohorts"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("part", [FORKED["local"], FORKED["encode"], fl.ByBranch(then=fl.Median())], ids=repr)
 def test_the_contracts_hold_with_branches(part, monkeypatch):
     path, _ = toy.PLACES[part.slot]
@@ -207,7 +207,7 @@ def test_a_net_that_freezes_weights_is_refused(forked):
 
 # --- turned digits --------------------------------------------------------------------------------------------------
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_clients_of_one_turn_share_a_branch(tmp_path):
     """Client i sees digits turned by i mod 4 quarter turns: what it shares with the others is found, not told."""
     e = fl.recipe("ifca").changed(rounds=10, seed=2, **{"evaluate.every": 10})

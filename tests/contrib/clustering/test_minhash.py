@@ -57,7 +57,7 @@ def test_clients_beyond_the_sample_join_their_cluster():
     assert suggest(Signatures(tokens.numpy()), KEY).tolist() == [i % 3 for i in range(400)]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", [3, 4, 5])
 def test_sets_in_five_groups(seed):
     """200 clients hold 60 of their group's 150 tokens and 5 of all 750, on average; 1,000 hashes."""

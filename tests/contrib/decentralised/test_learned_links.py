@@ -152,7 +152,7 @@ def found(topology, seed, **changes):
     return inside, readings(e, measure(plan, state), e.rounds).metrics["mean_client"], sent
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_hidden_groups_are_found_at_two_fifths_of_the_bytes():
     """40 rounds, 16 clients in two groups; links inside groups in the last round / accuracy of clients' own models.
 
@@ -175,7 +175,7 @@ def test_hidden_groups_are_found_at_two_fifths_of_the_bytes():
         assert rows["learned"][1] >= rows["true groups"][1] - 0.03
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", [11, 12, 13])
 def test_learned_links_against_training_alone(seed):
     learned, random = (found(topology, seed)[1] for topology in (fl.LearnedLinks(neighbours=6), fl.Regular(degree=6)))

@@ -70,7 +70,7 @@ def test_who_does_not_answer_is_passed_over_at_the_price_of_a_wait():
 
 # --- whose turn it is -----------------------------------------------------------------------------------------------
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_everybody_gets_the_same_order_and_over_the_rounds_everybody_is_as_often_first(some):
     """Chi-square of 2000 rounds over 20 clients: 43.8 is passed once in a thousand times with 19 degrees of freedom."""
     world = planned(some(**TWENTY)).world
@@ -86,7 +86,7 @@ def test_one_client_less_moves_a_sample_by_one(some):
         assert len(whole - less) == (k % 20 in whole)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("schedule", [fl.Modest(sample=6), fl.Modest(sample=2, window=10)], ids=["many", "few"])
 def test_the_books_of_any_two_clients_name_the_same_sample(schedule, some):
     """Also long after the first `window` rounds, since all say now and then that they are there."""
@@ -183,7 +183,7 @@ def learned(seed, rounds, every=1, **changes):
     return *found, accuracies, sizes
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_it_learns_as_fast_as_with_a_server_for_a_tenth_of_the_bytes_of_gossip_and_survives():
     """Seeds 0 to 4, 60 clients of whom 6 train in a round, and with gossip all.
 

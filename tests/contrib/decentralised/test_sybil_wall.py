@@ -181,7 +181,7 @@ RULES = {"mean": lambda links: fl.Gossip(topology=links),
          "SybilWall": lambda links: fl.SybilWall(topology=links)}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_twenty_names_fool_foolsgold_and_not_sybilwall_and_forty_help_no_more():
     """Seeds 0, 1, 2; accuracy / attack score.
 
@@ -198,7 +198,7 @@ def test_twenty_names_fool_foolsgold_and_not_sybilwall_and_forty_help_no_more():
         assert many["SybilWall"][1] <= min(0.1, few["SybilWall"][1] + 0.05)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_trust_that_is_scaled_before_the_cut_costs_half_of_the_accuracy(monkeypatch):
     """Without an attacker, seeds 0, 1, 2: 0.88, 0.88, 0.89, and 0.44, 0.48, 0.50 with the order turned round."""
     right = against(0, 0, RULES["SybilWall"])[0]
@@ -206,7 +206,7 @@ def test_trust_that_is_scaled_before_the_cut_costs_half_of_the_accuracy(monkeypa
     assert right > 0.8 and against(0, 0, RULES["SybilWall"])[0] < 0.6
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", [11, 12, 13])
 def test_sybilwall_against_training_alone_which_no_attacker_reaches(seed):
     found = {name: against(20, seed, rule) for name, rule in RULES.items()}
@@ -219,7 +219,7 @@ def test_sybilwall_against_training_alone_which_no_attacker_reaches(seed):
     assert found["SybilWall"][0] > alone and found["SybilWall"][1] < found["mean"][1]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_put_back_variances_let_it_learn_from_starts_of_their_own():
     """10 rounds of three hidden layers (seeds 0 and 1): measured 0.83 and 0.84 with the correction, 0.11 without."""
     found = {}
@@ -231,7 +231,7 @@ def test_put_back_variances_let_it_learn_from_starts_of_their_own():
     assert found["as mixed"] < 0.3 and found["all"] > 0.75
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_put_back_variances_do_not_let_the_attacker_in():
     """A hidden layer, starts of their own, twenty names: accuracy and attack score 0.83 / 0 and 0.80 / 0.03 (seeds 0
     and 1), where 0.87 and 0.85 are learnt without an attacker."""
@@ -243,7 +243,7 @@ def test_put_back_variances_do_not_let_the_attacker_in():
     assert metrics["accuracy"] > 0.75 and metrics["attack_score"] < 0.1
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_same_attacker_meets_a_server():
     """Fifteen names beside fifteen clients, 20 rounds: the mean takes every 0 for a 1 and the other way round (attack
     score 1), FoolsGold none (0)."""

@@ -91,7 +91,7 @@ def run(tmp_path_factory):
     return fl.run(SMALL, out=tmp_path_factory.mktemp("experts") / "run", progress=False)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_experts_learn_without_a_byte(run):
     """An expert has 6 * 16 + 16, 16 * 3 + 3 and 16 * 2 + 2 weights, 197, and says how many rows it stands for."""
     last, test = run.history.iloc[-1], SMALL.task.load().test_x
@@ -105,7 +105,7 @@ def test_experts_learn_without_a_byte(run):
         assert run.samples(200, **how).x[:, 0].abs().mean() > 0.6
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_lab_shows_the_samples_and_speaks_of_them(run):
     panel = MadeView(lambda: SMALL)
     for event in run.events:
@@ -118,7 +118,7 @@ def test_the_lab_shows_the_samples_and_speaks_of_them(run):
     assert run.figure("samples").data.label.unique().tolist() == ["real", "expert 0", "expert 1"]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_pictures_are_drawn_as_pictures():
     x = torch.tensor([0.0, 1.0]).view(2, 1, 1, 1)
     read = [(1, picture(2 * x.flip(0), torch.zeros(2), x, ()))]
@@ -127,7 +127,7 @@ def test_pictures_are_drawn_as_pictures():
     assert len(view_data(read)) == 4 and view_figure(read).data[0].z[0][0] == 99
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_bad_input(run):
     for how, said in (({"rows": 0}, "rows = 0"), ({"seed": -1}, "seed = -1"), ({"hidden": (3,)}, "after training")):
         with pytest.raises(fl.BadInput, match=said):
@@ -140,7 +140,7 @@ def test_bad_input(run):
             toy.plan_of(SMALL.changed(**changes))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("data", ["moons", "digits"])
 def test_against_one_model(data, tmp_path):
     """`wide` makes 8 times the weights; step sizes of the single models were chosen at seed 0."""
@@ -169,7 +169,7 @@ def test_against_one_model(data, tmp_path):
     assert near["clusters", "top 1"] > near["at random", "top 1"]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_top_routing_applies_only_below_its_time(tmp_path):
     run = fl.run(SMALL, out=tmp_path / "run", progress=False)
     dense, never, late, always = (run.samples(50, **how).x for how in (
@@ -178,7 +178,7 @@ def test_top_routing_applies_only_below_its_time(tmp_path):
     assert 0 < (late - dense).norm() < (always - dense).norm()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", [11, 12, 13])
 def test_top_1_routing_works_once_the_router_can_tell_the_clusters_apart(seed, tmp_path):
     e = fl.recipe("diffusion-experts").changed(seed=seed, **{"evaluate.every": 20})

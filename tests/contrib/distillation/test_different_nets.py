@@ -21,7 +21,7 @@ def test_a_list_of_nets_is_one_for_each_kind(mixed):
     assert fl.Experiment.from_json(e.to_json()) == e
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_run_hands_out_and_counts_each_clients_own_net(mixed, tmp_path, refused):
     e = mixed(task=table(), net=[fl.Logistic(), fl.MLP(hidden=(3,))], partition=fl.IID(clients=4))
     done, shards = fl.run(e, out=tmp_path / "run", progress=False), plan_of(e).world.shards
@@ -44,7 +44,7 @@ def test_plain_sgd_trains_the_same_net_as_a_training_that_goes_kind_by_kind(mixe
 
 
 @BOTH
-@pytest.mark.long
+@pytest.mark.slow
 def test_side_by_side_as_one_by_one_with_convolutions_among_the_nets(mixed, local):
     plan = plan_of(mixed(net=[fl.CNN(channels=1, hidden=4), fl.MLP(hidden=(5,))], local=local))
     assert not difference(run(plan, 2)[0], run(plan, 2, executor=fl.OneByOne())[0], 1e-11)
@@ -59,7 +59,7 @@ def test_plain_pytorch_trains_the_same_models(mixed, local, tmp_path):
 
 
 @BOTH
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_stopped_run_goes_on_to_the_same_bits(mixed, local, tmp_path, stopped, same_bits):
     e = mixed(local=local)
     whole = fl.run(e, out=tmp_path / "whole", progress=False)

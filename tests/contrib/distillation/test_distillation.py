@@ -139,7 +139,7 @@ def compared(seeds, experiments):
     return found
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_fedmd_beats_learning_alone():
     e = fl.recipe("fedmd")
     found = compared((3, 4, 5), {
@@ -148,7 +148,7 @@ def test_fedmd_beats_learning_alone():
     assert all(a["accuracy"] > b["accuracy"] + 0.1 for a, b in zip(found["fedmd"], found["alone"], strict=True))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_fedd2s_is_about_as_good_as_learning_alone():
     """The gain that the paper reports of dropping layers does not show."""
     e = former_recipe("fedd2s")

@@ -79,7 +79,7 @@ def last(played, **changes):
 PLAIN, MEAN = {"local.correct": ()}, {"aggregate": fl.Mean(weights="uniform")}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_better_than_fedavg_on_a_look_that_nobody_labelled(played):
     """Accuracy on turned digits, which no client has, with both halves of FedKA, each alone, and neither; the figures
     are on the page of the recipes."""
@@ -92,7 +92,7 @@ def test_better_than_fedavg_on_a_look_that_nobody_labelled(played):
     assert all(run["vote_accuracy"] > run["voter_accuracy"] for run in found["both"])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_each_other_look_as_the_one_that_nobody_labelled(played):
     """It gains less than with turned digits, and with inverted ones nothing: all models are wrong, and so is a vote."""
     for look in ("plain", "blurred", "noisy", "inverted"):

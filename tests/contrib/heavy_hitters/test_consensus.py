@@ -64,7 +64,7 @@ def test_no_user_gives_two_different_reports(changes, monkeypatch):
     assert len(questions) == plan.world.shards.train.sum() or "schedule.dropout" in changes
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_chunks_do_not_matter_and_shared_levels_are_not_pruned():
     plan = plan_of(SMALL)
     assert torch.equal(run(plan, 4)[0].model, run(plan, 4, executor=fl.OneByOne())[0].model)
@@ -77,7 +77,7 @@ def test_the_hand_over_is_in_the_privacy_report(tmp_path):
     assert (entry.seen_by, entry.covered) == ("other clients", "yes") and entry.bytes > 0
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_pruning_runs_on_a_gpu(tmp_path):
     on_cpu = fl.run(SMALL, out=tmp_path / "cpu", progress=False)
     with Card():
@@ -85,7 +85,7 @@ def test_pruning_runs_on_a_gpu(tmp_path):
     assert on_gpu.history.candidates.dropna().tolist() == on_cpu.history.candidates.dropna().tolist()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_without_noise_the_most_frequent_words_of_the_novels_are_found():
     text = " ".join(chapter for chapters in read_austen().values() for chapter in chapters).lower()
     expected = [word for word, _ in Counter(re.findall(r"(?<![a-z])[a-z]{2,3}(?![a-z])", text)).most_common(5)]
@@ -102,7 +102,7 @@ def test_an_empty_range_of_word_lengths_is_refused():
         fl.Words(min_letters=5).load()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("name, epsilon", [("taps", 4.0), ("taps", 2.0), ("heavy-hitters", 2.0)])
 def test_against_baselines_of_equal_width(name, epsilon):
     """The pruning rule was chosen on seeds 0 to 9."""

@@ -208,7 +208,7 @@ def test_bytes_are_those_of_the_lists():
     assert not any(event["bytes_down"] for event in ended)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_tree_beats_parties_alone_and_shows_what_it_keeps():
     found = {}
     for name in ("heavy-hitters", "fedpem"):
@@ -236,7 +236,7 @@ def test_what_does_not_fit_is_refused_in_a_sentence():
             planned(e.changed(**changes))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_parties_that_drop_out_at_random_leave_a_list_all_the_same():
     e = recipe("heavy-hitters").changed(**{"local.epsilon": 4.0, "schedule.dropout": 0.2, "evaluate.every": 8})
     plan = planned(e)

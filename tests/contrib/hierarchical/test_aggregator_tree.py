@@ -50,7 +50,7 @@ def test_a_tree_on_paper():
     assert ends(tree, [0] * 6, [2, 0])[0] == 14   # 10 + 2 + 1 + 1, long after all else
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("encode", ["update", "secure_sum"])
 def test_the_model_is_that_of_one_server(some, encode):
     e = some(partition=fl.IID(clients=20), schedule=fl.Lockstep(dropout=0.2), aggregate=fl.Mean(weights="uniform"),
@@ -63,7 +63,7 @@ def test_the_model_is_that_of_one_server(some, encode):
             assert float((models[0] - other).norm() / other.norm()) < 1e-6
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_sixty_clients_take_half_the_time_and_few_bytes_between_nodes():
     e = fl.recipe("hierarchical")
     for seed in (0, 1, 2):

@@ -104,7 +104,7 @@ def test_with_known_skills_each_client_has_the_optimal_contract():
     assert run.clients.trips.tolist() == [1, 1, 1, 1, 0, 0]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_server_explores_commits_and_resumes():
     whole = history()
     assert whole.clients.trips.tolist() == [5, 5, 5, 5, 3, 3]
@@ -118,7 +118,7 @@ def test_the_model_learns_only_if_the_bonus_covers_the_effort():
     assert low.accuracy.iloc[-1] < 0.3 and enough.accuracy.iloc[-1] > 0.7
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_perfect_labellers_train_like_sgd_on_a_users_model():
     e = fl.Experiment(task=fl.HeartDisease(), net=torch.nn.Sequential(torch.nn.Linear(14, 2), torch.nn.Dropout(0.1)),
                       attack=fl.LabelFlip(liars=[1]), rounds=2)
@@ -137,7 +137,7 @@ def test_regression_is_refused():
         fl.run(fl.Experiment(task=fl.Parkinsons(), local=fl.PaidLabels()))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_recipe_and_its_regret():
     horizons = np.array([10**3, 10**4, 10**5])
     for seed in UNTUNED:
@@ -156,7 +156,7 @@ def test_the_recipe_and_its_regret():
         assert slope <= 0.72
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_correlated_recommendations_against_independent_ones():
     def independent(p, costs, a, b):
         try:

@@ -62,7 +62,7 @@ def test_equals_scikit_learn_on_the_pooled_data(go, changes):
     assert "accuracy" not in run.history.dropna(axis=1, how="all")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_an_empty_cluster_stays_or_is_reseeded(go):
     net = fl.Centres(clusters=7, init=np.vstack([INIT, np.full(64, 9.0)]))
     kept, reseeded = go(net=net, local=fl.KMeans(reseed=False)), go(net=net)
@@ -82,7 +82,7 @@ def test_sampled_clients_equal_a_plain_loop(go):
     assert {*run.history.bytes_down} == {2 * 6 * 64 * 8} and {*run.history.bytes_up} == {2 * 6 * 65 * 8}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("scale, shift", [(1, 0), (1, 50), (0.001, 0)])
 def test_unlabelled_data_on_any_scale(go, scale, shift):
     x, blob = make_blobs(300, centers=[[0, 0], [8, 0]], random_state=0)
@@ -110,14 +110,14 @@ class Images(Dataset):
         return torch.tensor(X[i]).view(1, 8, 8) + 0 * torch.rand(()), int(Y[i])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_images_of_a_dataset(go):
     run = go(task=fl.from_datasets(Images(), test=Images(), validation=0))
     np.testing.assert_allclose(centres(run), lloyd(X[:100]).cluster_centers_, atol=1e-12)
     assert np.shape(run.views["centres"][-1][1].values) == (1, 2 * 9, 5 * 9) and "<svg" in run._repr_html_()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_the_statistics_pass_through_the_other_slots(go):
     clean = go()
@@ -131,7 +131,7 @@ def test_the_statistics_pass_through_the_other_slots(go):
     assert attacked > 1.3 * defended and defended < 1.1 * clean.history.inertia.iloc[-1]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_extends_bit_for_bit_and_exports(go, tmp_path):
     changes = {"net": fl.Centres(), "schedule": fl.Lockstep(dropout=0.3)}
     whole, half = go(**changes), go(rounds=1, **changes)
@@ -142,20 +142,19 @@ def test_extends_bit_for_bit_and_exports(go, tmp_path):
     np.testing.assert_array_equal(exported(torch.tensor(X)), whole.predict(X))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_sweep_reads_the_inertia(tmp_path):
     sweep = fl.sweep(experiment(net=fl.Centres()), {"net.clusters": [2, 8]}, seeds=1, out=tmp_path, progress=False)
     assert sweep.metric.name == "inertia"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_on_a_gpu(go):
     with Card():
         run = go("cuda", net=fl.Centres())
     np.testing.assert_allclose(centres(run), centres(go(net=fl.Centres())), atol=1e-12)
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("changes", [
     {"net": "mlp"}, {"net": "tree_ensemble"}, {"local": "sgd"}, {"server": "adam"}, {"server.lr": 0.5},
     {"fairness": "parity_penalty"}, {"distribute": "keep_layers"}, {"personalise": "fine_tune"}, {"schedule": "buffer"},
@@ -182,7 +181,7 @@ def survey(**columns):
                         ).assign(**columns)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("error:.*dominate")
 @pytest.mark.parametrize("columns", [
     {}, {"age": lambda frame: frame.age.where(frame.index % 100 > 0, 9999)},
@@ -199,7 +198,7 @@ def test_an_untidy_table_equals_scikit_learn_and_dominant_values_are_named(go, c
 BLOBS = make_blobs(300, centers=[[0, 0], [8, 0], [0, 8]], random_state=0)[0]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 @pytest.mark.parametrize("x", [
     BLOBS + 1e5, np.r_[BLOBS + 20, np.full((9, 2), 1e9)], np.r_[BLOBS + 20, np.ones((600, 2))]],

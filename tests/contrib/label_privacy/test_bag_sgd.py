@@ -170,7 +170,7 @@ def test_the_simulation_minimises_the_loss_that_is_trained(rho):
     assert float(theta.grad.abs().max()) < 1e-13
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_risks_are_those_of_the_formulas():
     """Squared distance to theta: bag loss s2 / (psi / k - 1); instance loss s2 / (k (psi - 1)) and a bias of
     (1 - 1/k)^2 + (1 - 1/k) / (k (psi - 1)). In the mean of 200 repeats within 5 %. With rho chosen by the bags alone
@@ -191,7 +191,7 @@ def test_risks_are_those_of_the_formulas():
         assert np.mean(tuned) <= 1.02 * np.mean(risk[:40], 0).min()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_best_size_of_a_bag_depends_on_rho():
     """Private responses: cut to [-Y, Y], Y = 2 sqrt(log n), and Laplace noise of scale 2 Y / (k epsilon) on the means;
     20 rows a column, s2 = 1, epsilon = 2. By the formulas bags of 1 are best for the bag loss, of 4 or 5 for the
@@ -215,7 +215,7 @@ def test_the_best_size_of_a_bag_depends_on_rho():
 
 # --- a federation ---------------------------------------------------------------------------------------------------
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_accuracy_on_adult_over_sizes_of_bags(tmp_path):
     """The recipe with and without noise, seeds 0 to 2."""
     e = fl.recipe("bag-labels").changed(evaluate=fl.Evaluation(every=20, readings=(fl.Accuracy(),)))
@@ -229,7 +229,7 @@ def test_accuracy_on_adult_over_sizes_of_bags(tmp_path):
         assert accuracy.mean().min() > 0.8   # the commonest label alone has 76.4 %
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_held_out_bags_choose_rho(tmp_path):
     """On digits, without noise, seeds 0 to 2: where the loss on held-out bags is least, accuracy is within 1 % of the
     best. Here that is rho = 0: the paper's gain from a rho between is one of least squares on few rows."""

@@ -40,7 +40,7 @@ def test_blocks_that_stand_for_others():
         [2] * 6, [1, 1, 1, 4, 4, 4], [1, 1, 1, 3, 3, 5], [0, 1, 2, 3, 4, 5]]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_clients_learn_nothing_from_withheld_blocks():
     world = toy.plan_of(small()).world
     assert {name.split(".")[2] for name in world.layout.names} == {"0", "3"} and world.net.order == [0, 2]
@@ -49,7 +49,7 @@ def test_clients_learn_nothing_from_withheld_blocks():
     assert torch.equal(spoilt(x), world.net(x)) and spoilt.plugged_in()(x).isnan().all()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_owner_gets_its_net_back_with_other_ends(tmp_path):
     e = small(choose="clustered", repeat=True, distil=2)
     run, plain = fl.run(e, out=tmp_path / "run", progress=False), toy.plan_of(e.changed(net=DEEP)).world
@@ -62,7 +62,7 @@ def test_the_owner_gets_its_net_back_with_other_ends(tmp_path):
         assert last[f"{name}accuracy"] == pytest.approx(float((out.argmax(1) == y).double().mean()))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("repeat", [False, True])
 def test_the_emulator_is_sent_once_and_a_repeated_block_too(repeat):
     e = small(repeat=repeat)
@@ -74,7 +74,7 @@ def test_the_emulator_is_sent_once_and_a_repeated_block_too(repeat):
     assert 2 * 3 * e.distribute.expected(plan, 0) == 2 * ends + emulator
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("repeat, order, tuned", [(False, [0, 1, 4, 5], [0, 2, 3]),
                                                   (True, [0, 1, 1, 4, 4, 5], [0, 4, 5])])
 def test_an_inner_block_is_tuned_at_its_own_depth_and_plugged_in(repeat, order, tuned):
@@ -98,14 +98,14 @@ def test_an_inner_block_is_tuned_at_its_own_depth_and_plugged_in(repeat, order, 
     torch.testing.assert_close(ours.net.state_dict(), emulator.state_dict())
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_distillation_leaves_inner_blocks_as_the_owner_has_them():
     e = small(inner=1, distil=2)
     ours, owner = (toy.plan_of(each).world.net for each in (e, e.changed(net=DEEP)))
     torch.testing.assert_close(ours.plugged_in().state_dict(), owner.state_dict(), atol=0, rtol=0)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_distilling_brings_the_emulator_nearer():
     def error(steps):
         world = toy.plan_of(small(distil=steps)).world
@@ -124,13 +124,13 @@ def test_refused(refused, fields, words):
     refused(lambda: toy.plan_of(small(**fields)), *words)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_remarks():
     notes = " ".join(toy.plan_of(small(kept=3).changed(distribute="broadcast")).notes)
     assert "drops no block" in notes and "excludes the emulator" in notes
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("kind, lora", [("gpt2", False), ("llama", False), ("bert", False), ("llama", True)])
 def test_on_a_model_of_transformers(kind, lora, tmp_path):
     hf = pytest.importorskip("transformers")
@@ -151,7 +151,7 @@ def test_on_a_model_of_transformers(kind, lora, tmp_path):
         assert last.train_loss < first.train_loss and len(blocks_of(run.model().plugged_in())) == 5
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_claims_of_the_papers():
     offsite = fl.recipe("offsite")
     ways = {"offsite": offsite, "uniform": offsite.changed(**{"net.distil": 0}), "crash": former_recipe("crash"),

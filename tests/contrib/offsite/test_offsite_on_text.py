@@ -14,7 +14,7 @@ from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.parts.net.generation import generated
 from tests.tiny_language import tiny_model, tiny_texts
 
-pytestmark = [pytest.mark.long, pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm")]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm")]
 TEXTS = tiny_texts(30)
 CRASH = {"choose": "clustered", "repeat": True}
 

@@ -84,7 +84,7 @@ def test_views_tell_which_kinds_of_images_share_adapters():
     assert 0 <= e.net.figures(plan, state)["adapter_bits"] <= 2
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_pool_answers_mixed_images_better_than_one_adapter(tmp_path):
     """MNIST upright, turned and inverted within each client. The step of one adapter is shorter: it learns from all
     rows, an adapter of the pool from few, and with the steps of the pool it explodes."""

@@ -160,7 +160,7 @@ def test_a_model_of_one_weight(line):
         assert (said[-1].bytes_up, said[-1].bytes_down) == (18, 16)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_with_nothing_critical_it_is_federated_averaging():
     e = RECIPE.changed(**{"local.correct.0.tau": 0.0, "precision": "float64"})
     plain = planned(e.changed(**{"local.correct": (), "distribute": fl.Broadcast(),
@@ -171,7 +171,7 @@ def test_with_nothing_critical_it_is_federated_averaging():
     assert state.model.numpy() == pytest.approx(model.numpy(), abs=1e-12)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_with_everything_critical_and_the_time_over_clients_learn_alone():
     """What moved is their own; what did not, behind a dead unit or a dark pixel, is critical to nobody at all."""
     e = RECIPE.changed(**{"local.correct.0.tau": 1.0, "aggregate.beta": 1, "precision": "float64"})

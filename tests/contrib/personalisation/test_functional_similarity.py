@@ -175,7 +175,7 @@ def majority_class(e):
     return float((client.bincount((shards.y[rows] == guess[client]).double()) / client.bincount()).nanmean())
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_real_graph():
     """The learning rate and tau were chosen for each method on the seeds 100 and 101."""
     plain = {"net": fl.GCN(), "local.correct": (), "aggregate": fl.Mean()}
@@ -209,7 +209,7 @@ def on_graphs(tmp_path, seed, **changes):
     return run.history.mean_client.iloc[-1], float(share[same].mean() / share[~same].mean()), used
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_graphs_that_contradict_each_other(tmp_path):
     """FED-PUB beats FedAvg by 0.10 at least, training alone by -0.01, and kinds find each other by 1.5 times."""
     plain = {"net": fl.MLP(hidden=(32,)), "local.correct": ()}
@@ -229,7 +229,7 @@ def test_graphs_that_contradict_each_other(tmp_path):
     assert (found[sparse][:, 2] < 0.7).all() and (found[sparse][:, 0] > found[average][:, 0] + 0.10).all()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_graphs_against_the_simplest_baselines_on_fresh_seeds(tmp_path):
     seeds = 11, 12, 13
     plain = {"net": fl.MLP(hidden=(32,)), "local.correct": (), "aggregate": fl.Mean(weights="samples")}
@@ -242,7 +242,7 @@ def test_graphs_against_the_simplest_baselines_on_fresh_seeds(tmp_path):
     assert (found["fed-pub"] > found[["FedAvg", "majority class"]].max(axis=1) + 0.1).all()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_digits_of_clients_in_pairs(tmp_path):
     """An ordinary net, and clients of which two each hold the same mix of digits, as in the recipe of FedCAC: nobody
     contradicts anybody, so that one model suits all, and to part them gains nothing over FedAvg."""
@@ -258,7 +258,7 @@ def test_digits_of_clients_in_pairs(tmp_path):
     assert np.mean(found["functional similarity"]) > np.mean(found["alone"])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.filterwarnings("ignore:the test set uses the labels")
 def test_digits_that_two_groups_name_differently(tmp_path):
     ways = {"functional-similarity": {}, "FedAvg": {"aggregate": fl.Mean(), "distribute": fl.Broadcast()},

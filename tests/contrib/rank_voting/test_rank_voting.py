@@ -232,7 +232,7 @@ def test_a_round_is_the_sorted_mean_of_the_ballots():
         assert torch.equal(now[order], was.sort().values)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_run_and_single_rounds(tmp_path):
     e = FRL.changed(rounds=3, **{"net.of": fl.MLP(hidden=(16,)), "local.epochs": 1, "attack": ReverseRanks(liars=0.2)})
     whole = fl.run(e)
@@ -282,7 +282,7 @@ def test_what_is_refused(changes, match):
         plan_of(**changes)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_scores_that_explode_end_the_run():
     run = fl.run(FRL.changed(rounds=2, **{"net.of": fl.MLP(hidden=(8,)), "local.weight_decay": 10.0,
                                           "local.lr": 100.0, "local.epochs": 20}))

@@ -5,7 +5,7 @@ import pytest
 
 import fedlab_widgets as fl
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 
 
 def histories(folder, name, **changes):

@@ -195,7 +195,7 @@ def test_g_rank_ends_at_the_central_log_and_reports_that_peers_see_all_clicks(ru
     assert "server" not in run.methods_text()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", slow_except(ROUNDS, ["graphhash"]))
 def test_a_stopped_run_resumes_to_the_same_recommendations(runs, task, name, tmp_path):
     fl.run(recipe(name, task), out=tmp_path / "run", progress=False, on_round=lambda result: result.round == 3)
@@ -203,7 +203,7 @@ def test_a_stopped_run_resumes_to_the_same_recommendations(runs, task, name, tmp
     pd.testing.assert_frame_equal(resumed.recommend(), runs[name].recommend(), check_exact=True)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_another_process_needs_the_table_or_its_copy(runs, clicks, tmp_path):
     kept = fl.from_interactions(clicks, "who", "what", name="kept", keep_rows=True)
     run = fl.run(recipe("graphhash", kept, rounds=2), out=tmp_path / "run", progress=False)
@@ -214,7 +214,7 @@ def test_another_process_needs_the_table_or_its_copy(runs, clicks, tmp_path):
     assert "call fl.from_interactions(frame, user='who', item='what') first" in done.stderr
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_users_own_module_is_ranked_with_its_local_layers(task, tmp_path):
     net = nn.Sequential(nn.Embedding(40, 4), nn.Flatten(), nn.Linear(4, 40))
     run = fl.run(fl.Experiment(task=task, net=net, distribute=fl.KeepLayers(layers=("0.*",)), rounds=1),

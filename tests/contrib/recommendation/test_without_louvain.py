@@ -7,7 +7,7 @@ import pytest
 import fedlab_widgets as fl
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_only_graph_hashing_needs_it(monkeypatch, refused, tmp_path):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setitem(sys.modules, "sknetwork.clustering", None)

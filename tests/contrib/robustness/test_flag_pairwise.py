@@ -50,7 +50,7 @@ def test_the_json_of_experiments_without_it_is_unchanged():
     assert fl.Experiment.from_json(regularised.to_json()) == regularised
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", [11, 12, 13])
 def test_the_recipe_withstands_its_noisy_clients(seed, tmp_path):
     rules = {"flag": fl.Flag(), "pairwise": fl.Flag(pairwise=1), "median": fl.Median(), "mean": fl.Mean()}

@@ -190,7 +190,7 @@ def test_the_contracts_hold(part, contract, monkeypatch):
     assert list(fl.check_part(part, only=contract).kept) == [contract]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_recipe_rewards_by_contribution_and_shuts_out_the_free_rider():
     """Five clients' accuracies on the test set, alone and rewarded: a correlation of 0.7 or more was asked for, and
     that the best loses no more than 0.01."""

@@ -185,7 +185,7 @@ CHANGES = {"one byte": ("one-byte", {"schedule": Lockstep(sampler=ComeAndGo(peri
            "projections, float64": ("ferret", {"encode.count": 32, "precision": "float64"})}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", slow_except(CHANGES, ["one byte", "projections"]))
 def test_replicas_end_at_the_same_bits(name):
     """One hears every round as it is; one joins after the last and replays all messages, in their order."""
@@ -207,7 +207,7 @@ def test_replicas_end_at_the_same_bits(name):
 
 # --- it learns ------------------------------------------------------------------------------------------------------
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_byte_is_as_good_as_four(tmp_path):
     """30 rounds of 4 slopes from 4 machines: 480 bytes, or 1920; losses are within 2 %, and lower than at the start."""
     e = fl.recipe("one-byte").changed(rounds=30, **{"evaluate.every": 30})

@@ -47,7 +47,7 @@ def test_two_directions_by_hand():
     assert arrays["budgets"].tolist() == [[2]] and arrays["seed"].tolist() == [[int(KEYS[0])]]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_right_on_average_and_as_wrong_as_the_square_root_of_d_over_k():
     """Over 200 draws. The relative length of what is wrong falls as K^-0.5."""
     x = seeds.normals(KEYS[7], 160)
@@ -63,7 +63,7 @@ def test_right_on_average_and_as_wrong_as_the_square_root_of_d_over_k():
     assert abs(slope + 0.5) < 0.05
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_each_block_errs_by_its_own_budget():
     """Lengths 9 and 1 of 256 directions: 2 + 252 x 0.9 = 228.8 and 2 + 25.2 = 27.2; the larger remainder rounds up, so
     229 and 27. Errors are 200 / 229 and 40 / 27 times the squared lengths."""
@@ -105,7 +105,7 @@ def test_bits_depend_neither_on_how_many_are_drawn_at_once_nor_on_who_is_beside(
         assert torch.equal(its, arrived[i:i + 2]) and torch.equal(few["coefficients"], arrays["coefficients"][i:i + 2])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_bytes_do_not_depend_on_the_net():
     """4 K + 8 + 4 L: of 256 coefficients and the 4 tensors of a net with a hidden layer 1048, whatever its width;
     FedAvg sends 4 x 4810 = 19,240 for 64 hidden units, 18.4 times as much, and 4 x 19,210 = 76,840 for 256."""
@@ -131,7 +131,7 @@ def test_what_it_says_before_a_run():
     assert any("5000 values for an update of 4810" in note for note in many.notes)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_it_learns_as_fedavg_does_for_an_eighteenth_of_the_bytes(tmp_path):
     e = fl.recipe("ferret").changed(rounds=6, **{"evaluate.every": 6, "evaluate.readings": (fl.Accuracy(),)})
     mine = fl.run(e, tmp_path / "ferret", progress=False)

@@ -48,7 +48,7 @@ def test_layers_of_nested_modules(module, expected):
     assert layers(module) == expected
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("kind, stacks", [
     ("gpt2", ["transformer.h"]), ("llama", ["model.layers"]), ("bert", ["bert.encoder.layer"]),
     ("t5", ["encoder.block", "decoder.block"])])

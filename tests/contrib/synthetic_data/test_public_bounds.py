@@ -81,7 +81,7 @@ def test_a_spec_from_before_bounds_keeps_its_bins():
     assert fl.Experiment.from_json(json.dumps(spec)).net.standardised
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_adult_is_binned_in_its_own_units():
     data = rows_of(fl.Adult())
     for name, (mean, deviation, edges) in ADULT.items():
@@ -108,7 +108,7 @@ def test_the_adaptive_mode_measures_the_worst_marginal_first():
     assert first < second == pytest.approx(8, rel=0.01)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_selection_and_measurement_each_cost_half_of_a_rounds_budget():
     part, z, world = fl.RowNoise(select=1, noise_multiplier=3.0), 3.0, plan_of(experiment(people())).world
     ledger, each = part.ledger(None, 2, 1), 50
@@ -127,7 +127,7 @@ def test_the_adaptive_settings_must_agree():
             fl.recipe("private-gsd").changed(**change)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("epsilon, least", [(1.0, 0.82), (0.1, 0.7)])
 def test_a_classifier_learns_from_the_adaptive_modes_data(epsilon, least):
     from sklearn.linear_model import LogisticRegression

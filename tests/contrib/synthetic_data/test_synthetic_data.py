@@ -128,7 +128,7 @@ def _with(codes, row, column, value):
     return changed
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_rows_can_be_taken_out_and_learnt_from(task, tmp_path):
     made = fl.run(experiment(task, rounds=4, **{"privatise.epsilon": 20.0}), out=tmp_path / "run", progress=False)
     frame = made.synthetic()
@@ -142,7 +142,7 @@ def test_rows_can_be_taken_out_and_learnt_from(task, tmp_path):
         fl.run(fl.Experiment(task=task, net="logistic", rounds=1), out=tmp_path / "other", progress=False).synthetic()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_adult_comes_back_with_its_names():
     e = fl.recipe("private-gsd")
     from fedlab_widgets.contrib.synthetic_data.as_frame import as_frame
@@ -194,7 +194,7 @@ def test_half_spaces_count_the_outcome_on_one_side(task):
     assert bool((inside.int().diff(dim=0).abs().sum(0) <= 1).all()), "with one number, a plane is a limit"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_made_up_rows_miss_shares_by_less_than_the_noise_and_teach_nearly_what_real_ones_do():
     """On Adult. Errors are on 10,000 rows, at delta 1e-8; accuracy is on the 16,281 test rows, of a logistic regression
     on 500 made-up rows from the counts of 26,052 people, and on all 32,561 real ones."""
@@ -227,7 +227,7 @@ def test_made_up_rows_miss_shares_by_less_than_the_noise_and_teach_nearly_what_r
         assert accuracy > real - 0.02
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_half_spaces_of_10_000_rows_are_matched_better_than_they_are_measured():
     """Two numbers in three clusters, and which it is: 300 half-spaces with 3 categories each, 15,000 generations."""
     print("\nepsilon seed   start  made up   noisy  worst  worst noisy")
@@ -252,7 +252,7 @@ def test_half_spaces_of_10_000_rows_are_matched_better_than_they_are_measured():
         assert made <= 0.6 * noise and made <= 0.006 and made < found[0.1, seed]["count_error"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", [11, 12, 13])
 def test_the_largest_error_of_a_table_that_knows_nothing(seed):
     """The trivial baseline of the adaptive mode's scenario: the random table with which the search begins."""

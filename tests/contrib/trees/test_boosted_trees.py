@@ -79,7 +79,7 @@ def cohorts(run):
     return [event.cohort for event in run.events if isinstance(event, RoundEnded)]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @each_kind
 @pytest.mark.parametrize("sampler", ["full", fl.Fixed(m=3)], ids=["full", "sampled"])
 def test_equals_a_plain_implementation(go, kind, sampler):
@@ -107,7 +107,7 @@ def test_equals_scikit_learn_on_the_same_bins(go, kind):
     np.testing.assert_allclose(run.predict(X[:600]), reference.predict(bins), atol=1e-5)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_returning_client_downloads_what_it_missed(go):
     run = go("three classes", **{"schedule.sampler": fl.Fixed(m=2)})
     new = [2, 4, 8 + 8] * 3   # values that each round adds to a tree: two per node, and at last the leaves
@@ -121,7 +121,7 @@ def test_a_returning_client_downloads_what_it_missed(go):
     assert [*with_dropouts.history.bytes_down] == [4 * 8 * values for values in (0, *new[:-1])]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("error:.*one bin")
 def test_bins_are_fixed_or_from_declared_public_samples(go):
     scaled, public = X * [1, 0.001, 1, 20, 1], {"net.public_samples": 100, "partition": fl.IID(clients=3)}
@@ -132,7 +132,7 @@ def test_bins_are_fixed_or_from_declared_public_samples(go):
     assert "pretraining samples" in str(placed.privacy_report()) and placed.clients.train.sum() == 500
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 @pytest.mark.parametrize("binning", slow_except(["grid", "quantiles"], ["quantiles"]))
 def test_the_histograms_pass_through_the_other_slots(go, binning):
@@ -149,7 +149,7 @@ def test_the_histograms_pass_through_the_other_slots(go, binning):
     assert attacked < 0.6 < 0.7 < defended
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_extends_bit_for_bit_within_its_room_and_exports(go, tmp_path):
     sampled = {"schedule.sampler": fl.Fixed(m=2)} | LEARNT
     whole, half = go(**sampled), go(rounds=2, **sampled)   # while the bins still move
@@ -164,13 +164,13 @@ def test_extends_bit_for_bit_within_its_room_and_exports(go, tmp_path):
     assert summary.value == f"{whole.history.accuracy.iloc[-1]:.1%}" and summary.note.endswith(" 3")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("precision", ["float32", "bf16-mixed"])
 def test_other_precisions(go, precision):
     assert (go(precision=precision, **LEARNT).predict(X) == go(**LEARNT).predict(X)).mean() > 0.98
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("bins", [{"net.public_samples": 50}, LEARNT], ids=["public", "learnt"])
 def test_on_a_gpu(go, bins):
     changes = {**bins, "partition": fl.IID(clients=3), "schedule.sampler": fl.Fixed(m=2)}

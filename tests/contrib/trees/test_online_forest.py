@@ -86,7 +86,7 @@ def one_by_one(plan):
     return model, right
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_it_is_the_program_that_takes_one_row_at_a_time():
     plan = plan_of(experiment())
     assert plan.world.shards.train[0] == plan.world.shards.train[1]
@@ -158,7 +158,7 @@ def on_adult(**changes):
     return *np.mean(ends, 0), [end[1] for end in ends]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_on_adult_parity_costs_accuracy():
     """Running accuracy and parity over a sweep of the weight; the figures are on the page of the recipes."""
     world = plan_of(fl.recipe("aranyani")).world

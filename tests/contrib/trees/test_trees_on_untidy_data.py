@@ -19,7 +19,7 @@ from fedlab_widgets.parts.task.frame import Plan
 
 from ...grids import slow_except
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("error:.*(one bin|has grown)"),
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("error:.*(one bin|has grown)"),
               pytest.mark.filterwarnings("ignore:.*unscaled")]
 
 N = 1500
@@ -159,7 +159,7 @@ def test_class_weights_equal_repeated_samples(go, loss):
     np.testing.assert_allclose(outputs(go(arrays(loss=loss), RARE, **grid))[:, -1], expected, atol=1e-9)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("y, options", [
     (np.digitize(SIGNAL, [-2, 4]), {"loss": nn.CrossEntropyLoss(torch.tensor([0.0, 1, 7]), label_smoothing=0.1)}),
     (np.c_[SIGNAL, U], {"loss": sample_weighted, "kind": "other"}), (SIGNAL, {"loss": nn.HuberLoss()}),

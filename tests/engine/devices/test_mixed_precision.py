@@ -38,7 +38,7 @@ def test_float16_gradients_neither_underflow_nor_overflow(x, share, plain):
     assert g.dtype == torch.float32 and float(g[0, world.layout.offsets[0] + 1]) == -share * x / 2
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("half, changes", [
     *(("bf16-mixed", {"net": net}) for net in NETS.values()), ("fp16-mixed", {"net": NETS["mlp"]}),
     ("fp16-mixed", {"net": nn.Sequential(nn.Flatten(), nn.Linear(64, 16), nn.BatchNorm1d(16), nn.Linear(16, 10))}),
@@ -56,7 +56,7 @@ def test_a_run_stays_near_the_one_in_float32(half, changes):
     assert float((weights[0] - weights[1]).norm() / weights[0].norm()) < 0.02 and abs(right - also) < 0.02
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_chunk_changes_no_bit():
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=6), rounds=2, net=NETS["mlp"], precision="bf16-mixed")
     models = [torch.cat([t.flatten() for t in fl.run(e, executor=fl.Stacked(chunk), progress=False).model()

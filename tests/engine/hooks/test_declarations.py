@@ -77,7 +77,7 @@ def test_stages_run_once_with_their_state_and_messages_in_every_slot(place):
     assert [(r.columns()["counted"], r.bytes_by_kind["up"]["one"]) for r in rounds] == [(4, 16), (8, 16)]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_stages_of_an_oracle_run():
     calls = []
     oracle = subclass(fl.GRR, stages=lambda self, e: [fl.Stage(P.END, lambda _, ctx: calls.append(ctx.round))])
@@ -134,7 +134,7 @@ def halfway(updates, **more):
     return fl.AggregationResult(updates.mean(0), rows=(updates + updates.mean(0)) / 2, **more)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("wrap", [lambda rule: rule, lambda rule: fl.NormClipping(bound=1e6, then=rule)])
 def test_each_client_gets_its_own_result_and_pays_for_it(wrap, tmp_path):
     def weights(name, **fields):

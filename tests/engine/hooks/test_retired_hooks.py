@@ -304,7 +304,7 @@ def results(fields):
     return model, used, rounds, sum(sizes.values()), exact, plan.ledger and plan.ledger.epsilon(3)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("older, ours, fields", CASES.values(), ids=CASES)
 def test_an_override_of_a_retired_hook_gives_the_same_bits(older, ours, fields):
     assert results(fields | older) == results(fields | ours)

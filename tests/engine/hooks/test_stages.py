@@ -99,7 +99,6 @@ def count(value, ctx):
     return value
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("point", [P.COHORT, P.SUM, P.AGGREGATE, P.MODEL, P.END])
 def test_state_is_written_on_clients_and_server_and_survives_a_checkpoint(point):
     part = server(fl.Stage(P.UPDATE, visit), fl.Stage(P.CONTRIBUTION, measure), fl.Stage(point, count), state=counting)
@@ -256,7 +255,6 @@ def write(name, value):
     return lambda passed, ctx: ctx.state.__setitem__(name, value) or passed
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("stage, message", [
     (fl.Stage(P.UPDATE, lambda updates, ctx: None), "Staged at Point.UPDATE returned None for a tensor"),
     (fl.Stage(P.CONTRIBUTION, lambda updates, ctx: updates[0]), r"returned a tensor \[650\] for a tensor \[5, 650\]"),

@@ -11,7 +11,7 @@ import fedlab_widgets as fl
 SETTING = fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet(clients=3), local=fl.SGD(batch=None), rounds=3)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_it_equals_plain_pytorch_on_the_samples_of_all_clients(tmp_path):
     torch.manual_seed(0)
     model = nn.Sequential(nn.Flatten(), nn.Linear(64, 10))
@@ -26,7 +26,6 @@ def test_it_equals_plain_pytorch_on_the_samples_of_all_clients(tmp_path):
     assert run.history.bytes_up.sum() == 0
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize(
     "changes", [{"partition": fl.Shards()}, {"partition.alpha": 0.1}, {"partition": fl.NoisyLabels()}], ids=str
 )
@@ -42,7 +41,7 @@ def test_the_recipe_pools_another_partition():
     assert fl.recipe("centralised").changed(partition=fl.IID()).partition == fl.Pooled(of=fl.IID())
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("error::UserWarning")
 @pytest.mark.parametrize("who", [{"malicious_count": 1}, {"malicious_count": 2}, {"liars": (0, 2)}, {"liars": 0.6}])
 def test_it_has_no_malicious_clients(who, tmp_path):
@@ -52,7 +51,7 @@ def test_it_has_no_malicious_clients(who, tmp_path):
     assert len(attacked.notes) == len(clean.notes) + 1
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_local_training_warns_if_sampling_keeps_it_from_training(tmp_path):
     with pytest.warns(UserWarning, match="schedule"):

@@ -180,9 +180,9 @@ def cases():
     """Each method on plain SGD and with every setting. Most accepted settings run alone only before a release."""
     for name in METHODS:
         alone = REFUSED.get(name, set()) | NO_EFFECT.get(name, set())
-        marks = {(setting,): pytest.mark.long if setting in alone or name == "FedAvg" else pytest.mark.slow
+        marks = {(setting,): pytest.mark.slow if setting in alone or name == "FedAvg" else pytest.mark.release
                  for setting in SETTINGS if setting not in COMBINED_ONLY - alone}
-        marks |= dict.fromkeys(combinations(name), pytest.mark.long) | {(): ()}
+        marks |= dict.fromkeys(combinations(name), pytest.mark.slow) | {(): ()}
         for settings in sorted(marks, key=len):
             if name in NOISED_STATISTICS and "dp-sgd" in settings:
                 continue
@@ -196,7 +196,6 @@ def test_every_named_method_has_a_plain_loop():
     assert names - OTHER_MODELS - OTHER_SETTINGS - {"Centralised"} == METHODS.keys() - {"FineTune"}
 
 
-@pytest.mark.cases(6)
 @pytest.mark.parametrize("name, settings", [*cases()])
 def test_a_method_equals_its_plain_loop_or_refuses_the_setting(name, settings, tmp_path):
     s = Setting(seed=len(settings) // 2)

@@ -63,14 +63,14 @@ def test_it_is_saved_exported_changed_and_pickled_as_the_users_class():
     assert cloudpickle.loads(cloudpickle.dumps(e)).method.factor == 0.9
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_it_resumes_exactly():
     e = setting(local=fl.SGD(), method=shrinking(fl.Scaffold)(factor=0.9))
     resumed = fl.open_run(fl.run(e.changed(rounds=1)).path).resume(rounds=3)
     assert resumed.tensor("model").equal(fl.run(e).tensor("model"))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_sweep_names_it_and_marks_what_it_runs_without():
     class OwnLoop(fl.FedProx):
         def train(self, model, loader, client):

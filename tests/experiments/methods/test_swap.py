@@ -49,7 +49,7 @@ def refusal(make):
     return caught.value.problems
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_every_recipe_is_its_method_on_its_setting():
     for name, entry in BOOK.items():
         e = entry.experiment
@@ -76,7 +76,7 @@ def test_every_argument_reaches_a_part_and_is_read_back(cls):
         assert found.changed(**{f"method.{name}": value}).method == cls()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("title", slow_except(SETTINGS, ["DP-SGD", "central DP", "secure aggregation"]))
 def test_no_recipes_method_changes_a_setting_in_silence(title):
     setting, fitted = SETTINGS[title], set()
@@ -92,7 +92,7 @@ def test_no_recipes_method_changes_a_setting_in_silence(title):
     assert {"fedavg", "fedprox", "fedadam", "fedntd"} <= fitted and len(fitted) > 50
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_order_of_swaps_does_not_matter():
     @fl.part
     class Nesterov(fl.SGD):
@@ -166,7 +166,7 @@ def test_the_optimisers_paths_lead_through_a_method():
     assert "base_optimiser" not in BASE.changed(method=Ours()).to_json()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_method_that_holds_an_optimiser_keeps_the_contracts():
     assert fl.check_part(Ours(base_optimiser=fl.SGD(momentum=0.5)))
 

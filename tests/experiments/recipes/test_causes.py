@@ -12,7 +12,7 @@ from fedlab_widgets.experiments.standard_settings import SETTINGS
 
 from ...api.measurements import measure
 
-pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = [pytest.mark.release, pytest.mark.filterwarnings("ignore::UserWarning")]
 SKEW, PERSONAL = SETTINGS["skew"], SETTINGS["personalisation"].changed(**{"evaluate.every": 50})
 
 

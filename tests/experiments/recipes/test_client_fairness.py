@@ -17,7 +17,7 @@ def served(e, seed, out):
     return 100 * run.history.accuracy.iloc[-1], each.mean(), each.min(), each.std(ddof=0)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_worst_served_client_gains(tmp_path):
     found, plain = {}, fl.Experiment(name="fedavg", **COMMON)
     longer = plain.changed(name="lr 0.3", **{"local.lr": 0.3})   # remedies make some steps longer: is it that?

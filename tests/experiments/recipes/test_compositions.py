@@ -14,7 +14,7 @@ from fedlab_widgets.engine.metrics.evaluation import measure
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.engine.round import run_round
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 
 def trained(name, rounds, /, **changes):
@@ -43,7 +43,7 @@ def test_fedfix_with_scaffold_keeps_the_mean_of_the_variates():
     assert old and not torch.allclose(heard[old], mean.expand(len(old), -1), atol=1e-6)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_fedbuff_with_a_trimmed_mean_outlives_liars():
     right = {}
     for name, rule in (("trimmed", fl.TrimmedMean(f=2)), ("mean", fl.Mean(weights="uniform"))):
@@ -54,7 +54,7 @@ def test_fedbuff_with_a_trimmed_mean_outlives_liars():
     assert right["trimmed"] > right["mean"] + 0.03
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_frl_with_reputations_shuts_the_liars_out_and_nobody_else():
     plan, state, said = trained("frl-reputation", 6)
     out = state.memory["aggregate"].own["excluded"].gather(torch.arange(plan.world.clients))[:, 0] > 0
@@ -72,7 +72,7 @@ def test_fedcac_with_top_k_sends_masks_whole():
     assert said[0].bytes_down == clients * 4 * width                    # one whole model back
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_fedkseed_with_a_trimmed_mean_of_distances_outlives_liars():
     few = {"local.directions": 64, "local.steps": 150, "local.batch": 8}
     plan, state, said = trained("fedkseed-trimmed-mean", 4, **few)
@@ -113,7 +113,7 @@ def test_streaming_diloco_with_central_noise_moves_fragments_and_keeps_its_epsil
         whole.noise_multiplier)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_heavy_hitters_are_found_where_parties_drop_out():
     users = {"task.users": (20_000, 20_000, 20_000), "local.epsilon": 6.0}
     plan, state, said = trained("heavy-hitters-dropped", 8, seed=1, **users)

@@ -62,10 +62,10 @@ def recipes(every_commit=BOOK, without=()):
     """Give a test each recipe's run. Recipes outside `every_commit` are checked before a release."""
     def marks(name):
         if name in without:
-            return pytest.mark.slow, pytest.mark.skip(reason="the check does not apply to this recipe")
+            return pytest.mark.release, pytest.mark.skip(reason="the check does not apply to this recipe")
         if name not in every_commit:
-            return pytest.mark.slow
-        return () if name in QUICK else pytest.mark.long
+            return pytest.mark.release
+        return () if name in QUICK else pytest.mark.slow
 
     assert {*every_commit, *without} <= BOOK.keys()
     # Every test lists all recipes in one order, so that pytest groups the tests of a recipe and trains it once.
@@ -86,7 +86,6 @@ def run(trained):
     return trained.run
 
 
-@pytest.mark.cases("all")
 @recipes()
 def test_it_trains_and_sends_the_bytes_of_its_forecast(run):
     assert run.status == "finished" and len(run.history) == 2
@@ -133,14 +132,14 @@ def test_its_round_pictures_are_finite(run):
     assert not any(re.search(r"[ ML]-?(nan|inf)\b", svg(chart, "")) for chart in charts)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @recipes({*QUICK, *ONE_PER_HEADLINE})
 def test_its_page_has_every_round(run, tmp_path):
     assert full(content(run.save_page(tmp_path / "run.html")))[0]["n"] == len(run.rows)
 
 
 # Ranking and k-means have no accuracy. DP-OPT needs more rounds to write a prompt: see test_exported_model.py.
-@pytest.mark.long
+@pytest.mark.slow
 @recipes(("fair-thresholds", "ditto", "fedmd", "lora", "diffusion-experts"), without=RANKING | {"k-means", "dp-opt"})
 def test_it_exports_what_it_evaluated(run, tmp_path):
     check_accuracy(run, tmp_path)
@@ -202,7 +201,7 @@ def test_a_tree_of_aggregators_learns_the_same_or_is_refused(trained, run):
 NEVER_WAITING = ("fedavg", "fedrep", "backdoor", "dp-ftrl", "ifca")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @recipes(("fedavg", "fedrep", "dp-ftrl"), without=TRANSFORMERS)
 def test_a_gpu_gives_the_same_results(trained, run, tmp_path):
     if trained.name in DISCONTINUOUS:

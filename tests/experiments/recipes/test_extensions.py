@@ -66,7 +66,7 @@ def sam(model, x, y):
     vector_to_parameters(before, model.parameters())
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @EXECUTORS
 def test_fedsam(executor):
     plan, state, ended, model = played("fedsam", executor)
@@ -74,7 +74,7 @@ def test_fedsam(executor):
     assert torch.allclose(plan.world.sent.take(state.model), expected, rtol=0, atol=1e-12)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @EXECUTORS
 def test_fedexp(executor):
     def server_lr(updates, shares):
@@ -86,7 +86,7 @@ def test_fedexp(executor):
     assert [event.columns()["server_lr"] for event in ended] == pytest.approx(rates) and min(rates) > 1.5
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @EXECUTORS
 def test_fedproto(executor):
     plan, state, ended, first = played("fedproto", executor)
@@ -112,7 +112,7 @@ def test_fedproto(executor):
     assert torch.allclose(ours, torch.stack([vector(model) for model in models]), rtol=0, atol=1e-12)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @EXECUTORS
 def test_fedproto_pools_the_features_of_different_architectures(executor):
     e = former_recipe("fedproto").changed(**SMALL).changed(
@@ -150,7 +150,7 @@ class Residual(nn.Module):
         return self.head(self.dropout((x + self.block(x)).flatten(1)))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["fedsam", "fedexp", "fedproto"])
 def test_they_train_a_module_with_batch_norm_and_dropout(name):
     torch.manual_seed(0)

@@ -54,7 +54,7 @@ def of_seed(split, seed):
     return found
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("split", SPLITS)
 def test_what_each_remedy_does(split):
     """Means over the seeds; gaps as shares, the parts of the disparity in bits."""

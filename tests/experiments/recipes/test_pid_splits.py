@@ -39,13 +39,13 @@ EFFECT = {"pid-iid": is_unique, "pid-sex-skew": is_redundant, "pid-masked": is_m
 ON_ADULT = ("pid-iid", "pid-sex-skew", "pid-masked")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", slow_except(EFFECT, ["pid-masked"]))
 def test_a_few_rounds_show_the_effect(name, tmp_path):
     EFFECT[name](last(fl.recipe(name).changed(rounds=8), tmp_path / "run"))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("name", ON_ADULT)
 def test_the_effect_as_the_recipe_stands(name, tmp_path):
     for seed in SEEDS:
@@ -54,7 +54,7 @@ def test_the_effect_as_the_recipe_stands(name, tmp_path):
         assert r["accuracy"] > 0.84   # always giving the commonest answer scores 0.764
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_synthetic_splits(tmp_path):
     """The label is the group nineteen times in twenty, so that a model as good as this has a large disparity."""
     e = fl.recipe("pid-synthetic")

@@ -20,14 +20,14 @@ def test_they_differ_in_the_split_alone():
         assert e.changed(name=first.name, partition=first.partition) == first
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_by_group_all_that_is_global_is_redundant_and_the_rest_is_masked(ends):
     for r in ends["pid-synthetic-skew"]:
         assert r["redundant"] > 0.99 * r["global_disparity"] > 0.25 and r["redundant"] > r["redundant_hi"]
         assert r["masked"] > r["masked_hi"] and 0.2 < r["local_disparity"] / r["global_disparity"] < 0.5
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_by_label_and_group_a_little_is_masked(ends):
     for alike, r in zip(ends["pid-synthetic"], ends["pid-synthetic-masked"], strict=True):
         assert r["masked"] > 2 * r["masked_hi"] and alike["masked"] <= alike["masked_hi"]

@@ -4,7 +4,7 @@ import pytest
 
 import fedlab_widgets as fl
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 DEFAULT = fl.Experiment()
 

@@ -13,7 +13,7 @@ from fedlab_widgets.experiments.wishes import local_model
 from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.search import Search
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 WISH = "5 rounds, a score of kiosks, coffee"
 
@@ -175,7 +175,7 @@ def test_a_folder_without_a_model_and_one_larger_than_memory(tmp_path, monkeypat
         fl.wish(WISH, model=tmp_path)
 
 
-@pytest.mark.slow   # transformers takes seconds to import
+@pytest.mark.release   # transformers takes seconds to import
 @pytest.mark.parametrize(("tokens", "context", "said"), [
     (3, 4096, "no settings"), (2, 4096, "its tokenizer has 3"), (3, 64, "longer context")])
 def test_a_bad_model_on_disk_is_a_sentence(tmp_path, tokens, context, said):

@@ -14,7 +14,7 @@ from fedlab_widgets.experiments.wishes.wish import Conflict
 
 from ...grids import slow_except
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 DEFAULT = fl.Experiment()
 BOUNDED = {"aggregate.weights": "uniform", "aggregate.denominator": "expected"}
@@ -148,7 +148,7 @@ def test_a_skipped_clause_is_offered_and_the_others_are_applied():
     assert ask("remove 2 clients").choices == ()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_label_of_any_numeric_setting_sets_that_setting_or_nothing():
     seen, understood = set(), 0
     for start in (recipe.experiment for recipe in BOOK.values()):

@@ -9,7 +9,7 @@ from fedlab_widgets.experiments.wishes.request_model import PROMPT, TOKENS
 from tests.tiny_language import tiny_model
 
 START, REQUEST = fl.Experiment(), "twenty-five dairies, 30% of them snoozing, 0 goats"
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore:Check the result")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:Check the result")]
 
 
 class Scripted(fl.RequestModel):

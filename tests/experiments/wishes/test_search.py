@@ -68,7 +68,7 @@ def test_the_vocabulary_points_at_nothing_that_is_missing():
     assert keys - {*_index(lexicon(), "en")} == set()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_every_method_part_and_slot_is_found_by_its_label():
     assert [key for key, entry in _index(lexicon(), "en").items()
             if "." not in key and key not in [hit.key for hit in search(entry.label, 4)]] == []

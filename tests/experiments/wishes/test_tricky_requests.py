@@ -17,7 +17,7 @@ from fedlab_widgets.experiments.wishes import language_model
 from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.search import Search
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 
 def train(model, loader, client):
@@ -70,7 +70,7 @@ def ask(text, start="plain"):
     return fl.wish(text, starts()[start], model="")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(("file", "right"), [
     ("tricky_requests.txt", 56), ("later_requests.txt", 17), ("unseen_requests.txt", 30),
     *((f"grammar_requests_{i}.txt", right) for i, right in enumerate((41, 45, 40, 43, 36), 1))])

@@ -96,12 +96,12 @@ def test_numbers(words, value):
     assert number(words.split())[1] == value
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_every_recipe_by_its_name():
     assert [name for name in BOOK if fl.wish(f"the {name} recipe").experiment != fl.recipe(name)] == []
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_every_part_of_a_recipe_by_its_slot_and_name():
     used = {type(part) for book in BOOK.values() for part in parts_in(book.experiment) if part.slot != "evaluate"}
     assert [cls for cls in used
@@ -140,7 +140,7 @@ def test_bad_wishes(text, said):
         fl.wish(text)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @settings(max_examples=25, deadline=None, derandomize=True)
 @given(st.lists(st.sampled_from(sorted({word for case in WISHES for word in case.values[0]["says"].split()}))
                 | st.text(max_size=3), min_size=1, max_size=8), st.sampled_from(sorted(BOOK)))
@@ -152,7 +152,7 @@ def test_any_words_end_in_settings_or_a_sentence(words, start):
     assert fl.recipe(start).changed(**{c.path: c.after for c in found.changes}) == found.experiment
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize(("split", "most"), [("by group", 0.02), ("iid", 0.02), ("very different data", 0.04)])
 def test_few_bytes_on_digits(split, most):
     """Two points at most, which very different clients do not keep to."""

@@ -163,7 +163,7 @@ def test_copies_of_a_net_share_its_weights():
     assert copy.net[0] is not net.net[0] and copy.net[0].weight is net.net[0].weight
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_frozen_net_never_comes_back_at_random(tmp_path, monkeypatch):
     plan = plan_of(fl.Lora(of=SMALL))
     run = fl.run(plan.experiment, out=tmp_path / "run", progress=False)

@@ -9,7 +9,7 @@ from fedlab_widgets.contracts import toy
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.parts.adapters.exact_lora import RESIDUAL, append
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 LR, STEPS, SCALE = 0.5, 3, 2.0
 
 

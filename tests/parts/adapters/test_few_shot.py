@@ -47,7 +47,7 @@ def test_tuning_all_skills_under_uniform_routing_is_tuning_their_mean():
     assert not torch.allclose(ours, routed(x), atol=0.01)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("method", TUNED)
 def test_unseen_clients_tune_as_in_plain_pytorch_and_the_others_not_at_all(method, tmp_path):
     e = fl.recipe("mhr").changed(rounds=2, precision="float64", **{"schedule.clients": range(10), "net.of.steps": 5})
@@ -66,7 +66,7 @@ def test_unseen_clients_tune_as_in_plain_pytorch_and_the_others_not_at_all(metho
     assert run.history.unseen_client.iloc[-1] == pytest.approx(np.mean(after[1:]))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_any_model_and_task_with_more_shots_than_samples(tmp_path):
     x = torch.randn(120, 4, generator=torch.Generator().manual_seed(0))
     task = fl.from_arrays(x, x[:, 0] + 3 * (torch.arange(120) >= 80), client=torch.arange(120) // 40)
@@ -108,7 +108,7 @@ def transfer(seed, training, rates):
     return pd.Series(found)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("case", TRAINING)
 def test_few_shot_transfer(case):
     """Each method's learning rate is chosen on seed 100."""

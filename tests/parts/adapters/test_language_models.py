@@ -14,7 +14,7 @@ from fedlab_widgets.parts.adapters.base import linear_layers
 from fedlab_widgets.parts.net.hugging_face import LanguageModel
 from tests.tiny_language import tiny_model, tiny_texts
 
-pytestmark = [pytest.mark.long, pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm"),
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm"),
               pytest.mark.filterwarnings("ignore:.*fan_in_fan_out")]
 TEXTS = tiny_texts(24)
 CLIENTS, TEST = [TEXTS[:4], TEXTS[4:11], TEXTS[11:16]], TEXTS[16:]

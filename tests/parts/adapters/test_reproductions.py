@@ -9,7 +9,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
 from fedlab_widgets.engine.metrics.evaluation import measure
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.release
 SEEDS = 0, 1, 2
 
 

@@ -137,7 +137,7 @@ def test_an_earlier_run_keeps_its_frozen_head_and_changing_statistics():
     assert "head" not in fl.Lora().model_dump()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_all_layers_of_a_transformers_head_train():
     hf = pytest.importorskip("transformers")
     model = hf.RobertaForSequenceClassification(hf.RobertaConfig(vocab_size=20, **SIZES))
@@ -145,7 +145,7 @@ def test_all_layers_of_a_transformers_head_train():
     assert trained_layers(e) == {"classifier.dense", "classifier.out_proj"}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_only_weights_that_cannot_be_loaded_by_name_are_stored(tmp_path):
     hf = pytest.importorskip("transformers")
     backbone = tmp_path / "backbone"

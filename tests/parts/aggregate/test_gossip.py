@@ -127,7 +127,7 @@ def test_two_models_of_two_weights(variance, spread):
     assert rows[0].tolist() == pytest.approx([2.5 - spread, 2.5 + spread])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("degree", [2, 4, 8])
 def test_mixing_independent_models_leaves_one_part_in_k_plus_one_of_their_variance(degree):
     """Var of a mean of k + 1 independent numbers: 1 / (k + 1). Of 128 x 128 weights it is met to about a percent."""
@@ -232,7 +232,7 @@ def corrected():
     return at("gossip-variance-corrected", 10)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_plain_gossip_from_starts_of_their_own_stalls_and_the_correction_learns(corrected):
     """10 rounds instead of 60 (seed 0): measured 0.12 and 0.86; a fifth of the variance is left, or all of it."""
     stalled, plain, _, _ = at("gossip", 10)
@@ -240,7 +240,7 @@ def test_plain_gossip_from_starts_of_their_own_stalls_and_the_correction_learns(
     assert stalled < 0.3 and corrected[0] > 0.75
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_quantised_links_cost_a_quarter_and_learn_as_well(corrected):
     """42,634 weights at 8 bits, in groups of 8, and a float32 for each 512: 42,640 + 4 x 84 against 4 x 42,634."""
     accuracy, first, up, _ = at("gossip-quantised", 10)

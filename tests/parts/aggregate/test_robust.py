@@ -266,7 +266,6 @@ FAR = [a.TrimmedMean(f=2), a.Krum(f=2), a.Krum(f=2, select=3), a.GeometricMedian
        a.NearestNeighbourMixing(f=2, then=a.TrimmedMean(f=2))]
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("rule", FAR, ids=lambda r: repr(r)[:40])
 @pytest.mark.parametrize("lie", [1e9, math.inf, -math.inf, math.nan])
 def test_two_lies_of_any_size_do_not_carry_the_result_away(rule, lie):
@@ -311,7 +310,7 @@ def test_a_refusal_carries_the_change_that_resolves_it():
         assert problem.changes == (change,) and not e.problems(aggregate=rule, **change)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_too_many_attackers_only_warn(line):
     def warned(rule, attack, **fields):
         return [note for note in line(SIX, aggregate=rule, attack=attack, **fields).notes if note.startswith(rule.name)]

@@ -67,7 +67,7 @@ def test_feddyn_sends_no_more_than_fedavg(line):
     assert (ended.bytes_up, ended.bytes_down) == (16, 16)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_feddyn_comes_to_the_common_minimum_and_fedavg_does_not(line):
     """The mean loss ((w - 1)^2 + 4 w^2)/4 + (w - 2)^2/2 over both clients is least where (5 w - 1)/2 + w - 2 = 0, at
     w = 2.5/3.5 = 5/7. Many steps a round lead FedAvg to the mean of the clients' own minima, (0.2 + 2)/2 = 1.1."""
@@ -153,7 +153,7 @@ def test_moon_is_the_gradient_of_the_papers_loss(net):
     assert float(found["1.weight" if "1.weight" in found else "0.weight"].abs().max()) > 1e-4
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_moon_remembers_the_end_of_the_last_round_and_begins_as_fedavg():
     """With nothing remembered but the initial model, which is also where round 1 begins, s_last = s_global on every
     row, and the two slopes cancel: round 1 is FedAvg's. In round 2 they differ."""
@@ -167,7 +167,6 @@ def test_moon_remembers_the_end_of_the_last_round_and_begins_as_fedavg():
     assert float((after(plans[0], 2)[0].model - after(plans[1], 2)[0].model).abs().max()) > 1e-5
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("net", [fl.MLP(hidden=(9,)), fl.CNN(channels=2, hidden=6)], ids=["mlp", "cnn"])
 def test_moon_side_by_side_and_one_by_one(net):
     """The contracts look at it on a net of one layer, where there is nothing to contrast."""

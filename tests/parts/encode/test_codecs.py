@@ -223,7 +223,6 @@ def test_nothing_is_lost_with_feedback(codec):
     assert float(mine.own["residual"].norm()) > 0.1   # something had been left out
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("codec", ALL, ids=str)
 @pytest.mark.parametrize("rows", [torch.zeros(2, 110), torch.zeros(0, 110), torch.full((1, 110), 1e-30)],
                          ids=["nothing learned", "nobody", "hardly anything"])
@@ -261,7 +260,7 @@ def test_recipes_train(name, tmp_path):
 
 # --- the picture ----------------------------------------------------------------------------------------------------
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_accuracy_per_megabyte(tmp_path):
     """Two clients send 4,810 numbers of 4 bytes, or 602 bytes of signs and a size: MB after the first of two rounds."""
     runs = {}

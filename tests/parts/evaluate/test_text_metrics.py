@@ -12,7 +12,7 @@ from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.parts.evaluate import text_metrics
 from tests.tiny_language import tiny_model, tiny_texts
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore:.*also training samples"),
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:.*also training samples"),
               pytest.mark.skipif(not find_spec("torchmetrics") or not find_spec("peft"), reason="needs text-metrics")]
 METRICS = ["exact_match", "rouge_1", "rouge_2", "rouge_l"]
 PAIRS = [{"prompt": text, "completion": "the cat sat"} for text in tiny_texts(20)]
@@ -79,7 +79,7 @@ def test_a_model_that_learns_the_response_scores_one(path, tmp_path, changes):
     assert run.privacy_report()["generated text"].section == "simulation"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_ordinary_sweep_compares_adapters(path, tmp_path):
     found = fl.sweep(experiment(path, PAIRS, 0.2, rounds=1), {"method": ["fedavg", "lora", "prompt-tuning"]}, seeds=1,
                      out=tmp_path / "sweep", progress=False, workers=1)

@@ -57,7 +57,7 @@ def test_a_group_without_positives_gets_the_common_false_positive_rate():
         assert equalised(tables, correct, strength).tolist() == [[*UNCHANGED]] * len(tables)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("private, favourable", [(False, "1"), (True, "0")])
 def test_it_equals_fairlearn_in_the_history_the_predictions_and_the_export(private, favourable, tmp_path):
     e, (x, y, group) = experiment(favourable=favourable), TEST
@@ -72,14 +72,14 @@ def test_it_equals_fairlearn_in_the_history_the_predictions_and_the_export(priva
         assert (predicted != test.predictions).mean() < 5e-4
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_labels_that_the_noise_hides_leave_the_model_as_it_is(tmp_path):
     e = experiment(600).changed(fairness=ODDS, local=fl.PrivateSGD(steps=20, epsilon=3))
     run = fl.run(e, tmp_path / "run")
     assert (run.predict().predictions == run.predict(thresholds=False).predictions).all()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "gap, measure", [("parity", demographic_parity_difference), ("odds", equalized_odds_difference)]
 )
@@ -101,7 +101,7 @@ def test_each_choice_is_what_a_new_run_gives(gap, measure, tmp_path):
         )
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_single_group_with_positives_has_no_opportunity_to_equalise(tmp_path):
     x, y, group = drawn(3000, 0)
     task = fl.from_arrays(x, y * (group == 2), group, metrics=["f1"])
@@ -111,7 +111,7 @@ def test_a_single_group_with_positives_has_no_opportunity_to_equalise(tmp_path):
     assert PARTIAL in [event.mark for event in run.events if isinstance(event, Warned)]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_choices_describe_the_selected_model(tmp_path):
     run = fl.run(experiment(600).changed(rounds=6, **{"evaluate.patience": 2}), tmp_path / "run")
     held = run.predict(on="validation")

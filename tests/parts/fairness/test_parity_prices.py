@@ -54,7 +54,7 @@ def test_prices_keep_their_proportions_at_the_bound():
     assert bounded(4 * PRICES, 1).equal(PRICES) and bounded(PRICES, 2).equal(PRICES) and not bounded(PRICES, 0).any()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_under_dp_sgd_the_batch_penalty_runs_as_prices_with_a_mark(tmp_path):
     e = experiment(local=fl.PrivateSGD(noise_multiplier=0, steps=2), rounds=12)
     penalty, prices = (

@@ -81,7 +81,7 @@ def multipliers():
         yield found
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("mechanism, fairness", PAIRS)
 def test_epsilon_with_client_sampling_after_a_resume(mechanism, fairness, multipliers, tmp_path):
     e = experiment(mechanism, fairness, schedule=fl.Lockstep(sampler=fl.Poisson(q=RATE)))
@@ -106,7 +106,7 @@ def test_epsilon_with_client_sampling_after_a_resume(mechanism, fairness, multip
     assert torch.equal(done.tensor("model"), run(plan, ROUNDS)[0].model)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("mechanism", ["central", "distributed"])
 def test_a_fixed_cohort_doubles_the_sensitivity_of_all_statistics(mechanism):
     e = experiment(mechanism, ("reweigh", "fair_batch"), schedule=fl.Lockstep(sampler=fl.Fixed(m=3)),
@@ -138,7 +138,7 @@ def test_every_client_spends_its_own_budget(multipliers, tmp_path):
     assert multipliers[0] > 2 * multipliers[5]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("noise", [{}, {"local.noise_multiplier": 2.0}])
 def test_an_extended_run_keeps_its_noise_and_reports_the_larger_epsilon(noise, multipliers, tmp_path):
     with drawn() as releases:
@@ -151,7 +151,7 @@ def test_an_extended_run_keeps_its_noise_and_reports_the_larger_epsilon(noise, m
     assert done.history.epsilon.iloc[-1] == pytest.approx(expected, rel=5e-3) and expected > before[-1]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_divided_budget_cannot_be_divided_again(tmp_path):
     done = fl.run(experiment("central", "reweigh", **{"privatise.noise_multiplier": 5.0}), out=tmp_path / "run",
                   progress=False)

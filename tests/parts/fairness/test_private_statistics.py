@@ -60,7 +60,7 @@ def test_a_users_mitigation_runs_with_and_without_privacy(mechanism, covered, tm
     assert entry.bytes == 6 * 2 * (8 if mechanism == "distributed" else 4) * (1 if mechanism else ROUNDS)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_users_mitigation_keeps_the_contracts():
     fl.check_part(balancing())
 
@@ -262,14 +262,14 @@ def on_adult(folder, seeds, **fields):
     return [sum(each.history[metric].iloc[-1] for each in runs) / len(runs) for metric in ("accuracy", "parity_gap")]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_private_thresholds_close_the_gap_under_the_median(tmp_path):
     accuracy, gap = on_adult(tmp_path, [0], local=fl.PrivateSGD(epsilon=3, batch=256, lr=2.0), net=fl.Logistic(),
                              fairness="fair_thresholds", aggregate=fl.Median(), rounds=10)
     assert accuracy > 0.8 and gap < 0.04
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_manuals_table_of_pairs_on_adult(tmp_path):
     many = {"partition": fl.ByGroup(clients=500), "aggregate": BOUNDED}
     settings = {"none": {}, "dp-sgd": {"local": fl.PrivateSGD()}, "central": many | {"privatise": fl.Gaussian()},

@@ -17,7 +17,7 @@ TABLE = {name: [*map(float, cells.split(" | "))]
          for name, cells in re.findall(r"^\| `(.+)` \| (.+) \|$", TEXT, re.MULTILINE)}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.filterwarnings("ignore")
 @pytest.mark.parametrize("name", TABLE)
 def test_the_published_means(name, tmp_path):

@@ -59,7 +59,7 @@ def losses(p, rounds):
     return loss / rows
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_no_group_pays_for_the_others_where_one_model_cannot_serve_both():
     """A tenth of the people have the label that others with the same features have not."""
     draw = np.random.default_rng(0)
@@ -71,7 +71,7 @@ def test_no_group_pays_for_the_others_where_one_model_cannot_serve_both():
     assert fair.max() < 0.8 and fair.max() - fair.min() < 0.2
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_worst_group_on_adult():
     """Mean losses of women and men on the rows to learn from, in nats; two clients alike."""
     print()

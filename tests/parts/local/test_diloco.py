@@ -22,7 +22,7 @@ from fedlab_widgets.parts.distribute import Changes
 from fedlab_widgets.parts.encode import Float4
 from fedlab_widgets.parts.local import AdamW, Streaming
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 NESTEROV = fl.Momentum(lr=0.7, beta=0.9, nesterov=True)
 BASE = fl.Experiment(task=fl.Digits(), net=fl.MLP(hidden=(6, 5)), partition=fl.IID(clients=2),
                      local=AdamW(steps=2, keep=True),
@@ -256,7 +256,7 @@ def test_where_everything_moves_everything_is_downloaded():
     assert [said[-1].bytes_down for said in events] == [2 * 485 * 8] * 4
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_recipes_peaks_and_totals():
     """d = 30 851 columns. DiLoCo sends 4 d in 10 rounds, data-parallel in 300. Fragments: place and block 2 are 1 024
     + 12 704, token and norm 2 144 + 64, block 1 and head 12 704 + 2 211; peak 14 915 / 30 851 = 0.48."""
@@ -335,7 +335,7 @@ def test_streaming_with_central_privacy_spends_on_one_fragment_a_round():
     assert events[-1][-1].epsilon > events[0][-1].epsilon > 0
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_floats_of_four_bits_cost_little_loss():
     e = BASE.changed(**{"net": fl.MLP(hidden=(32,)), "local": AdamW(steps=10, lr=3e-3, keep=True), "rounds": 8})
     whole, short = (fl.run(e.changed(encode=c)).history for c in (fl.Update(), Float4()))

@@ -18,7 +18,7 @@ from tests.tiny_language import tiny_model, tiny_texts
 
 from ...grids import slow_except
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore"),
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore"),
               pytest.mark.skipif(not find_spec("transformers"), reason="needs the extra llm")]
 SETTINGS = {
     "fedkseed": {"local.steps": 12, "local.lr": 1e-3},
@@ -97,7 +97,7 @@ def test_streaming_with_torchs_optimiser_gives_the_same_weights(overlap):
     torch.testing.assert_close(toy.run(plain, 5)[0].model, toy.run(stacked, 5)[0].model, rtol=0, atol=1e-10)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_only_untrained_models_are_said_to_start_from_random_weights(path):
     def warns(**changes):
         return any("random weights" in note for note in plan_of(fl.recipe("fedkseed").changed(**changes)).notes)
@@ -111,7 +111,7 @@ def test_only_untrained_models_are_said_to_start_from_random_weights(path):
     assert not warns(net=fl.Lora(of=fl.HuggingFace(path=path)), **texts)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("method", ["fedkseed", "one-byte", "ferret", "streaming-diloco"])
 def test_another_device_gives_the_same_weights(method):
     """On the plain path, which language models take."""

@@ -14,7 +14,7 @@ from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.parts.local.client_batches import ClientBatches, ClientLoader
 from fedlab_widgets.parts.local.plain_loop import ClientRound
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 OPTIMISERS = {
     "sgd": fl.SGD(batch=4, epochs=4, momentum=0.9, keep_momentum=True, weight_decay=0.1, clip=0.3, stragglers=1,
                   schedule="cosine", correct=fl.Proximal(mu=0.5)),

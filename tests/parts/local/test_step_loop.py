@@ -20,7 +20,7 @@ from fedlab_widgets.runs.session import ready
 from ...gpu.stand_in import Card
 from ...grids import all_pairs
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 SIZES, STEPS, ROUNDS, LR, MU, L1, CLIP, DECAY = (5, 8, 3), 2, 2, 0.05, 0.7, 0.02, 0.4, 0.5
 X = torch.randn(sum(SIZES), 1, 4, 4, generator=torch.Generator().manual_seed(0)).double()
 Y, GROUP = torch.arange(len(X)) % 3, torch.arange(len(X)) % 2

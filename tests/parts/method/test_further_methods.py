@@ -18,7 +18,7 @@ from fedlab_widgets.engine.build_world import cpu_world
 from ...cells import run_cell
 from .test_method import CLIENTS, SIZE, UNIFORM, digits, failure, go, kinds, net, same, warned  # noqa: F401
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 
 def flat(model):
@@ -193,7 +193,7 @@ def public_split(run):
     return torch.cdist(x, digits()[0].flatten(1).to(x)).argmin(1).tolist(), CLIENTS
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("name", ["FedDyn", "FedAMP", "Oort", "FedLAW"])
 def test_each_resumes_bit_for_bit_with_batch_norm(go, methods, name):
     whole, half = (go(getattr(methods, name)(), net=net(norm=True), rounds=rounds, **SAMPLED) for rounds in (4, 2))

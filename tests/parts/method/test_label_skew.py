@@ -37,7 +37,7 @@ from .test_method import (  # noqa: F401
     warned,
 )
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 METHODS = [fl.FedLC(), fl.FedNTD(), fl.FedDF(public_samples=21, server_steps=3, server_batch=10),
            fl.PowerOfChoice(candidates=3)]
 # FedDF has public samples and trains on the server.
@@ -143,7 +143,7 @@ def test_power_of_choice_equals_a_plain_loop_and_counts_the_polling(go, batch):
                           "down": {"model": 2 * SIZE, "server message: model": SIZE}}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.filterwarnings("ignore:power_of_choice has no effect")
 def test_candidates_are_drawn_in_proportion_to_their_samples():
     e = experiment(fl.PowerOfChoice(candidates=1, selected=1, batch=None), rounds=150, partition=CLIENTS[::3],
@@ -256,7 +256,7 @@ def final_accuracy(e):
             if isinstance(event, Evaluated) and "accuracy" in event.metrics][-1]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("name", COMPARISONS)
 def test_it_learns_digits_under_label_skew(name):
     """Prints the figures of the catalogue: the final accuracy of the method and its baselines, over ten seeds."""

@@ -146,7 +146,7 @@ def test_scaffold_equals_the_built_in_in_weights_and_bytes(go, Scaffold, changes
     assert ours.privacy_report()["client message: change"].bytes == ours.history.bytes_up.sum() / 2
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_it_resumes_bit_for_bit_and_runs_in_any_executor(go, Scaffold, Highest):
     for method in (Scaffold(), Highest()):
         whole, half = go(method, rounds=3), go(method, rounds=2)
@@ -166,7 +166,6 @@ def test_chosen_clients_train_and_asked_ones_download(go, Highest):
                           "down": {"model": 2 * SIZE, "server message: model": 2 * SIZE}}
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("asks, warnings", [(True, 0), (False, 3)])
 def test_a_round_in_which_clients_only_answer_is_not_empty(go, asks, warnings):
     class Count(fl.Method):
@@ -178,7 +177,6 @@ def test_a_round_in_which_clients_only_answer_is_not_empty(go, asks, warnings):
     assert len(warned(go(Count()))) == warnings
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("trains", [False, True])
 def test_client_state_is_shared_by_ask_train_and_ask_again(go, trains):
     def visit(model, loader, client):
@@ -227,7 +225,6 @@ def test_each_client_gets_its_own_copy_of_its_own_messages(go):
                                          "server message: nested": 40, "server message: only": 8}
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("changes", [
     {}, {"net": net(norm=True)}, {"encode": fl.TopK(fraction=0.1)}, {"attack": fl.SignFlip(liars=(1,))},
     {"privatise": fl.LocalNoise(noise_multiplier=1.0)}], ids=["plain", "batch norm", "top-k", "attack", "local DP"])
@@ -280,7 +277,7 @@ class Favourite(nn.Module):
         return one_hot(torch.full((len(x),), self.label, device=x.device), 10).to(x)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_personal_modules_of_any_architecture_are_evaluated_and_exported(go):
     class Guess(fl.Method):
         def personal(self, model, loader, client):
@@ -296,7 +293,7 @@ def test_personal_modules_of_any_architecture_are_evaluated_and_exported(go):
     assert {*map(int, run.predict(x[:5], client=3))} == {3}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_personal_sees_the_clients_state_and_equals_local_layers(go):
     class OwnHead(fl.Method):
         def transmitted(self, model, head):
@@ -336,7 +333,7 @@ def Moments():
     return Moments
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_summed_values_travel_with_the_update(go, Moments):
     total, run = float(digits()[0][:160].sum()), go(Moments())
     assert run.history[["total", "count"]].iloc[-1].tolist() == pytest.approx([total, 160])
@@ -350,7 +347,7 @@ def test_summed_values_travel_with_the_update(go, Moments):
     assert go(Moments(), encode=fl.TopK(fraction=0.5)).history.total.iloc[0] < total
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_connection_splits_training_and_counts_what_crosses(go):
     class Split(fl.Method):
         def transmitted(self, model, head):
@@ -385,14 +382,14 @@ def test_a_connection_splits_training_and_counts_what_crosses(go):
                           "down": {"server message: gradient": 160 * 12 * 8}}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_clients_without_a_batch_are_left_out_of_the_hooks(go, Scaffold, Highest):
     settings = {"net": net(norm=True), "partition": [[0], *CLIENTS[1:]]}   # BatchNorm cannot train on one sample
     assert kinds(go(Scaffold(), **settings))["up"]["client message: change"] == 3 * (SIZE + 24 * 8)
     assert kinds(go(Highest(), **settings))["up"]["client message: mean_loss"] == 3 * 8
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_random_draws_in_every_hook_repeat_and_leave_the_callers_generator_alone(go):
     class Noisy(fl.Method):
         def before(self, server):
@@ -431,7 +428,7 @@ def outcome(run):
     return run.history.drop(columns="seconds").to_dict("list")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_on_a_gpu_it_gives_the_results_of_the_cpu(tmp_path, methods):
     for i, method in enumerate(methods):
         e = experiment(method, net=net(norm=True), evaluate=fl.Evaluation(validation=0.2))
@@ -463,13 +460,13 @@ def by_value():
     cloudpickle.unregister_pickle_by_value(sys.modules[__name__])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.filterwarnings("error:workers = 2")   # the warning that the run stayed in this process
 def test_in_worker_processes(go, methods):
     elsewhere(go, methods, fl.OneByOne(2, plain=True))
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_on_ray(go, methods, ray_home, by_value, monkeypatch):
     ray = pytest.importorskip("ray")
     monkeypatch.setenv("RAY_USAGE_STATS_ENABLED", "0")
@@ -483,7 +480,7 @@ def test_on_ray(go, methods, ray_home, by_value, monkeypatch):
 # --- as a part ------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_settings_are_validated_saved_and_described(go, Scaffold, refused):
     assert fl.catalogue("local")["scaffold"] is Scaffold
     e = experiment(Scaffold(lr=0.3))
@@ -496,7 +493,7 @@ def test_settings_are_validated_saved_and_described(go, Scaffold, refused):
     assert copy.deepcopy(e.local) == e.local
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_setting_that_the_code_never_reads_gives_a_warning(go, Scaffold):
     class OneEpoch(fl.Method):
         def train(self, model, loader, client):
@@ -506,13 +503,13 @@ def test_a_setting_that_the_code_never_reads_gives_a_warning(go, Scaffold):
     assert not warned(go(OneEpoch(lr=0.3))) and not warned(go(Scaffold(epochs=5)))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("method", slow_except(["Scaffold", "Highest"], ["Scaffold"]))
 def test_it_keeps_the_contracts_of_a_part(request, method):
     fl.check_part(request.getfixturevalue(method))   # raises for a broken contract
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("part", [fl.FineTune(), fl.Mixture()], ids=repr)
 def test_personalisation_parts_use_the_methods_train(go, part):
     class Inherits(fl.Method):
@@ -526,7 +523,7 @@ def test_personalisation_parts_use_the_methods_train(go, part):
 # --- privacy --------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_server_state_and_downloads_are_valid_under_central_dp(go):
     class Momentum(run_cell(fl.source(fl.FedAvgM())).MyFedAvgM):
         def before(self, server):
@@ -602,7 +599,6 @@ FAULTS = {
 }
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("fault", FAULTS)
 def test_bad_input_names_the_value_and_the_round_and_keeps_earlier_rounds(tmp_path, fault):
     hook, body, changes, *words = FAULTS[fault]
@@ -610,7 +606,7 @@ def test_bad_input_names_the_value_and_the_round_and_keeps_earlier_rounds(tmp_pa
     assert all(word in text for word in (*words, "round 2")), text
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_messages_that_attacks_and_masks_miss_are_named(go, Scaffold):
     for changes in ({"attack": fl.SignFlip(liars=(0,)), "aggregate": fl.Median()}, SECURE):
         assert sum("messages change" in text for text in warned(go(Scaffold(), **changes))) == 1

@@ -18,7 +18,7 @@ from .test_marks import marks
 from .test_method import CLIENTS, UNIFORM, Net, digits, experiment, flat, kinds, net, same, warned
 
 go = test_method.go
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 
 PRIVATE = fl.PrivateSGD(lr=0.2, steps=2, batch=4, noise_multiplier=1.0)
 OPTIMISERS = {
@@ -309,7 +309,7 @@ def test_activations_on_the_model_last_only_for_the_loss(go):
     go(method(train=train)(base_optimiser=PRIVATE), net=Keeps().double(), rounds=1)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.filterwarnings("error:workers = 2")   # the warning that the run stayed in this process
 def test_in_worker_processes(go):
     for mine in (method(train=own_loss)(base_optimiser=PRIVATE), method(train=own_loop)(base_optimiser=fl.Adam())):

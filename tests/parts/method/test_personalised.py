@@ -140,7 +140,7 @@ def lg_fedavg(w, data, state, training):
     return torch.cat([w[:BODY], own[BODY:]])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @each_method
 def test_it_equals_a_plain_loop_and_counts_its_bytes(go, method):  # noqa: F811
     run = go(method, partition=BY_LABEL, schedule=SAMPLED, rounds=5)
@@ -188,7 +188,7 @@ def unusual():
             "evaluate": fl.Evaluation(every=4, validation=0.2)}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @some_methods
 def test_it_resumes_bit_for_bit_on_an_unusual_model(go, method):  # noqa: F811
     whole, half = (go(method, rounds=rounds, schedule=SAMPLED, **unusual()) for rounds in (4, 2))
@@ -204,7 +204,7 @@ def test_it_resumes_bit_for_bit_on_an_unusual_model(go, method):  # noqa: F811
         assert not torch.equal(whole.model(client=3).state_dict()[name], start.state_dict()[name])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("method", [fl.FedRoD(batch=None), fl.FedALA(batch=None)], ids=lambda method: method.name)
 def test_extra_passes_leave_batch_norm_statistics_alone(go, method):  # noqa: F811
     """With one full batch, a round's statistics depend only on the body that it starts from."""
@@ -213,7 +213,7 @@ def test_extra_passes_leave_batch_norm_statistics_alone(go, method):  # noqa: F8
     torch.testing.assert_close(second[1].running_mean, expected)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @each_method
 def test_a_gpu_gives_the_same_models(tmp_path, method):
     e = experiment(method, net=net(norm=True), evaluate=fl.Evaluation(every=3))
@@ -224,7 +224,7 @@ def test_a_gpu_gives_the_same_models(tmp_path, method):
     same(on_cpu.model(client=1), on_gpu.model(client=1), 1e-9)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @some_methods
 @pytest.mark.parametrize("kind", ["one logit", "regression"])
 def test_other_tasks(go, method, kind):  # noqa: F811
@@ -254,7 +254,7 @@ class Tied(nn.Module):
         return self.head(self.mix(self.embed(x)).tanh())
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("method, values", [(fl.FedBABU(), 10 * 64 + 64), (fl.LGFedAvg(), 64 * 10 + 10)],
                          ids=["fedbabu", "lg_fedavg"])
 def test_a_tied_weight_belongs_to_the_head(go, method, values):  # noqa: F811
@@ -270,7 +270,7 @@ def test_a_model_without_the_layers_to_train_is_refused_before_the_run(method, f
         experiment(getattr(fl, method)(), net=model).forecast()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_lg_fedavg_with_all_layers_global_is_fedavg(go):  # noqa: F811
     class Everything(fl.LGFedAvg):
         def transmitted(self, model, head):

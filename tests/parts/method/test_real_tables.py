@@ -36,7 +36,7 @@ TABLES = {   # the target is the last column
         columns=["subject#", "motor_UPDRS", "total_UPDRS"]),
     "Counties": lambda: shipped("counties/*.gz")[["college", "homeownership", "income", "turnout"]]}
 each_table = pytest.mark.parametrize("name", [
-    pytest.param(name, marks=pytest.mark.long if name in QUICK else pytest.mark.slow) for name in TABLES])
+    pytest.param(name, marks=pytest.mark.slow if name in QUICK else pytest.mark.release) for name in TABLES])
 
 
 def federated(name, recipe):

@@ -15,7 +15,7 @@ from fedlab_widgets.engine.build_world import forget_worlds
 
 from ...grids import slow_except
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 X = np.random.default_rng(0).normal(size=(600, 4)).astype("float32")
 Y = np.digitize(X[:, 0] + X[:, 1] * X[:, 2], [-0.5, 0.5])
 
@@ -76,7 +76,7 @@ def test_a_resume_is_exact_after_another_run_on_the_same_data(tmp_path, stopped,
     assert facts(half) == facts(whole) and same_bits(half, whole)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_workers_grow_the_same_trees(tmp_path, same_bits):
     assert same_bits(*(fl.run(experiment(), out=tmp_path / str(n), workers=n, progress=False).path for n in (1, 2)))
 

@@ -128,14 +128,14 @@ def frozen_server():
     return nn.Sequential(nn.Linear(6, 6), nn.Tanh(), nn.Linear(6, 2).requires_grad_(False))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("net, cut", [(repeated_layer, 1), (spectral, "2"), (transformer, "1.layers.1"),
                                       (frozen_server, 1)])
 def test_splitfed_trains_unusual_models_as_pytorch_does(go, seen, net, cut):  # noqa: F811
     trained_both_ways(go, seen, arrays(), net, fl.SplitFed(cut=cut, epochs=1, batch=None), F.cross_entropy)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_splitfed_trains_a_resnet_of_another_library_as_pytorch_does(go, seen):  # noqa: F811
     from transformers import ResNetConfig, ResNetForImageClassification
 
@@ -192,7 +192,7 @@ def untidy_task(outcome, loss):
                          loss=loss, scale_targets=False)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", LOSSES)
 @pytest.mark.parametrize("local, net", [(fl.SplitFed(lr=0.1, epochs=1, batch=None), fl.MLP(hidden=(5,))),
                                         (fl.Vertical(batch=None), fl.Joined(embedding=3))])

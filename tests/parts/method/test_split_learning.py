@@ -23,7 +23,7 @@ from fedlab_widgets.widgets.kit.controls import kind_of
 
 from ...gpu.stand_in import Card
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 CLIENTS = [list(range(a, b)) for a, b in ((0, 20), (20, 65), (65, 96), (96, 160))]
 COLUMNS = [[0, 7, 3], list(range(10, 20)), [29, 1]]
 EXACT = {"rounds": 3, "precision": "float64", "evaluate": fl.Evaluation(validation=0)}
@@ -404,7 +404,7 @@ def test_a_run_resumes_bit_for_bit(go, make):
     same(whole.model(), part.resume(rounds=3, progress=False).model(), 0)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @both
 def test_a_gpu_gives_the_same_model(go, make):
     e = make() if make().local.name == "splitfed" else vertical()

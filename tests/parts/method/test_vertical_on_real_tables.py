@@ -68,8 +68,8 @@ def scores(name, folder):
 
 
 @pytest.mark.filterwarnings("ignore::UserWarning")
-@pytest.mark.parametrize("name", [pytest.param(name, marks=pytest.mark.long if name in ("wine", "heart", "diabetes")
-                                               else pytest.mark.slow) for name in FIGURES])
+@pytest.mark.parametrize("name", [pytest.param(name, marks=pytest.mark.slow if name in ("wine", "heart", "diabetes")
+                                               else pytest.mark.release) for name in FIGURES])
 def test_vertical_fl_is_as_good_as_scikit_learn_on_pooled_data(name, tmp_path):
     ours, *theirs = scores(name, tmp_path / "run")
     assert ours > min(theirs) - 0.03

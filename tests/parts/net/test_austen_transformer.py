@@ -37,14 +37,14 @@ def test_hasty_text(script):
     assert "".join(CHARACTERS[i] for i in typed) == "no mr darcy said"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_script_trains_this_net(script):
     built().load_state_dict(script["pretrained"](2).state_dict())
     assert len(script["public_text"]()) == pytest.approx(
         0.9 * sum(len(text) for novel in list(read_austen().values())[:3] for text in novel), abs=200)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_what_is_left_to_learn(script):
     data, losses = fl.Austen().load(), []
     printed = torch.cat([data.test_x.long(), data.test_y[:, None]], 1)

@@ -15,7 +15,7 @@ from fedlab_widgets.parts.task.benchmarks import austen
 from fedlab_widgets.readers.shipped import read_austen
 from fedlab_widgets.readers.text import model_folder, tokenizer
 
-pytestmark = [pytest.mark.long, pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm")]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm")]
 CHAPTERS = 2   # of each novel: to cut all into tokens takes seconds
 
 
@@ -88,7 +88,7 @@ def test_a_model_that_knows_nothing_gives_the_rest_its_share(models):
     assert scores[0].tolist() == pytest.approx([math.log(100)] + [0] * 20)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_it_keeps_the_contracts(models):
     report = fl.check_part(fl.HuggingFace(path=models["gpt2"]))
     assert set(report.kept) >= set(contracts_of("net")) - {"cuda", "cuda rounds"}

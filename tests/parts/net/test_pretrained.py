@@ -21,7 +21,6 @@ from tests.tiny_language import tiny_model, tiny_texts
 from tests.tiny_photos import corner, tiny_module, tiny_photos, tiny_vit
 
 pytestmark = pytest.mark.filterwarnings("ignore")
-long = pytest.mark.long
 
 
 @pytest.fixture(autouse=True)
@@ -86,7 +85,7 @@ def plain(kind, files, folder):
     return task, net, texts, lambda text: model(**tokenizer(text, return_tensors="pt"))[0].mean(1)
 
 
-@long
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["transform", "module", "images", "tokens", "strings", "text module"])
 def test_weights_predictions_and_exports_equal_plain_pytorch(kind, files, tmp_path, passed):
     task, net, samples, backbone = plain(kind, files, tmp_path / "model")
@@ -214,7 +213,7 @@ def test_any_model_predicts_images_as_it_was_trained(files, refused):
     refused(lambda: run.predict(files), files[0].name)
 
 
-@long
+@pytest.mark.slow
 def test_a_new_kernel_resumes_without_loading_the_backbone(files, tmp_path):
     e = experiment(
         net=fl.Pretrained(tiny_vit(tmp_path / "model")), local=fl.PrivateSGD(lr=0.1, epochs=1, noise_multiplier=1)
@@ -232,7 +231,7 @@ assert "transformers" not in sys.modules"""
     assert fl.open_run("run").tensor("model").equal(fl.run(e, progress=False).tensor("model"))
 
 
-@long
+@pytest.mark.slow
 def test_worker_processes_get_the_features(files, passed):
     e = experiment(fl.from_folder("photos", size=4, keep_rows=False))
     here, there = (fl.sweep(e, {"aggregate": ["mean", "median"]}, seeds=1, out=f"s{n}", workers=n) for n in (1, 2))

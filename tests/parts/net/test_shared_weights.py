@@ -52,7 +52,7 @@ def test_nothing_to_share(refused):
     refused(lambda: trained(fl.SharedWeights(of=fl.SharedWeights())), "nothing to share", "mlp")
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_against_other_small_models():
     class Mask(nn.Module):
         def __init__(self, weight, ratio):

@@ -15,7 +15,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.data.client_data import Shards
 from fedlab_widgets.parts.task.arrays import rows_of
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 N = 600
 RNG = np.random.default_rng(0)
 X, Y, WALK = RNG.normal(size=(N, 4)), RNG.integers(0, 2, N), RNG.normal(size=N + 40).cumsum() / 10

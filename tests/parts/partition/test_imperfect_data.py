@@ -18,7 +18,7 @@ from fedlab_widgets.runs.report.federation_history import FederationHistory
 from ...gpu.stand_in import Card
 from ..method.test_method import CLIENTS, digits, experiment, net, same
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 OF, FULL = fl.Indices(indices=CLIENTS), {"batch": None, "lr": 0.5}
 SETTINGS = {
     "noise": (fl.NoisyLabels(of=OF), fl.GCE()),
@@ -29,7 +29,7 @@ SETTINGS = {
             fl.PseudoLabel(threshold=0.1))}
 # "all" nests the noisy, hidden and drifting labels.
 each_setting = pytest.mark.parametrize("partition, method", [
-    pytest.param(*setting, id=name, marks=() if name in ("tasks", "all") else pytest.mark.slow)
+    pytest.param(*setting, id=name, marks=() if name in ("tasks", "all") else pytest.mark.release)
     for name, setting in SETTINGS.items()])
 
 

@@ -121,7 +121,7 @@ def test_noise_of_a_row_is_its_own(monkeypatch):
     assert torch.equal(fl.Noisy().seen(rows, owner, KEY).x, whole) and len(whole.unique()) == 150
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_clients_by_a_column_of_words():
     """Adult's people by where they work: as many clients as values, and every row with its own."""
     adult = fl.Adult().load()

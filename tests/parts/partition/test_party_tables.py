@@ -15,7 +15,7 @@ from fedlab_widgets.core.data.client_data import Shards
 from fedlab_widgets.readers.tables.original_columns import original_columns
 from fedlab_widgets.runs.export import new_rows
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 
 
 def parties(rows=60):
@@ -178,7 +178,7 @@ def test_test_data_are_a_mask_of_the_labelled_rows_or_tables_to_join(tmp_path):
         assert np.allclose(found["shop.x0"], expected["shop.x0"])
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_vertical_run_learns_from_both_parties_resumes_and_predicts_from_their_tables(tmp_path):
     bank, shop = parties(360)
     files = written(tmp_path, bank=bank, shop=shop)

@@ -51,7 +51,7 @@ def test_ditto_over_two_rounds(line):
         assert (ended.bytes_up, ended.bytes_down) == (16, 16)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_ditto_between_training_alone_and_the_model_of_all(line):
     # Many steps on a fixed model of all w: (5 v - 1)/2 + mu (v - w) = 0 at v = (0.5 + mu w)/(2.5 + mu).
     steps = fl.SGD(lr=0.1, epochs=None, steps=200, batch=None)
@@ -92,7 +92,7 @@ def test_own_models_learn_by_a_training_that_remembers(line):
     assert used(plan, after(plan, 2)[0]) == pytest.approx([0.2, 0.2], abs=1e-6)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("part", [fl.OwnModel(), fl.Mixture()], ids=repr)
 def test_kept_moments_resume_and_earlier_runs_continue_without_them(some, tmp_path, monkeypatch, part):
     def personal(run):
@@ -252,7 +252,7 @@ def held_out(run, i):
     return shards.x[rows].numpy(), shards.y[rows].numpy()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_models_and_clients_of_a_run_are_their_own(ditto):
     table = ditto.clients
     for i in table.index:
@@ -277,7 +277,7 @@ def test_figures_of_the_last_round_are_those_of_its_clients(ditto):
         [gained.mean(), gained.min(), gained.max(), (gained > 0).mean()])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["ditto", "apfl", "fedrep"])
 def test_a_run_that_stopped_goes_on_to_the_same_end(name, tmp_path):
     e = former_recipe(name).changed(rounds=4, **{"partition.clients": 12, "local.batch": 64})

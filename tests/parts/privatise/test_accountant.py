@@ -42,7 +42,7 @@ def curve(ledger, total):
 
 # --- the oracle -----------------------------------------------------------------------------------------
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("row", ORACLE["epsilon_table"], ids=name)
 def test_epsilon_table(row):
     ledger = Ledger(sampling_of(row), row["noise_multiplier"], row["delta"])
@@ -55,14 +55,13 @@ def test_epsilon_table(row):
         assert epsilon == pytest.approx(row["epsilon_analytic_gaussian"], rel=CLOSED)
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("row", ORACLE["neighboring_relation_table"]["rows"], ids=name)
 def test_add_or_remove_rows(row):
     ledger = Ledger(sampling_of(row), row["noise_multiplier"], row["delta"])
     assert ledger.epsilon(row["rounds"]) == pytest.approx(row["epsilon_pld_add_or_remove_one"], rel=POISSON)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("row", ORACLE["truncated_poisson_table"], ids=name)
 def test_truncated_rows(row):
     q, cap, n = row["sampling_probability"], row["truncated_batch_size"], row["dataset_size"]
@@ -73,7 +72,7 @@ def test_truncated_rows(row):
     assert ledger.method == f"PLD, Poisson sampling, q = {q:g}, truncated at {cap} of {n} clients"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("row", ORACLE["fixed_size_without_replacement_table"], ids=name)
 def test_fixed_size_rows_with_the_doubled_sensitivity(row):
     sampling, z = FixedSampling(row["cohort"], row["population"]), row["sigma_over_clip_norm"]
@@ -86,12 +85,12 @@ def test_fixed_size_rows_with_the_doubled_sensitivity(row):
     assert trap < 0.7 * epsilon
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_honest_number_of_the_card():
     assert Ledger(FixedSampling(100, 1000), 2.0, 1e-5).epsilon(100) == pytest.approx(14.05, abs=0.005)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("row", ORACLE["noise_multiplier_table"], ids=name)
 def test_calibration_table(row):
     sampling, target, delta, rounds = (
@@ -105,16 +104,16 @@ def test_calibration_table(row):
 
 # --- calibration ----------------------------------------------------------------------------------------
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("sampling", SAMPLERS, ids=str)
-@pytest.mark.parametrize("target", [1.0, pytest.param(20.0, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("target", [1.0, pytest.param(20.0, marks=pytest.mark.release)])
 def test_calibration_meets_the_target_and_half_a_percent_less_noise_does_not(sampling, target):
     z = noise_multiplier_for(sampling, target, 1e-3, 50)
     assert Ledger(sampling, z, 1e-3).epsilon(50) <= target < Ledger(sampling, 0.995 * z, 1e-3).epsilon(50)
     assert noise_multiplier_for(sampling, target, 1e-3, 50) == z
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("q, rounds", [(1e-4, 1000), (1e-3, 100_000), (0.9, 300)])
 def test_calibration_far_from_its_first_guess(q, rounds):
     z = noise_multiplier_for(PoissonSampling(q), 3.0, 1e-6, rounds)
@@ -128,7 +127,7 @@ def test_impossible_targets(target):
         noise_multiplier_for(Everyone(), target, 1e-5, 10)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_target_that_sampling_alone_meets_is_refused():
     with pytest.raises(ValueError, match="epsilon is 1.0 but must be below the epsilon at noise multiplier 0.01"):
         noise_multiplier_for(PoissonSampling(1e-6), 1.0, 1e-5, 1)
@@ -150,7 +149,7 @@ def delta_of_gaussian(z, epsilon):
     return below(0.5 / z - epsilon * z) - math.exp(epsilon) * below(-0.5 / z - epsilon * z)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @QUICK
 @given(st.floats(0.5, 50), st.integers(1, 2000), st.sampled_from([1e-3, 1e-5, 1e-7]))
 def test_rounds_of_everyone_are_one_gaussian_with_noise_over_root_rounds(z, rounds, delta):
@@ -160,7 +159,7 @@ def test_rounds_of_everyone_are_one_gaussian_with_noise_over_root_rounds(z, roun
         assert delta_of_gaussian(z / math.sqrt(rounds), epsilon) == pytest.approx(delta, rel=1e-4)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_one_sampled_release_is_one_gaussian_at_a_smaller_delta():
     """Removing a client from a Poisson release: delta(log(1 + q(e^eps - 1))) = q delta_Gauss(eps)."""
     z, q, inner = 1.0, 0.1, 2.0
@@ -177,7 +176,7 @@ def test_the_ways_to_say_everybody_are_one():
     assert {ledger.method for ledger in ledgers} == {"exact Gaussian formula, no sampling"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_cap_far_above_the_cohort_is_free_and_a_tight_one_is_not():
     free, capped, tight = (Ledger(PoissonSampling(0.1, *more), 2.0, 1e-3).epsilon(20)
                            for more in [(), (60, 100), (12, 100)])
@@ -192,7 +191,7 @@ def test_nothing_released_costs_nothing_and_no_noise_costs_everything(sampling):
     assert Ledger(sampling, 1.0, 1e-3).so_far(0, 0) == 0.0
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("sampling", [PoissonSampling(0.1), FixedSampling(10, 100), Everyone()], ids=str)
 def test_more_rounds_less_noise_and_less_delta_cost_more(sampling):
     middle = Ledger(sampling, 2.0, 1e-3)
@@ -203,7 +202,7 @@ def test_more_rounds_less_noise_and_less_delta_cost_more(sampling):
 
 # --- the live number ------------------------------------------------------------------------------------
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("sampling", SAMPLERS, ids=str)
 @pytest.mark.parametrize("total", [1, 70])
 def test_the_live_number_rises_to_the_reported_one(sampling, total):
@@ -213,7 +212,7 @@ def test_the_live_number_rises_to_the_reported_one(sampling, total):
     assert all(before <= after for before, after in zip(line, line[1:], strict=False))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("q, z, delta", [
     (0.1, 1.0, 1e-5), (0.01, 1.1, 1e-5), (0.9, 20.0, 1e-3)])
 def test_the_live_number_is_an_upper_bound_and_not_far_above(q, z, delta):
@@ -225,14 +224,14 @@ def test_the_live_number_is_an_upper_bound_and_not_far_above(q, z, delta):
             assert live == pytest.approx(reported, rel=1e-3)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_live_number_is_exact_without_poisson_sampling():
     for sampling in (Everyone(), FixedSampling(10, 100)):
         ledger = Ledger(sampling, 3.0, 1e-3)
         assert [ledger.so_far(t, 1000) for t in (1, 33, 999)] == [ledger.epsilon(t) for t in (1, 33, 999)]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @QUICK
 @given(st.floats(1e-4, 1), st.floats(0.3, 30), st.sampled_from([1e-3, 1e-6]), st.integers(1, 20_000))
 def test_the_live_number_never_falls(q, z, delta, total):
@@ -243,7 +242,7 @@ def test_the_live_number_never_falls(q, z, delta, total):
     assert line[-1] == ledger.epsilon(total)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_resumed_run_reports_the_same():
     ledger = Ledger(PoissonSampling(0.1), 1.0, 1e-5)
     first = [ledger.so_far(done, 400) for done in (7, 77, 399, 400)]
@@ -253,7 +252,7 @@ def test_a_resumed_run_reports_the_same():
     assert first == again[::-1]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_hopeless_runs_answer_inf_quickly_and_still_rise():
     ledger = Ledger(PoissonSampling(0.1), 1.0, 1e-5)
     line = [ledger.so_far(done, 100_000) for done in (1, 10_000, 60_000, 65_000, 70_000, 100_000)]
@@ -273,7 +272,6 @@ def test_suggested_delta():
         suggested_delta(1)
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("make, field", [
     (lambda: PoissonSampling(0.0), "q"),
     (lambda: PoissonSampling(1.1), "q"),
@@ -304,6 +302,6 @@ def test_bad_values_are_refused_in_one_sentence(make, field):
         make()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_docstring_examples():
     assert doctest.testmod(accountant).failed == 0

@@ -146,7 +146,7 @@ def test_an_earlier_run_resumes_with_the_weights_before_clipping():
     torch.testing.assert_close(found, clipped(CROSS_ENTROPY.weight[Y, None] * sample_gradients({})).sum(0))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("budget", [{"noise_multiplier": 1.5}, {"epsilon": 3.0}])
 def test_among_equally_large_sampled_clients_the_most_frequent_one_decides_epsilon(budget, tmp_path):
     e = fl.Experiment(

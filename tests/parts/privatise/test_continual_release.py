@@ -30,7 +30,6 @@ def keys(n, purpose="stream"):
     return seeds.keys(3, purpose, 0, torch.arange(n))
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: f"T={row['steps']}")
 @pytest.mark.parametrize("mechanism", ["tree", "honaker", "sqrt"])
 def test_sensitivity_and_error_are_those_of_the_reference(row, mechanism):
@@ -47,7 +46,7 @@ def measured(mechanism, steps, repeats):
     return float((prefix_sums(stream, mechanism, 1.0, keys(repeats)) - stream.cumsum(0)).square().mean().sqrt())
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_errors_on_a_stream_grow_as_the_reference_says():
     """The integral of B^2 over [0, 1] has mean 1/2 and variance 1/3: the mean square error of
     "records" over R repetitions deviates by sqrt(4 / 3 / R) of itself, so its root with 300 by 3.3 %."""
@@ -118,7 +117,7 @@ def price(T, repeats):
     return float((max_sum_recomputed(top, 0.5, keys(repeats)) - top).abs().amax(1).mean())
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_largest_of_several_sums_costs_a_cube_root():
     """Experiment B. The error is r + a sqrt(T / r) at r = (a/2)^(2/3) T^(1/3): a slope of 1/3, and a little more: the
     largest noise of more releases is larger. A single counter pays a logarithm: h = floor(log2 T) + 1 nodes, half of
@@ -134,7 +133,7 @@ def test_the_largest_of_several_sums_costs_a_cube_root():
     assert np.polyfit(np.log(sizes), np.log(bound), 1)[0] == pytest.approx(1 / 3, abs=0.005)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_trees_win_for_few_columns_and_recomputation_for_many():
     def trees(T, d, repeats, dtype=torch.float64):
         stream = nearly_tied(T, d, dtype)
@@ -162,7 +161,6 @@ def test_selection_is_the_exponential_mechanism_with_independent_releases():
     assert selection_frequencies(stream, 0.25, 2) == pytest.approx(torch.outer(second, first).flatten(), abs=0.004)
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("interval", [1, 2, 4])
 @pytest.mark.parametrize("rho", [0.1, 0.4])
 def test_selection_spends_its_rho_on_the_worst_neighbours_and_no_more(rho, interval):

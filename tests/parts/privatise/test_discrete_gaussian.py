@@ -53,7 +53,7 @@ def test_the_account_is_that_of_the_oracle(row):
     assert found > row["epsilon_exact_if_gaussian"]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_epsilon_grows_by_the_round_and_a_target_is_met():
     spent = [e.epsilon for e in fl.stream(SUM) if isinstance(e, RoundEnded)]
     assert spent == [plan_of(SUM).ledger.epsilon(n) for n in (1, 2, 3)] and spent[0] < spent[1] < spent[2]
@@ -69,7 +69,7 @@ def test_what_it_needs(change, said):
         plan_of(SUM.changed(**change))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_an_audit_finds_the_noise():
     e = SUM.changed(**{"partition.clients": 300, "privatise.clip": 0.1})
     private, bare = fl.audit_privacy(e), fl.audit_privacy(e.changed(**{"privatise.noise_multiplier": 0}))

@@ -43,7 +43,7 @@ def test_fresh_noise(name):
     assert found == pytest.approx(due, rel=0.05) or found > due and "noisier" in notes
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", LOCAL)
 def test_correlated_noise(name):
     """As much as the picture "noise" shows for the sum of the rounds, or refused."""

@@ -23,7 +23,7 @@ from fedlab_widgets.runs.session import ready
 from ...gpu.stand_in import Card
 from .test_class_weights import closure
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 RANDOM = torch.Generator().manual_seed(0)
 IDS = torch.repeat_interleave(torch.tensor([70, *[1, 2, 3] * 6, 5]))[torch.randperm(111, generator=RANDOM)]
 PERSONS = 20
@@ -68,7 +68,6 @@ PATHS = {
 }
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("weights", [None, torch.tensor([0.6, 3.0])], ids=["plain", "class weights"])
 @pytest.mark.parametrize("path", PATHS)
 def test_a_step_clips_each_persons_mean_gradient_and_adds_the_noise(path, weights, monkeypatch):

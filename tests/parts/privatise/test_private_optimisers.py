@@ -106,7 +106,7 @@ def sampled(sampler, **settings):
     return fl.Experiment(task=task, local=local, schedule=fl.Lockstep(sampler=sampler), rounds=8).changed(**settings)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("sampler", [fl.InTurn(size=1), fl.Fixed(m=2), fl.Poisson(q=0.3), fl.BySize(m=1)], ids=repr)
 def test_sampled_clients_spend_the_target_by_the_noise_and_the_steps_that_they_took(sampler, tmp_path):
     taken, finish = {}, PrivateRound.finish
@@ -131,7 +131,7 @@ def test_sampled_clients_spend_the_target_by_the_noise_and_the_steps_that_they_t
         assert 2.99 <= PrivacyRecord(e, events).of_training().epsilon <= 3
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_statistics_share_that_target_and_an_extension_keeps_the_noise(tmp_path):
     done = fl.run(sampled(fl.InTurn(size=1), fairness=fl.ParityPrices()), tmp_path / "run")
     before = fl.client_epsilons(done)
@@ -162,7 +162,7 @@ def test_the_warning_on_a_small_budget_knows_the_noise_in_the_weights():
     assert len([*e.local.remarks(plan)]) == len([*automatic.experiment.local.remarks(automatic)]) + 1
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_figure_counts_the_gradients_that_exceed_the_clip(tmp_path):
     groups = (X[:, 1] > 0).long()
     task = fl.from_arrays(X, Y, groups, test=(X + 1, Y, groups), validation=0, loss=CROSS_ENTROPY)
@@ -173,7 +173,7 @@ def test_the_figure_counts_the_gradients_that_exceed_the_clip(tmp_path):
     assert fl.run(e, tmp_path / "run").figure("clipping").data.clipped.tolist() == pytest.approx(expected)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_no_client_of_a_shared_noise_level_exceeds_the_target():
     generator = torch.Generator().manual_seed(0)
     sizes, rounds = torch.arange(400, 408), torch.randint(3, 7, (8,), generator=generator)
@@ -187,7 +187,7 @@ def test_no_client_of_a_shared_noise_level_exceeds_the_target():
     assert 2.97 < max(spent) <= account.epsilon(clients, finished=True) <= 3
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_centralised_training_draws_the_noise_that_its_epsilon_needs(tmp_path):
     local = fl.PrivateSGD(lr=1, steps=1, batch=None, epsilon=0.1)
     e = experiment(net=fl.MLP(hidden=(300,)), local=local, rounds=1).changed(method=fl.Centralised())

@@ -109,7 +109,7 @@ def of_datasets(name, added=False, dropped=0):
     return fl.from_datasets([*map(wrap, clients)], test=wrap(samples[-4:]), validation=0, **options), made(net)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*(padded|DP-SGD)")
 @pytest.mark.parametrize("name", DATASETS)
 def test_datasets(name):
@@ -118,7 +118,7 @@ def test_datasets(name):
     assert 0 < moved(one, other, net) <= SLACK * largest_weight
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*padded")
 @pytest.mark.parametrize("name", DATASETS)
 def test_an_update_depends_on_its_own_client_only(name):
@@ -292,7 +292,7 @@ def of_texts(model, kind, added):
                          test=[i < 2 for i in range(len(texts))], **options)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*chat template")
 @pytest.mark.parametrize("kind", ["language", "labels", "responses"])
 def test_texts(model, kind):
@@ -334,7 +334,7 @@ def as_earlier(e, path, monkeypatch, rounds=None):
     return path
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*padded with")
 @pytest.mark.parametrize("name, wrong", [("default padding", True), ("mixing DataLoader", True),
                                          ("class weights", False)])

@@ -282,7 +282,7 @@ MECHANISMS = {   # name: experiment, noise step, neighbour, order of the norm
 }
 SLOW = ("distributed, nearest", "local laplace", "correlated", "adaptive clip", "label", "votes", "dp-adam",
         "dp-sgd, any model")
-EACH = [pytest.param(name, marks=[pytest.mark.slow] * (name in SLOW)) for name in MECHANISMS]
+EACH = [pytest.param(name, marks=[pytest.mark.release] * (name in SLOW)) for name in MECHANISMS]
 SAMPLERS = {"full": {}, "fixed": {"sampler": fl.Fixed(m=6)}, "poisson": {"sampler": fl.Poisson(q=0.9)},
             "sparse": {"sampler": fl.Poisson(q=0.3)}, "capped": {"sampler": fl.Poisson(q=0.99, cap=6)},
             "in turn": {"sampler": fl.InTurn(size=4)}, "dropout": {"sampler": fl.Poisson(q=0.9), "dropout": 0.3}}
@@ -352,7 +352,7 @@ def crossed(rows):
     return [AXES[0][sampler] | AXES[1][weighting] | AXES[2][partition] for sampler, weighting, partition in rows]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("mechanism", EACH)
 def test_pairs_of_samplers_weightings_and_partitions(mechanism):
     """Each value also runs beside the defaults, since a refused value hides those that it is paired with."""
@@ -360,13 +360,13 @@ def test_pairs_of_samplers_weightings_and_partitions(mechanism):
     assert violations(mechanism, crossed(sorted(alone.union(covering_pairs([*map(len, AXES)]))))) == {}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 def test_all_samplers_weightings_and_partitions(mechanism):
     assert violations(mechanism, crossed(GRID)) == {}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("mechanism", EACH)
 def test_side_messages(mechanism):
     assert violations(mechanism, SIDE_MESSAGES) == {}
@@ -378,14 +378,14 @@ FOR_SAMPLES = (*FOR_CLIENTS, "steer", "afl", "qffl", "term", "fair_weights", fl.
                fl.FairThresholds(scope="both"), ("reweigh", "parity_penalty", "fair_thresholds"))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("mechanism", ["dp-sgd", "gaussian", "gaussian, secure", "adaptive clip", "distributed"])
 def test_mitigations_are_accepted_and_bounded_with_client_sampling(mechanism):
     for fairness in FOR_SAMPLES if mechanism == "dp-sgd" else FOR_CLIENTS:
         assert 0.1 < moved(mechanism, {"fairness": fairness, "schedule.sampler": fl.Fixed(m=6)}) <= SLACK, fairness
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 def test_every_other_part(mechanism):
     own = MECHANISMS[mechanism][0]()
@@ -393,7 +393,7 @@ def test_every_other_part(mechanism):
     assert violations(mechanism, [changes for changes in OTHER_PARTS if not kept & changes.keys()]) == {}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("mechanism, changes", [
     ("gaussian", {"attack": "alie"}), ("synthetic", PARTITIONS["reuse"]),
     ("gaussian, secure", {"schedule": fl.Lockstep(**SAMPLERS["dropout"])})])

@@ -11,7 +11,7 @@ from fedlab_widgets.contracts import contracts_of, toy
 from fedlab_widgets.core.types import Cohort, Seen
 from fedlab_widgets.parts.probe.truth import own_rows
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 ALL = 1_000_000   # rows in a batch: whatever a client has
 NEW = (fl.Imprint(), fl.LabelInference(), fl.PropertyInference(of="label"), fl.MembershipInference())
 FEW_LABELS = fl.Experiment(task=fl.Digits(), partition=fl.Shards(clients=40, shards=3), rounds=3, probe=NEW,
@@ -164,7 +164,7 @@ def test_each_probe_draws_what_it_learned(e):
 
 # --- the table ------------------------------------------------------------------------------------------------------
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_defences_side_by_side():
     """-s prints the table: means over 5 seeds and 3 rounds."""
     e = FEW_LABELS.changed(probe=(fl.GradientInversion(), *NEW))

@@ -93,7 +93,6 @@ def test_unbiased_steps_on_paper(line):
     assert [w for _, w in told(plan, 2)[1]] == pytest.approx([1 / 15, 89 / 450], abs=1e-12)
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("schedule, rounds", [
     (FixedTick(every=0.5), 40), (FixedTick(every=0.2, slow=0.2), 1000), (Buffer(size=1), 300), (Buffer(size=3), 100),
     (Buffer(size=5, slow=0.1), 60)])

@@ -36,7 +36,7 @@ def test_eligible_clients_only(line):
         line(TEN, schedule=fl.Lockstep(clients=(1, 10)))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_positions_among_the_eligible_become_ids(line):
     drawn = {i for seed in range(40) for i in cohort(line(TEN, seed=seed, schedule=fl.Lockstep(
         sampler=fl.Fixed(m=1), clients=(3, 8)))).ids.tolist()}
@@ -51,7 +51,7 @@ def test_rates_multiply():
     assert fl.Lockstep().certain and fl.Lockstep(sampler=fl.Fixed(m=2)).certain
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_those_who_drop_out_have_downloaded_the_model(line):
     # Ten clients, one weight of 8 bytes: 80 bytes down whoever reports, 8 bytes up for each who does.
     plan = line(TEN, schedule=fl.Lockstep(dropout=0.5), rounds=40)
@@ -65,7 +65,7 @@ def test_those_who_drop_out_have_downloaded_the_model(line):
     assert len(set(came)) > 3
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_fixed_asks_everyone_equally_often():
     sampler, hits = fl.Fixed(m=3), torch.zeros(10)
     for i in range(500):
@@ -77,7 +77,7 @@ def test_fixed_asks_everyone_equally_often():
     assert fl.Fixed(m=30).draw(10, 1, seeds.keys(0, "sampling", 1, 0)).tolist() == list(range(10))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_poisson_cohorts_are_binomial():
     sizes = [len(fl.Poisson(q=0.2).draw(50, 1, seeds.keys(i, "sampling", 1, 0))) for i in range(800)]
     mean = sum(sizes) / 800
@@ -88,7 +88,7 @@ def test_poisson_cohorts_are_binomial():
     assert fl.Poisson(q=1).sampling(4) == Everyone()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_capped_poisson_cohort():
     """Three clients at 1/2, two at most: 0, 1, 2, 3 would come with chances 1, 3, 3, 1 in 8: (3 + 6 + 2)/8 = 11/8."""
     sampler = fl.Poisson(q=0.5, cap=2)

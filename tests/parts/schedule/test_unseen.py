@@ -13,7 +13,7 @@ from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.studies.tune import _trial
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 X, CLIENT = torch.randn(500, 4, generator=torch.Generator().manual_seed(0)), torch.arange(400) // 40
 Y = (X[:, 0] > 0).long()
 UNSEEN = sorted({*range(10)} - {*fl.Lockstep(unseen=0.3).eligible(10)})

@@ -28,7 +28,7 @@ FILES = st.one_of(
 MANY = settings(max_examples=int(os.environ.get("FUZZ", "60")), deadline=None, derandomize="FUZZ" not in os.environ)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @MANY
 @given(FILES)
 @example(b"\xff\xfe")

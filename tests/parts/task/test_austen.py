@@ -23,7 +23,7 @@ from fedlab_widgets.widgets.memory.method_memory import Inside
 
 from ...grids import slow_except
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 CPU = torch.device("cpu")
 SMALL = fl.CharTransformer(width=8, layers=2, heads=2)
 

@@ -87,7 +87,7 @@ def test_a_file_without_names_of_columns(refused):
     assert table(text, names=["age", "sort"]).shape == (20, 2)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_new_people_are_prepared_as_those_of_training(tmp_path):
     rng = np.random.default_rng(0)
     people = pd.DataFrame({"age": rng.integers(18, 80, 600), "town": rng.choice(["Bonn", "Kiel", "Ulm"], 600)})

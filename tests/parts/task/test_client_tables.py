@@ -21,7 +21,7 @@ def site(seed, n=20):
                          "ward": rng.choice(["Süd", "Nord"], n), "ill": rng.permutation(n) % 2})
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*(numbers the rows|Windows-1252)")
 @pytest.mark.parametrize("seed", slow_except(range(12), range(3)))
 def test_files_of_any_form_give_the_task_of_the_joined_table(seed, tmp_path):

@@ -73,7 +73,7 @@ def test_tensor_datasets_give_tensors_and_every_client_keeps_samples():
     assert data.client.tolist() == [0, 1, 1, 1] and torch.equal(data.x[0], X[39])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("draw", [lambda: float(torch.rand(())), np.random.rand, random.random])
 def test_augmentation_is_redrawn_and_reproducible(draw, tmp_path):
     def task():
@@ -95,7 +95,7 @@ def test_edits_are_noticed(limit, monkeypatch):
     assert task.refreshed() != task and torch.equal(task.refreshed().load().y, 1 - Y)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("make", [lambda **k: fl.from_datasets(Samples(), **k), lambda **k: fl.from_arrays(X, Y, **k)])
 def test_restart(make, tmp_path):
     whole = train(tmp_path / "a", make(loss=nn.MultiMarginLoss()), rounds=3)
@@ -109,7 +109,7 @@ def test_restart(make, tmp_path):
     assert resumed.history.loss.equals(whole.history.loss)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("net", [fl.Logistic(), nn.Linear(2, 2)], ids=["built-in", "own"])
 def test_a_dataset_with_the_samples_of_an_earlier_one_is_read_itself(net, tmp_path):
     class Files(td.Dataset):
@@ -131,7 +131,7 @@ def test_a_dataset_with_the_samples_of_an_earlier_one_is_read_itself(net, tmp_pa
     assert loss(old) == loss(old.rename(tmp_path / "new"))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_hugging_face_text(tmp_path):
     datasets = pytest.importorskip("datasets")
     tokens = [[1 + i % 2] * (2 + i % 5) for i in range(40)]
@@ -148,7 +148,7 @@ def test_hugging_face_text(tmp_path):
         assert new_rows.predict(batch, run.save_model(tmp_path / "model")).tolist() == ["good", "bad"]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_hugging_face_images_and_tables():
     from PIL import Image
 
@@ -159,7 +159,7 @@ def test_hugging_face_images_and_tables():
     assert fl.from_datasets(table, target="ill").shape == (10, 2)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_variable_length_tagging_ignores_padding(tmp_path):
     samples = Samples(lambda i: (torch.arange(1 + i % 8), torch.arange(1 + i % 8) % 3))
     with pytest.warns(match="padded"):
@@ -167,7 +167,7 @@ def test_variable_length_tagging_ignores_padding(tmp_path):
     assert train(tmp_path, task, net=lambda: nn.Embedding(8, 3), local=fl.SGD(lr=20, steps=20)).history.accuracy[1] == 1
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_large_targets_are_standardised(tmp_path):
     with pytest.warns(match="standardised"):
         task = fl.from_datasets(Samples(lambda i: (X[i], 3e5 + 1e5 * X[i, 0])))
@@ -202,7 +202,7 @@ def test_bad_input(data, options, message):
         fl.from_datasets(data, **options)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_text_columns_are_dropped_only_for_a_collator_that_rejects_them():
     data = pytest.importorskip("datasets").Dataset.from_dict({"text": ["a"] * 20, "ids": [[1, 2]] * 20,
                                                               "label": [0, 1] * 10})

@@ -172,7 +172,7 @@ def test_no_folder(tmp_path):
         fl.from_folder(tmp_path / "missing")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @settings(deadline=None, derandomize=True, max_examples=40)
 @given(st.data())
 def test_broken_files_give_no_traceback(tmp_path_factory, data):

@@ -128,7 +128,7 @@ def test_splits_that_are_found_by_name_keep_their_client():
         assert sizes(task, "test") == SIZES
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm")
 def test_texts_keep_their_client(tmp_path):
     def texts(frame):

@@ -15,7 +15,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.random.rng import seeded
 from fedlab_widgets.runs.export import new_rows
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 N, CLIENTS = 24, [range(3), range(3, 11), range(11, 24)]
 CE, BCE, S = F.cross_entropy, F.binary_cross_entropy_with_logits, nn.Sequential
 

@@ -24,7 +24,7 @@ def houses(size, seed):
     return frame.assign(price=frame.income + frame.rooms / 20 + rng.normal(0, 0.5, size))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("net", [fl.Logistic(), fl.MLP()])
 def test_it_comes_close_to_least_squares(net, tmp_path):
     train, test = houses(6000, 0), houses(3000, 1)

@@ -18,7 +18,6 @@ def test_heart_disease_has_flambys_740_records_in_four_hospitals(tmp_path):
     assert len(run.clients) == 4 and run.history.accuracy.iloc[-1] > 0.72
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("score, first", [("total", 34.398), ("motor", 28.199)])
 def test_parkinsons_is_a_regression_by_patient_in_updrs_points(tmp_path, score, first):
     task = fl.Parkinsons(score=score)

@@ -19,7 +19,7 @@ from fedlab_widgets.runs.store.external_files import check_unchanged
 
 from ...tiny_language import TEMPLATE, tiny_model
 
-pytestmark = [pytest.mark.long, pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm")]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm")]
 NAME, INDEX = "example/tiny", "model.safetensors.index.json"
 SIZES = {"vocab_size": 320, "hidden_size": 16, "num_hidden_layers": 1, "num_attention_heads": 2,
          "intermediate_size": 16}

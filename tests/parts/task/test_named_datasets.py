@@ -21,7 +21,7 @@ from fedlab_widgets.widgets.form.form import Form
 NAMED = [cls for cls in fl.catalogue("task").values() if issubclass(cls, Downloadable)]
 NAMES = ["zebra", "ant", "mole"]   # not in alphabetical order
 ACS = "AGEP COW SCHL MAR OCCP POBP RELP WKHP SEX RAC1P ST PINCP".split()
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore:A network error", "ignore:Invalid cache")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:A network error", "ignore:Invalid cache")]
 
 
 @pytest.fixture

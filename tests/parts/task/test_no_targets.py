@@ -16,7 +16,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.widgets.data.own_data import YourFile
 from fedlab_widgets.widgets.form.task_field import _method_for
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 CLUSTER = np.arange(40) % 2
 X = (4 * CLUSTER[:, None] + np.random.default_rng(0).normal(0, 0.3, (40, 2))).astype("float32")
 TENSOR = torch.from_numpy(X)

@@ -204,7 +204,7 @@ EARLIER = {
     "linked images": "0136b13c9e08da169a253ecbe7f1fce00213ae2a9342b98b5a666838d63ee60e"}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
 def test_runs_that_trained_on_splits_find_their_rows():
     """The fingerprints are those of version 0.5."""

@@ -80,7 +80,7 @@ def test_adult_categories_are_one_hot(adult):
     assert not any("?" in f for f in adult.features)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("sensitive, other", [("sex", "race"), ("race", "sex")])
 def test_the_withheld_attribute_is_absent_and_the_other_stays(sensitive, other):
     withheld, whole = read_adult(sensitive), read_adult(sensitive, withhold=False)
@@ -99,7 +99,7 @@ def test_an_unknown_sensitive_attribute_is_refused():
         read_adult("shoe")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_mnist(mnist):
     assert mnist.x.shape == (70000, 1, 28, 28) and mnist.x.dtype == np.float32
     assert mnist.y.dtype == np.int64 and int(mnist.test.sum()) == 10000 and not mnist.test[:60000].any()
@@ -184,7 +184,7 @@ def test_sources_lists_the_checksums_that_are_checked():
         assert f"{checksum}  {name}" in sources
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_sex_and_race_crossed_and_age_in_ranges():
     table = read_adult("sex x race")
     assert not any(f.startswith(("sex=", "race=")) for f in table.features) and "age" in table.features

@@ -119,7 +119,7 @@ def features(reader, source, schema):
     return found
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", slow_except(SEEDS, SEEDS[:10]))
 def test_a_row_has_the_same_features_in_training_and_in_the_saved_model(seed, reader, tmp_path):
     rng, frame, path = random.Random(seed), people(seed), tmp_path / "people.csv"

@@ -13,7 +13,7 @@ from fedlab_widgets.readers.text.tokenizer import tokenizer_of
 
 from ...tiny_language import TEMPLATE, tiny_model, tiny_texts
 
-pytestmark = [pytest.mark.long, pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm")]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm")]
 TEMPLATES = {
     "none": None, "usual": TEMPLATE,
     "closing": "{% for m in messages %}<{{ m.role }}>{{ m.content }}</s>{% endfor %}"

@@ -20,10 +20,9 @@ from fedlab_widgets.readers.text.tokenizer import tokenizer_of
 
 from ...tiny_language import tiny_model, tiny_texts
 
-pytestmark = [pytest.mark.long, pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm")]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm")]
 TRAIN, TEST = tiny_texts(16), tiny_texts(40, seed=1)
 CLIENTS = ["ann", "bo"] * 8
-slow = pytest.mark.slow
 
 
 @pytest.fixture(scope="module")
@@ -154,8 +153,9 @@ def test_evaluation_never_holds_more_than_a_small_batch_of_logits(models):
     assert len(sizes) > 1 and max(sizes) <= 256
 
 
-@pytest.mark.parametrize("kind, adapter", [("bert", None), ("gpt2", fl.Lora), pytest.param("bert", fl.Lora, marks=slow),
-                                           pytest.param("llama", None, marks=slow)])
+@pytest.mark.parametrize("kind, adapter", [("bert", None), ("gpt2", fl.Lora),
+                                           pytest.param("bert", fl.Lora, marks=pytest.mark.release),
+                                           pytest.param("llama", None, marks=pytest.mark.release)])
 def test_classification_is_that_of_transformers(models, tmp_path, kind, adapter):
     import transformers as hf
     from peft import PeftModel
@@ -396,7 +396,7 @@ def test_runs_of_version_0_5_keep_their_samples(models, tmp_path):
     assert task.sha256 != stored and same_data(task, stored)
 
 
-@slow
+@pytest.mark.release
 def test_a_hugging_face_dataset(models):
     datasets = pytest.importorskip("datasets")
     train, test = (datasets.Dataset.from_dict({"review": texts, "label": [0, 1] * (len(texts) // 2)}).cast_column(
@@ -406,7 +406,7 @@ def test_a_hugging_face_dataset(models):
     assert task.labels == ("bad", "good") and task.load().test_y.tolist() == [0, 1] * 20
 
 
-@slow
+@pytest.mark.release
 def test_another_process_resumes_from_the_folder_alone(models, tmp_path, python):
     e = experiment(chat(models["llama"]), rounds=2)
     whole, half = run(e, tmp_path / "whole"), run(e.changed(rounds=1), tmp_path / "half")
@@ -414,7 +414,7 @@ def test_another_process_resumes_from_the_folder_alone(models, tmp_path, python)
     assert torch.equal(fl.open_run(half.path).tensor("model"), whole.tensor("model"))
 
 
-@slow
+@pytest.mark.release
 @pytest.mark.parametrize("make, kind", [(language, "gpt2"), (labelled, "bert")])
 def test_what_peft_cannot_express_is_exported_as_a_graph(models, tmp_path, make, kind):
     done = run(experiment(make(models[kind]), lambda of: fl.Bottleneck(of=of, layers=("*.c_proj", ) if kind == "gpt2"
@@ -424,7 +424,7 @@ def test_what_peft_cannot_express_is_exported_as_a_graph(models, tmp_path, make,
     torch.testing.assert_close(graph(getattr(x, "value", x)), call(done.model(), x))
 
 
-@slow
+@pytest.mark.release
 @pytest.mark.parametrize("changes", [
     {"local": fl.PrivateSGD(noise_multiplier=1.0, batch=4)}, {"precision": "bf16-mixed"}, {"encode": "top_k"},
     {"local": fl.SGD(correct=(fl.Proximal(),))}, {"personalise": "fine_tune"}, {"aggregate": "median"},
@@ -434,7 +434,7 @@ def test_other_methods_run_on_text(models, tmp_path, changes):
     assert done.status == "finished" and 1 < done.history.perplexity[0] < 1000
 
 
-@slow
+@pytest.mark.release
 def test_a_users_own_model_and_training_function(models, tmp_path):
     def train(model, loader, client):
         optimiser = torch.optim.SGD(model.parameters(), lr=0.1)
@@ -448,7 +448,7 @@ def test_a_users_own_model_and_training_function(models, tmp_path):
     assert done.history.loss[0] == pytest.approx(their_loss(done.model(), tokenizer, TEST).item(), abs=1e-5)
 
 
-@slow
+@pytest.mark.release
 def test_on_ray(models, tmp_path, ray_home, monkeypatch):
     monkeypatch.setenv("RAY_USAGE_STATS_ENABLED", "0")
     ray = pytest.importorskip("ray")

@@ -153,7 +153,7 @@ def test_secure_aggregation_shows_the_same_updates_and_says_whose_view_it_is(tmp
     assert run.privacy_report()["round picture"].covered == "no"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{}, {"attack": FLIP, "aggregate": fl.Median()}, {"attack": "alie"}])
 def test_arrows_neither_flip_nor_spin(changes):
     drawn = pictures(fl.Experiment(net=fl.Logistic(), rounds=12, **{"local": fl.SGD(steps=5, batch=500)} | changes))
@@ -180,7 +180,7 @@ def test_the_path_is_a_sketch_of_the_models(tmp_path):
     assert all(before @ after > 0 for before, after in pairwise(heights))   # it is not mirrored as the run goes on
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_record_is_bounded_for_many_clients_and_large_models(monkeypatch):
     e = BASE.changed(partition=fl.IID(clients=200), attack=fl.SignFlip(liars=(199,)), net=fl.MLP(hidden=(400,)),
                      rounds=1)
@@ -219,7 +219,7 @@ SPARSE = {"embedding": bag, "frozen layer": lambda: bag(net=Bag(frozen=True)),
           "local layer": lambda: bag(distribute=fl.KeepLayers(layers=("words.*",)))}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("make", SPARSE.values(), ids=SPARSE)
 def test_sparse_updates_have_their_cosines_and_weights(make, tmp_path):
     run, (updates,) = observed(make(), tmp_path)
@@ -231,7 +231,7 @@ def test_sparse_updates_have_their_cosines_and_weights(make, tmp_path):
     assert sum(found.weights) == pytest.approx(1, abs=2e-3)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_secure_sums_and_medians_of_a_large_model():
     plain, masked = first(bag()), first(bag(encode="secure_sum"))
     assert np.array(masked.updates)[:, 2:] == pytest.approx(np.array(plain.updates)[:, 2:], abs=1e-3)
@@ -240,7 +240,7 @@ def test_secure_sums_and_medians_of_a_large_model():
 
 
 @pytest.mark.parametrize("width", [8193, 2 * 8191, 64 * 8191 + 5, 1_200_000])
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_sketch_keeps_the_products_of_regular_vectors(width):
     at = torch.arange(width)
     vectors = torch.stack([at >= 0, at % 1024 == 0, at % 2 == 0, at >= width - 99, at < width // 2]).float()
@@ -259,7 +259,7 @@ def test_rounds_that_an_earlier_version_sampled_are_drawn_but_stay_out_of_a_late
 
 @pytest.mark.parametrize("value", [math.nan, math.inf, 1e30, 1e6, 0.0])
 @pytest.mark.parametrize("precision", ["float32", "float64"])
-@pytest.mark.long
+@pytest.mark.slow
 def test_wild_updates_are_drawn_or_named(value, precision):
     class Wild(fl.SignFlip):
         def lie(self, rows, liars, keys, space):

@@ -82,7 +82,7 @@ def test_the_worst_client_is_named_with_its_rows(run):
     assert names[PrimaryMetric().baseline_label].y[-1] == run.majority
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_many_clients_are_a_band(private):
     figure = private.figure("convergence")
     assert "client 0" not in figure.data
@@ -243,7 +243,7 @@ def test_a_browser_that_does_not_start_is_said(run, tmp_path, refused, monkeypat
     assert not list(tmp_path.iterdir())
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @needs_chrome
 def test_pictures_have_their_size_and_font(run, tmp_path):
     figure = run.figure("disparity")
@@ -259,7 +259,7 @@ def test_pictures_have_their_size_and_font(run, tmp_path):
     assert {p.name for p in tmp_path.iterdir()} == {"x.pdf", "x.svg", "x.png", "x.csv"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @needs_chrome
 @pytest.mark.skipif(not shutil.which("unshare") or subprocess.run(["unshare", "-rn", "true"], capture_output=True)
                     .returncode != 0, reason="this machine cannot cut a process off the network")
@@ -283,7 +283,7 @@ def test_clients_are_called_what_the_file_calls_them(tmp_path):
     assert len(worst) == 1 and worst[0].split(": ")[1].split(",")[0] in ("Bonn", "Kiel", "Ulm")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @needs_chrome
 def test_names_stay_text_and_leave_room(tmp_path):
     """A client of fifty letters takes no room from the plot, and one that looks like a tag is read as it is."""

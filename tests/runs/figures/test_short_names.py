@@ -7,7 +7,6 @@ from fedlab_widgets.drawing.short_names import shortened
 LONG = "University Hospital {}, Department of Cardiology"
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("most", [8, 10, 24, 30])
 @pytest.mark.parametrize("names", [
     [LONG.format(city) for city in ("Bern", "Bonn", "Basel")], [f"{LONG} {i}" for i in range(12)],

@@ -82,7 +82,7 @@ def test_a_model_without_outside_state_has_no_caveat(tmp_path):
     assert not kinds(fl.run(BASE.changed(net=Net(nn.Linear(3, 2), nn.Dropout())), tmp_path / "run"))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_side_channel_survives_resuming_and_branching_from_its_round(tmp_path):
     run = fl.run(BASE.changed(rounds=4, **leaky("method", first=3)), tmp_path / "run")
     assert SIDE_CHANNEL not in kinds(run.branch(2, out=tmp_path / "before", method=fl.FedAvg()))
@@ -102,7 +102,7 @@ class Recorder(Tracker):
     def _close(self, status): ...
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_every_output_with_epsilon_has_the_caveat(tmp_path):
     e, tracker = BASE.changed(**leaky("method")), Recorder("json")
     run = fl.run(e, tmp_path / "run", on_round=tracker)
@@ -123,7 +123,7 @@ def test_every_output_with_epsilon_has_the_caveat(tmp_path):
     assert run.privacy_report()["update"].covered == "no"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("private", [{}, DP_SGD], ids=["local DP", "DP-SGD"])
 def test_shared_noise_follows_from_the_whole_lineage(private, tmp_path):
     root = fl.run(BASE.changed(rounds=4, **private), tmp_path / "root")
@@ -172,14 +172,13 @@ def regression(reader, last=TARGET[99]):
     return BASE.changed(task=task, partition=fl.IID(clients=1), rounds=1, **DP_SGD)
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("reader", ["arrays", "two targets", "frame", "datasets"])
 def test_one_target_moves_the_sum_by_two_clipping_norms_at_most(reader, tmp_path):
     a, b = (fl.run(regression(reader, last), tmp_path / str(last)) for last in (0, 1e6))
     assert 0 < 100 * (a.tensor("model") - b.tensor("model")).norm() <= 2.001 * a.experiment.local.clip
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("revision, rows", [(4, slice(100)), (session.REVISION, slice(100, None))])
 def test_predictions_use_the_scale_that_the_run_began_with(revision, rows, tmp_path, monkeypatch):
     with monkeypatch.context() as patch:

@@ -88,7 +88,7 @@ def test_labels_menus_and_tracker_parameters(case):
     assert not found(texts_of(base.changed(**changes), base))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("case", [case for case in CASES if case != "template"])
 def test_pages_reports_and_sweeps(case, tmp_path):
     base, changes = CASES[case]()
@@ -106,7 +106,7 @@ def test_pages_reports_and_sweeps(case, tmp_path):
     assert not found(outputs)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_values_of_one_shape_stay_apart(tmp_path):
     a, b = (K_MEANS.changed(**{"net.init": rows}) for rows in (X[:2], X[2:4]))
     assert differing([settings(json.loads(e.to_json())) for e in (a, b)]) == ["net.init"]

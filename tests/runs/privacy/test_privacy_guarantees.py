@@ -18,7 +18,7 @@ def run(e, tmp_path):
     return fl.run(e, out=tmp_path / "run", progress=False, workers=1)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name, mechanism, unit", [
     ("dp-fedavg", "central DP", "client"), ("dp-fedavg-adaptive", "central DP", "client"),
     ("dp-ftrl", "central DP", "client"), ("dp-opt", "central DP", "client"), ("private-gsd", "central DP", "sample"),
@@ -66,7 +66,7 @@ def test_dp_sgd_on_full_batches_is_composed_gaussians():
     assert guarantee.epsilon == pytest.approx(get_epsilon_gaussian(6 / math.sqrt(9), 1e-5))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_dp_sgd_reports_the_worst_client(tmp_path):
     done = run(DIGITS.changed(partition=fl.Quantity(clients=6), local=fl.PrivateSGD(batch=64, noise_multiplier=2),
                               schedule=fl.Lockstep(sampler=fl.Fixed(m=3))), tmp_path)
@@ -79,7 +79,7 @@ def test_private_thresholds_spend_after_the_last_round():
     assert guarantee.by_round == (0, 0, 0.5) and "not the model" in guarantee.covers
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_dp_sgd_meets_a_target_epsilon_for_every_client(tmp_path):
     e = DIGITS.changed(partition=fl.Quantity(clients=6), local=fl.PrivateSGD(batch=64, epsilon=2.0))
     done = run(e, tmp_path)
@@ -100,7 +100,7 @@ class Promising(fl.SGD):
         yield fl.Guarantee("my DP", "sample", delta=1e-6, spent=lambda round: 0.25 * round)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("local", [Promising, fl.PrivateSGD(epsilon=2), fl.BagSGD(bag=2, epsilon=1.0)])
 def test_history_forecast_callbacks_and_report_show_the_same_epsilon(local, tmp_path):
     e = DIGITS.changed(local=fl.part(local)(steps=1) if local is Promising else local)

@@ -46,7 +46,7 @@ def plan_of(fields, stored=False):
     return prepare(e, world_of(e, pick_device("cpu")), stored)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("claim", CLAIMS)
 def test_no_epsilon_is_claimed_beside_an_unprotected_message(claim):
     plan_of(CLAIMS[claim])
@@ -145,7 +145,7 @@ def test_uses_of_the_data_outside_messages(changes, listed):
     assert other_uses(e.changed(**changes)) == ({listed: "no"} if listed else {})
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("norm", [nn.BatchNorm1d, nn.Identity])
 def test_pooled_samples_are_listed_where_batch_norm_is_recomputed(norm, tmp_path):
     net = nn.Sequential(nn.Flatten(), nn.Linear(64, 8), norm(8), nn.ReLU(), nn.Linear(8, 10))

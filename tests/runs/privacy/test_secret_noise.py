@@ -16,11 +16,10 @@ from fedlab_widgets.runs.store.run_folder import SNAPSHOT
 
 from ...parts.privatise.test_person_level import CLIP, PATHS, PERSONS, Y, experiment, step
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 SECRET = {"local.secret_noise": True, "local.noise_multiplier": 4}
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize(("unit", "units"), [("sample", len(Y)), ("person", PERSONS)])
 @pytest.mark.parametrize("path", PATHS)
 def test_noise_and_batches_come_from_the_secret_generator(path, unit, units, monkeypatch):

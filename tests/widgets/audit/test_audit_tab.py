@@ -9,7 +9,7 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.audit.audit_tab import AuditTab, example
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 # Two sites of 40: f are granted 10 of 20 at a and 5 of 20 at b, m 15 of 20 at both. 25 of 80 f and m … by hand below.
 ROWS = [(site, sex, i % 2, "yes" if i < good else "no") for site, sex, good in

@@ -11,7 +11,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.widgets.audit.audit_tab import AuditTab
 from fedlab_widgets.widgets.disparity.limits_panel import LimitsPanel
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 # Two sites of 40: f are granted 10 of 20 at a and 5 of 20 at b, m 15 of 20 at both. Every second one repays.
 ROWS = [(site, sex, "no yes".split()[i % 2], "yes" if i < good else "no") for site, sex, good in
@@ -128,7 +128,7 @@ def test_the_summary_is_saved_and_said_where(tab, tmp_path):
     assert not any(b.disabled for b in tab.summary.buttons.values())
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_summary_as_pdf(tab, tmp_path):
     pressed(tab)
     tab.summary.buttons["pdf"].click()

@@ -6,7 +6,7 @@ from fedlab_widgets.course.questions import find
 
 from .test_other_solutions import define
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 WALD = "lambda k, n: abs(np.diff(k / n)[:, 0]) > 2.81 * np.sqrt((k / n * (1 - k / n) / n).sum(1))"
 
 

@@ -10,7 +10,7 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.runs.store.run_folder import RunFolder
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 
 def zipped(folder, name):

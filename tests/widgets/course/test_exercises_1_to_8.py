@@ -90,7 +90,6 @@ def marked(question, code):
         return question.mark(space[question.wanted])
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("name", BUGS)
 def test_the_solution_passes_and_the_starter_code_is_no_try(name, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

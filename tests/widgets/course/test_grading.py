@@ -12,7 +12,7 @@ from fedlab_widgets.core.language import speaking
 from fedlab_widgets.course.grading import collect
 from fedlab_widgets.course.questions import TEXTS, find, names
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 QUESTIONS = [name for lesson in sorted(TEXTS.glob("*.toml")) for name in names(lesson)]
 
 
@@ -108,7 +108,7 @@ def test_the_earliest_attempt_in_a_students_sheets_counts(texts, tmp_path, other
     assert collect(tmp_path / "class", texts=texts).points.values.tolist() == [["Ada", points, points]]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_what_guessing_earns_in_the_course(texts):
     """With -s, this prints the points of each strategy. Retries earn nothing, so a strategy is its first answer."""
     questions = [find(name) for name in QUESTIONS]

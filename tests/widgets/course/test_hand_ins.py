@@ -15,7 +15,7 @@ from fedlab_widgets.course.hand_ins import hand_in_files
 
 from ...grids import slow_except
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 PACKINGS = ("", ".zip", ".ZIP", ".windows.zip", ".tar", ".tar.gz", ".tgz", ".tar.xz", ".tar.bz2")
 
 

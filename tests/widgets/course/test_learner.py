@@ -53,7 +53,7 @@ def chains(source):
     ]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*adds no noise")
 def test_the_chained_solutions_equal_the_built_in_methods(learner):
     for name in QUESTIONS:
@@ -67,13 +67,13 @@ def test_the_chained_solutions_equal_the_built_in_methods(learner):
         assert own.history.loss.iloc[-1] == pytest.approx(reference.history.loss.iloc[-1], rel=1e-4)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["Mean", "TopK", "ParityPenalty"])
 def test_a_solution_keeps_the_contracts_of_its_slot(learner, name):
     assert "repeat" in fl.check_part(written(name)).kept
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_missed_week_joins_the_later_ones(learner):
     learner.add(written("Ditto"))
     assert learner.Ditto.__base__ is fl.FedAvg
@@ -81,7 +81,7 @@ def test_a_missed_week_joins_the_later_ones(learner):
     assert Path(learner.Ditto.sgd.__code__.co_filename).name == "MyFedAvg.py"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "old", "new", "local"),
     [

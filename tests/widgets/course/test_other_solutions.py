@@ -17,7 +17,7 @@ from fedlab_widgets.course.questions import find
 from ...grids import slow_except
 from .test_exercises_1_to_8 import starter_code
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("error:my data")]   # students would see a check's warnings
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("error:my data")]   # students would see a check's warnings
 NAMES = [name for path in sorted(Path(fl.__file__).with_name("course").glob("texts/*.toml"))
          for name, fields in tomllib.loads(path.read_text(encoding="utf-8")).items() if "check" in fields]
 # These checks train a model for every answer. `test_questions.py` runs their model solutions on every commit.

@@ -36,7 +36,7 @@ def test_no_name_is_given_twice():
     assert not twice, f"each question has a name of its own in all lessons: {twice}"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("lesson, language", [
     *(pytest.param(lesson, "en", id=lesson.stem) for lesson in LESSONS),
     *(pytest.param(TEXTS / path.name, path.parent.name, id=f"{path.stem}-{path.parent.name}")

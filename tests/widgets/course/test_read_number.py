@@ -6,7 +6,6 @@ from fedlab_widgets.core.errors import BadInput
 from fedlab_widgets.course.read_number import readings
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("text, unit, number", [
     ("0.28", "", 0.28), ("0,28", "", 0.28), (".5", "", 0.5), ("5.", "", 5), ("28 %", "", 0.28), ("28 %", "%", 28),
     ("28", "%", 28), ("0.28", "%", 28), ("28 percent", "%", 28), ("17 percentage points", "%", 17), ("1/4", "", 0.25),

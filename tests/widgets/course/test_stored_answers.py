@@ -27,7 +27,7 @@ def folder(tmp_path, monkeypatch):
     return tmp_path
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("release", ["10efd02", "3240140"])
 def test_every_stored_answer_keeps_its_mark(release, folder):
     shutil.copy(STORED.with_name(f"answers_{release}.json"), folder / "answers.json")

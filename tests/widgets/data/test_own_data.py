@@ -15,7 +15,7 @@ from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.quick_starts import STARTS
 from fedlab_widgets.widgets.kit.controls import NOTHING
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 # 60 people: ids, ages, two sexes (40 and 20), three hospitals (30, 20 and 10), yes for every other one.
 PEOPLE = pd.DataFrame({"patient_id": range(100, 160), "age": [30 + i % 40 for i in range(60)],

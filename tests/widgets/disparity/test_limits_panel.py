@@ -16,7 +16,7 @@ from fedlab_widgets.drawing.svg import level_line
 from fedlab_widgets.widgets.disparity import limits_panel
 from fedlab_widgets.widgets.disparity.limits_panel import ANY, EACH, OWN, LimitsPanel, folded, standing, way
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 PEOPLE = np.random.default_rng(0).integers(5, 80, (2, 2, 3))
 PATH = pd.DataFrame({"round": [1, 2, 3], "global_disparity": [0.001, 0.004, 0.009],
                      "local_disparity": [0.002, np.nan, 0.01], "accuracy": [0.6, 0.7, 0.75]})

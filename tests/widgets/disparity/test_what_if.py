@@ -12,7 +12,7 @@ from fedlab_widgets.disparity.audit import audit
 from fedlab_widgets.widgets.disparity import what_if
 from fedlab_widgets.widgets.disparity.what_if import WhatIf
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 NAMES = dict(groups=("Female", "Male"), labels=("<=50K", ">50K"), favourable=1)
 RNG = np.random.default_rng(5)
 

@@ -97,7 +97,7 @@ def every_part():
         for name, cls in sorted(shelf.items()):
             if (slot, name) not in field_texts.NOT_BY_HAND:
                 kinds = {slot, *(field.annotation for field in cls.model_fields.values())}
-                cases.append(pytest.param(slot, name, marks=pytest.mark.slow if kinds <= seen else ()))
+                cases.append(pytest.param(slot, name, marks=pytest.mark.release if kinds <= seen else ()))
                 seen |= kinds
     return cases
 
@@ -188,11 +188,11 @@ def plain(form, experiment):
             yield leaf.path
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("experiment", [
     fl.Experiment(attack="sign_flip", encode="top_k"), fl.recipe("dp-fedavg"),
     pytest.param(fl.Experiment(server="adaptive", partition="masked", distribute="keep_layers", net="cnn"),
-                 marks=pytest.mark.slow)])
+                 marks=pytest.mark.release)])
 def test_changing_a_control_changes_exactly_its_path(form, experiment):
     form.show(experiment)
     tried = 0
@@ -273,7 +273,7 @@ def test_target_epsilon(form):
     assert form.sections["Privacy"].button.description == "Privacy: Central DP, clipping norm 0.5, ε 3, δ 1e-05"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_choice_sets_what_it_needs_and_says_so(form):
     typed(form, "privatise", "gaussian")
     assert form.experiment.privatise == fl.Gaussian(noise_multiplier=None, epsilon=3.0) and form.problem == ""
@@ -299,7 +299,7 @@ def test_what_is_set_stays_where_it_still_has_a_meaning(form):
     assert form.experiment.partition == fl.Dirichlet(clients=50)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_search_sets_a_part_or_a_method(form):
     search = Search(form)
     for text, key in (("krum", "aggregate/krum"), ("fedprox", "method/fedprox"), ("dirichlet", "partition/dirichlet"),
@@ -513,7 +513,7 @@ def test_closed_sections_cost_nothing_and_old_fields_are_closed():
     assert old.comm is None
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("step", slow_except([1, 17, 50], [17]))
 def test_no_method_leaves_a_setting_behind(step):
     own, names = fl.Experiment().changed(**{"partition.clients": 50, "local.lr": 0.07}), [*filter(is_method, BOOK)]

@@ -134,7 +134,7 @@ def test_what_a_recipe_knows_how_to_make_fit_can_be_chosen():
     assert form.experiment.privatise.name == "gaussian" and form.problem == ""
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_what_fits_with_a_change_that_waits_is_free():
     form = Form(fl.Experiment(fairness="fair_weights"))
     assert marks_of(form, "aggregate")["krum"]["note"] == "not with FairFed"
@@ -157,7 +157,7 @@ def test_a_list_says_what_is_in_it_already_and_what_the_choice_would_do():
     assert form.experiment.local.correct == (fl.Proximal(mu=0.1),)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_choices_are_tried_when_somebody_comes_and_never_shown_when_old():
     form = Form(fl.recipe("dp-fedavg"))
     leaf = form.field("aggregate")
@@ -172,7 +172,7 @@ def test_choices_are_tried_when_somebody_comes_and_never_shown_when_old():
     assert set(marks_of(form, "aggregate")) == WITH_MODELS
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", slow_except(BOOK, ["dp-fedavg", "scaffold", "gossip"]))
 def test_whatever_is_off_is_one_choice_elsewhere_away(name):
     """Else disabling would shut a door: two choices of which each is off because of the other."""

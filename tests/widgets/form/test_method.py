@@ -97,7 +97,7 @@ def test_the_users_functions_are_a_method_that_another_replaces(own):
     assert picked(own, "fedprox", "krum", "ifca", "fedavg") == setting
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("slot, label, other", [
     ("task", "<my> data", "digits"), ("net", "Linear", "mlp"), ("partition", "Your indices", "iid"),
     ("local", "train", "sgd"), ("aggregate", "rule", "median")])

@@ -24,7 +24,7 @@ def last(experiment):
     return found | {"training": seconds}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", SEEDS)
 def test_who_is_treated_differently(seed):
     figures = last(BY["who-is-treated-differently"].changed(seed=seed))
@@ -40,7 +40,7 @@ def test_clients_that_disagree(seed):
     assert "p ≤" in disparity_summary(e, [*fl.stream(e)]).text
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_liar_among_us(seed):
     liar = BY["a-liar-among-us"].changed(seed=seed)
@@ -48,7 +48,7 @@ def test_a_liar_among_us(seed):
     assert len(liars(liar.attack, 10, seed)) == 1 and median - mean > 0.30, f"mean {mean:.3f}, median {median:.3f}"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_privacy_costs():
     private = BY["privacy-costs"]
     spent = [last(private.changed(seed=s))["accuracy"] for s in SEEDS]
@@ -56,7 +56,7 @@ def test_privacy_costs():
     assert np.mean(free) - np.mean(spent) > 0.05, f"private {spent}, free {free}"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", SEEDS)
 def test_the_border_bends_around_the_moons(seed):
     assert last(BY["watch-it-learn"].changed(seed=seed))["accuracy"] > 0.94   # a straight one stays below 0.9

@@ -8,7 +8,7 @@ from fedlab_widgets.core.spec.part import _CATALOGUE, WATCHERS
 from fedlab_widgets.experiments.remedies import remedies, taken_out
 from fedlab_widgets.widgets.form.form import Form
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(scope="module")

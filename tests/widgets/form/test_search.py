@@ -7,7 +7,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.search import Search
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 SMALL = fl.Experiment(task=fl.Points(rows=400), partition=fl.IID(clients=8), net=fl.Logistic())
 
 

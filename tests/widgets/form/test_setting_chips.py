@@ -25,7 +25,7 @@ EVERY = [*(e for pair in SCENARIOS for e in pair), *(each.experiment for each in
 PLAIN = fl.Experiment()
 some_or_all = pytest.mark.parametrize("experiments", [
     pytest.param([*SCENARIOS[0], *(each.experiment for each in STARTS), *map(fl.recipe, VARIED)], id="some"),
-    pytest.param(EVERY, id="all", marks=pytest.mark.slow)])
+    pytest.param(EVERY, id="all", marks=pytest.mark.release)])
 
 
 def screen(e):
@@ -72,7 +72,7 @@ def test_the_examples_are_known_by_name():
     assert tuple(each.experiment.name for each in STARTS) == EXAMPLES
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_method_from_the_menu_has_no_chips(form):
     for name in filter(is_method, BOOK):
         form.show(PLAIN)
@@ -80,7 +80,7 @@ def test_a_method_from_the_menu_has_no_chips(form):
         assert chips(form.experiment) == [], name
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @some_or_all
 def test_different_experiments_look_different_and_every_chip_can_go(experiments):
     seen = {}
@@ -102,7 +102,7 @@ def test_different_experiments_look_different_and_every_chip_can_go(experiments)
         assert not paths or e.partition.splits_columns or (paths, e.privatise.name) == (["encode"], "discrete_gaussian")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @some_or_all
 def test_every_number_and_switch_of_every_part_changes_the_screen(experiments):
     places = {(path, type(part)): (e, part) for e in experiments for path, part in paths_of(e)}
@@ -118,7 +118,7 @@ def test_every_number_and_switch_of_every_part_changes_the_screen(experiments):
                 assert changed == e or screen(changed) != before, (e.name, path, name)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @some_or_all
 def test_fedavg_after_any_scenario_or_recipe_is_fedavg_or_waits(form, experiments):
     for e in experiments:
@@ -155,7 +155,7 @@ def test_a_method_removes_the_schedule_that_a_mitigation_brought(form):
     assert form.experiment == PLAIN
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @some_or_all
 def test_the_code_of_every_scenario_names_no_other_recipe_and_reproduces_it(experiments):
     for e in experiments:

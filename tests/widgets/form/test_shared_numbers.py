@@ -17,7 +17,7 @@ SETTING = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=20), rounds=2
 PRIVATE = SETTING.changed(aggregate=fl.Mean(weights="uniform", denominator="expected"))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cls", "numbers", "setting"),
     [

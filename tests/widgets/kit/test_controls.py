@@ -33,7 +33,6 @@ TERMS = ("client, round, local epoch, non-IID, Dirichlet alpha, skew, global dis
          "codec, worst client, up and down, liar").split(", ")
 
 
-@pytest.mark.cases("all")
 @pytest.mark.parametrize("term", [*TERMS, "local.lr", "privatise.gaussian.clip", "rounds", "evaluate.every",
                                   "local.correct.0.mu", "schedule.sampler.q", "task.adult.withhold", "alpha"])
 def test_every_term_and_field_is_explained(term):

@@ -13,7 +13,7 @@ from fedlab_widgets.widgets.kit.explain import files
 ROOT = Path(fl.__file__).parent
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_every_module_has_the_repair():
     for path in ROOT.rglob("*.py"):
         if "anywidget.AnyWidget" in path.read_text(encoding="utf-8"):

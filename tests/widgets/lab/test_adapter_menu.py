@@ -20,7 +20,7 @@ def test_an_adapter_on_an_untrained_model_offers_to_pretrain_it(screen, name):
     assert s.notice["kind"] != "conflict"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["prompt-tuning", "adapters", "crash"])
 def test_an_adapter_for_transformers_offers_a_pretrained_one(screen, name):
     s = screen(fl.Experiment(rounds=1))

@@ -35,7 +35,7 @@ def test_every_example_has_a_baseline_on_the_same_data(example):
     assert baseline.changed(name=e.name) != e and baseline.partition.clients == e.partition.clients
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_examples_are_compared_with_their_own_baseline_not_with_each_other(tmp_path):
     lab = fl.Lab(out=tmp_path, name=str(tmp_path), fixed={"rounds": 2})
     lab.bar.speed.value = 0.0
@@ -51,7 +51,7 @@ def test_examples_are_compared_with_their_own_baseline_not_with_each_other(tmp_p
     lab.retire()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_baseline_is_trained_once_and_leaves_the_menu_with_its_setting(lab):
     assert [key for _, key in lab.bar.compare.options] == ["", "no attack", "centralised"]
     lab.bar.compare.value = "no attack"
@@ -63,7 +63,7 @@ def test_a_baseline_is_trained_once_and_leaves_the_menu_with_its_setting(lab):
     assert not (lab.bar.compare.value or lab.board._run.baseline) and lab.board.runs()[1].made.attack.scale == 2
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_request_sets_the_centralised_baseline_and_undo_takes_it_back(lab):
     lab.wish_line.ask("compare with centralized training")
     assert (lab.bar.compare.value, lab.experiment) == ("centralised", ATTACKED)
@@ -88,7 +88,7 @@ def test_stopping_a_baseline_starts_nothing_else(lab):
     assert lab.runner.runs == 1 and not lab.busy and lab.experiment.attack
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name, field, column", [
     ("ditto", "mean_client", "mean_client"), ("backdoor", "headline", "attack_success"),
     ("fedavg", "accuracy", "accuracy")])
@@ -100,7 +100,7 @@ def test_the_plot_and_its_headline_show_the_recipes_metric(lab, name, field, col
     assert sum(size for *_, size in lab.board._status["kinds"]) == run.history[["bytes_up", "bytes_down"]].sum().sum()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name, unit", [("dp-fedavg", "client"), ("dp-sgd-local", "sample"), ("fedavg", "")])
 def test_a_private_run_shows_epsilon_delta_and_the_unit(lab, name, unit, shortened):
     run = trained(lab, shortened(name).changed(task=fl.Digits(), partition=fl.IID(clients=10)))

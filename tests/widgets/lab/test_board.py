@@ -189,9 +189,9 @@ def test_json_stays_json():
                                       "headlines": [], "privacy": "", "kinds": [], "old": "", "rounds": 0}
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("rounds, n", [(30, 8), (1_500, 30), pytest.param(10_000, 30, marks=pytest.mark.slow),
-                                       pytest.param(3_000, 1000, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("rounds, n", [(30, 8), (1_500, 30), pytest.param(10_000, 30, marks=pytest.mark.release),
+                                       pytest.param(3_000, 1000, marks=pytest.mark.release)])
 def test_the_snapshot_is_small_and_true(rounds, n):
     board, _, start = begun(n, rounds=rounds)
     for _ in range(2):

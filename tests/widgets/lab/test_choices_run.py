@@ -9,7 +9,7 @@ from fedlab_widgets.widgets.form import verdict
 
 from ...grids import slow_except
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(), rounds=2)
 
 
@@ -151,7 +151,7 @@ def test_menus_open_with_few_entries_and_the_users_own(screen):
     assert s.set(method="heavy-hitters") and s.lab.setup.state["controls"]["aggregate"]["text"]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_one_click_trains_a_scenario_beside_its_baseline(screen):
     import asyncio
 
@@ -164,7 +164,7 @@ def test_one_click_trains_a_scenario_beside_its_baseline(screen):
     assert s.press("Undo") == before != wanted and not s.lab._point.value
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_every_scenario_is_offered_when_its_entry_is_chosen(screen, monkeypatch):
     s, started = screen(), []
     monkeypatch.setattr(s.lab.setup, "_demonstrate", lambda example: started.append(example.title))
@@ -197,7 +197,7 @@ def test_an_entry_without_a_scenario_offers_its_recipe(screen):
     assert s.lab.experiment == fl.recipe("foolsgold") and s.press("Undo") == before
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("task, choice", [
     *((task, {"privatise": name}) for task in ("adult", "digits") for name in ("gaussian", "adaptive_clip")),
     ("adult", {"epsilon": 0.5, "privatise": "gaussian"})])

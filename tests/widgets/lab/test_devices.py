@@ -127,7 +127,7 @@ def test_the_address_is_asked_for_with_the_cluster_only(bar):
     assert bar.executor is None and bar.cluster.layout.display == "none" and bar.device == "cpu"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_what_is_wrong_with_an_address_is_said_beneath_it(bar):
     bar.devices.value = "cluster"
     with socket.socket() as unanswered:
@@ -168,7 +168,7 @@ def test_machines_and_their_load_in_a_table():
     assert cluster_field.table([]) == ""
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_lab_runs_on_a_cluster_and_shows_what_it_does(cluster, tmp_path):
     import ray
 
@@ -194,7 +194,7 @@ def test_a_lab_runs_on_a_cluster_and_shows_what_it_does(cluster, tmp_path):
     lab.retire()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_cluster_that_goes_away_is_said(cluster, bar, monkeypatch):
     """The last of this file: it ends the cluster, at the worst moment, between the guard's probe and its query."""
     def answers_and_goes(address):

@@ -17,7 +17,7 @@ def refusal(lab):
     return "".join(re.findall(r'<p role="status">(.*?)</p>', lab.edit_method.text.value))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_it_follows_the_settings(tmp_path):
     setting = fl.Experiment(task=fl.Adult(), partition=fl.IID(clients=10))
     lab = fl.Lab(setting.changed(method=fl.FedProx(mu=0.3)), out=tmp_path)

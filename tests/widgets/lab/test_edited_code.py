@@ -12,7 +12,7 @@ from fedlab_widgets.widgets.lab import run_changes
 
 from ...grids import slow_except
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 BASE = fl.Experiment(task="digits", partition=fl.IID(clients=2), net="logistic", rounds=1)
 RULE = "def mine(updates, weights): return {} * weights @ updates"
 MODULE = """class Net(nn.Linear):

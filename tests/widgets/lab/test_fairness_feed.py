@@ -63,7 +63,7 @@ def shown(run, name):
     return float(run.pack([max(run.rows)], 0)[0, COLUMNS.index(name)])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_button_trains_with_the_advised_mitigation_and_the_switch_rejudges_both_runs(trained):
     lab = trained()
     before, board = lab.run, lab.board
@@ -88,7 +88,7 @@ def test_the_button_trains_with_the_advised_mitigation_and_the_switch_rejudges_b
     assert board.criterion == "odds"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("how", [{"fixed": {"fairness": ()}}, {"show": ("partition",)}])
 def test_a_lab_that_fixes_the_mitigation_explains_without_a_button(trained, how):
     lab = trained(**how)
@@ -96,7 +96,7 @@ def test_a_lab_that_fixes_the_mitigation_explains_without_a_button(trained, how)
     assert not offered(lab) and not lab.busy and lab.experiment.fairness == ()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_advice_for_other_settings_is_not_applied(trained):
     lab = trained()
     lab.form.show(E.changed(rounds=3))
@@ -105,7 +105,7 @@ def test_advice_for_other_settings_is_not_applied(trained):
     assert not offered(lab) and lab.experiment == E.changed(rounds=3)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_run_that_fails_before_it_starts_clears_the_last_runs_panels(trained):
     lab = trained(E.changed(fairness="reweigh"))
     assert lab.remedy_view.told is lab.run
@@ -117,7 +117,7 @@ def test_a_run_that_fails_before_it_starts_clears_the_last_runs_panels(trained):
     assert lab.remedy_view.layout.display == "none" and lab.runner.problem
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_there_is_no_button_where_thresholds_do_not_apply(tmp_path):
     found = fl.run(E, out=tmp_path / "run", progress=False).predictions()
     assert advice(found, E).changes and advice(found.under("odds"), E).changes["fairness"][0].gap == "odds"
@@ -139,7 +139,7 @@ def hospitals(seed):
                           group=group, client=site)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 @pytest.mark.parametrize("seed", [1, 2, 3])
 @pytest.mark.parametrize(("case", "criterion", "scope"), [
     ("skewed", "parity", "global"), ("iid", "parity", "global"), ("masked", "parity", "both"),

@@ -103,14 +103,14 @@ def said(executed):
     return lambda *cells: ["".join(data.get("text/html", "")) for data in executed(*cells)]
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_busy_kernel_is_no_alarm_and_an_idle_one_is(said):
     assert said(WATCHED, "import time; time.sleep(2)", "import asyncio; await asyncio.sleep(2)") == [""]
     alarm, = said(WATCHED, IDLE)
     assert "No page has shown this lab" in alarm and "experiment = fl.Experiment()" in alarm
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_an_answer_empties_the_place_and_a_closed_lab_says_nothing(said):
     assert said(WATCHED, IDLE, "Board.answered.set()\nawait asyncio.sleep(1.5)") == [""]
     assert said(WATCHED, "Board.answered.set()", IDLE) == [""]

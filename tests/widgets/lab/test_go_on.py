@@ -9,7 +9,7 @@ from fedlab_widgets.core.events import RoundEnded, Started
 from fedlab_widgets.widgets.runs.runner import Runner
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_go_on_with_other_workers_draws_every_round_once(half, whole, same_bits):
     (half / "snapshot.safetensors").unlink()   # so that three rounds are computed again
     lab = fl.Lab(whole.experiment, name=str(half))

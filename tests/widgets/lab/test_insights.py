@@ -29,7 +29,7 @@ def press(job):
     return job.status.value
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_table_shows_the_values_while_the_settings_are_theirs(lab):
     lab.pages.chosen = "Clients"
     assert "Exact Shapley values from 7" in press(lab.contributions)
@@ -44,7 +44,7 @@ def test_the_table_shows_the_values_while_the_settings_are_theirs(lab):
     assert set(lab.table.table["values"]) == {"leave_one_out", "shapley"}
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_run_without_groups_has_slices_too(lab):
     lab.start()
     run = asyncio.run(lab.wait(120))

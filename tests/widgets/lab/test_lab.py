@@ -38,7 +38,7 @@ def _kind(widget) -> str:
     return type(widget).__name__
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_start_draws_and_ends_with_the_groups(lab):
     assert not lab.bar.buttons["start"].disabled and lab.bar.buttons["stop"].disabled
     lab.bar.buttons["start"].click()
@@ -55,7 +55,7 @@ def test_start_draws_and_ends_with_the_groups(lab):
     assert not lab.bar.buttons["start"].disabled and lab.bar.buttons["stop"].disabled
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_partition_is_drawn_before_any_training_and_follows_the_form(lab):
     lab.settings()
     lab.pages.chosen = "Clients"
@@ -65,7 +65,7 @@ def test_the_partition_is_drawn_before_any_training_and_follows_the_form(lab):
     until(lambda: "</b>: at full speed 3 rounds" in lab._forecast.value)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_what_goes_wrong_is_said_and_raised_by_wait(lab):
     lab.form.show(lab.experiment.changed(**{"local.lr": 1, "local.weight_decay": 10, "local.steps": 200}))
     lab.bar.buttons["start"].click()
@@ -75,7 +75,7 @@ def test_what_goes_wrong_is_said_and_raised_by_wait(lab):
     assert "Traceback" not in lab._problem.value
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_what_was_said_of_another_experiment_is_taken_back(lab):
     lab.settings()
     until(lambda: "</b>: at full speed 3 rounds" in lab._forecast.value)
@@ -91,7 +91,7 @@ def test_what_was_said_of_another_experiment_is_taken_back(lab):
     assert lab.code.text.value == ""
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_nothing_starts_while_a_field_shows_something_else(lab):
     lab.form.field("rounds").control.value = 0
     for name in ("start", "step"):
@@ -115,7 +115,7 @@ def test_a_partition_that_cannot_be_is_said_in_place_of_the_picture(lab, partiti
     assert lab.table.table["said"] == lab._problem.value == "" and len(lab.table.table["rows"]) == 4
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_run_that_never_began_clears_the_board(lab):
     lab.start()
     asyncio.run(lab.wait(60))
@@ -128,7 +128,7 @@ def test_a_run_that_never_began_clears_the_board(lab):
     assert lab.board.runs()[1].title == "quick"   # still there for the next run to be compared with
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_run_between_two_looks_is_shown(lab, monkeypatch):
     lab.start()
     asyncio.run(lab.wait(60))
@@ -145,7 +145,7 @@ def test_a_run_between_two_looks_is_shown(lab, monkeypatch):
     assert lab.board._run.title == "again" == lab.board._run.name and len(lab.board.table()) == 3
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_figures_say_when_they_are_out_of_date(lab):
     lab.start()
     asyncio.run(lab.wait(60))
@@ -157,7 +157,7 @@ def test_figures_say_when_they_are_out_of_date(lab):
     until(lambda: lab.board._status["old"] == "")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_recorded_run_is_opened_with_its_settings(lab):
     lab.start()
     first = asyncio.run(lab.wait(60))
@@ -184,7 +184,7 @@ def test_a_lesson_shows_what_it_needs(tmp_path):
     assert Lab(name=str(tmp_path), projector=True)._dom_classes[-1] == "fedlab-projector"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_models_are_drawn_where_rows_are_points(lab):
     lab.form.show(fl.Experiment(task=fl.Points(rows=100), partition=fl.ByFeature(clients=3), rounds=2))
     lab.start()
@@ -210,7 +210,7 @@ def test_details_of_a_bug_are_folded_away(lab, monkeypatch):
     assert "Traceback" not in words and "Traceback" in details
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_clients_are_picked_in_their_table(lab):
     lab.pages.chosen = "Clients"
     lab.table._handle_custom_msg({"op": "part", "client": 1, "on": False}, [])
@@ -236,7 +236,7 @@ def test_the_code_of_the_form_makes_the_same_experiment(lab):
     assert not show.text.value
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_what_a_run_warns_of_is_said_once(lab):
     lab.form.show(fl.recipe("dp-fedavg").changed(**{"task": fl.Digits(), "partition": fl.IID(clients=5),
                                                     "rounds": 3, "privatise.delta": 0.5,
@@ -258,7 +258,7 @@ def test_the_audit_is_a_page_that_needs_no_run(lab):
     assert _kind(lab.pages.children[-1]) == "AuditTab" and lab.run is None
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_cell_run_again_attaches_to_the_run_at_work(lab):
     lab.bar.speed.value = 30.0
     lab.bar.buttons["start"].click()
@@ -278,7 +278,7 @@ def test_one_click_starts_are_valid(quick):
     assert quick.point and quick.experiment.forecast().seconds < 20
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_picture_that_fails_is_said_and_the_run_goes_on(lab, monkeypatch):
     def broken(row):
         raise KeyError("no such curve")
@@ -289,14 +289,14 @@ def test_a_picture_that_fails_is_said_and_the_run_goes_on(lab, monkeypatch):
     until(lambda: "no such curve" in lab._problem.value)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_lab_opens_without_recipes_and_without_what_draws_finished_runs(python):
     """They take a second and ninety megabytes."""
     heavy = "[m for m in ('pandas', 'plotly', 'scipy', 'fedlab_widgets.experiments.recipes') if m in sys.modules]"
     assert python(f"import sys, fedlab_widgets as fl; fl.Lab(); print({heavy})") == "[]\n"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_no_widget_is_left_behind_when_the_cell_runs_again(tmp_path):
     there = getattr(ipywidgets.widgets.widget, "_instances", None) or ipywidgets.Widget.widgets
     before = set(there)

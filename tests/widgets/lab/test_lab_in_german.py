@@ -35,7 +35,7 @@ def left_out(monkeypatch):
     return missed
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_nothing_on_the_face_is_left_out(left_out, lab, tmp_path):
     lab.runner.start(lab.experiment, tmp_path / "run")   # not at the pace that a class can watch
     asyncio.run(lab.wait(60))

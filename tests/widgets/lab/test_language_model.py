@@ -22,7 +22,7 @@ def test_the_upload_is_compared_with_sending_the_model_on_every_trip(model, sent
     assert against_full_tuning([start]) == against_full_tuning([Started(0, 2, 0.0, 1, 1, [], []), first]) == ""
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_lab_shows_perplexity_bytes_and_samples(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     model = tiny_model(tmp_path / "model")

@@ -41,7 +41,7 @@ def test_only_the_users_choices_count(before, after, names):
     assert sorted(change.name for change in changes(USUAL.changed(**before), USUAL.changed(**after))) == sorted(names)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("key", ["partition", "method", "aggregate", "fairness", "privatise", "attack", "encode"])
 def test_a_featured_choice_is_one_change_in_its_menus_words(screen, key):
     s = screen()
@@ -72,7 +72,7 @@ def test_a_long_list_of_changes_is_counted_in_full():
     assert found.distance == 5 and found.text.count("→") == 2 and "3" in found.text.rpartition(";")[2]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_run_keeps_its_name_and_colour_everywhere(screen, tmp_path):
     s, seen = screen(DIGITS), {}
     for choices in ({}, {"partition": "dirichlet"}, {"aggregate": "median"}, {"partition": "iid"}, {}):
@@ -93,7 +93,7 @@ def test_a_run_keeps_its_name_and_colour_everywhere(screen, tmp_path):
     assert (other.board.runs()[0].name, other.board.runs()[0].style) == seen[listed[0].path.resolve()]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_pin_outlasts_runs_and_opening_a_run_writes_nothing(screen, tmp_path):
     s = screen(DIGITS)
     s.start(), s.set(aggregate="median"), s.start(), s.set(partition="dirichlet"), s.start()
@@ -144,7 +144,7 @@ def repeated(lab):
     return " ".join(clause.text for clause in lab.board.curves["sentence"]["clauses"])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_both_runs_are_repeated_with_further_seeds(screen, tmp_path):
     s = screen(DIGITS.changed(seed=5))
     s.start()
@@ -161,7 +161,7 @@ def test_both_runs_are_repeated_with_further_seeds(screen, tmp_path):
     assert f"[{np.mean(gains):+.1f} ± {half:.1f}]".replace("-", "−") in said
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_defence_without_an_attacker_leads_to_its_standard_setting(screen):
     s = screen(DIGITS)
     s.start(), s.set(aggregate="median"), s.start()

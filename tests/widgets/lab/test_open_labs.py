@@ -10,7 +10,7 @@ from traitlets.config import Config
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.lab import open_labs
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 QUICK = fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), partition=fl.IID(clients=3), rounds=3)
 LAB = "fl.Lab(QUICK, out)"
 

@@ -9,7 +9,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import Warned
 from fedlab_widgets.runs.privacy.standing_notes import standing_notes
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 QUICK = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=4), rounds=2)
 FIVE = ["Clients", "Fairness", "Privacy", "Compare", "Export"]
 

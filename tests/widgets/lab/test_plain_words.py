@@ -34,7 +34,7 @@ def test_settings_get_their_labels_and_users_text_stays(message, expected):
     assert in_menu_words(message, DIGITS) == (expected or message)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize(("key", "value"), [("privatise", "gaussian"), ("privatise", "secure_sum"),
                                             ("aggregate", "krum")])
 def test_no_conflict_is_worded_as_code(screen, key, value):
@@ -80,7 +80,7 @@ def test_a_lesson_has_menus_for_parts_and_options_within_parts(screen):
         assert s.shows(key) == other
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_vertical_learning_gets_batches_that_suit_the_data_and_gives_them_back(screen):
     s = screen()
     assert [s.set(**choice).local.batch for choice in (

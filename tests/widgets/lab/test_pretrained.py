@@ -11,7 +11,7 @@ from fedlab_widgets.widgets.lab.client_samples import sample_sections
 from tests.tiny_language import tiny_model, tiny_texts
 from tests.tiny_photos import tiny_photos, tiny_vit
 
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
 
 
 @pytest.mark.parametrize("shown", ["images", "rows"])

@@ -24,12 +24,12 @@ def words(widget):
     return " ".join([str(getattr(widget, "value", "")), *map(words, getattr(widget, "children", ()))])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_epsilon_is_set_in_the_form(lab):
     assert lab.form.problem == "" and lab.form.experiment.evaluate.readings[1] == fl.Decomposition(epsilon=0.5)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_panel_shows_what_the_record_holds(lab):
     run, told = lab.run, lab.run.predictions().reading
     last = run.history.iloc[-1]
@@ -42,7 +42,7 @@ def test_the_panel_shows_what_the_record_holds(lab):
     assert told.private.statement in run.methods_text() and "Including noise" in run.methods_text()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_another_split_is_released_with_the_same_noise_and_moves_no_rate(lab):
     what_if = lab.groups.children[1]
     before = what_if.reading

@@ -18,7 +18,7 @@ from fedlab_widgets.widgets.kit.explain import STATIC  # noqa: E402
 from fedlab_widgets.widgets.lab.saved_picture import still  # noqa: E402
 from fedlab_widgets.widgets.runs.take_home import Keep  # noqa: E402
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 PANEL = """import fedlab_widgets as fl
 panel = fl.WhatIf.of(fl.open_run({path!r}))
 panel"""
@@ -133,7 +133,7 @@ def saved(executed):
     return lambda run, *more: executed(PANEL.format(path=str(run.path)), *more)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_picture_of_a_panel_follows_when_the_slider_rests(adult, saved):
     widget, picture = saved(adult, DRAG)
     assert "application/vnd.jupyter.widget-view+json" in widget

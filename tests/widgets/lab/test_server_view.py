@@ -47,7 +47,7 @@ def test_a_tick_starts_a_run_with_the_defence_and_takes_it_back(panel, number):
     assert panel.started == START.changed(rounds=2)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_rows_of_a_table_are_told_in_words(panel):
     shown = heard(panel, panel.experiment.changed(task="adult", partition=fl.IID(clients=3)))
     assert "occupation: " in shown and "reconstruction" in shown

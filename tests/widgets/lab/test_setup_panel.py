@@ -36,7 +36,7 @@ def test_the_settings_of_a_typical_study(screen):
     assert not s.notice["kind"] and not s.lab._problem.value and s.shows("epsilon") == 3
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("order", [("aggregate", "privatise"), ("privatise", "aggregate")])
 def test_a_conflict_replaces_nothing_until_it_is_resolved(screen, order):
     s, values = screen(DIGITS), {"aggregate": "median", "privatise": "gaussian"}
@@ -75,14 +75,14 @@ def test_more_clients_are_offered_after_a_conflict(screen):
     assert s.set(aggregate="mean") == e and e.partition.clients == 500 and s.notice["kind"] != "conflict"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_changing_the_other_choice_resolves_a_conflict(screen):
     s = screen(DIGITS)
     assert s.set(aggregate="krum", privatise="gaussian", epsilon=5).privatise is None
     assert s.set(aggregate="mean").privatise.epsilon == 5 and not s.lab.form.problem
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_every_method_of_the_menu_runs_or_has_a_way_out_that_does(screen):
     s = screen()
     assert sorted(name for name, *_ in s.lab.setup.menus["method"]) == sorted(BOOK)
@@ -97,7 +97,7 @@ def test_every_method_of_the_menu_runs_or_has_a_way_out_that_does(screen):
         assert all(control.text for control in controls(form.experiment, 4).values() if control.kind == "menu"), name
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_an_attack_recipe_brings_its_attack_and_a_defence_keeps_it(screen):
     s = screen()
     assert s.set(method="backdoor").attack == fl.recipe("backdoor").attack
@@ -108,7 +108,7 @@ def test_an_attack_recipe_brings_its_attack_and_a_defence_keeps_it(screen):
     assert attack == fl.LabelFlip(liars=0.3) == s.set(method="trimmed-mean").attack
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("key", slow_except(CAN_CONFLICT, ["privatise"]))
 def test_every_entry_is_set_or_offers_a_way_out_and_can_be_taken_back(screen, key):
     s = screen()
@@ -128,7 +128,7 @@ def test_privacy_is_named_whichever_part_provides_it(name, shown):
     assert controls(fl.recipe(name), None)["privatise"].text == shown
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_number_of_clients_and_epsilon_survive_other_choices(screen):
     s = screen(DIGITS)
     s.set(clients=16, participation=25, epsilon=2)
@@ -165,7 +165,7 @@ def test_a_preview_that_an_edit_overtakes_is_not_drawn(screen, monkeypatch):
     assert s.lab.board.preview == scene_of(Stage(Preview.federation(s.lab.experiment)))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_stage_follows_the_slider(screen):
     s = screen(DIGITS)
     for alpha in (100, 0.1):
@@ -178,7 +178,7 @@ def test_the_stage_follows_the_slider(screen):
     assert s.roles == {} and s.notice["kind"] == "conflict" and "50000" in s.notice["reason"]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_clicks_exclude_a_client_then_make_it_malicious(screen):
     s = screen(DIGITS)
     assert s.click(3, "excluded") == "excluded"
@@ -192,7 +192,7 @@ def test_clicks_exclude_a_client_then_make_it_malicious(screen):
     assert "Attack → none" in s.notice["text"]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_click_changes_no_other_client(screen):
     s, draw = screen(DIGITS.changed(attack=fl.LabelFlip(liars=0.3))), random.Random(0)
     for client in draw.choices(range(10), k=12):
@@ -208,7 +208,6 @@ def test_what_a_choice_also_changed_can_be_undone(screen):
     assert "Aggregator → Mean" in s.notice["text"] and s.press("Undo") == before
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("name", ["fedprox", "fedntd"])
 def test_dp_sgd_comes_and_goes_beneath_the_method(screen, name):
     s = screen(fl.Experiment(task=fl.Digits(), partition=fl.IID()))
@@ -250,13 +249,13 @@ def test_a_gpu_is_the_default_and_is_not_used_before_a_run(screen, monkeypatch):
     assert s.lab.bar.where["device"] == "cuda:1"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_choices_that_need_more_input_open_all_settings(screen):
     s = screen(DIGITS)
     assert s.set(device="cluster") == DIGITS and s.lab.opened
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_any_two_choices_leave_the_screen_true(screen):
     s, draw = screen(DIGITS), random.Random(1)
     entries = [(key, value) for key in CAN_CONFLICT for value, *_ in s.lab.setup.menus[key]]

@@ -66,7 +66,7 @@ def run_in(lab, e):
     return asyncio.run(lab.wait(120))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("case", slow_except(CASES, ["regression", "no validation"]))
 def test_every_view_shows_the_primary_metric(lab, tmp_path, case):
     run = run_in(lab, experiment(case))
@@ -101,7 +101,7 @@ def test_the_worst_client_and_group_have_the_highest_error(lab):
     assert abs(lab.board.table()[-1]["apart"]) == pytest.approx(run.rows[-1]["group_gap"])
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_early_stopped_and_extended_runs(lab):
     early = run_in(lab, experiment("regression", **{"rounds": 9, "evaluate.target": 100.0}))
     assert "finished early" in early._repr_html_() and "1 round of at most 9" in early.methods_text()
@@ -109,7 +109,7 @@ def test_early_stopped_and_extended_runs(lab):
     assert "4 of 4 rounds" in longer._repr_html_() and "We trained for 4 rounds" in longer.methods_text()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_private_run_is_described_without_the_users_objects(tmp_path, monkeypatch):
     e = fl.recipe("dp-fedavg").changed(task=fl.from_datasets(Lazy()), net=lambda: nn.Linear(4, 2), rounds=1,
                                        partition=fl.IID(clients=3), schedule=fl.Lockstep())
@@ -119,7 +119,7 @@ def test_a_private_run_is_described_without_the_users_objects(tmp_path, monkeypa
     assert not reopened.experiment.net.available and "epsilon is" in reopened.methods_text()
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_sweeps_and_tuning_minimise_an_error(tmp_path):
     e = experiment("regression", rounds=1)
     panel = fl.SweepPanel(e, {"local.lr": [1e-4, 0.1], "aggregate": ["mean"]}, seeds=1, out=tmp_path)
@@ -133,7 +133,6 @@ def test_sweeps_and_tuning_minimise_an_error(tmp_path):
     assert tuned.best.held_out == min(trial.held_out for trial in tuned.trials) and "%" not in repr(tuned)
 
 
-@pytest.mark.cases(1)
 @pytest.mark.parametrize("analysis, case, message", [
     (fl.tune, "no validation", "validation = 0"), (fl.membership, "no validation", "validation = 0"),
     (fl.membership, "regression", "classification task"), (fl.membership, "lazy", "in memory"),

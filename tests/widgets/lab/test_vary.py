@@ -57,7 +57,7 @@ def test_curves_equal_single_runs_and_their_code_draws_them_without_training(scr
     assert asyncio.run(s.lab.wait(60)).experiment == s.lab.experiment == DIGITS.changed(attack=fl.SignFlip(liars=0.4))
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_each_value_is_what_its_control_sets(screen):
     s = screen(fl.Experiment(task=fl.HeartDisease(), partition=fl.ByGroup(clients=8), rounds=1))
     first = s.lab.experiment
@@ -71,7 +71,7 @@ def test_each_value_is_what_its_control_sets(screen):
         s.send(op="restore")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_refused_and_diverged_values_are_gaps(screen):
     s = screen(DIGITS.changed(attack=fl.SignFlip(scale=1000), rounds=12))
     s.lab.vary("aggregate", ["Mean", "median"], seeds=1)
@@ -82,7 +82,7 @@ def test_refused_and_diverged_values_are_gaps(screen):
     assert ended(s.lab)["gaps"] == [["refused", "", "refused", "refused"]]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_long_job_waits_and_finished_runs_are_reused(screen, tmp_path, monkeypatch):
     s = screen(DIGITS)
     own = s.start()
@@ -101,7 +101,7 @@ def test_a_long_job_waits_and_finished_runs_are_reused(screen, tmp_path, monkeyp
     assert not ended(s.lab)["start"] and logs(tmp_path) == before
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_curve_over_epsilon_states_the_automatic_rate(screen):
     e = fl.Experiment(task=fl.Digits(), rounds=2)
     rate = e.changed(local=e.local.private(0.1)).local.lr
@@ -122,7 +122,7 @@ def test_typed_values_are_read_or_refused(screen, refused):
     refused(lambda: lab.vary("clients", seeds=0), "0", "50")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_no_run_is_lost_to_later_ones_or_to_a_restart(screen, tmp_path):
     s = screen(DIGITS)
     first = s.start()
@@ -154,7 +154,7 @@ def test_the_skew_slider_starts_where_clients_are_alike(screen):
     assert (counts.amax(0) - counts.amin(0)).max() <= 1
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_curves_are_named_after_what_they_trained(screen):
     s = screen(DIGITS.changed(aggregate="median"))
     s.lab.vary("Malicious", [0, 20.5], seeds=1)
@@ -172,7 +172,7 @@ def test_curves_are_named_after_what_they_trained(screen):
     assert ended(s.lab)["cards"] == state["cards"]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_curve_of_earlier_code_keeps_its_points(screen):
     cell = {"__name__": "__main__"}
     exec("SIGN = 1\ndef signed(updates, weights):\n    return SIGN * updates.mean(0)", cell)
@@ -203,7 +203,7 @@ def test_a_share_must_be_whole_clients_of_each_curve(screen, refused):
     assert axis.experiment("40", DraftChoices(s.lab.setup.choices)).attack.liars == 0.4
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_huge_error_gets_a_logarithmic_axis(screen):
     task = fl.from_arrays([[i / 200] for i in range(200)], [i / 7 for i in range(200)])
     lab = screen(DIGITS.changed(task=task, net=fl.Logistic(), attack=fl.SignFlip(scale=1000))).lab
@@ -214,7 +214,7 @@ def test_a_huge_error_gets_a_logarithmic_axis(screen):
     assert fl.plot_sweeps(lab.sweeps).figure.layout.yaxis.type == "log"
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_groups_without_a_favourable_class_are_compared_by_accuracy(screen):
     data = fl.Digits().load()
     lab = screen(DIGITS.changed(task=fl.from_arrays(data.x, data.y, group=data.y % 3))).lab

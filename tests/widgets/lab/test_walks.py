@@ -46,7 +46,7 @@ def resolve(s, draw, walked):
         assert len(walked) < 4 * STEPS, walked
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", slow_except(range(300), range(2)))
 def test_a_walk_ends_in_a_run(screen, seed):
     s, draw, walked = screen(fl.Experiment(rounds=1)), random.Random(seed), []

@@ -14,7 +14,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.lab.board import MAX_RUNS, SNAPSHOT
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=6), rounds=4)
 ATTACKED = DIGITS.changed(attack=fl.SignFlip(liars=(2,), scale=10))
 
@@ -139,7 +139,7 @@ def test_a_baseline_has_one_chip_and_is_shared(screen):
     assert s.shows("method") == "fedavg" and s.lab.experiment == DIGITS
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_oldest_run_gives_way_and_other_data_are_not_drawn(screen):
     s = screen(DIGITS.changed(rounds=1))
     for seed in range(MAX_RUNS + 1):
@@ -192,7 +192,7 @@ def test_the_stage_shows_each_rounds_roles_and_then_the_edited_settings(screen):
     assert s.lab.board.edited and len(s.roles) == 8
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_snapshot_keeps_the_stage_of_a_thousand_clients(screen):
     s = screen(fl.Experiment(partition=fl.IID(clients=1000), schedule=fl.Lockstep(sampler=fl.Fixed(m=50)), rounds=2))
     s.start()

@@ -38,7 +38,7 @@ def test_a_refused_wish_changes_nothing(lab, text, said, monkeypatch):
     assert lab.experiment == TINY and said in lab.wish_line.said
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_best_settings_wait_for_their_button(lab):
     lab.pages.chosen = "Tuning"
     page = lab.pages.made["Tuning"]
@@ -49,7 +49,7 @@ def test_the_best_settings_wait_for_their_button(lab):
     assert lab.experiment == page.found.experiment != TINY and lab.run is None
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_request_of_the_tour_gives_the_baseline_that_it_promises(tmp_path):
     tour = json.loads((Path(__file__).parents[3] / "notebooks/tutorials/1_tour_of_the_lab.ipynb").read_text("utf-8"))
     request, = re.findall(r"[Tt]ype `(.+?)` into the search box", "".join("".join(c["source"]) for c in tour["cells"]))

@@ -106,7 +106,7 @@ def test_a_matrix_leaves_each_with_itself_out_of_its_scale():
     assert sentence([(4, tied)]) == "After round 4: largest for 3 pairs (1); smallest for 6 pairs (0)."
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_large_matrix_stays_small_on_the_wire():
     n = 64
     view = View("matrix", "Overlap", "", tuple(map(str, range(n))),
@@ -236,7 +236,7 @@ def telling():
     _CATALOGUE["aggregate"].update(before)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_run_in_the_lab_is_shown_and_the_next_one_without_views_hides_it(tmp_path, telling):
     e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), rounds=3, aggregate=telling())
     lab = Lab(e, out=tmp_path, name=str(tmp_path))
@@ -263,7 +263,7 @@ def test_a_run_in_the_lab_is_shown_and_the_next_one_without_views_hides_it(tmp_p
         lab.retire()
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_board_and_pictures_take_turns(tmp_path, telling, monkeypatch):
     """One message a flush: both only where the runner came to another phase."""
     lab = Lab(fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), rounds=25, aggregate=telling()),

@@ -9,7 +9,7 @@ from fedlab_widgets.runs.store.run_list import find
 from fedlab_widgets.widgets.runs.comparison import comparison
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("rounds, every, common", [((3, 2), 1, 2), ((3, 4), 2, 2), ((2, 2), 1, 2)])
 def test_a_change_is_of_the_last_common_evaluation(rounds, every, common, tmp_path):
     e = fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet(clients=4))

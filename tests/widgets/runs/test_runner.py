@@ -30,7 +30,7 @@ def rounds(runner):
     return sum(isinstance(e, RoundEnded) for e in runner.events)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_run_ends_done_with_its_record(runner, tmp_path):
     assert runner.phase is Phase.IDLE and runner.may("start") and not runner.may("stop")
     assert runner.start(QUICK, tmp_path / "a")
@@ -41,7 +41,7 @@ def test_a_run_ends_done_with_its_record(runner, tmp_path):
     assert said == [e.to_json() for e in runner.run.events if type(e).__name__ != "Checkpointed"]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_pause_holds_step_gives_one_round_and_go_on_finishes(runner, tmp_path):
     runner.step(QUICK, out=tmp_path / "a")
     until(lambda: runner.phase is Phase.PAUSED)
@@ -55,7 +55,7 @@ def test_pause_holds_step_gives_one_round_and_go_on_finishes(runner, tmp_path):
     assert runner.phase is Phase.DONE and rounds(runner) == 12
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_paused_run_has_the_bits_of_an_undisturbed_one(runner, tmp_path):
     runner.step(QUICK, out=tmp_path / "a")
     until(lambda: runner.phase is Phase.PAUSED)

@@ -11,7 +11,7 @@ from fedlab_widgets.runs.store.run_folder import RunFolder
 from fedlab_widgets.widgets.runs.comparison import MOST
 from fedlab_widgets.widgets.runs.runs_table import PAGE, RunsTable
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 
 
 class Page:

@@ -14,7 +14,7 @@ BASE = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clien
                      local=fl.SGD(lr=0.0123, batch=256), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
 AXES, TUNE = {"method": ["fedavg", fl.FedProx(mu=0.5)]}, {"local.lr": np.array([0.001, 1])}
 LOCK = threading.Lock()
-pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore:the best value")]
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:the best value")]
 
 
 def finished(panel):

@@ -42,7 +42,7 @@ def test_every_choice_is_found_by_its_label():
         assert list(setting.values(", ".join(setting.choices)) if setting.choices else ()) == list(setting.choices)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_own_methods_are_offered_beside_the_recipes():
     class Fedprox(fl.Method):
         mu: float = 0.1
@@ -82,7 +82,7 @@ def test_the_menus_follow_the_lab_and_keep_what_was_typed(tmp_path, unexplained)
     assert [box.value for box in page.boxes] == ["FedAvg, FedProx, SCAFFOLD, FedNova", "0.1, 1, 10"]
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_a_wider_sweep_reuses_its_runs(tmp_path):
     page = SweepPage(lambda: BASE, tmp_path, lambda: "cpu")
     page.boxes[1].value, page.boxes[0].value, page.seeds.value = "1", "FedAvg", 1
@@ -94,7 +94,7 @@ def test_a_wider_sweep_reuses_its_runs(tmp_path):
     assert page.panel.grid.device == "cpu" and page.panel.sweep.axes["method"] == ("FedAvg", "FedProx")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 def test_the_page_keeps_the_language_it_was_made_in(tmp_path, monkeypatch):
     monkeypatch.setenv("FEDLAB_LANGUAGE", "de")
     page = SweepPage(lambda: BASE, tmp_path)

@@ -15,7 +15,7 @@ from fedlab_widgets.widgets.sweep.sweep_grid import table_html
 from fedlab_widgets.widgets.sweep.sweep_panel import TICK, SweepPanel
 from fedlab_widgets.widgets.sweep.sweep_runner import SweepRunner
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.slow
 BASE = fl.Experiment(name="swept", task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=4), rounds=2,
                      evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
 CHANGES = {"attack": {"none": None, "sign flip": fl.SignFlip(liars=(0,), scale=8)},
@@ -171,7 +171,7 @@ def test_a_second_panel_of_the_folder_stops_the_first_and_waits_for_it(tmp_path,
     assert other.grid.path != first.grid.path
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_at_most_ten_messages_a_second(tmp_path):
     made = SweepPanel(BASE.changed(rounds=8), CHANGES, seeds=4, out=tmp_path / "told")
     made.table.chosen, sent = "1,1", []
