@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from ..compat import legacy
+from ..compat import legacy_stages
 from ..core import messages as kinds
 from ..core.errors import BadInput
 from ..core.messages import Message, Protection
@@ -33,7 +33,7 @@ def _declared(part: Part, hook: str, e: Experiment) -> Iterable[Any]:
 
 def stages_of(part: Part, e: Experiment) -> Iterator[Stage]:
     """A part's own stages, and those that stand for its older hooks."""
-    for stage in (*_declared(part, "stages", e), *legacy.stages(part, e)):
+    for stage in (*_declared(part, "stages", e), *legacy_stages.stages(part, e)):
         if not isinstance(stage, Stage):
             raise BadInput(f"{type(part).__name__}.stages yields {stage!r:.60}; yield fl.Stage(point, function)")
         yield stage if stage.part is not None else replace(stage, part=part)
@@ -44,7 +44,7 @@ def part_stages(e: Experiment) -> Iterator[Stage]:
     for slot in type(e).model_fields:
         value = getattr(e, slot)
         numbered = value if isinstance(value, tuple) else e.local.corrections if slot == "local" else ()
-        found = legacy.with_hook_stage(value, [*stages_of(value, e)]) if isinstance(value, Part) else []
+        found = legacy_stages.with_hook_stage(value, [*stages_of(value, e)]) if isinstance(value, Part) else []
         found += [stage.under(str(i)) for i, part in enumerate(numbered) for stage in stages_of(part, e)]
         yield from (replace(stage, place=slot) for stage in found)
         # The state of a nested `RoundPart` lies wherever the outer part puts it, so only that can pass on its stages.
@@ -95,7 +95,7 @@ def standard_messages(e: Experiment) -> Iterator[Message]:
 
 def own_messages(part: Part, e: Experiment) -> list[Message]:
     """A part's own messages, and those that stand for its older hooks."""
-    return [*legacy.messages(part, e), *_declared(part, "messages", e)]
+    return [*legacy_stages.messages(part, e), *_declared(part, "messages", e)]
 
 
 def declared_messages(e: Experiment) -> dict[str, Message]:

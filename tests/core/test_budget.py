@@ -13,7 +13,7 @@ import fedlab_widgets as fl
 
 ROOT = Path(fl.__file__).parent
 FOLDERS = {"parts", "contrib"}
-LEGACY_BASES = ROOT / "compat" / "legacy.py"   # base classes of parts
+LEGACY_HOOKS = {ROOT / "compat" / "legacy.py", ROOT / "compat" / "legacy_stages.py"}   # they belong to the parts
 MOST_CHECKS, MOST_PROBES = 50, 75
 PART_VARIABLES = {*"task net partition schedule sampler distribute local personalise encode network attack privatise "
                    "aggregate server topology probe part mechanism codec rule of then inner".split()}
@@ -27,7 +27,7 @@ def calls():
     parts = {cls.__name__ for shelf in fl.catalogue().values() for cls in shelf.values()}
     found = []
     for path in (path for path in ROOT.rglob("*.py") if path.relative_to(ROOT).parts[0] not in FOLDERS):
-        if path == LEGACY_BASES:
+        if path in LEGACY_HOOKS:
             continue
         nodes = list(ast.walk(ast.parse(path.read_text(encoding="utf-8"))))
         imported = parts & {alias.name for node in nodes if isinstance(node, ast.ImportFrom)

@@ -29,6 +29,7 @@ COMPAT = {
     "full_text": "core",
     "former_partitions": "experiments",
     "legacy": "parts",
+    "legacy_stages": "parts",
     "moved_recipes": "experiments",
     "old_paths": "core",
     "privacy_corrections": "runs",
