@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from typing import TYPE_CHECKING
 
 from ..experiments.automatic import usual_partition
-from ..experiments.experiment import Experiment
 from ..parts.partition.base import Partition
 from ..parts.partition.by_group import ByGroup
 from ..parts.partition.iid import IID
 from ..parts.partition.natural import Natural
+
+if TYPE_CHECKING:
+    from ..experiments.experiment import Experiment
 
 
 def former_partition(e: Experiment, paths: Collection[str]) -> dict[str, Partition]:

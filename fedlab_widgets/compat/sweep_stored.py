@@ -11,11 +11,12 @@ from ..core.errors import BadInput
 from ..core.events import Started
 from ..core.spec.sharing import in_setting
 from ..experiments.editing import replace
-from ..experiments.experiment import TEST, Experiment
+from ..experiments.experiment import Experiment
 from ..experiments.methods.algorithm import DEFAULTS, METHOD_SLOTS, SHARED_SLOTS
 from ..experiments.methods.recipes import defining, has_centralised_decay, is_method
 from ..experiments.methods.swap import separate
 from ..experiments.paths import has_path, paths_of, value_at
+from ..parts.evaluate.base import TEST
 from ..parts.local.private_sgd import PrivateSGD
 from ..runs.run import Run
 from ..runs.store.stale import specs_below

@@ -36,7 +36,6 @@ from ..core.user_code.module_copy import copy_all, move, set_training
 from ..core.user_code.module_snapshot import ModuleSnapshot
 from ..core.user_code.user_objects import UserObject, class_fingerprints, implements, is_custom_class, runs_user_code
 from ..core.world import World, seed_of
-from ..experiments.experiment import Experiment
 from ..parts.fairness.releases import privacy_unit, releases_of
 from ..parts.net.base import Net
 from ..parts.partition.base import Partition, nested, unpooled
@@ -51,6 +50,7 @@ from .samples.kept_rows import KeptRows
 from .samples.sample_owners import owners_of, owners_of_test_set
 
 if TYPE_CHECKING:
+    from ..experiments.experiment import Experiment
     from .samples.features import Features
 
 _LOADING = threading.RLock()   # who comes second waits, instead of reading the same rows beside the first

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from dataclasses import dataclass
 from tempfile import gettempdir
+from typing import TYPE_CHECKING
 
 import torch
 
@@ -19,7 +20,6 @@ from ..core.threads import ending, one_thread
 from ..core.types import Interrupted, State, never
 from ..core.user_code.user_objects import runs_user_code, user_defines
 from ..core.world import World
-from ..experiments.experiment import Experiment
 from ..parts.contributions import own_messages
 from ..parts.partition.changing import changing
 from .build_world import world_on
@@ -32,6 +32,9 @@ from .metrics.personalised_tests import tests_always
 from .plan import Plan, begin, prepare
 from .privacy.privacy_record import PrivacyRecord
 from .round import SLOW_READINGS, exploded, select_clients
+
+if TYPE_CHECKING:
+    from ..experiments.experiment import Experiment
 
 LOOKS = 5   # looks at the clock of the local training that is timed
 SITE_TRIP = 7.0   # typical seconds of a message to real sites and back; their training cannot be timed from here

@@ -15,13 +15,13 @@ from ..core.messages import UPDATE, Message
 from ..core.round_state import RoundContext
 from ..core.stages import Order, Point, RoundPart, Stage, Upload
 from ..core.types import Memory
-from ..experiments.experiment import Experiment
 from ..parts.contributions import BUFFER_MESSAGES, declared_messages, part_stages, standard_messages
 from .communication import wire
 from .privacy.probes import probe
 from .recording.update_recorder import keep_unmasked
 
 if TYPE_CHECKING:
+    from ..experiments.experiment import Experiment
     from .plan import Plan
 
 

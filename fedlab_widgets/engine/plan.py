@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
-from typing import Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 import torch
 from torch import Tensor, nn
@@ -29,7 +29,7 @@ from ..core.threads import one_thread
 from ..core.types import Cohort, Memory, Space, State, Table, Tamper, chunks_of
 from ..core.user_code.user_objects import implements, runs_user_code
 from ..core.world import PersonalWorld, World, seed_of
-from ..experiments.experiment import Experiment, misfits
+from ..experiments.incompatibilities import misfits
 from ..experiments.no_effect import evaluation_warnings, warnings_of
 from ..parts.attack.base import Attack, attacker_count
 from ..parts.contributions import dropped_stages, side_messages
@@ -54,6 +54,9 @@ from .model import buffers
 from .model.fixed_statistics import with_fixed_statistics
 from .pipeline import Pipeline
 from .samples import gap_samples
+
+if TYPE_CHECKING:
+    from ..experiments.experiment import Experiment
 
 CHUNK_BYTES = 8 * 2**20   # of the clients' models that are built at once for evaluation
 SITE_UPDATES = "sites", "update"   # place and name of the table that names each real site's last used update

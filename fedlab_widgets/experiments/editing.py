@@ -20,7 +20,8 @@ from ..parts.local.base import Local
 from ..parts.partition.base import nested, unpooled
 from .automatic import can_wrap, resolve
 from .changes import OPTIMISER, draft, fields_of, put
-from .experiment import FOLLOWS, Experiment, Unchecked, misfits, validated
+from .experiment import FOLLOWS, Experiment, Unchecked, validated
+from .incompatibilities import misfits
 from .paths import has_path, value_at, within
 
 METHOD = "method"

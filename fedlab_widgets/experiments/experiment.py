@@ -6,7 +6,6 @@ import json
 import re
 import unicodedata
 from collections.abc import Collection
-from functools import partial
 from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import Field, ValidationError, field_validator, model_serializer, model_validator
@@ -22,16 +21,14 @@ from ..core.spec.part import (
     catalogue_key,
     custom_parts,
     parts_in,
-    paths_in,
     slot,
     slots,
     worded,
 )
-from ..core.spec.problem import Problem, collected, problems_of, refuse
+from ..core.spec.problem import Problem, problems_of, refuse
 from ..core.spec.saved_spec import CUSTOM_PARTS, SavedSpec
 from ..core.spec.spec_help import document_fields
 from ..core.spec.spec_text import Call, keyword_texts
-from ..core.user_code.user_objects import implements
 from ..parts.aggregate.base import Aggregate
 from ..parts.aggregate.mean import Mean
 from ..parts.attack.base import Attack
@@ -40,7 +37,7 @@ from ..parts.distribute.broadcast import Broadcast
 from ..parts.encode.base import Encode
 from ..parts.encode.update import Update
 from ..parts.evaluate.accuracy import Accuracy
-from ..parts.evaluate.base import Evaluate
+from ..parts.evaluate.base import TEST, Evaluate
 from ..parts.evaluate.decomposition import Decomposition
 from ..parts.evaluate.gaps import Gaps
 from ..parts.fairness.base import Fairness
@@ -65,12 +62,11 @@ from ..parts.task.base import Task
 from ..parts.task.benchmarks.shipped import Adult
 from .automatic import resolve
 from .changes import OPTIMISER, fields_of
-from .fairness_conflicts import fairness_conflicts
+from .incompatibilities import misfits
 from .spec_json import auto_entry, with_saved_auto
 
 SCHEMA = 1
 ADAPT_STEPS = 10
-TEST = "test"   # as `monitor`, the primary metric on the test set. Saved specs mean it by an empty one.
 VALIDATION = "validation"   # so a spec's JSON has this for today's default
 FOLLOWS = {   # what "auto" depends on, in the order in which it is computed
     "partition": {"task", "partition", "distribute"},
@@ -502,58 +498,3 @@ def validated(fields: dict, cls: type[Experiment] = Experiment, context: Any = N
         return cls.model_validate(fields, context=context)
     except ValidationError as error:
         raise bad_input(worded(Experiment, error)) from None
-
-
-def misfits(e: Experiment) -> list[Problem]:
-    """All incompatibilities between the settings that can be seen without the data."""
-    return collected([*((path, partial(part.misfits, e)) for path, part in paths_in(e)), ("", partial(_between, e))])
-
-
-def _between(e: Experiment):
-    if e.adaptation_steps is not None and (e.partition.splits_columns or implements(e.task, "evaluate_models")):
-        yield Problem(f"unseen clients cannot be evaluated separately with task = {e.task.name} and partition = "
-                      f"{e.partition.name}", "set schedule.unseen to 0, and clear evaluate.adapt_steps",
-                      "schedule.unseen evaluate.adapt_steps")
-    corrections = e.local.corrections
-    for correct in corrections:
-        name = type(correct).__name__
-        adapts = correct.follows_weights and type(e.aggregate) is Mean
-        if correct.equal_weights and not (e.aggregate.equal_weights or adapts):
-            other = ", or the correction's weighted to True" * (hasattr(correct, "weighted") and e.aggregate == Mean())
-            by, fix = "its own rule", f"remove the correction, or replace aggregate = {e.aggregate.name}"
-            if "weights" in dict(e.aggregate):
-                by, fix = repr(e.aggregate.weights), f"set aggregate.weights to 'uniform'{other}"
-            yield Problem(f"local.correct = {name} assumes equal aggregation weights, but aggregate weights clients by "
-                          f"{by}", fix, f"local.correct.{corrections.index(correct)} aggregate")
-        if correct.plain_steps and (momentum := getattr(e.local.optimiser_in_force, "momentum", 0)):
-            yield Problem(f"local.momentum = {momentum} with {name}, whose formula assumes SGD without "
-                          "momentum", "set local.momentum to 0", "local.momentum")
-    if len({type(c) for c in corrections}) < len(corrections):
-        yield Problem("local.correct contains the same correction twice", "list each once", "local.correct")
-    for slot_name in ("fairness", "probe"):
-        parts = getattr(e, slot_name)
-        if len({type(part) for part in parts}) < len(parts):
-            yield Problem(f"{slot_name} contains the same part twice", "list each once", slot_name)
-    for f in e.fairness:
-        if f.decides and e.evaluate.monitored:
-            yield Problem(f"fairness = {f.name} is applied after the last planned round, so an earlier model would "
-                          "lack it", "clear evaluate.patience, evaluate.target and evaluate.keep_best", "fairness")
-        if implements(f, "penalty", "rows") and not all(
-                local.heeds_fairness for local in (e.local, e.local.optimiser_in_force)):
-            yield Problem(f"fairness = {f.name} changes the clients' loss, which local = {e.local.name} does not "
-                          "support", "use SGD or Adam, and a method without its own local training, such as "
-                          "fl.FedAvg()", "fairness local")
-    yield from fairness_conflicts(e)
-    if e.privatise is not None and e.privatise.central:
-        if e.aggregate.sensitivity is None:
-            way = "set aggregate.weights to 'uniform' or 'capped' and aggregate.denominator to 'expected'"
-            if not hasattr(e.aggregate, "denominator"):
-                way = ("use DP-SGD, which protects each sample with any aggregator, or set aggregate to a mean with "
-                       "uniform weights and the expected denominator")
-            yield Problem(f"privatise = {e.privatise.name} cannot calibrate its noise: one client's influence on "
-                          f"aggregate = {e.aggregate.name} has no known bound with these settings", way,
-                          "privatise aggregate")
-        elif e.participation(1000).sampling is None:
-            yield Problem(f"privatise = {e.privatise.name} cannot account for schedule = {e.schedule.name}: its "
-                          "sampling distribution is unknown", "choose the sampler poisson, fixed or full",
-                          "privatise schedule")

@@ -9,6 +9,7 @@ from ..core.spec.part import parts_in
 from ..core.spec.problem import Problem
 from ..parts.fairness.base import Fairness, couples_samples, sends_statistics, statistic_of
 from ..parts.fairness.releases import Release, accounts_for_statistics, mechanisms, releases_of
+from .part_labels import part_label
 
 if TYPE_CHECKING:
     from .experiment import Experiment
@@ -26,8 +27,6 @@ def fairness_conflicts(e: Experiment) -> Iterator[Problem]:
     private = mechanisms(e) if e.fairness else {}
     if not private:
         return
-    from .labels import part_label  # which imports the experiment
-
     releases = {release.part.name: release for release in releases_of(e) if release.unit}
     dp_sgd = accounts_for_statistics(private.get("local"))   # other local mechanisms state their own refusals
     for part in e.fairness:

@@ -19,7 +19,7 @@ from ...core.spec.problem import Problem, problems_of, refuse
 from ...core.stages import Point
 from ...core.types import Cohort, Combined, Memory, State
 from ...core.world import PersonalWorld, World
-from ...experiments.experiment import misfits
+from ...experiments.incompatibilities import misfits
 from ...parts.schedule.participation import Participation
 from .. import client_side, server_side
 from ..communication import transfers

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import math
+from typing import TYPE_CHECKING
 
 from ...core.machine import free
 from ...core.world import World
-from ...experiments.experiment import Experiment
 from ...parts.local.clipped_gradients import samples_at_once
 from ...parts.local.poisson_batches import wide
+
+if TYPE_CHECKING:
+    from ...experiments.experiment import Experiment
 
 CACHE = 4 * 2**20   # bytes of stacked weights that stay in a core's cache
 GPU_SHARE = 32      # the weights' share of a GPU's free memory is 1 / 32: gradients and updates need more

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import AbstractContextManager, nullcontext
+from typing import TYPE_CHECKING
 
 import torch
 
@@ -11,7 +12,9 @@ from ...core.random.rng import seeded_around
 from ...core.spec.part import parts_in
 from ...core.user_code.user_objects import UserObject, is_custom_class
 from ...core.world import seed_of
-from ...experiments.experiment import Experiment
+
+if TYPE_CHECKING:
+    from ...experiments.experiment import Experiment
 
 
 class HookSeeds:

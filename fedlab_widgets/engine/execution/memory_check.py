@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import shutil
 from tempfile import gettempdir
+from typing import TYPE_CHECKING
 
 import torch
 from torch import nn
@@ -18,13 +19,15 @@ from ...core.text import size
 from ...core.types import State
 from ...core.user_code.module_copy import copy_module
 from ...core.world import World
-from ...experiments.experiment import Experiment
 from ...parts.net.base import Net
 from ...parts.net.hugging_face import language_model
 from ...readers.text.token_source import token_source, tokens_at_once
 from ..metrics.scoring import has_confusion_matrix
 from ..plan import Plan, begin
 from .executors import Executor
+
+if TYPE_CHECKING:
+    from ...experiments.experiment import Experiment
 
 COPIES = 4   # of the trained weights in any round: the model of all, a client's, its gradient, its update
 
@@ -55,7 +58,7 @@ def for_run(plan: Plan, executor: Executor) -> None:
 def touched(e: Experiment, clients: int) -> tuple[float, int]:
     """How many clients take part at least once: expected, and at most.
 
-    >>> from fedlab_widgets import Fixed, Lockstep
+    >>> from fedlab_widgets import Experiment, Fixed, Lockstep
     >>> touched(Experiment(rounds=2, schedule=Lockstep(sampler=Fixed(m=5))), 10)   # 10 (1 - 0.5 ** 2), 2 x 5
     (7.5, 10)
     """

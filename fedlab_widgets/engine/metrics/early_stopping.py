@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable
+from typing import TYPE_CHECKING
 
 from ...compat.revisions import Change, revision_of
 from ...core.errors import BadInput
 from ...core.events import Branched, Evaluated, Event, RoundEnded, Started, Stopped
-from ...experiments.experiment import TEST, Evaluation, Experiment
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS, CLIENT_GAINS
+from ...parts.evaluate.base import TEST
 from ...parts.partition.changing import changing
+
+if TYPE_CHECKING:
+    from ...experiments.experiment import Evaluation, Experiment
 
 MEAN_CLIENT = "mean_client"
 OF_PRIMARY = (*ACROSS_CLIENTS, "worst_group")

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
+from typing import TYPE_CHECKING
 
 import numpy as np
 import torch
@@ -29,7 +30,6 @@ from ...core.world import World
 from ...disparity.gap_sources import GapSource
 from ...disparity.group_gaps import compared_values
 from ...disparity.private_tables import reading_of
-from ...experiments.experiment import Experiment
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS
 from ...parts.partition.changing import in_round
 from ...parts.personalise.base import is_unseen, unseen_metrics
@@ -49,6 +49,9 @@ from .scoring import (
     score,
     spread,
 )
+
+if TYPE_CHECKING:
+    from ...experiments.experiment import Experiment
 
 LARGEST_TABLE = 20_000   # counts above which an event leaves the table out
 ROWS = 1024   # rows that go through a net at once: more no longer fit a cache, and cost 2x each

@@ -21,11 +21,11 @@ from ...core.stages import Point
 from ...core.types import Memory, State, Table, payload_bytes
 from ...core.user_code.user_objects import runs_user_code
 from ...core.world import World
-from ...experiments.experiment import Experiment
 from .fixed_statistics import pretrained_norms
 from .model_probe import written_frozen_weight
 
 if TYPE_CHECKING:
+    from ...experiments.experiment import Experiment
     from ..plan import Plan
 
 

@@ -9,7 +9,7 @@ from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
 from textwrap import shorten
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import torch
 from torch import Tensor
@@ -25,7 +25,6 @@ from ...core.random.rng import seeded
 from ...core.threads import full_precision
 from ...core.user_code.user_objects import implements, runs_user_code
 from ...core.world import World
-from ...experiments.experiment import Experiment
 from ...parts.correct.base import is_affine
 from ...parts.local.stacked_loop import Stackable, mask_generators
 from ...parts.local.weighted_loop import weighted_round
@@ -33,6 +32,9 @@ from ..execution.chunk_size import max_chunk
 from ..execution.memory_check import values_per_sample
 from .model_probe import BATCH, HOOKS, LARGE, UNBATCHED, Trial
 from .private_stacking import for_private_training
+
+if TYPE_CHECKING:
+    from ...experiments.experiment import Experiment
 
 MOST_SIZES = 64
 LARGEST_TRIAL = 256   # samples whose gradients are compared; larger batches are compared by their outputs

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import partial
+from typing import TYPE_CHECKING
 
 from torch import nn
 
@@ -13,9 +14,11 @@ from ...core.notes import Note
 from ...core.spec.part import parts_in
 from ...core.user_code.module_copy import copy_module
 from ...core.world import World
-from ...experiments.experiment import Experiment
 from ...parts.net.base import Net
 from .model_probe import smallest_batch
+
+if TYPE_CHECKING:
+    from ...experiments.experiment import Experiment
 
 FEWEST_BATCHES = 10  # fewer are a check of the model's shapes rather than pretraining
 

@@ -6,13 +6,16 @@ Each sample is a batch of its own there, so padding is harmless whatever the mod
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from torch import Tensor, nn
 
 from ...compat.revisions import Change
 from ...core.world import World
-from ...experiments.experiment import Experiment
 from ...parts.local.task_gradients import TaskGradients
+
+if TYPE_CHECKING:
+    from ...experiments.experiment import Experiment
 
 MOST_PARAMETERS = 2**18  # a chunk of larger models has too few clients to gain
 

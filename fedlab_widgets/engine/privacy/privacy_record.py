@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import torch
 from torch import Tensor, nn
@@ -18,7 +18,6 @@ from ...core.spec.guarantee import EXACT_COUNTS, FITTED, GIVEN, REPEATED, SHARED
 from ...core.spec.part import parts_in, paths_in
 from ...core.spec.problem import Problem
 from ...core.user_code.outside_state import ADVICE
-from ...experiments.experiment import Experiment
 from ...experiments.supplied import is_supplied
 from ...parts.fairness.releases import demands_of, ledger_of, releases_of
 from ...parts.partition.natural import Natural
@@ -26,6 +25,9 @@ from ...parts.schedule.planned_rounds import planned_rounds
 from ...parts.task.preprocessing import data_dependent_steps
 from ..build_world import cpu_world, rows_of, trained_task, trains_privately
 from .unit_caveats import unit_caveats
+
+if TYPE_CHECKING:
+    from ...experiments.experiment import Experiment
 
 ORDER = ("privatise", "local", "encode", "fairness", "evaluate")   # differential privacy of the training first
 BRANCH = Caveat(SHARED_NOISE, "ε covers this branch with the rounds before it, but not its parent's later rounds; both "

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 import torch
 from torch import Tensor
@@ -16,11 +17,13 @@ from ...core.random import seeds
 from ...core.random.rng import seeded
 from ...core.spec.problem import Problem
 from ...core.world import seed_of
-from ...experiments.experiment import Experiment
 from ...experiments.privacy_checks import sample_guarantees
 from ...parts.partition.base import Partition
 from ..build_world import rows_of
 from ..samples.sample_owners import owners_of
+
+if TYPE_CHECKING:
+    from ...experiments.experiment import Experiment
 
 OUTLIER = 1000   # the factor by which a few samples are changed ...
 WATCHED = 256    # ... and the number of others that must not change with them

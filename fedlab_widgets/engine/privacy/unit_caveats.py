@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from typing import TYPE_CHECKING
 
 from ...core.errors import BadInput
 from ...core.spec.guarantee import NOT_PERSONS, RANKED_SPLIT, SEVERAL_CLIENTS, Caveat
 from ...core.spec.problem import Problem
 from ...core.text import listed
-from ...experiments.experiment import Experiment
 from ..build_world import cpu_world, rows_of, trains_privately
+
+if TYPE_CHECKING:
+    from ...experiments.experiment import Experiment
 
 SAMPLES_ONLY = Caveat(
     NOT_PERSONS,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 
 import numpy as np
 import torch
@@ -17,9 +17,11 @@ from ...core.round_state import Round
 from ...core.spec.part import parts_in
 from ...core.types import payload_bytes
 from ...core.user_code.user_objects import runs_user_code
-from ...experiments.experiment import Experiment
 from ...parts.contributions import declared_messages
 from ..plan import Plan, liars
+
+if TYPE_CHECKING:
+    from ...experiments.experiment import Experiment
 
 
 def with_data(count: int, labels: Tensor, groups: Tensor, label_names: Sequence[str], group_names: Sequence[str],

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from numbers import Integral
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import torch
 from torch import Tensor
 
 from ...core.errors import BadInput
-from ...experiments.experiment import Experiment
 from ...parts.partition.natural import client_names
 from ..build_world import world_of
+
+if TYPE_CHECKING:
+    from ...experiments.experiment import Experiment
 
 
 def client_samples(e: Experiment, client: int | str, split: str) -> tuple[Any, Tensor]:

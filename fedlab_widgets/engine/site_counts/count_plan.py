@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass
 from functools import cached_property, lru_cache
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from torch import Tensor
 
@@ -14,10 +14,12 @@ from ...core.accounting.budget import single_release
 from ...core.accounting.sample_account import SampleAccount
 from ...core.data.metrics import named
 from ...core.notes import Note
-from ...experiments.experiment import Experiment
 from ...parts.fairness.releases import demands_of, releases_of
 from ...parts.task.noisy_evaluation import evaluates_once
 from ...readers.tables.declared_schema import AUC
+
+if TYPE_CHECKING:
+    from ...experiments.experiment import Experiment
 
 BINS, NOISY_BINS = 1000, 16  # of a histogram of scores; every bin gets noise of its own
 ROOM = 0.99  # of a run's epsilon that noisy counts use, because the ledger rounds up

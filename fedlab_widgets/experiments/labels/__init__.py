@@ -16,8 +16,8 @@ from pydantic import BaseModel
 
 from ...core.spec.bibliography import expand, source_paragraph
 from ...core.spec.part import Part
+from ..part_labels import capitalised, own_text, part_label
 from ..paths import value_at
-from ..supplied import is_supplied
 
 PACKAGE = __name__.partition(".")[0]
 # The names under which runs of the lab's examples are stored. Their method is FedAvg.
@@ -29,16 +29,6 @@ EXAMPLES = ("watch-it-learn", "who-is-treated-differently", "clients-that-disagr
 def table(name: str) -> dict[str, Any]:
     """The contents of `methods.toml`, `parts.toml` or `fields.toml`."""
     return tomllib.loads(Path(__file__).with_name(f"{name}.toml").read_text(encoding="utf-8"))
-
-
-def capitalised(text: str) -> str:
-    """Sentence case that leaves published spellings and symbols alone.
-
-    >>> [capitalised(text) for text in ("trimmed mean", "signSGD", "q-FFL", "ε")]
-    ['Trimmed mean', 'signSGD', 'q-FFL', 'ε']
-    """
-    first = text.partition(" ")[0]
-    return text[0].upper() + text[1:] if first.isascii() and first.islower() and "/" not in first else text
 
 
 def method_label(name: str) -> str:
@@ -91,30 +81,9 @@ def slot_description(slot: str) -> str:
     return _slot_entry(slot)[1]
 
 
-def part_label(part: Part | type[Part] | None) -> str:
-    """The label of a part in menus, legends and tables.
-
-    Args:
-        part: A part, its class, or None for an empty slot.
-
-    Returns:
-        The label. A user's module, function or dataset keeps the name that the user gave it.
-
-    >>> import fedlab_widgets as fl
-    >>> part_label(fl.TrimmedMean), part_label(fl.IID()), part_label(None)
-    ('Trimmed mean', 'IID', 'None')
-    """
-    if part is None:
-        return "None"
-    if isinstance(part, Part) and is_supplied(part) and (title := getattr(part, "title", "")):
-        return title
-    cls = part if isinstance(part, type) else type(part)
-    return capitalised(_own(cls, "label") or cls.name.replace("_", " "))
-
-
 def part_description(cls: type[Part]) -> str:
     """What a part does and, in a slot without groups, when to use it."""
-    return _own(cls, "menu_text") or cls.summary() + (f" Use it {cls.when}." if cls.when else "")
+    return own_text(cls, "menu_text") or cls.summary() + (f" Use it {cls.when}." if cls.when else "")
 
 
 def part_paper(cls: type) -> str:
@@ -218,12 +187,6 @@ def _is_built_in(cls: type) -> bool:
 
 def _slot_entry(slot: str) -> list[str]:
     return table("fields")["experiment"].get(slot) or [slot.replace("_", " "), ""]
-
-
-def _own(cls: type, name: str) -> str:
-    """A text that the class itself states. That of its parent would describe another part."""
-    text = vars(cls).get(name)
-    return text if isinstance(text, str) else ""
 
 
 def _declaring_class(cls: type[BaseModel], name: str) -> type[BaseModel]:

@@ -18,7 +18,8 @@ from ...parts.partition.base import unpooled
 from ..automatic import usual_optimiser
 from ..conflicts import BOUNDED_MEAN
 from ..editing import METHOD, replace
-from ..experiment import Experiment, Unchecked, misfits
+from ..experiment import Experiment, Unchecked
+from ..incompatibilities import misfits
 from ..labels import table, value_label
 from ..paths import differences, has_path, value_at
 from .algorithm import DEFAULTS, METHOD_SLOTS, SHARED_SLOTS, Algorithm, as_method, combined, is_mean, named

@@ -7,6 +7,8 @@ from abc import abstractmethod
 from ...core.spec.part import Part
 from ...core.types import Tables
 
+TEST = "test"   # as `evaluate.monitor`, the primary metric on the test set. Saved specs mean it by an empty one.
+
 
 class Evaluate(Part):
     """Base class of metrics, which are computed from the count tables of an evaluation."""

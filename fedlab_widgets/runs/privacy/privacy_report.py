@@ -23,9 +23,10 @@ from ...engine.forecast import expected_bytes
 from ...engine.plan import begin, prepare
 from ...engine.privacy.privacy_record import PrivacyRecord
 from ...engine.samples.features import lacks_features
-from ...experiments.experiment import TEST, Experiment
+from ...experiments.experiment import Experiment
 from ...parts.contributions import BUFFER_MESSAGES, declared_messages
 from ...parts.correct.base import Correct
+from ...parts.evaluate.base import TEST
 from ...parts.fairness.releases import releases_of
 from ...parts.privacy_conflicts import privacy_conflicts
 from ...parts.task.preprocessing import data_dependent_steps

@@ -15,7 +15,8 @@ from ...core.spec.problem import Problem
 from ...core.spec.sharing import in_setting, setting_of
 from ...experiments import editing
 from ...experiments.conflicts import resolutions
-from ...experiments.experiment import Experiment, misfits
+from ...experiments.experiment import Experiment
+from ...experiments.incompatibilities import misfits
 from ...experiments.methods.algorithm import SHARED_SLOTS
 from ...experiments.methods.swap import METHOD, swap
 from ...experiments.paths import value_at
