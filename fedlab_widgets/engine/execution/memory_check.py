@@ -8,21 +8,19 @@ from tempfile import gettempdir
 from typing import TYPE_CHECKING
 
 import torch
-from torch import nn
 
 from ...core import client_table
-from ...core.data.model_io import call, tensors_in
+from ...core.data.model_io import tensors_in
 from ...core.errors import BadInput
 from ...core.layout import Layout
 from ...core.machine import free
 from ...core.text import size
 from ...core.types import State
-from ...core.user_code.module_copy import copy_module
 from ...core.world import World
 from ...parts.net.base import Net
-from ...parts.net.hugging_face import language_model
 from ...readers.text.token_source import token_source, tokens_at_once
 from ..metrics.scoring import has_confusion_matrix
+from ..model.model_probe import values_per_sample
 from ..plan import Plan, begin
 from .executors import Executor
 
@@ -117,23 +115,3 @@ def _for_a_reading(plan: Plan) -> None:
         raise BadInput(f"evaluate.clients = {plan.experiment.evaluate.clients} does not fit: their confusion matrices "
                        f"for {len(data.labels):,} classes take {size(need)}, but only {size(there)} of memory is free; "
                        "use fewer evaluation clients or fewer classes")
-
-
-def values_per_sample(world: World) -> int:
-    """The number of values in a sample and in the outputs of all layers for it."""
-    count = 0
-
-    def note(_module, _inputs, out):
-        nonlocal count
-        count += out.numel() if isinstance(out, torch.Tensor) else 0
-
-    copy = copy_module(world.net, {name: t.clone() for name, t in world.layout.buffers_of(world.net).items()}, True)
-    blocks = model.checkpointed_blocks() if (model := language_model(copy)) else []
-    # Only one checkpointed block holds its activations at a time.
-    for module in {*copy.modules()} - {layer for block in blocks[1:] for layer in block.modules()}:
-        if not list(module.children()) and not isinstance(module, (nn.Flatten, torch.jit.ScriptModule)):
-            module.register_forward_hook(note)
-    with torch.no_grad(), world.seeded("memory check", 0, 0):
-        x = world.trial_batch()[0]
-        call(copy, x)
-    return (count + sum(t.numel() for t in tensors_in(x))) // world.trial_size

@@ -29,8 +29,7 @@ from ...parts.correct.base import is_affine
 from ...parts.local.stacked_loop import Stackable, mask_generators
 from ...parts.local.weighted_loop import weighted_round
 from ..execution.chunk_size import max_chunk
-from ..execution.memory_check import values_per_sample
-from .model_probe import BATCH, HOOKS, LARGE, UNBATCHED, Trial
+from .model_probe import BATCH, HOOKS, LARGE, UNBATCHED, Trial, values_per_sample
 from .private_stacking import for_private_training
 
 if TYPE_CHECKING:

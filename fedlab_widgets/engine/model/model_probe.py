@@ -25,6 +25,7 @@ from ...core.threads import full_precision
 from ...core.user_code.module_copy import copy_module, first_changed, has_hooks
 from ...core.user_code.user_errors import user_traceback
 from ...core.world import TRIAL_BATCH, World
+from ...parts.net.hugging_face import language_model
 from .memory_format import allows_channels_last
 
 BATCH = TRIAL_BATCH    # samples of the first trial client; the second has a short batch
@@ -242,6 +243,26 @@ def smallest_batch(world: World, model: nn.Module) -> int:
         plain_path.objective(world, model, *world.trial_batch(1))
         return 1
     return 2
+
+
+def values_per_sample(world: World) -> int:
+    """The number of values in a sample and in the outputs of all layers for it."""
+    count = 0
+
+    def note(_module: nn.Module, _inputs: Any, out: Any) -> None:
+        nonlocal count
+        count += out.numel() if isinstance(out, torch.Tensor) else 0
+
+    copy = copy_module(world.net, {name: t.clone() for name, t in world.layout.buffers_of(world.net).items()}, True)
+    blocks = model.checkpointed_blocks() if (model := language_model(copy)) else []
+    # Only one checkpointed block holds its activations at a time.
+    for module in {*copy.modules()} - {layer for block in blocks[1:] for layer in block.modules()}:
+        if not list(module.children()) and not isinstance(module, (nn.Flatten, torch.jit.ScriptModule)):
+            module.register_forward_hook(note)
+    with torch.no_grad(), world.seeded("memory check", 0, 0):
+        x = world.trial_batch()[0]
+        call(copy, x)
+    return (count + sum(t.numel() for t in tensors_in(x))) // world.trial_size
 
 
 def _traced_layers(world: World) -> ConvNet | None:

@@ -9,7 +9,8 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
 from fedlab_widgets.engine.build_world import forget_worlds
-from fedlab_widgets.engine.execution.memory_check import tables_of, values_per_sample
+from fedlab_widgets.engine.execution.memory_check import tables_of
+from fedlab_widgets.engine.model.model_probe import values_per_sample
 from fedlab_widgets.parts.distribute.frozen_once import frozen_bytes
 from tests.tiny_language import tiny_model, tiny_texts
 
