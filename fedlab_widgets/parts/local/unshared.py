@@ -11,7 +11,6 @@ from ...core.spec.guarantee import Caveat
 from ...core.world import World
 from .base import Local
 from .optimiser import Optimiser
-from .private_settings import without_noise
 
 # What `Part.disclosures` yields for such models.
 UNSHARED_MODELS = "personalised models", "models fitted to a client's samples, which it does not send", "each client"
@@ -28,6 +27,8 @@ def unshared_training(local: Local, world: World) -> Local:
     replaceable = isinstance(optimiser, Optimiser) and optimiser.protected_unit and optimiser.can_minimise
     if not world.has(Change.UNSHARED_WITHOUT_NOISE) or not replaceable:
         return local
+    from .private_settings import without_noise  # imports optimisers that other runs do not need
+
     if optimiser is local:
         return without_noise(optimiser)
     return local.model_copy(update={local.holds_setting: without_noise(optimiser)})
