@@ -12,6 +12,7 @@ from fedlab_widgets.compat.old_paths import todays
 from fedlab_widgets.core.spec import index
 
 ROOT = Path(fedlab_widgets.__file__).parent
+FILES = set(ROOT.rglob("*.py"))
 LAYERS = ("core", "drawing", "readers", "disparity", "parts", "experiments", "engine", "runs", "studies", "sites",
           "widgets", "course", "contracts", "cli")
 # Each module of compat/ imports, and is imported, as if it were in the layer that it serves.
@@ -108,6 +109,22 @@ def test_no_circle_between_its_folders(folder):
         for other in imported(path) if other[0] == folder and other[1] in inside])
     links.remove_edges_from([*networkx.selfloop_edges(links)])
     assert [*networkx.simple_cycles(links)] == []
+
+
+def file_of(names):
+    """The file that an import reads: the module that it names, or else the one that holds the name."""
+    places = ROOT.joinpath(*names), ROOT.joinpath(*names[:-1])
+    files = (file for place in places for file in (place / "__init__.py", place.with_suffix(".py")))
+    return next(file for file in files if file in FILES)
+
+
+@pytest.mark.slow
+def test_no_circle_of_imports_has_more_than_20_files():
+    """Imports in functions count. Those of the package's own `__init__.py` do not, since it only exports names."""
+    links = networkx.DiGraph([(path, file_of(names)) for path in FILES - {ROOT / "__init__.py"}
+                              for names in imported(path)])
+    largest = max(networkx.strongly_connected_components(links), key=len)
+    assert len(largest) <= 20, sorted(path.relative_to(ROOT).as_posix() for path in largest)
 
 
 def is_research(names):
