@@ -17,14 +17,14 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Checkpointed
-from fedlab_widgets.runs import session
+from fedlab_widgets.runs.store import run_writer
 
 FOLDER = Path("Übung 数据").absolute()   # partly outside Windows-1252
 SMALL = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), rounds=4)
 UNTIL_KILLED = """
 import sys, fedlab_widgets as fl
-from fedlab_widgets.runs import session
-session.KEEP_EVERY, session.KEEP_SHARE = 0, float("inf")
+from fedlab_widgets.runs.store import run_writer
+run_writer.CHECKPOINT_SECONDS, run_writer.CHECKPOINT_SHARE = 0, float("inf")
 for result in fl.steps(fl.Experiment.from_json(sys.argv[1]), out=sys.argv[2]):
     if result.round == 2:
         print("kill me", flush=True)
@@ -82,7 +82,7 @@ def held_checkpoint() -> None:
         elif held:
             held.pop().close()
 
-    with patch.multiple(session, KEEP_EVERY=0, KEEP_SHARE=math.inf):
+    with patch.multiple(run_writer, CHECKPOINT_SECONDS=0, CHECKPOINT_SHARE=math.inf):
         run = fl.run(SMALL, out, progress=False, on_round=other_program)
     saved = {event.round for event in run.events if isinstance(event, Checkpointed)}
     assert run.status == "finished" and 1 in saved and 2 not in saved, saved

@@ -27,8 +27,7 @@ from fedlab_widgets.core import events
 from fedlab_widgets.core.data.client_data import Data
 from fedlab_widgets.core.spec.part import _CATALOGUE, WATCHERS
 from fedlab_widgets.core.threads import one_thread
-from fedlab_widgets.engine import build_world
-from fedlab_widgets.engine import round as engine
+from fedlab_widgets.engine import build_world, loop
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.parts.net.base import Net
@@ -343,7 +342,7 @@ def played():
     def play(e, executor, stop=lambda: False, state=None):
         with one_thread():
             plan = prepare(e, world_of(e, torch.device("cpu")))
-            return plan, list(engine.rounds(plan, state or begin(plan), executor.settled(plan.world), stop))
+            return plan, list(loop.rounds(plan, state or begin(plan), executor.settled(plan.world), stop))
 
     return play
 

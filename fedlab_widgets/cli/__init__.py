@@ -100,7 +100,7 @@ def wish(words: Annotated[list[str], typer.Argument(metavar="WORDS", show_defaul
     """Turn a natural-language request into settings and print them with the reasons. Does not train."""
     from ..experiments.wishes.wish import Conflict
     from ..experiments.wishes.wish import interpret as grant
-    from ..runs.session import ready
+    from ..runs.preparation import ready
     from .spec_file import check_free, saved
 
     check_free(out)

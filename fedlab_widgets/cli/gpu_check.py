@@ -28,7 +28,7 @@ from ..core.types import never
 from ..engine.execution import hardware
 from ..engine.plan import begin
 from ..engine.round import run_round
-from ..runs.session import ready
+from ..runs.preparation import ready
 from .bench.gpu_workloads import WORKLOADS, Size, Workload, transformer
 
 ROUNDS = 3      # of an agreement check, and timed after one round of warm-up

@@ -14,12 +14,14 @@ from ..core.events import Event, RoundEnded, Stopped, Warned
 from ..core.messages import CODEC_STATE, MODEL, SHARED_STATE, UPDATE, nbytes
 from ..core.types import State, never
 from ..core.user_code.user_objects import implements
+from ..engine.backends import backend_for
 from ..engine.client_side import train_chunk
 from ..engine.communication import wire
 from ..engine.execution.executors import OneByOne, Stacked
 from ..engine.forecast import expected_bytes
+from ..engine.loop import rounds
 from ..engine.plan import Plan, begin
-from ..engine.round import rounds, select_clients
+from ..engine.round import select
 from ..parts.partition import IID
 from ..parts.schedule import Lockstep
 from ..runs.store.run_folder import flatten, unflatten
@@ -126,7 +128,7 @@ def bytes_(case):
     plan = case.plan()
     state, e = begin(plan), plan.experiment
     with one_thread():
-        round = select_clients(plan, state, Stacked(3), never)
+        round = select(backend_for(plan, Stacked(3)), state)
         sent = list(Stacked(3).map(partial(train_chunk, plan, round.state, never), cohort := round.cohort))
     space = wire.cut(plan.space, e.local.travels(plan.world, state))
     packed = [len(wire.packed(e.encode, s.payload, space, i)) for s in sent for i in range(len(s.payload.bytes))]

@@ -17,9 +17,9 @@ from ..core.spec.part import Part, lookup, slot
 from ..core.threads import one_thread
 from ..core.types import State
 from ..engine.build_world import world_of
+from ..engine.driver import Driver
 from ..engine.execution.executors import Executor, Stacked
 from ..engine.plan import Plan, begin, prepare
-from ..engine.round import Driver
 from ..experiments.experiment import Evaluation, Experiment, Unchecked
 from ..parts.aggregate import Gossip, Mean
 from ..parts.evaluate import Accuracy

@@ -21,8 +21,10 @@ from .user_code.user_errors import located
 from .user_code.user_objects import is_custom_class
 
 if TYPE_CHECKING:
+    from ..engine.client_side import ClientResults
     from ..engine.execution.executors import Remote
     from ..engine.plan import Plan
+    from ..engine.server_side import Aggregated
     from .world import World
 
 Question = Callable[["World", Tensor, Tensor], Tensor]   # (world, weights [C, P], ids [C]) -> answers [C, ...]
@@ -64,6 +66,10 @@ class Round:
     metrics: dict[str, float | None] = field(default_factory=dict)
     warnings: list[Warned] = field(default_factory=list)
     answered: bool = False                                        # a client has sent a method a message
+    results: list[ClientResults] = field(default_factory=list)    # of each chunk, without its payload
+    aggregated: Aggregated | None = None
+    # The weights that stay with clients, as (ids, weights) chunk by chunk: joined, they would be in memory twice.
+    kept: list[tuple[Tensor, Tensor]] = field(default_factory=list)
     _waiting: dict[tuple[str, str, bool], Table] = field(default_factory=dict)
     _weights: tuple[Cohort, Tensor] | None = None
 

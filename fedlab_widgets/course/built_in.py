@@ -13,14 +13,15 @@ from torch.nn.utils import parameters_to_vector
 from ..core.threads import one_thread
 from ..core.types import Cohort, never
 from ..engine.completed import Completed
+from ..engine.loop import rounds
 from ..engine.plan import begin
-from ..engine.round import rounds
 from ..engine.server_side import combine
 from ..experiments.experiment import Experiment
 from ..parts.aggregate.base import Aggregate
 from ..parts.task.arrays import from_arrays
+from ..runs.preparation import ready
 from ..runs.round_result import RoundResult
-from ..runs.session import ready, settings
+from ..runs.run_settings import settings
 
 Samples = tuple[Tensor, Tensor]   # features [n, 14] and labels [n]
 

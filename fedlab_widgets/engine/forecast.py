@@ -17,11 +17,12 @@ from ..core.spec.part import parts_in
 from ..core.stages import Point
 from ..core.text import listed, size, span
 from ..core.threads import ending, one_thread
-from ..core.types import Interrupted, State, never
+from ..core.types import Interrupted, State
 from ..core.user_code.user_objects import runs_user_code, user_defines
 from ..core.world import World
 from ..parts.contributions import own_messages
 from ..parts.partition.changing import changing
+from .backends import backend_for
 from .build_world import world_on
 from .client_side import train_chunk
 from .communication import transfers
@@ -29,9 +30,11 @@ from .execution import memory_check
 from .execution.executors import Executor, fitting
 from .metrics.evaluation import measure, readings, slow_readings
 from .metrics.personalised_tests import tests_always
+from .metrics.schedule import SLOW_METRICS_INTERVAL
 from .plan import Plan, begin, prepare
 from .privacy.privacy_record import PrivacyRecord
-from .round import SLOW_READINGS, exploded, select_clients
+from .recording.run_events import divergence_message
+from .round import select
 
 if TYPE_CHECKING:
     from ..experiments.experiment import Experiment
@@ -130,7 +133,7 @@ def forecast(e: Experiment, device: str | None = None) -> Forecast:
                 training = sum(_training(one, its, executor, one.participants) for one, its in plan.each(state))
                 seconds = e.rounds * training + _reading(plan, state)
         except FloatingPointError as end:   # the run would end so in its first round
-            raise BadInput(str(end) or exploded(e, 1)) from None
+            raise BadInput(str(end) or divergence_message(e, 1)) from None
     sizes, exact = expected_bytes(plan, state)
     stops_early = e.evaluate.patience is not None or e.evaluate.target is not None
     exact = exact and not stops_early and not _depends_on_user_code(plan)
@@ -183,7 +186,7 @@ def _training(plan: Plan, state: State, executor: Executor, reports: float) -> f
     """Seconds of one round's client half: the first chunk really trains for a few looks at the clock."""
     e, world = plan.experiment, plan.world
     began, marks = _now(world), []
-    round = select_clients(plan, state, executor, never, executor.chunk)
+    round = select(backend_for(plan, executor), state, executor.chunk)
     piece, first = round.cohort, _now(world) - began
     if not len(piece):
         return 0.0
@@ -220,7 +223,7 @@ def _reading(plan: Plan, state: State) -> float:
         slow_readings(e, tables, 0)
         slow = time.perf_counter() - start - quick
     rounds = max(e.rounds - e.evaluate.start + 1, 0)
-    seconds = quick * (rounds // e.evaluate.every + 1) + slow * (rounds // SLOW_READINGS + 1)
+    seconds = quick * (rounds // e.evaluate.every + 1) + slow * (rounds // SLOW_METRICS_INTERVAL + 1)
     if not always:
         start = time.perf_counter()
         measure(plan, state)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -25,7 +26,7 @@ from .communication.declared_bytes import miscounted_bytes
 from .communication.row_blocks import block_size, blocks
 from .model import buffers
 from .plan import Plan
-from .recording.update_recorder import UpdateRecorder
+from .recording.round_recorder import RoundRecorder
 
 
 @dataclass(frozen=True)
@@ -39,9 +40,13 @@ class Aggregated:
     blocks: dict[str, Tensor]
 
 
-def receive(round: Round, arriving: Iterable[ClientResults], results: list[ClientResults]) -> Iterator[Upload]:
-    """The uploads of the cohort, a chunk at a time as it arrives. `results` collects all but their payloads."""
-    plan, e, log = round.plan, round.plan.experiment, round.transfers
+def receive(round: Round, arriving: Iterable[ClientResults], recorder: RoundRecorder) -> Iterator[Upload]:
+    """The uploads of the cohort, a chunk at a time as it arrives. `round.results` collects all but their payloads."""
+    return recorder.decoded(round, _uploads(round, recorder.results(arriving)))
+
+
+def _uploads(round: Round, arriving: Iterable[ClientResults]) -> Iterator[Upload]:
+    plan, e, log, results = round.plan, round.plan.experiment, round.transfers, round.results
     decode = partial(wire.decoded, e.encode, space=plan.space, dtype=plan.world.dtype,
                      columns=e.local.travels(plan.world, round.state))
 
@@ -69,7 +74,7 @@ def receive(round: Round, arriving: Iterable[ClientResults], results: list[Clien
         pass
 
 
-def aggregate(round: Round, uploads: Iterator[Upload], recorder: UpdateRecorder | None = None) -> Aggregated | None:
+def aggregate(round: Round, uploads: Iterator[Upload], recorder: RoundRecorder) -> Aggregated | None:
     """Accumulate the updates as they arrive, so that a mean never holds them all. None if there is no aggregate."""
     plan, e, cohort, weights = round.plan, round.plan.experiment, round.cohort, round.weights
     if not plan.space.width and len(cohort):   # all weights stay local
@@ -93,8 +98,7 @@ def aggregate(round: Round, uploads: Iterator[Upload], recorder: UpdateRecorder 
         span, at = slice(at, at + len(block)), at + len(block)
         decoded = e.local.replay(plan.world, block, cohort[span], round.state.memory["local"])
         block = round.run(Point.CONTRIBUTION, decoded, span)
-        if recorder is not None:
-            recorder.add(decoded, block)
+        recorder.contributed(decoded, block)
         del decoded   # as large as the model
         weighted.add(block, weights[span], span.start)
         if twice and e.aggregate.folds:
@@ -148,7 +152,7 @@ def combine(plan: Plan, state: State, cohort: Cohort,
         The aggregator's result, the new states of the aggregator and of the privacy mechanism, and the blocks.
     """
     round = Round(plan, state, cohort)
-    result = aggregate(round, (Upload.of(some, plan.experiment.encode.sums) for some in updates))
+    result = aggregate(round, (Upload.of(some, plan.experiment.encode.sums) for some in updates), RoundRecorder())
     memory = round.state.memory
     combined = None if result is None else result.combined
     return combined, memory["aggregate"], memory["privatise"], result.blocks if result else {}
@@ -178,18 +182,19 @@ def _blocks(plan: Plan, combined: Combined, once: Combined | Tensor | None, came
     return value
 
 
-def step(round: Round, result: Aggregated, results: list[ClientResults],
-         recorder: UpdateRecorder | None = None) -> list[tuple[Tensor, Tensor]]:
-    """Step the model and update the shared state. Raises FloatingPointError if the new weights are not finite.
+def server_seed(round: Round) -> AbstractContextManager[object]:
+    """Seed the random numbers that the user's code may draw on the server, so that a resumed run repeats them."""
+    experiment = round.plan.experiment
+    parts = (experiment.server, experiment.local, experiment.distribute, *experiment.fairness)
+    return round.plan.seeded("server", round.cohort.round, 0, *parts)
 
-    Returns:
-        The weights that stay with clients, as (ids, rows) chunk by chunk: joined, they would be in memory twice.
-    """
-    e, world, ids = round.plan.experiment, round.plan.world, round.cohort.ids
+
+def step(round: Round, result: Aggregated, recorder: RoundRecorder) -> None:
+    """Step the model and update the shared state. Raises FloatingPointError if the new weights are not finite."""
+    e, world, ids, results = round.plan.experiment, round.plan.world, round.cohort.ids, round.results
     state = replace(round.state, round=round.cohort.round, time=round.cohort.time, trips=round.state.trips + len(ids))
     stepped = ModelState(*e.server.step(world, state, round.run(Point.STEP, result.blocks), state.memory["server"]))
-    if recorder is not None:
-        recorder.stepped(stepped.weights)
+    recorder.stepped(stepped.weights)
     round.writes[:0] = [write for chunk in results for write in chunk.writes]   # the server's come later, and win
     model, optimiser = round.run(Point.MODEL, stepped)
     # The optimiser returns its whole state, of which a stage of the same part may since have written an entry.
@@ -207,7 +212,7 @@ def step(round: Round, result: Aggregated, results: list[ClientResults],
     if not all(large_tensors.all_finite(rows) for rows in (model, *(rows for _, rows in kept))):
         raise FloatingPointError
     round.state = replace(round.state, model=model)
-    return kept
+    round.kept = kept
 
 
 def _returned_weights(round: Round, rows: Tensor | None) -> Tensor | None:
@@ -221,9 +226,9 @@ def _returned_weights(round: Round, rows: Tensor | None) -> Tensor | None:
     return world.sent.put(rows if e.aggregate.of_models else rows + world.sent.take(start), into=start)
 
 
-def commit(round: Round, kept: list[tuple[Tensor, Tensor]]) -> None:
+def commit(round: Round) -> None:
     """Write all per-client state and advance the round counter. Nothing that follows can be undone."""
-    for ids, rows in kept if round.state.own is not None else ():
+    for ids, rows in round.kept if round.state.own is not None else ():
         assert round.state.own is not None
         round.state.own.scatter(ids, rows)
     round.commit()

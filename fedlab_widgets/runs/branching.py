@@ -17,18 +17,19 @@ from ..core.threads import one_thread
 from ..core.types import State, Stop, never
 from ..core.user_code.user_objects import UserObject
 from ..engine.carry_over import carried, check_plans, check_settings
+from ..engine.driver import Driver
 from ..engine.execution.executors import Executor
 from ..engine.metrics.early_stopping import Monitor
 from ..engine.plan import Plan, begin
 from ..engine.privacy.privacy_record import BRANCH, PrivacyRecord
 from ..engine.recording.federation_record import federation_record
-from ..engine.round import Driver
 from ..experiments.editing import continued
 from ..experiments.experiment import Experiment
-from .session import folder_for, placed
+from .preparation import placed
 from .store import event_log
 from .store.extension import extended, with_same_noise
 from .store.folder_lock import new_folder
+from .store.folder_name import folder_for
 from .store.lineage import branchings, changes_between, experiment_in
 from .store.placement import last_settings
 from .store.run_folder import BEST, EVENTS, PARENT, SNAPSHOT, RunFolder

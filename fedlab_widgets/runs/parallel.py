@@ -36,7 +36,8 @@ from ..engine.workers import inside, pool
 from ..engine.workers.shipment import Shipment, StaysHere, refuse_patches
 from ..experiments.experiment import Experiment
 from ..parts.task import arrays
-from .session import record, reopened
+from .preparation import reopened
+from .session import record
 from .store.external_files import check_unchanged
 from .store.placement import last_settings
 from .store.run_folder import BEST, EVENTS, INITIAL, SNAPSHOT, RunFolder

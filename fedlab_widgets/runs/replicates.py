@@ -13,8 +13,8 @@ from ..core.types import Stop
 from ..engine.execution.executors import Executor
 from ..experiments.experiment import Experiment
 from .parallel import Job, Runs
+from .preparation import reopened
 from .progress import bar
-from .session import reopened
 from .stepping import OnRound, run_to_end
 from .store.run_folder import RunFolder
 

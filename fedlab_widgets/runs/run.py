@@ -46,13 +46,14 @@ from ..engine.privacy.privacy_record import PrivacyRecord
 from ..experiments.experiment import VALIDATION, Experiment
 from .export.final_model import client_id, final_model
 from .export.trained_model import trained_model
+from .preparation import ready, reopened
 from .quick_try import cut, cut_branch
 from .replicates import run_seeds
-from .session import folder_for, ready, reopened
 from .stepping import OnRound, check_callback, run_to_end
 from .store.about import About
 from .store.extension import extended, is_finished
 from .store.folder_lock import new_folder
+from .store.folder_name import folder_for
 from .store.lineage import branchings, experiment_in
 from .store.run_folder import BEST, EVENTS, SNAPSHOT, SPEC, RunFolder
 from .store.supplied_objects import check_slots, supplied

@@ -26,10 +26,12 @@ from ..engine.execution.executors import Executor
 from ..engine.plan import Plan, begin
 from ..engine.privacy.privacy_record import PrivacyRecord
 from ..experiments.experiment import Experiment
+from .preparation import ready
 from .progress import bar
 from .quick_try import cut
 from .round_result import RoundResult
-from .session import folder_for, ready, record
+from .session import record
+from .store.folder_name import folder_for
 from .store.run_folder import RunFolder
 from .trackers import Tracker
 

@@ -20,8 +20,8 @@ from ..core.world import seed_of
 from ..engine.plan import Plan
 from ..engine.privacy.privacy_record import PrivacyRecord
 from ..experiments.experiment import Experiment
+from ..runs.preparation import ready
 from ..runs.quick_try import cut
-from ..runs.session import ready
 from .audit.canary_clients import central_scores, local_scores, noiseless_coordinates
 from .audit.canary_samples import canary_experiment, sample_scores
 from .audit.evidence import Evidence

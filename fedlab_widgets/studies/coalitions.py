@@ -27,8 +27,10 @@ from ..engine.plan import begin, prepare
 from ..experiments.experiment import Evaluation, Experiment
 from ..parts.distribute.broadcast import Broadcast
 from ..parts.evaluate.accuracy import Accuracy
+from ..runs.preparation import ready
 from ..runs.report.headline_metric import headline_of
-from ..runs.session import ready, settings, stream
+from ..runs.run_settings import settings
+from ..runs.session import stream
 from .shapley import Coalition
 
 PER_CLIENT = ("mean_client", "worst_client", "best_client")

@@ -13,15 +13,15 @@ from ..core.errors import BadInput
 from ..core.events import Failed
 from ..core.threads import one_thread
 from ..engine.build_world import rows_of
+from ..engine.loop import rounds
 from ..engine.plan import Plan, begin
-from ..engine.round import rounds
 from ..experiments.experiment import Evaluation, Experiment
 from ..parts.evaluate.accuracy import Accuracy
 from ..parts.probe.truth import auc, caught
 from ..parts.task.base import Classification
+from ..runs.preparation import ready
 from ..runs.quick_try import cut
 from ..runs.requirements import require_classes, require_features
-from ..runs.session import ready
 
 FEWEST, MOST = 2, 1000   # shadow runs
 

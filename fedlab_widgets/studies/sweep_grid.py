@@ -44,13 +44,15 @@ from ..experiments.methods.algorithm import as_method
 from ..experiments.methods.removal import removed_slots
 from ..experiments.paths import shown_at
 from ..runs.parallel import Job, Runs
+from ..runs.preparation import ready, reopened
 from ..runs.quick_try import cut
 from ..runs.report.headline_metric import headlines_of
 from ..runs.report.primary_metric import PrimaryMetric
 from ..runs.run import Run
-from ..runs.session import folder_for, ready, record, reopened
+from ..runs.session import record
 from ..runs.store.external_files import check_unchanged
 from ..runs.store.folder_lock import new_folder
+from ..runs.store.folder_name import folder_for
 from ..runs.store.placement import resized
 from ..runs.store.run_folder import PARENT, RunFolder
 from ..runs.store.stale import Reuse, code_digests, same_settings

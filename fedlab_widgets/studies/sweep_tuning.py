@@ -20,8 +20,8 @@ from ..engine.metrics.evaluation import accuracies, measure
 from ..engine.metrics.scoring import spread
 from ..experiments.experiment import Experiment
 from ..experiments.labels import path_label
+from ..runs.preparation import ready, reopened
 from ..runs.report.headline_metric import PERSONAL
-from ..runs.session import ready, reopened
 from ..runs.store.run_folder import RunFolder
 from .failures import failure_warnings
 from .sweep_methods import METHOD, lacking

@@ -27,7 +27,7 @@ from ..parts.fairness.parity_penalty import ParityPenalty
 from ..parts.fairness.parity_prices import ParityPrices
 from ..parts.fairness.reweigh import Reweigh
 from ..parts.local.private_sgd import PrivateSGD
-from ..runs.session import ready
+from ..runs.preparation import ready
 
 NO_PRIVACY, CLIPPING = "no privacy", "clipping only"
 WITHOUT, WITH = "without mitigation", "with mitigation"

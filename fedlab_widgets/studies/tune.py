@@ -34,10 +34,11 @@ from ..engine.plan import Plan
 from ..experiments.experiment import Evaluation, Experiment
 from ..experiments.paths import value_at, within
 from ..parts.evaluate.accuracy import Accuracy
+from ..runs.preparation import ready
 from ..runs.quick_try import cut
 from ..runs.report.headline_metric import headlines_of, personalises
 from ..runs.report.primary_metric import PrimaryMetric
-from ..runs.session import _events, ready
+from ..runs.session import _events
 from .compare import SELECTED_MODELS
 from .failures import is_retried
 from .sweep_marks import described

@@ -10,7 +10,7 @@ from torch.utils.data import TensorDataset
 import fedlab_widgets as fl
 from fedlab_widgets.compat.revisions import REVISION, Change
 from fedlab_widgets.core import kernels
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 
 from .test_traced_models import SGD, one_round
 

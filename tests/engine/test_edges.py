@@ -10,7 +10,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import Failed, RoundEnded, Stopped, Warned
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.threads import one_thread
-from fedlab_widgets.engine import round as engine
+from fedlab_widgets.engine import loop
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 
@@ -55,7 +55,7 @@ def test_a_client_without_samples_is_left_out_of_the_training_loss(line):
             return 2 * data.client
 
     plan = line(partition=WithEmptyClient(clients=3), rounds=1)
-    steps = engine.rounds(plan, begin(plan), fl.Stacked().settled(plan.world), lambda: False)
+    steps = loop.rounds(plan, begin(plan), fl.Stacked().settled(plan.world), lambda: False)
     ended = next(event for event, _ in steps if isinstance(event, RoundEnded))
     assert len(ended.cohort) == 3
     assert ended.train_loss == pytest.approx((0.25 + 2) / 2)   # the clients' means of y² / 2
@@ -162,7 +162,7 @@ def test_a_stop_drops_the_round_in_flight(some, played):
         return False
 
     with one_thread():
-        for event, state in engine.rounds(plan, begin(plan), fl.Stacked(3), count):
+        for event, state in loop.rounds(plan, begin(plan), fl.Stacked(3), count):
             if state is not None:
                 reference[state.round] = copied(state)
             if isinstance(event, RoundEnded):

@@ -13,7 +13,7 @@ from fedlab_widgets.core.evaluation.personal_rows import as_flat_models
 from fedlab_widgets.engine.metrics.evaluation import measure
 from fedlab_widgets.engine.metrics.scoring import _batch_size
 from fedlab_widgets.engine.plan import begin
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 
 from .test_traced_models import way
 

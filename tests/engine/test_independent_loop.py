@@ -13,7 +13,7 @@ from torch import nn
 import fedlab_widgets as fl
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.threads import one_thread
-from fedlab_widgets.engine import round as engine
+from fedlab_widgets.engine import loop
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 
@@ -30,7 +30,7 @@ def engine_models(e, executor):
         plan = prepare(e, world_of(e, torch.device("cpu")))
         state = begin(plan)
         states, cohorts = {0: state}, []
-        for event, now in engine.rounds(plan, state, executor.settled(plan.world)):
+        for event, now in loop.rounds(plan, state, executor.settled(plan.world)):
             if type(event).__name__ == "RoundEnded":
                 cohorts.append(event.cohort)
             if now is not None:

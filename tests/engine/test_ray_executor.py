@@ -19,6 +19,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.cli import executor_of
 from fedlab_widgets.core.events import Started, Warned
+from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.core.types import Interrupted
 from fedlab_widgets.engine import ray_payload
 from fedlab_widgets.engine.client_side import train_chunk
@@ -26,8 +27,8 @@ from fedlab_widgets.engine.execution import ray_connection
 from fedlab_widgets.engine.execution import ray_executor as cluster_module
 from fedlab_widgets.engine.execution.executors import PlaceLost
 from fedlab_widgets.engine.plan import begin
-from fedlab_widgets.runs import session
-from fedlab_widgets.runs.session import as_described
+from fedlab_widgets.runs import preparation
+from fedlab_widgets.runs.store.placement import as_described
 
 from ..grids import slow_except
 from . import architectures
@@ -305,11 +306,11 @@ def test_parts_of_a_cell_travel(cluster, python):
 def test_at_most_so_many_tasks_ahead(some, there, tmp_path):
     """Two CPUs: eight chunks beside the one that is looked at, of the twenty there are."""
     e = some(local=Watched(folder=str(tmp_path), batch=16), partition=fl.IID(clients=40), schedule=fl.Lockstep())
-    plan, executor = session.ready(e, there(2), "cpu")
+    plan, executor = preparation.ready(e, there(2), "cpu")
     state, cohort = begin(plan), None
     cohort = e.schedule.next(plan.world, state)[0]
     work = partial(train_chunk, executor.path(plan), state, lambda: False)
-    with session.one_thread():
+    with one_thread():
         came = executor.map(work, cohort)
         first = next(came)
         time.sleep(1)
@@ -321,7 +322,7 @@ def test_at_most_so_many_tasks_ahead(some, there, tmp_path):
 def test_only_the_rows_of_the_chunk_travel(some):
     """SCAFFOLD with 1000 clients of whom all but three have rows: what is sent is theirs, 3 x 1250 x 4 bytes."""
     e = some(partition=fl.IID(clients=400), **METHODS["scaffold"])
-    plan, _ = session.ready(e, fl.Stacked(3), "cpu")
+    plan, _ = preparation.ready(e, fl.Stacked(3), "cpu")
     state, width = begin(plan), plan.world.sent.width
     table = state.memory["local"].own["0.c"]
     table.scatter(torch.arange(400), torch.ones(400, width))

@@ -16,7 +16,7 @@ from fedlab_widgets.core.data.client_data import Data
 from fedlab_widgets.engine.execution import memory_check
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.parts.task.base import Classification
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 
 MILLION = fl.Reuse(clients=1_000_000, of=fl.IID(clients=100))
 SCAFFOLD = {"local": fl.SGD(correct=(fl.ControlVariate(),)), "aggregate": fl.Mean(weights="uniform")}

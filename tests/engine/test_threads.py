@@ -7,21 +7,21 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.threads import one_thread, stay_on_one_thread
-from fedlab_widgets.engine import round as engine
+from fedlab_widgets.engine import loop
 from fedlab_widgets.engine.plan import begin
-from fedlab_widgets.runs import session
+from fedlab_widgets.runs import preparation
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("net", [fl.MLP(), fl.CNN()], ids=["mlp", "cnn"])
 def test_runs_side_by_side_in_threads_come_out_as_alone(net):
     e = fl.Experiment(task=fl.Digits(), net=net, partition=fl.IID(clients=4), rounds=2)
-    plan, executor = session.ready(e, None, "cpu")
+    plan, executor = preparation.ready(e, None, "cpu")
 
     def ended():
         state = begin(plan)
         with one_thread():
-            for _, now in engine.rounds(plan, state, executor):
+            for _, now in loop.rounds(plan, state, executor):
                 state = now or state
         return state.model
 

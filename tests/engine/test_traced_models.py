@@ -12,7 +12,7 @@ from fedlab_widgets.core.fast import batched_mlp
 from fedlab_widgets.engine.metrics.evaluation import measure
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 from fedlab_widgets.runs.store.placement import as_described
 
 from .relatives import PRIVATE, RELATIVES, SHAPE

@@ -7,7 +7,7 @@ from torch.nn import functional as F
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import run
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 
 SIZES, RARE = (43, 41, 22), 50   # batches of 16 leave 11, 9 and 6; no trial batch holds the rare sample
 

@@ -557,7 +557,7 @@ def test_stop_does_not_wait_for_a_call_that_never_ends(tmp_path, monkeypatch, se
         return due and next(polls) > 3
 
     monkeypatch.setattr(pool, "GRACE", 0.3)
-    monkeypatch.setattr("fedlab_widgets.runs.session.KEEP_EVERY", 0)
+    monkeypatch.setattr("fedlab_widgets.runs.store.run_writer.CHECKPOINT_SECONDS", 0)
     e, polls = experiment(waits(tmp_path / "go")), itertools.count()
     try:
         fl.run(e, tmp_path / "run", seeds=seeds, workers=2, stop=stop)

@@ -10,7 +10,7 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.experiments.paths import value_at
 from fedlab_widgets.experiments.recipes import BOOK
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 
 BASE = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=6), rounds=2)
 

@@ -54,7 +54,7 @@ def repeat_on_gpu(expected, folder, kind="cuda"):
         return run_round(*args)
 
     e = expected.experiment
-    with patch("fedlab_widgets.engine.round.run_round", traced_round), Card(kind=kind) as card:
+    with patch("fedlab_widgets.engine.driver.run_round", traced_round), Card(kind=kind) as card:
         found = run_on(e, kind, folder)
     assert card.places
     assert_same(found, expected)

@@ -5,7 +5,7 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Started
-from fedlab_widgets.engine import round as engine
+from fedlab_widgets.engine.backends import simulation
 
 pytestmark = pytest.mark.slow
 
@@ -26,12 +26,12 @@ def test_a_branch_continues_on_the_gpu_or_on_the_cpu(gpu, tmp_path, three_rounds
 
 def failing_chunks(monkeypatch, error, when):
     """Make local training raise whenever `when(plan, cohort)`."""
-    def train_chunk(plan, state, stop, cohort, real=engine.train_chunk):
+    def train_chunk(plan, state, stop, cohort, real=simulation.train_chunk):
         if when(plan, cohort):
             raise error
         return real(plan, state, stop, cohort)
 
-    monkeypatch.setattr(engine, "train_chunk", train_chunk)
+    monkeypatch.setattr(simulation, "train_chunk", train_chunk)
 
 
 @pytest.mark.release

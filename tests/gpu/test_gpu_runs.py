@@ -8,13 +8,15 @@ import torch
 from torch import nn
 
 import fedlab_widgets as fl
+from fedlab_widgets.core import large_tensors
 from fedlab_widgets.core.client_table import Table
 from fedlab_widgets.core.data import client_data
 from fedlab_widgets.core.events import Evaluated, RoundEnded, Started, Warned
 from fedlab_widgets.core.threads import full_precision
-from fedlab_widgets.engine import round as round_module
+from fedlab_widgets.engine.backends import simulation
 from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.runs import session
+from fedlab_widgets.runs import preparation, session
+from fedlab_widgets.runs.store import replay, run_writer
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 X = torch.randn(60, 6, generator=torch.Generator().manual_seed(0))
@@ -38,7 +40,7 @@ def interrupted(path, monkeypatch, device="cuda"):
         done.extend([True] if result and result.round == 2 else [])
 
     done = []
-    monkeypatch.setattr(session, "KEEP_EVERY", 1e9)
+    monkeypatch.setattr(run_writer, "CHECKPOINT_SECONDS", 1e9)
     with suppress(KeyboardInterrupt):
         fl.run(small(rounds=3), path / "run", device=device, progress=False, stop=lambda: interrupt(None),
                on_round=interrupt)
@@ -66,8 +68,8 @@ def test_resuming_keeps_the_record_and_warns_once(gpu, tmp_path, monkeypatch, na
 def test_the_cpu_stays_strict_beside_a_gpu(gpu, tmp_path, monkeypatch):
     with gpu():
         run = interrupted(tmp_path, monkeypatch, "cpu")
-        monkeypatch.setattr(round_module.large_tensors, "norm", lambda _: 7.0)
-        with pytest.raises(session.Mismatch):
+        monkeypatch.setattr(large_tensors, "norm", lambda _: 7.0)
+        with pytest.raises(replay.Mismatch):
             run.resume(progress=False, strict=False)
 
 
@@ -98,7 +100,7 @@ def test_determinism_holds_only_while_a_round_computes(gpu, monkeypatch, device,
     monkeypatch.setattr(torch.backends.cudnn, "benchmark", True)
     monkeypatch.delenv("CUBLAS_WORKSPACE_CONFIG", raising=False)
     with gpu():
-        plan, executor = session.ready(small(local=train, deterministic=requested), fl.OneByOne(), device,
+        plan, executor = preparation.ready(small(local=train, deterministic=requested), fl.OneByOne(), device,
                                        revision=revision)
         for event in session._events(plan, executor, lambda: False):
             assert switches() == (False, False, True, False)
@@ -140,7 +142,7 @@ def test_the_setting_is_stored_only_if_it_is_on():
                          [((7, 5), "bf16-mixed", 1), ((8, 0), "bf16-mixed", 0), ((7, 5), "fp16-mixed", 0)])
 def test_emulated_bfloat16_is_pointed_out(gpu, capability, precision, warnings):
     with gpu(capability=capability):
-        notes = session.ready(small(precision=precision), None, "cuda")[0].notes
+        notes = preparation.ready(small(precision=precision), None, "cuda")[0].notes
     assert sum("fp16-mixed" in note for note in notes) == warnings
 
 
@@ -216,7 +218,7 @@ def test_client_state_stays_on_the_gpu_in_proportion_to_its_memory(gpu, memory, 
 
 def failing(monkeypatch, name, error, from_round=1):
     """Make a step of the round raise, unless it runs in plain PyTorch. Returns the paths that it was called with."""
-    real, plain = getattr(round_module, name), []
+    real, plain = getattr(simulation, name), []
 
     def step(plan, state, *rest):
         plain.append(plan.world.unoptimised)
@@ -224,7 +226,7 @@ def failing(monkeypatch, name, error, from_round=1):
             raise error
         return real(plan, state, *rest)
 
-    monkeypatch.setattr(round_module, name, step)
+    monkeypatch.setattr(simulation, name, step)
     return plain
 
 
@@ -284,7 +286,7 @@ def test_the_summary_is_averaged_on_the_cpu(gpu, monkeypatch):
     def train(model, loader, client):
         return {"share": 0.25} if client.id else {}
 
-    monkeypatch.setattr(round_module.large_tensors, "norm", lambda _: 1.0)
+    monkeypatch.setattr(large_tensors, "norm", lambda _: 1.0)
     with gpu(kind="mps"):   # it has no float64
         events = list(fl.stream(small(local=train, rounds=1), device="mps"))
     assert of(RoundEnded, events)[0].training == {"train_share": 0.25}

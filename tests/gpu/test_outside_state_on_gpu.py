@@ -4,14 +4,14 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.runs import session
+from fedlab_widgets.runs.store import run_writer
 
 BASE = fl.Experiment(task="digits", partition=fl.IID(clients=2), net="logistic")
 
 
 @pytest.mark.release
 def test_a_constant_tensor_is_read_a_fixed_number_of_times(gpu, tmp_path, monkeypatch):
-    monkeypatch.setattr(session, "KEEP_EVERY", 1e9)   # on a slow machine, a timed checkpoint would add waits
+    monkeypatch.setattr(run_writer, "CHECKPOINT_SECONDS", 1e9)   # on a slow machine, a timed checkpoint would add waits
 
     def extra_waits(rounds):
         waits = []

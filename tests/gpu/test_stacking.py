@@ -23,7 +23,8 @@ from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.local import clipped_gradients
 from fedlab_widgets.parts.local.private_loop import step_masks
 from fedlab_widgets.parts.local.task_gradients import TaskGradients
-from fedlab_widgets.runs.session import ready, settings
+from fedlab_widgets.runs.preparation import ready
+from fedlab_widgets.runs.run_settings import settings
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 SIZES = (6, 9, 3, 10)   # in batches of 4, the last batches have 2, 1, 3 and 2 samples

@@ -14,7 +14,7 @@ from hypothesis import HealthCheck, given, settings
 
 import fedlab_widgets as fl
 from fedlab_widgets.runs.run import resume
-from fedlab_widgets.runs.session import Mismatch
+from fedlab_widgets.runs.store.replay import Mismatch
 
 pytestmark = pytest.mark.slow
 

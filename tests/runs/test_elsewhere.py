@@ -15,6 +15,7 @@ import fedlab_widgets as fl
 from fedlab_widgets import cli
 from fedlab_widgets.core.events import Started, Warned
 from fedlab_widgets.runs import session
+from fedlab_widgets.runs.store import replay
 from fedlab_widgets.runs.store.placement import last_settings, moved, resized
 
 SPARSE = fl.recipe("scaffold").changed(task=fl.Digits(), partition=fl.IID(clients=16), net=fl.MLP(hidden=(8,)),
@@ -84,7 +85,7 @@ def test_a_run_that_was_killed_on_a_card_goes_on_without_one(run):
 
 def test_other_workers_are_no_excuse_for_other_bits(run):
     as_if(run)
-    with pytest.raises(session.Mismatch, match="round 1 came out differently"):
+    with pytest.raises(replay.Mismatch, match="round 1 came out differently"):
         run.resume(workers=1)
 
 

@@ -11,7 +11,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import RoundEnded, from_json
 from fedlab_widgets.core.federation_format import pack, unpack
 from fedlab_widgets.runs.report.federation_history import FederationHistory
-from fedlab_widgets.runs.session import once
+from fedlab_widgets.runs.store.replay import once
 from fedlab_widgets.widgets.form.partition_preview import Preview
 
 pytestmark = pytest.mark.slow

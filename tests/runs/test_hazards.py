@@ -16,9 +16,8 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.core import client_table
-from fedlab_widgets.runs import session
 from fedlab_widgets.runs.run import resume
-from fedlab_widgets.runs.store import run_folder
+from fedlab_widgets.runs.store import run_folder, run_writer
 
 pytestmark = pytest.mark.slow
 
@@ -112,8 +111,8 @@ def test_a_full_disk(six_rounds, facts, same_bits, tmp_path, tiny_disk, monkeypa
     # 14 kB of weights, 1.5 kB a round
     big = six_rounds.changed(**{"net.hidden": (48,), "rounds": 300, "evaluate.every": 1})
     assert not size(room)
-    monkeypatch.setattr(session, "KEEP_EVERY", every)
-    monkeypatch.setattr(session, "KEEP_SHARE", 1e9)
+    monkeypatch.setattr(run_writer, "CHECKPOINT_SECONDS", every)
+    monkeypatch.setattr(run_writer, "CHECKPOINT_SHARE", 1e9)
     with pytest.raises(run_folder.DiskProblem, match="cannot be written: the disk is full; free up space"):
         fl.run(big, out=disk / "run", progress=False)
     run = fl.open_run(disk / "run")

@@ -9,7 +9,7 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.core import files
 from fedlab_widgets.core.errors import DiskProblem
-from fedlab_widgets.runs.session import reopened
+from fedlab_widgets.runs.preparation import reopened
 from fedlab_widgets.runs.store import run_folder
 
 

@@ -32,10 +32,10 @@ RECIPES = {
 CHILD = """
 import os, signal, warnings
 import fedlab_widgets as fl
-from fedlab_widgets.runs import run_folder, session
+from fedlab_widgets.runs.store import run_folder, run_writer
 from fedlab_widgets.runs.run import resume
 warnings.simplefilter("ignore")
-session.KEEP_EVERY, session.KEEP_SHARE = {every}, 1e9
+run_writer.CHECKPOINT_SECONDS, run_writer.CHECKPOINT_SHARE = {every}, 1e9
 {sabotage}
 if os.path.exists({folder!r} + "/spec.json"):
     resume({folder!r}, progress=False)

@@ -19,8 +19,10 @@ from fedlab_widgets.core.spec.part import _CATALOGUE
 from fedlab_widgets.core.types import Memory
 from fedlab_widgets.core.version import __version__
 from fedlab_widgets.engine.plan import begin
-from fedlab_widgets.runs import session
+from fedlab_widgets.runs import preparation, run_settings, session
 from fedlab_widgets.runs.run import Run, resume
+from fedlab_widgets.runs.store import replay
+from fedlab_widgets.runs.store.placement import as_described
 from fedlab_widgets.studies.sweep import sweep
 
 WRITTEN = sorted(Path(__file__).parent.glob("written_by_*/*.zip"))
@@ -193,7 +195,7 @@ def test_a_killed_ranking_run_ends_with_exactly_the_stored_model_in_float64(unpa
 def test_a_killed_ranking_run_equals_this_processors_rounds_from_the_stored_tensors(unpacked):
     unpacked(FIRST / "frl.zip")
     stored, killed = load(Path("killed/snapshot.safetensors").read_bytes()), fl.open_run("killed")
-    plan, executor = session.placed(killed.experiment, killed.events)
+    plan, executor = preparation.placed(killed.experiment, killed.events)
     state, model = begin(plan), stored.pop("model")
     server = Memory(shared={name.removeprefix("memory/server/shared/"): value for name, value in stored.items()})
     state = replace(state, model=model, memory=state.memory | {"server": server}, round=1)
@@ -303,7 +305,7 @@ def test_rounds_that_this_version_recorded_are_held_against_it(unpacked):
     unpacked(FIRST / "scaffold.zip")
     rewrite("killed", lambda event: (last_digits(event), by_this_version(event)))
     before = lines("killed")
-    with pytest.raises(session.Mismatch, match="round [23] came out differently"):   # 2: other kernels wrote it
+    with pytest.raises(replay.Mismatch, match="round [23] came out differently"):   # 2: other kernels wrote it
         resume("killed", progress=False)
     assert lines("killed").startswith(before)
 
@@ -315,7 +317,7 @@ def test_a_second_resume_compares_only_the_rounds_of_its_own_version(unpacked, m
         patch.setattr(session.RunFolder, "keep", lambda *_, **__: None)
         resume("killed", progress=False, stop=lambda: b'"RoundEnded","round":4' in lines("killed"))
     compared = []
-    monkeypatch.setattr(session, "_same", lambda event, recorded, old=session._same: (
+    monkeypatch.setattr(replay, "_check_equal", lambda event, recorded, old=replay._check_equal: (
         compared.append((type(event).__name__, event.round)), old(event, recorded)))
     with pytest.warns(UserWarning, match="version 0.1.0"):
         run = resume("killed", progress=False)
@@ -358,9 +360,9 @@ def test_the_recorded_settings_give_the_executor_that_wrote_them():
     assert {(settings["executor"], settings["path"]) for settings in found} == {
         ("ray", "fused"), ("stacked", "fused"), ("stacked", "vmap"), ("one by one", "one net at a time")}
     for settings in found:
-        described = session.as_described(settings).describe()
+        described = as_described(settings).describe()
         assert described == {name: settings[name] for name in described}
-    assert session.as_described(found[0], here=True) == fl.Stacked(4, "fused")
+    assert as_described(found[0], here=True) == fl.Stacked(4, "fused")
 
 
 @pytest.mark.slow
@@ -369,7 +371,7 @@ def test_a_stored_sweep_keeps_the_defaults_of_its_version(axis, tmp_path, monkey
     trees = fl.recipe("boosted-trees").changed(task=fl.Digits(), partition=fl.IID(clients=2), rounds=1)
     axes = {axis: ["boosted-trees" if axis == "method" else 0.5]}
     with monkeypatch.context() as earlier:
-        earlier.setattr(session, "__version__", "0.6.0")
+        earlier.setattr(run_settings, "__version__", "0.6.0")
         stored = sweep(trees.changed(**{"net.binning": "legacy"}), axes, seeds=1, out=tmp_path, workers=1)
     with pytest.warns(UserWarning, match="earlier version"):
         again = sweep(trees, axes, seeds=1, out=tmp_path, workers=1)

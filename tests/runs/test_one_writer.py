@@ -12,7 +12,8 @@ from pathlib import Path
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.runs.session import record, reopened
+from fedlab_widgets.runs.preparation import reopened
+from fedlab_widgets.runs.session import record
 from fedlab_widgets.runs.store import folder_lock
 from fedlab_widgets.runs.store.run_folder import RunFolder
 from fedlab_widgets.runs.store.run_list import find

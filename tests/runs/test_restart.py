@@ -18,12 +18,12 @@ CNN = "batch norm and dropout"
 # Each run has a checkpoint after round 1 and a record up to round 2 when the process is killed.
 SCRIPT = f"""
 import os, sys, fedlab_widgets as fl
-from fedlab_widgets.runs import session
+from fedlab_widgets.runs.store import run_writer
 from architectures import *
 running = []
 for name in REPRESENTATIVES:
     e = experiment(name).changed(rounds=3, **(FUNCTIONS if name == {CNN!r} else {{}}))
-    session.KEEP_EVERY = 0
+    run_writer.CHECKPOINT_SECONDS = 0
     running.append(fl.steps(e, sys.argv[1] + "/" + name))
     next(running[-1]), next(running[-1])
 os._exit(9)   # as abrupt as a kill

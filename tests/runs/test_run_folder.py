@@ -12,11 +12,9 @@ from safetensors.torch import load_file, save_file
 
 import fedlab_widgets as fl
 from fedlab_widgets.core import events
-from fedlab_widgets.engine import round as engine
 from fedlab_widgets.parts.task import arrays
-from fedlab_widgets.runs import session
 from fedlab_widgets.runs.run import resume
-from fedlab_widgets.runs.store import run_folder
+from fedlab_widgets.runs.store import replay, run_folder
 
 # --- events ---------------------------------------------------------------------------------------------------------
 
@@ -118,7 +116,7 @@ def test_a_damaged_snapshot(facts, same_bits, half, whole, damage):
 def test_the_snapshot_of_another_experiment(six_rounds, half, other):
     (half / "spec.json").write_text(six_rounds.changed(**other).to_json(), "utf-8")
     if other == {"local.correct": ()}:   # what is there beyond what is needed does no harm, but the record differs
-        with pytest.raises(session.Mismatch):
+        with pytest.raises(replay.Mismatch):
             (half / "snapshot.safetensors").unlink()
             resume(half, progress=False)
         return
@@ -129,7 +127,7 @@ def test_the_snapshot_of_another_experiment(six_rounds, half, other):
 def test_without_a_snapshot_rounds_are_computed_again_and_verified(facts, same_bits, half, whole, monkeypatch):
     (half / "snapshot.safetensors").unlink()
     compared = []
-    monkeypatch.setattr(session, "_same", lambda event, recorded, old=session._same: (
+    monkeypatch.setattr(replay, "_check_equal", lambda event, recorded, old=replay._check_equal: (
         compared.append(event.round), old(event, recorded)))
     resume(half, progress=False)
     assert compared == [1, 1, 2, 2, 3, 3]
@@ -155,7 +153,7 @@ def test_a_tampered_record_is_a_mismatch_and_nothing_is_overwritten(half, event,
     path.write_text("".join(json.dumps(line) + "\n" for line in lines), "utf-8")
     (half / "snapshot.safetensors").unlink()
     before = path.read_bytes()
-    with pytest.raises(session.Mismatch, match=f"round 2 came out differently .*{field}.*recorded results are kept"):
+    with pytest.raises(replay.Mismatch, match=f"round 2 came out differently .*{field}.*recorded results are kept"):
         resume(half, progress=False)
     assert path.read_bytes().startswith(before) and b"RoundEnded" not in path.read_bytes()[len(before):]
     assert not (half / "snapshot.safetensors").exists()
@@ -217,8 +215,7 @@ def test_files_that_may_not_be_read(half, monkeypatch, name):
 
 
 def test_finished_runs_come_back_at_once(whole, monkeypatch):
-    for name in ("rounds", "run_round"):
-        monkeypatch.setattr(engine, name, lambda *_: pytest.fail("nothing is to be computed"))
+    monkeypatch.setattr("fedlab_widgets.engine.loop.Driver", lambda *_: pytest.fail("nothing is to be computed"))
     monkeypatch.setattr("fedlab_widgets.runs.run.ready", lambda *_: pytest.fail("no data is to be loaded"))
     before = (whole.path / "events.jsonl").read_bytes()
     assert resume(whole.path).status == "finished"

@@ -11,7 +11,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.engine.metrics.evaluation import measure
 from fedlab_widgets.engine.plan import begin
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 
 REPEATS = 3
 

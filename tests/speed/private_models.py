@@ -22,7 +22,7 @@ from torch.nn import functional as F
 import fedlab_widgets as fl
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 
 CLIENTS = 10
 BATCH = 32

@@ -23,7 +23,7 @@ def serve():
     from fedlab_widgets.core.threads import one_thread
     from fedlab_widgets.engine.plan import begin
     from fedlab_widgets.engine.round import run_round
-    from fedlab_widgets.runs.session import ready
+    from fedlab_widgets.runs.preparation import ready
 
     runs = {}
     for noise in ("seeded", "secret"):

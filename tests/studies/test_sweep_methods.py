@@ -89,7 +89,7 @@ def test_a_stored_sweep_keeps_its_runs(tmp_path, monkeypatch):
     stored = {"FedAvg": e, "FedPer": e.changed(name="fedper", distribute=fl.KeepLayers(layers=("3.*",)),
                                                **{"evaluate.test_personalised": "always"})}
     with monkeypatch.context() as patch:
-        patch.setattr("fedlab_widgets.runs.session.__version__", "0.5.0")
+        patch.setattr("fedlab_widgets.runs.run_settings.__version__", "0.5.0")
         losses = [fl.run(each, tmp_path / name / "seed-0", progress=False).history.loss[0]
                   for name, each in stored.items()]
     with pytest.warns(match="earlier version"):

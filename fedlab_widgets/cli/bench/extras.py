@@ -16,7 +16,7 @@ from ...parts.correct import ControlVariate, DynamicRegulariser, Proximal
 from ...parts.encode import TopK
 from ...parts.local import SGD
 from ...parts.privatise import Gaussian
-from ...runs.session import ready
+from ...runs.preparation import ready
 from .works import work
 
 PANEL = 2000   # held-out rows that an evaluation reads at most

@@ -20,7 +20,7 @@ from ...engine.execution.executors import Executor
 from ...engine.metrics.evaluation import measure, readings
 from ...engine.plan import begin
 from ...engine.round import run_round
-from ...runs.session import ready
+from ...runs.preparation import ready
 from ...runs.store.run_folder import RunFolder
 from .raw import RawLoop
 from .works import work

@@ -8,15 +8,17 @@ from collections.abc import Iterator
 import numpy as np
 
 from ...core.threads import one_thread
+from ...engine.driver import Driver
+from ...engine.metrics.early_stopping import Monitor
+from ...engine.metrics.evaluator import Evaluator
 from ...engine.plan import begin
-from ...engine.round import Driver
 from ...experiments.experiment import Experiment
 from ...parts.net.mlp import MLP
 from ...parts.partition.iid import IID
 from ...parts.schedule.lockstep import Lockstep
 from ...parts.schedule.samplers import Fixed
 from ...parts.task.arrays import from_arrays
-from ...runs.session import ready
+from ...runs.preparation import ready
 
 METHODS = ("ditto", "apfl", "fedrod", "fine-tuning", "per-fedavg")
 
@@ -28,12 +30,14 @@ def round_times(experiments: list[Experiment], repeats: int) -> np.ndarray:
     """
     runs = [ready(e.changed(rounds=repeats + 2), None, "cpu", workers=1) for e in experiments]
     drivers = [Driver(plan, begin(plan), executor) for plan, executor in runs]
+    evaluators = [Evaluator(driver, Monitor(driver.plan.experiment.evaluate)) for driver in drivers]
     times = np.zeros((len(runs), repeats + 1))
     with one_thread():
         for repeat in range(repeats + 1):
             for i, driver in enumerate(drivers):
                 began = time.process_time()
-                list(driver.advance(evaluate=True))
+                list(driver.train())
+                evaluators[i].measure()
                 times[i, repeat] = time.process_time() - began
     return times[:, 1:].mean(1)
 

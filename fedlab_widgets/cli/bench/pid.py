@@ -27,8 +27,8 @@ from ...engine.plan import begin
 from ...engine.round import run_round
 from ...experiments.experiment import Experiment
 from ...parts.evaluate import Accuracy, Decomposition, Gaps
+from ...runs.preparation import ready
 from ...runs.run import run
-from ...runs.session import ready
 
 WRONG = 1e-3   # bits
 UNIQUE = "uni_Z_Yhat_given_not_S__unique_disparity"   # its name in the file of cases

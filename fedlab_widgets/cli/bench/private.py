@@ -12,7 +12,7 @@ from ...engine.plan import begin
 from ...engine.round import run_round
 from ...experiments.experiment import Experiment
 from ...parts.local.private_sgd import PrivateSGD
-from ...runs.session import ready
+from ...runs.preparation import ready
 
 
 def round_times(experiments: list[Experiment], repeats: int) -> np.ndarray:

@@ -12,13 +12,14 @@ from torch import Tensor
 from ...core.threads import one_thread
 from ...core.types import never
 from ...engine.completed import Completed
+from ...engine.loop import rounds as engine_rounds
 from ...engine.plan import begin
-from ...engine.round import rounds as engine_rounds
 from ...experiments.experiment import Experiment
 from ...parts.local.sgd import SGD
 from ...parts.personalise.own_model import OwnModel
 from ...parts.task.arrays import from_arrays
-from ...runs.session import ready, settings
+from ...runs.preparation import ready
+from ...runs.run_settings import settings
 from ..built_in import built_in, compare, hospitals
 from ..expect import as_array, close, expect, in_short
 

@@ -10,18 +10,14 @@ import torch
 from torch import Tensor
 
 from ...core.errors import BadInput
-from ...core.events import Warned
 from ...core.layout import HEAD
-from ...core.messages import SELECTION
 from ...core.net_kinds import kinds_of, named_for, with_kinds
 from ...core.round_state import Round, Work
 from ...core.spec.problem import Problem, problems_of, refuse
-from ...core.stages import Point
-from ...core.types import Cohort, Combined, Memory, State
+from ...core.types import Cohort, Memory, State
 from ...core.world import PersonalWorld, World
 from ...experiments.incompatibilities import misfits
 from ...parts.schedule.participation import Participation
-from .. import client_side, server_side
 from ..communication import transfers
 from ..model import buffers
 from ..model.model_outputs import with_head
@@ -123,43 +119,6 @@ class MixedPlan(Plan):
             return super().predictors(state, ids)
         own = [reader.module(rows[0]) for _, (reader, rows) in self._by_client(Plan.predictors, state, ids)]
         return PersonalWorld(**vars(self.world.as_plain("own modules")), modules=own), torch.arange(len(ids))[:, None]
-
-
-def run_each(whole: Any, results: list[Any], retrying: Any, committing: Any) -> server_side.Aggregated | None:
-    """Run each architecture's round and record it in `whole`. All aggregate, then all step, then all commit."""
-    e, log, done, kept = whole.plan.experiment, whole.transfers, [], {}
-    rounds: list[Any] = [one.round_in(whole) for one, _ in whole.plan.each(whole.state)]
-    with retrying:
-        for round in rounds:
-            round.run(Point.COHORT, round.cohort)
-            transfers.record_downloads(round)
-            chunks, its = round.on_clients(client_side.train_chunk, round.state, round.cohort), list[Any]()
-            if result := server_side.aggregate(round, server_side.receive(round, chunks, its)):
-                done.append((round, result, its))
-            results += its
-    peers = [replace(round, scratch=dict(round.scratch)) for round in rounds]   # with the models before their step
-    with whole.plan.seeded("server", whole.cohort.round, 0, e.server, e.local, e.distribute, *e.fairness):
-        for round, result, its in done:
-            round.scratch["peers", ""] = {"rounds": peers}
-            kept[round.plan.kind] = server_side.step(round, result, its)
-    ids = torch.cat([round.cohort.ids for round in rounds])
-    whole.cohort, whole.answered = whole.cohort.narrowed(ids), any(round.answered for round in rounds)
-    log.record(SELECTION, whole.cohort.overhead)
-    for round in rounds:
-        with committing():
-            server_side.commit(round, kept.get(kind := round.plan.kind, []))
-        whole.metrics |= {named_for(name, kind): value for name, value in round.metrics.items()}
-        whole.warnings += [warning for warning in round.warnings if warning not in whole.warnings]
-        if len(round.cohort) and (note := e.aggregate.warning(len(round.cohort))):
-            whole.warnings.append(Warned(round.cohort.round, f"model {kind}: {note}"))
-        log.messages, own = log.messages | round.transfers.messages, torch.isin(whole.cohort.ids, round.cohort.ids)
-        for name, size in (*round.transfers.sizes("up"), *round.transfers.sizes("down")):
-            log.record(name, size.new_zeros(len(ids)).masked_scatter(own, size) if isinstance(size, Tensor) else size)
-    whole.state = whole.plan.joined(whole.state, {round.plan.kind: round.state for round in rounds})
-    losses = torch.cat([r.loss for r in results] or [ids])[ids.argsort()].split([len(r.loss) for r in results])
-    results[:] = (replace(r, loss=loss) for r, loss in zip(results, losses, strict=True))   # in cohort order
-    update = torch.cat([whole.state.model[:0], *(result.blocks["update"] for _, result, _ in done)])
-    return server_side.Aggregated(Combined(update), {"update": update}) if done else None
 
 
 def begin_each(plan: Any) -> State:

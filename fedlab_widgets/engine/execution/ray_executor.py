@@ -37,13 +37,13 @@ from ...core.user_code.user_errors import UserFrames
 from ...core.version import __version__
 from ...core.world import World
 from ..plan import Plan
-from ..round import determinism
 from ..workers import inside, pool
 from ..workers.client_inputs import own_state, shared_state, with_own
 from ..workers.payload import pack, unpack
 from ..workers.shipment import StaysHere
 from . import ray_connection
 from .chunk_size import CACHE
+from .determinism import determinism
 from .executors import Executor, OneByOne, PlaceLost, Stacked, fitting
 
 POLL = 0.05     # seconds between two looks at the stop flag

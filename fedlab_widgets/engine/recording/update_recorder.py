@@ -39,7 +39,7 @@ MODERATE = 1e12      # norms between its inverse and it have inner products that
 def records(plan: Plan, round: int) -> bool:
     """Whether a round is recorded. Ranks, counts and predictions are no directions in the space of the weights."""
     e, update = plan.experiment, plan.meant.blocks[0]
-    return (e.evaluate.record_updates and is_recorded(round) and update.kind is Kind.VALUES
+    return (e.evaluate.record_updates and is_recorded(round) and not plan.architectures and update.kind is Kind.VALUES
             and 0 < update.width == plan.world.sent.width and not e.local.sends_answers)
 
 

@@ -10,9 +10,9 @@ import torch
 from torch import Tensor, nn
 
 from ...core.spec.auto import with_auto
+from ...engine.driver import Driver
 from ...engine.execution.executors import Executor
 from ...engine.plan import Plan, begin
-from ...engine.round import Driver
 from ...experiments.experiment import Evaluation, Experiment
 from ...parts.local.base import Local
 from ...parts.partition.iid import IID

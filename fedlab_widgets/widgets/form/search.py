@@ -23,7 +23,7 @@ from ...core.user_code.cpu_only import cpu_only
 from ...experiments import labels
 from ...experiments.experiment import Experiment
 from ...experiments.paths import paths_of, slot_path, value_at
-from ...runs.session import ready
+from ...runs.preparation import ready
 from ..kit import field_texts
 from ..kit.explain import files
 

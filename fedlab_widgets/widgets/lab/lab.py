@@ -31,12 +31,13 @@ from ...engine.build_world import pack_rows, rows_of
 from ...engine.execution.executors import Executor
 from ...experiments.experiment import Experiment
 from ...experiments.supplied import is_supplied
+from ...runs.preparation import check_executor
 from ...runs.privacy.standing_notes import standing_notes
 from ...runs.quick_try import cut
 from ...runs.report.headline_metric import headline_of
 from ...runs.report.primary_metric import PrimaryMetric
 from ...runs.run import Run
-from ...runs.session import check_executor, stream
+from ...runs.session import stream
 from ..form.form import Form
 from ..form.main_controls import AXES
 from ..form.menu_words import in_menu_words

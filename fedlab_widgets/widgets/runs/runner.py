@@ -25,10 +25,13 @@ from ...engine.execution.executors import Counted, Executor
 from ...engine.plan import Plan, begin
 from ...experiments.experiment import Experiment
 from ...runs.branching import Lineage, create
+from ...runs.preparation import ready, reopened
 from ...runs.quick_try import cut
 from ...runs.run import Run
-from ...runs.session import folder_for, once, ready, record, reopened
+from ...runs.session import record
+from ...runs.store.folder_name import folder_for
 from ...runs.store.lineage import parent_events
+from ...runs.store.replay import once
 from ...runs.store.run_folder import RunFolder
 from ...runs.store.run_list import find
 

@@ -8,7 +8,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated, Failed, RoundEnded, Started, Stopped
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.core.threads import one_thread
-from fedlab_widgets.engine import round as engine
+from fedlab_widgets.engine import loop
 from fedlab_widgets.engine.build_world import pick_device, world_of
 from fedlab_widgets.engine.plan import begin, prepare
 
@@ -43,7 +43,7 @@ def played(e, device, executor=None):
     with one_thread():
         plan = prepare(e, world_of(e, pick_device(device)))
         assert plan.world.device.type == torch.device(device).type
-        steps = list(engine.rounds(plan, begin(plan), (executor or fl.Stacked(3)).settled(plan.world)))
+        steps = list(loop.rounds(plan, begin(plan), (executor or fl.Stacked(3)).settled(plan.world)))
     return {s.round: s.model for _, s in steps if s is not None}, [event for event, _ in steps]
 
 

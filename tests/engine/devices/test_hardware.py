@@ -6,7 +6,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.engine.build_world import pick_device
 from fedlab_widgets.engine.execution import hardware
-from fedlab_widgets.runs import session
+from fedlab_widgets.runs import preparation
 
 OLD = RuntimeError("CUDA error: no kernel image is available for execution on the device\nmore")
 CASES = {"old": (OLD, "built for other GPUs than cuda:0 (GTX 1080, compute capability 6.1): install a build"),
@@ -35,7 +35,7 @@ def card(request, monkeypatch):
 
 def test_auto_takes_the_processor_and_says_why(card):
     assert pick_device("auto") == torch.device("cpu") and card in hardware.trouble("cuda:0")
-    plan, _ = session.ready(fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3)), None, None)
+    plan, _ = preparation.ready(fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3)), None, None)
     assert any(note.startswith("the run is on the CPU: ") and card in note for note in plan.notes)
 
 

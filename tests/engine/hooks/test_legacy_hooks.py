@@ -10,7 +10,7 @@ from fedlab_widgets.core.types import Memory, Table, never
 from fedlab_widgets.engine.forecast import expected_bytes
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 
 BASE = {"task": fl.Digits(), "partition": fl.IID(clients=6), "net": fl.MLP(hidden=(4,)), "local": fl.SGD(steps=2),
         "network": fl.AccessLines(), "rounds": 3}

@@ -16,7 +16,7 @@ from fedlab_widgets.core.types import never
 from fedlab_widgets.engine import round as engine
 from fedlab_widgets.engine.forecast import expected_bytes
 from fedlab_widgets.engine.plan import begin
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 from fedlab_widgets.runs.store.run_folder import flatten, unflatten
 
 BASE = {"task": fl.Digits(), "partition": fl.IID(clients=5), "net": fl.Logistic(), "local": fl.SGD(steps=2),
@@ -71,11 +71,12 @@ def test_the_name_of_a_state_changes_nothing(key):
 
 
 def test_the_engine_names_no_method_and_no_state_of_a_part():
-    source = "\n".join(path.read_text("utf-8") for path in Path(engine.__file__).parent.glob("*.py"))
-    assert not re.findall(r"""\.(?:own|shared)(?:\[|\.get\()f?["'](?!local")""", source)   # "local": its own buffers
+    source = "\n".join(path.read_text("utf-8") for path in Path(engine.__file__).parent.rglob("*.py"))
+    # "local" and "layers" are the engine's own: a client's buffers and the weights that it keeps.
+    assert not re.findall(r"""\.(?:own|shared)(?:\[|\.get\()f?["'](?!local"|layers")""", source)
     methods = {cls.__name__ for slot in ("aggregate", "fairness", "privatise", "server", "distribute", "attack")
                for cls in fl.catalogue(slot).values()} | {"SecureSum", "Streaming", "AnchorSampling"}
-    assert not methods & set(re.findall(r"\w+", " ".join(re.findall(r"from \.\.parts\S* import (.*)", source, re.M))))
+    assert not methods & set(re.findall(r"\w+", " ".join(re.findall(r"from \.+parts\S* import (.*)", source, re.M))))
     assert not re.findall(r"\.(damping|excludes|listening|replies|decides|summand|sends_back|in_turn)\b", source)
 
 

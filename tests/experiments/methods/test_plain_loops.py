@@ -10,7 +10,7 @@ import torch
 from torch import nn
 
 import fedlab_widgets as fl
-from fedlab_widgets.engine import round as engine
+from fedlab_widgets.engine import loop
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.experiments.methods.named import NAMED
@@ -141,7 +141,7 @@ def flat(model):
 def product(e):
     """The plan, and the global model followed by each client's [1 + N, P]."""
     plan = prepare(e, world_of(e, torch.device("cpu")))
-    played = engine.rounds(plan, begin(plan), fl.Stacked().settled(plan.world), lambda: False)
+    played = loop.rounds(plan, begin(plan), fl.Stacked().settled(plan.world), lambda: False)
     state = [state for _, state in played if state is not None][-1]
     world, rows = plan.predictors(state, torch.arange(len(SIZES)))
     models = [plan.world.module(state.model), *map(world.module, rows.expand(len(SIZES), -1))]

@@ -18,9 +18,9 @@ from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.runs.branching import NOT_REPEATED
 from fedlab_widgets.runs.figures.model_path import ModelPath
 from fedlab_widgets.runs.figures.round_picture import RoundPictures
+from fedlab_widgets.runs.preparation import ready
 from fedlab_widgets.runs.report.headline_metric import headline_of
 from fedlab_widgets.runs.report.summaries import convergence_summary, disparity_summary
-from fedlab_widgets.runs.session import ready
 
 from ...gpu.test_agreement import DISCONTINUOUS, TRANSFORMERS, repeat_on_gpu, waits_in
 from ...runs.test_branch import same_state

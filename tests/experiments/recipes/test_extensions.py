@@ -15,7 +15,7 @@ from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 
 from ...engine.test_independent_loop import batches
 

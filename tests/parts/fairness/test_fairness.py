@@ -7,11 +7,12 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.core.types import never
 from fedlab_widgets.disparity.pid_solver import atoms_any
+from fedlab_widgets.engine.backends import backend_for
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.communication.transfers import forecast_bytes
 from fedlab_widgets.engine.execution.executors import Stacked
 from fedlab_widgets.engine.plan import begin, prepare
-from fedlab_widgets.engine.round import run_round, select_clients
+from fedlab_widgets.engine.round import run_round, select
 from fedlab_widgets.parts.fairness.forward_pass import looks
 
 
@@ -215,11 +216,11 @@ def test_parts_work_side_by_side():
     """Each client is told what each part says, in the order of the parts; weights multiply."""
     parts = fl.Reweigh(), fl.Steer(), fl.FairWeights(beta=0.5)
     p = plan(*parts)
-    both = select_clients(p, begin(p), Stacked(8).settled(p.world), never).cohort
+    both = select(backend_for(p, Stacked(8).settled(p.world)), begin(p)).cohort
     alone = []
     for part in parts:
         q = plan(part)
-        alone.append(select_clients(q, begin(q), Stacked(8).settled(q.world), never).cohort)
+        alone.append(select(backend_for(q, Stacked(8).settled(q.world)), begin(q)).cohort)
     assert torch.equal(both.told, torch.cat([c.told for c in alone], 1))
     assert torch.equal(both.weights, alone[2].weights) and len(set(both.weights.tolist())) == 2
 

@@ -8,7 +8,7 @@ from torch.nn import functional as F
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.problem import Problem
 from fedlab_widgets.parts.local import loss_trial
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 
 X = torch.randn(60, 8, generator=torch.Generator().manual_seed(0))
 Y = (X[:, 0] > 0.3).long()

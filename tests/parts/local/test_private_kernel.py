@@ -18,7 +18,7 @@ from fedlab_widgets.engine.plan import begin, prepare
 from fedlab_widgets.parts.local import poisson_batches, private_loop
 from fedlab_widgets.parts.local.flat_loop import FlatRound
 from fedlab_widgets.parts.local.private_kernel import PrivateKernel
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 
 from .test_step_loop import ByCell, SmallLogits
 

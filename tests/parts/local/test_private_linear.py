@@ -11,7 +11,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.local import poisson_batches, private_linear, private_loop
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 
 
 @pytest.fixture(autouse=True)

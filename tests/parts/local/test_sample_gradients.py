@@ -18,7 +18,7 @@ from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.parts.local import clipped_gradients, private_loop, sample_gradients
 from fedlab_widgets.parts.local.sample_chunks import Samples
 from fedlab_widgets.parts.local.task_gradients import TaskGradients
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 
 from ...gpu.stand_in import Card
 from .unusual_models import LOOPED, VECTORISED, Text, mlp

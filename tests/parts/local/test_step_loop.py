@@ -15,7 +15,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.types import never
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 
 from ...gpu.stand_in import Card
 from ...grids import all_pairs

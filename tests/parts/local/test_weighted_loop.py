@@ -8,7 +8,7 @@ from torch import nn
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
 from fedlab_widgets.engine.metrics.evaluation import measure
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 
 X = np.random.default_rng(0).normal(size=(330, 1, 4, 4))
 Y = (X[:, 0, 0, 0] > 0.7).astype(int)

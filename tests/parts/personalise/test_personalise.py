@@ -15,7 +15,7 @@ from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, models, prepare
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.parts.net.base import Net
-from fedlab_widgets.runs import session
+from fedlab_widgets.runs import preparation
 from fedlab_widgets.runs.figures.client_gains import gain_table, gains
 
 BOTH = torch.tensor([0, 1])
@@ -101,7 +101,7 @@ def test_kept_moments_resume_and_earlier_runs_continue_without_them(some, tmp_pa
     e, ends = some(local=fl.AdamW(steps=2, keep=True), personalise=part, schedule=fl.Lockstep(), rounds=3), []
     for revision in (3, 4):
         with monkeypatch.context() as patch:
-            patch.setattr(session, "world_on", lambda e, *_, at=revision: world_of(e, torch.device("cpu"), at))
+            patch.setattr(preparation, "world_on", lambda e, *_, at=revision: world_of(e, torch.device("cpu"), at))
             whole, half = (fl.run(e.changed(rounds=n), out=tmp_path / f"{revision}{n}", progress=False) for n in (3, 2))
         ends.append(personal(fl.open_run(half.path).resume(rounds=3, progress=False)))
         assert torch.equal(ends[-1], personal(fl.open_run(whole.path)))

@@ -11,7 +11,7 @@ from torch.nn import functional as F
 import fedlab_widgets as fl
 from fedlab_widgets.compat.revisions import REVISION, Change
 from fedlab_widgets.contracts.toy import run
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 CLIP = 1.5

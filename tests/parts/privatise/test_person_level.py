@@ -18,7 +18,7 @@ from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.parts.fairness.sample_sums import sample_sums
 from fedlab_widgets.parts.local import private_loop
 from fedlab_widgets.parts.local.poisson_batches import draw_batches
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 
 from ...gpu.stand_in import Card
 from .test_class_weights import closure

@@ -19,7 +19,7 @@ from torch.utils.data import ConcatDataset, DataLoader, Subset, TensorDataset
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import run
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 
 from ...tiny_language import tiny_model, tiny_texts
 

@@ -14,9 +14,10 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.cli import tables
+from fedlab_widgets.compat.revisions import REVISION
 from fedlab_widgets.core.events import Started, Warned
 from fedlab_widgets.core.spec.guarantee import FITTED, GIVEN, SHARED_NOISE, SIDE_CHANNEL
-from fedlab_widgets.runs import session
+from fedlab_widgets.runs import preparation
 from fedlab_widgets.runs.figures import over_rounds
 from fedlab_widgets.runs.trackers import Tracker
 from fedlab_widgets.widgets.runs.runs_table import _gap_and_epsilon
@@ -179,10 +180,10 @@ def test_one_target_moves_the_sum_by_two_clipping_norms_at_most(reader, tmp_path
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("revision, rows", [(4, slice(100)), (session.REVISION, slice(100, None))])
+@pytest.mark.parametrize("revision, rows", [(4, slice(100)), (REVISION, slice(100, None))])
 def test_predictions_use_the_scale_that_the_run_began_with(revision, rows, tmp_path, monkeypatch):
     with monkeypatch.context() as patch:
-        patch.setattr(session.ready, "__defaults__", (None, None, False, revision))
+        patch.setattr(preparation.ready, "__defaults__", (None, None, False, revision))
         fl.run(regression("arrays"), tmp_path / "run")
     run = fl.open_run(tmp_path / "run").resume(rounds=2)
     scaled = run.model()(torch.tensor(X[100:])).detach().numpy()[:, 0]
@@ -193,7 +194,7 @@ def test_predictions_use_the_scale_that_the_run_began_with(revision, rows, tmp_p
 
 def test_a_given_scale_is_kept():
     e = regression("arrays").changed(**{"task.target_mean": (400,), "task.target_std": (50,)})
-    assert session.ready(e, None, "cpu")[0].world.data.target_std == (50,)
+    assert preparation.ready(e, None, "cpu")[0].world.data.target_std == (50,)
 
 
 def test_a_stored_caveat_keeps_its_fix_apart_from_its_finding(tmp_path):

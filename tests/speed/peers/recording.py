@@ -12,7 +12,7 @@ from fedlab_widgets.cli.bench.works import work
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
-from fedlab_widgets.runs.session import ready
+from fedlab_widgets.runs.preparation import ready
 
 REPEATS, ROUNDS = 3, 11
 
