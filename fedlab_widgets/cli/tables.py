@@ -21,9 +21,10 @@ from ..runs.report import headline
 from ..runs.report.headline_metric import ON_TEST_SET, headline_of
 from ..runs.report.primary_metric import PrimaryMetric
 from ..runs.report.run_metrics import guarantee
-from ..runs.run import COLUMNS, Run
+from ..runs.run import Run
 from ..runs.store.lineage import described
 from ..runs.store.run_list import Listed, titles
+from ..runs.store.tables import COLUMNS
 from ..studies.sweep_results import Sweep
 from ..studies.sweep_table import as_frame, caption
 

@@ -25,7 +25,8 @@ OLD = {
     "partition": "parts.partition", "personalise": "parts.personalise", "privatise": "parts.privatise",
     "schedule": "parts.schedule", "server": "parts.server", "tasks": "parts.task", "topology": "parts.topology",
     "recipes": "experiments.recipes", "audit": "disparity.audit", "events": "core.events", "layout": "core.layout",
-    "part": "core.spec.part core.errors", "plan": "engine.plan", "ranking": "core.ranking", "run": "runs.run",
+    "part": "core.spec.part core.errors", "plan": "engine.plan", "ranking": "core.ranking",
+    "run": "runs.run runs.store.stored_run runs.store.tables",
     "seeds": "core.random.seeds", "shards": "core.data.client_data",
     "session": "runs.session runs.run runs.preparation runs.store.replay runs.store.folder_name core.threads",
     "slots": "parts.slots", "spec": "experiments.experiment", "store": "runs.store.run_folder",
@@ -103,6 +104,7 @@ _MOVED = {
     ("runs", "runs.store"):
         "about answer_sheet event_log extension external_files folder_lock placement run_folder run_list "
         "snapshot_index stale supplied_objects",
+    ("runs.export", "runs.store"): "trained_model",
     ("runs", "studies"):
         "attack_success audit_privacy client_explorer coalitions compare contributions membership reproduce shapley "
         "sweep sweep_chart sweep_methods sweep_table sweep_text tune",

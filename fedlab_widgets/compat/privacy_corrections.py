@@ -6,7 +6,7 @@ import math
 import warnings
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 from torch import nn
@@ -24,13 +24,11 @@ from ..experiments.experiment import Experiment
 from ..parts.task import criteria
 from ..readers.text.token_source import token_source
 from ..runs.store.run_folder import RunFolder
+from ..runs.store.stored_run import StoredRun
 from .revisions import Change, revision_of
 
-if TYPE_CHECKING:
-    from ..runs.run import Run
 
-
-def warn_if_epsilon_was_wrong(run: Run) -> None:
+def warn_if_epsilon_was_wrong(run: StoredRun) -> None:
     """Warn if the privacy guarantee that a stored run recorded does not hold, or means less than it said."""
     messages: list[str] = []
     with suppress(BadInput):   # a damaged folder is reported where it is read

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 from numbers import Integral
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..core.errors import BadInput
 from ..core.events import Branched, Checkpointed, Evaluated, Event, Failed, RoundEnded, Started, Stopped, Warned
@@ -33,10 +33,8 @@ from .store.folder_name import folder_for
 from .store.lineage import branchings, changes_between, experiment_in
 from .store.placement import last_settings
 from .store.run_folder import BEST, EVENTS, PARENT, SNAPSHOT, RunFolder
+from .store.stored_run import StoredRun
 from .store.supplied_objects import SLOTS, supplied
-
-if TYPE_CHECKING:
-    from .run import Run
 
 NOT_REPEATED = ("the parent's rounds were recomputed and differ from the recorded ones, as is usual on a GPU without "
                 "deterministic=True, on other hardware, or after an edit of your code; the recorded results are kept, "
@@ -113,7 +111,8 @@ def _lacks(e: Experiment, slot: str) -> bool:
     return any(isinstance(each, UserObject) and not each.available for each in (part, *parts_in(part)))
 
 
-def with_changes(parent: Run, round: int, changes: Mapping[str, Any], device: str | None) -> tuple[Lineage, Experiment]:
+def with_changes(parent: StoredRun, round: int, changes: Mapping[str, Any],
+                 device: str | None) -> tuple[Lineage, Experiment]:
     """The parent's lineage and the branch's settings. Objects that the record lacks are not changes."""
     events, stored = parent._folder.events(), parent._folder.experiment()   # anew: the run may have been continued
     latest = parent.experiment if parent.experiment == stored else stored

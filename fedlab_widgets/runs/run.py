@@ -1,11 +1,12 @@
-"""A recorded run, read back from its folder."""
+"""`Run`, the facade through which users read a run, and the functions that return one.
+
+The record itself is a `StoredRun`. `Run` adds a method for each report, figure and export, and for further training.
+Those modules take a `StoredRun`, so none of them imports this one. Most are imported by the method that needs them,
+which keeps pandas, Plotly, the widgets and research code out of `import fedlab_widgets`.
+"""
 
 from __future__ import annotations
 
-import json
-import math
-import warnings
-from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, Never, overload
@@ -14,64 +15,43 @@ import numpy as np
 import torch
 
 from ..compat.privacy_corrections import warn_if_epsilon_was_wrong
-from ..compat.revisions import Change, revision_of
 from ..core.errors import BadInput
-from ..core.events import (
-    Branched,
-    Evaluated,
-    Event,
-    Failed,
-    RoundEnded,
-    Started,
-    Stopped,
-    Warned,
-    evaluated_until,
-    evaluation_at_stop,
-    views_in,
-)
-from ..core.net_kinds import named_for
+from ..core.events import Event, RoundEnded
 from ..core.spec.keywords import refuse_unknown
 from ..core.spec.part import parts_in
-from ..core.types import Stop, View, never
-from ..core.user_code.client_state import SERVER_STATE, decode
+from ..core.types import Stop, never
 from ..core.user_code.cpu_only import cpu_only
 from ..core.user_code.user_objects import UserObject, refreshed
 from ..core.watched import finished
 from ..disparity.predictions import Predictions
 from ..engine.execution.executors import Executor
-from ..engine.metrics.early_stopping import ON_VALIDATION, Monitor, selects_model
-from ..engine.metrics.evaluation import accuracies
 from ..engine.plan import begin
-from ..engine.privacy.privacy_record import PrivacyRecord
-from ..experiments.experiment import VALIDATION, Experiment
-from .export.final_model import client_id, final_model
-from .export.trained_model import trained_model
+from ..experiments.experiment import Experiment
+from .export.final_model import final_model
 from .preparation import ready, reopened
 from .quick_try import cut, cut_branch
 from .replicates import run_seeds
 from .stepping import OnRound, check_callback, run_to_end
-from .store.about import About
 from .store.extension import extended, is_finished
 from .store.folder_lock import new_folder
 from .store.folder_name import folder_for
-from .store.lineage import branchings, experiment_in
-from .store.run_folder import BEST, EVENTS, SNAPSHOT, SPEC, RunFolder
+from .store.run_folder import EVENTS, SPEC, RunFolder
+from .store.stored_run import StoredRun
 from .store.supplied_objects import check_slots, supplied
 
 if TYPE_CHECKING:
     import pandas as pd
 
+    from ..contrib.diffusion.flow_net import Drawn
     from ..disparity.slices import Columns, Slices
+    from ..drawing.figure import Figure
     from .export.held_out import HeldOut
     from .privacy.privacy_report import PrivacyReport
 
-MANIFEST = "sweep.json"   # in the folder of a sweep
-COLUMNS = ("round time trips seconds accuracy loss mean_client worst_client best_client bytes_up bytes_down epsilon "
-           "global_disparity local_disparity unique redundant masked unique_corrected redundant_corrected "
-           "masked_corrected unique_lo unique_hi redundant_lo redundant_hi masked_lo masked_hi").split()
+MANIFEST = "sweep.json"  # in the folder of a sweep
 
 
-class Run:
+class Run(StoredRun):
     """The results of a run, read from its folder. `fl.run` and `fl.open_run` return one.
 
     Args:
@@ -86,20 +66,10 @@ class Run:
         ('finished', 2, 38480)
     """
 
-    def __init__(self, path: str | Path, replicates: tuple | list = ()):
-        self._folder = RunFolder.open(path)
-        self.path, self.replicates = self._folder.path, tuple(replicates)
-
-    def _holding(self, experiment: Experiment) -> Run:
-        """This run, which from now on keeps the user's objects alive."""
-        if any(isinstance(part, UserObject) for part in parts_in(experiment)):
-            self.experiment = experiment
-        return self
-
     def __repr__(self) -> str:
-        done = sum(isinstance(event, RoundEnded) for event in self.events)
-        selected = f", round {self.selected_round} selected" if self.selected_round else ""
-        return f"<Run {self.path} {self.status}, {done} of {self.experiment.rounds} rounds{selected}>"
+        rounds_done = sum(isinstance(event, RoundEnded) for event in self.events)
+        selection = f", round {self.selected_round} selected" if self.selected_round else ""
+        return f"<Run {self.path} {self.status}, {rounds_done} of {self.experiment.rounds} rounds{selection}>"
 
     def _repr_html_(self) -> str:
         """What a cell shows that ends with a run: what it came to, and its accuracy by round."""
@@ -107,193 +77,10 @@ class Run:
 
         return html(self)
 
-    @cached_property
-    def experiment(self) -> Experiment:
-        return self._folder.experiment()
-
-    @property
-    def about(self) -> About:
-        """The run's metadata: `by`, `title` and `answers`."""
-        return self._folder.about()
-
-    def tell(self, **words) -> None:
-        """Set the run's metadata. It is stored in the run folder and does not affect any result.
-
-        Args:
-            **words: The author `by`, a display `title`, or `answers`, a dict by question. Example: `run.tell(by="Ada",
-                title="first try")`.
-
-        Raises:
-            BadInput: For an invalid name or title, or answers that are not a dict.
-        """
-        self._folder.tell(**words)
+    # Reports
 
     @cached_property
-    def events(self) -> list[Event]:
-        return self._folder.events()
-
-    @cached_property
-    def status(self) -> str:
-        """One of "finished", "stopped", "interrupted", "failed", or "incomplete" if it is running or was killed."""
-        last = next((e for e in reversed(self.events) if isinstance(e, (Started, Stopped, Failed))), None)
-        return "failed" if isinstance(last, Failed) else last.reason if isinstance(last, Stopped) else "incomplete"
-
-    @property
-    def reason(self) -> str | None:
-        """Why the run failed or finished early, else None."""
-        last = next((e for e in reversed(self.events) if isinstance(e, (Started, Stopped, Failed))), None)
-        return last.text if isinstance(last, Failed) else getattr(last, "detail", None)
-
-    @property
-    def metric(self) -> str:
-        """The task's primary metric: the name of a column of `history`."""
-        return next((e.metric for e in self.events if isinstance(e, Started)), "accuracy")
-
-    @property
-    def higher_is_better(self) -> bool:
-        """The direction of the primary metric."""
-        return next((e.higher_is_better for e in self.events if isinstance(e, Started)), True)
-
-    @property
-    def best_round(self) -> int | None:
-        """The round with the best value of `evaluate.monitor`."""
-        return Monitor(self.experiment.evaluate, self.events, self.experiment).best_round
-
-    @cached_property
-    def selected_round(self) -> int | None:
-        """`best_round` if `patience` or `keep_best` chose its model on validation samples, and otherwise None."""
-        with suppress(BadInput):
-            e = self.experiment
-            return Monitor(e.evaluate, self.events, e).selected_round if selects_model(e.evaluate) else None
-        with suppress(BadInput, OSError, ValueError, LookupError, TypeError):   # a custom part is not defined here
-            if json.loads((self.path / SPEC).read_bytes())["evaluate"]["monitor"] in (*ON_VALIDATION, VALIDATION):
-                return self._folder.checkpoint_round(BEST)
-        return None
-
-    @cached_property
-    def reported(self) -> dict[str, Any]:
-        """The entry of `rows` that summaries and tables report: of `selected_round`, or else of the last evaluation.
-
-        It is empty before the first evaluation. Example: `run.reported["accuracy"]`.
-        """
-        events = (*self.events, evaluation_at_stop(self.events))
-        last = max((event.round for event in events if isinstance(event, Evaluated)), default=None)
-        return next((row for row in self.rows if row["round"] == (self.selected_round or last)), {})
-
-    def _as_reported(self) -> Run:
-        """The run without the evaluations after `selected_round`, for summaries that read the last one."""
-        if self.selected_round is None:
-            return self
-        run = Run(self.path, [other._as_reported() for other in self.replicates])
-        run.experiment, run.events = self.experiment, evaluated_until(self.events, self.selected_round)
-        return run
-
-    @cached_property
-    def history(self):
-        """A data frame with one row per round. Metrics are NaN in rounds without an evaluation.
-
-        - `accuracy`, `loss`: on the test set, after the round. For personalised models, see
-          `evaluate.test_personalised`.
-        - `mean_client`, `worst_client`, `best_client`, gaps and disparities: on the clients' validation samples,
-          unless `notes` names other samples for the gaps. Disparities are plug-in estimates in bits.
-        - `bytes_up`, `bytes_down`: communication in that round.
-        - `seconds`: wall-clock time on this machine; `simulated`: simulated client and network time, if there is a
-        network.
-        - `epsilon`: the privacy spent so far, by the first guarantee of `fl.privacy_guarantees` that covers training.
-          `attrs["epsilon_caveats"]` names what qualifies it.
-        """
-        import pandas as pd
-
-        table = pd.DataFrame(self.rows)
-        with suppress(BadInput):   # a custom part that is not defined in this process
-            e = self.experiment
-            # Only `privatise` writes epsilon into the events.
-            if len(table) and e.privatise is None and (guarantee := PrivacyRecord(e, self.events).of_training()):
-                table["epsilon"] = [guarantee.epsilon_after(round) for round in table["round"]]
-            if e.is_private:
-                table.attrs["epsilon_caveats"] = dict(PrivacyRecord(e, self.events).caveats)
-        extra = [c for c in table.columns if c not in COLUMNS]
-        table = table.reindex(columns=[*COLUMNS, *extra])
-        return table.astype({c: float for c in table.columns if table[c].dtype == object})
-
-    @cached_property
-    def rows(self) -> list[dict[str, Any]]:
-        """The rows of `history` as dictionaries, without importing pandas."""
-        rows: dict[int, dict] = {}
-        for event in (*self.events, evaluation_at_stop(self.events)):
-            if isinstance(event, RoundEnded):
-                rows.setdefault(event.round, {}).update(event.columns())
-            elif isinstance(event, Evaluated):
-                rows.setdefault(event.round, {}).update(event.metrics)
-        return [rows[r] for r in sorted(rows) if "time" in rows[r]]
-
-    @cached_property
-    def clients(self):
-        """A data frame with one row per evaluation client. Its header says so if these are not all clients.
-
-        It has the numbers of training (`train`) and validation (`held_out`) samples, the counts by label and group,
-        whether the client is malicious (`liar`), its `name` if the data have one, the number of rounds in which it
-        participated (`trips`), and its validation `accuracy`. With personalised models, `shared_accuracy` is that of
-        the global model.
-
-        If the test samples belong to clients, `test_samples` counts each client's, and `test_accuracy` (or the primary
-        metric) is its result on them. All results are those of `selected_round`, or else of the last evaluation.
-        """
-        import pandas as pd
-
-        start = next((e for e in reversed(self.events) if isinstance(e, Started)), None)   # a branch's attackers
-        if start is None:
-            return pd.DataFrame()
-        trips: dict[int, int] = {}
-        for event in self.events:
-            for i in (event.cohort or ()) if isinstance(event, RoundEnded) else ():
-                trips[i] = trips.get(i, 0) + 1
-        rows = []
-        for c in start.clients:
-            rows.append({"client": c["client"], "train": c["train"], "held_out": c["held_out"], "liar": c["liar"],
-                         **({"name": c["name"]} if c.get("name") else {}),
-                         "trips": trips.get(0 if start.pooled else c["client"], 0),
-                         **{key: c[key] for key in ("net", "weights") if key in c},
-                         **dict(zip((f"label {n}" for n in start.labels), c["labels"], strict=True)),
-                         **(dict(zip((f"group {n}" for n in start.groups), c["groups"], strict=True))
-                            if len(start.groups) > 1 else {})})
-        table = pd.DataFrame(rows).set_index("client")
-        if any(isinstance(event, RoundEnded) and event.cohort is None for event in self.events):
-            table["trips"] = np.nan   # the members of very large cohorts are not recorded
-        federation = start.federation or {}
-        if len(table) < federation.get("count", 0) and federation["form"] != "vertical":
-            table.columns.name = f"{len(table):,} of {federation['count']:,}"
-        evaluations = [e for e in reversed(self._table_events) if isinstance(e, Evaluated)]
-        if (counts := self.counts()) is not None:
-            table["accuracy"] = accuracies(counts)
-        values = next((e.by_client for e in evaluations if e.by_client), None)
-        shared = next((e.shared for e in evaluations if e.shared), None)
-        if shared and (counts is not None or values):
-            scored = table.held_out * pd.notna(values) if counts is None else counts.sum((1, 2, 3))
-            table["shared_accuracy"] = np.array(shared) / np.where(scored > 0, scored, np.nan)
-        if values is not None:
-            table[self.metric] = np.array(values, dtype=float)
-        for column, values in self._client_tests().items():
-            table[column] = [np.nan if value is None else value for value in values]
-        return table
-
-    @property
-    def _table_events(self) -> list[Event]:
-        """The events behind `clients`, `groups` and `counts`, which describe the model of `reported`."""
-        if self.selected_round is None:
-            return self.events
-        start = next(event for event in self.events if isinstance(event, Started))
-        if not Change.TABLES_OF_SELECTED_MODEL.applies_to(revision_of(start.settings)):
-            return self.events
-        return evaluated_until(self.events, self.selected_round)
-
-    def _client_tests(self) -> dict[str, list[Any]]:
-        by_round = {e.round: e.client_tests for e in self.events
-                    if isinstance(e, (Evaluated, Stopped)) and e.client_tests}
-        return by_round.get(self.selected_round or len(self.rows), {}) if by_round else {}
-
-    @cached_property
-    def groups(self):
+    def groups(self) -> pd.DataFrame:
         """A data frame with each group's metrics on the held-out samples behind the gaps, in the round of `reported`.
 
         The first column is the primary metric. If `counts` were recorded, it also has `accuracy` and `samples`. With a
@@ -312,35 +99,9 @@ class Run:
     @property
     def notes(self) -> list[str]:
         """Facts that help to interpret the run, such as what epsilon covers. They need no action, so none warns."""
-        from .privacy.privacy_guarantees import guarantee_notes
-        from .privacy.standing_notes import standing_notes  # which also finds those of earlier versions
+        from .report.notes import notes_of
 
-        recorded = [event.text for event in self.events if isinstance(event, Warned) and event.note]
-        return [*dict.fromkeys([*recorded, *standing_notes(self.events), *map(str, guarantee_notes(self))])]
-
-    @cached_property
-    def views(self) -> dict[str, list[tuple[int, View]]]:
-        """What the run's parts show in `Part.views` or log, as lists of (round, View) by name."""
-        found: dict[str, list] = {}
-        for event in self.events:
-            for name, reading in views_in(event):
-                found.setdefault(name, []).append(reading)
-        return found
-
-    def counts(self, round: int | None = None) -> np.ndarray | None:
-        """Count the clients' validation samples by true and predicted label.
-
-        Args:
-            round: An evaluated round; by default `selected_round`, or else the last one.
-
-        Returns:
-            An array [client, group, label, prediction], or None if it was not recorded. Example: `run.counts().sum((0,
-            1))` is the confusion matrix.
-        """
-        for event in reversed(self._table_events if round is None else self.events):
-            if isinstance(event, Evaluated) and event.counts is not None and round in (None, event.round):
-                return np.array(event.counts).reshape(event.shape)
-        return None
+        return notes_of(self)
 
     def predictions(self) -> Predictions:
         """The validation counts of `counts()`, with the names of groups and labels, for fairness analysis.
@@ -359,9 +120,20 @@ class Run:
 
         return of_run(self)
 
-    def slices(self, by: Columns | None = None, *, exclude: Columns = (), attributes: pd.DataFrame | None = None,
-               on: Literal["validation", "test"] | None = None, depth: int = 3, top: int = 5, min_size: int = 20,
-               alpha: float = 0.05, seed: int = 0, **objects: Any) -> Slices:
+    def slices(
+        self,
+        by: Columns | None = None,
+        *,
+        exclude: Columns = (),
+        attributes: pd.DataFrame | None = None,
+        on: Literal["validation", "test"] | None = None,
+        depth: int = 3,
+        top: int = 5,
+        min_size: int = 20,
+        alpha: float = 0.05,
+        seed: int = 0,
+        **objects: Any,
+    ) -> Slices:
         """Find the subgroups on which the trained model does worst, such as "age ≥ 60 and client = Bern".
 
         Candidates are searched in one random half of the samples, and tested in the other with Holm's correction. The
@@ -390,83 +162,175 @@ class Run:
         """
         from .sample_errors import slices_in_steps
 
-        self._holding(supplied(self._folder, self.experiment, objects, strict=True, used=("net",)))
-        return finished(slices_in_steps(self, on, attributes, by=by, exclude=exclude, depth=depth, top=top,
-                                        min_size=min_size, alpha=alpha, seed=seed), "Searching for slices")
+        self._supply(objects)
+        steps = slices_in_steps(
+            self,
+            on,
+            attributes,
+            by=by,
+            exclude=exclude,
+            depth=depth,
+            top=top,
+            min_size=min_size,
+            alpha=alpha,
+            seed=seed,
+        )
+        return finished(steps, "Searching for slices")
 
-    def model(self, client: int | str | None = None, *, best: bool = False, strict: bool = True,
-              **objects: Any) -> torch.nn.Module:
-        """The trained model, as a new module on the CPU in eval mode.
+    def threshold_choices(self, gap: str = "parity", **objects: Any) -> pd.DataFrame:
+        """Compare the scopes of `fl.FairThresholds` on the model that the run reports, without training again.
 
-        It takes prepared features and has no decision thresholds; `predict` and `save_model` add both.
-
-        Args:
-            client: The ID or name of the client whose personalised model is returned. Required if some layers stay
-                local.
-            best: Return the model of `best_round` instead of the last. Needs `evaluate.keep_best` or `patience`.
-            strict: Whether an object that does not match the recorded one is an error or a warning.
-            **objects: After a kernel restart, your own `net`, and for a personalised model your `task`. Later calls
-                on this run use them too.
-
-        Returns:
-            The global model, or the client's. Example: `fl.open_run(path).model(net=MyModel())`.
-
-        Raises:
-            BadInput: If there is no such model or checkpoint, or an object is missing or does not match.
-        """
-        experiment = supplied(self._folder, self.experiment, objects, strict, used=("net",))
-        checkpoint = self._checkpoint(best)
-        events: list[Event] = []
-        with suppress(BadInput):   # the weights do not depend on an intact event log
-            events = self.events
-        model = trained_model(self._folder, experiment, client_id(self, client), checkpoint, events)
-        self._holding(experiment)
-        return model
-
-    def _checkpoint(self, best: bool) -> str:
-        if best and self.experiment.evaluate.keeps_best:
-            if (self.path / BEST).exists() or self.best_round or not self.reported:
-                return BEST
-            warnings.warn("best = True: the monitored metric was undefined in every evaluation, so the last model is "
-                          "used; monitor another metric", stacklevel=3)
-            return SNAPSHOT
-        if best and (self.status != "finished" or self.best_round != len(self.rows)):
-            raise BadInput(f"best = True: the model of round {self.best_round} was not saved; run with "
-                           "evaluate=fl.Evaluation(keep_best=True)")
-        return SNAPSHOT
-
-    def submodel(self, width: float | tuple[float, ...], *, best: bool = False, **objects: Any) -> torch.nn.Module:
-        """A narrower model from a run whose clients trained sub-models, as a new module on the CPU in eval mode.
+        Thresholds are chosen on training samples, with any privacy noise. Every row is then scored on the validation
+        samples of the evaluation clients. No epsilon covers the result.
 
         Args:
-            width: The fraction of each hidden layer to keep, above 0 and at most 1; or a tuple with one for each.
-            best: As in `model`.
+            gap: The fairness criterion: "parity", "opportunity" or "odds".
             **objects: After a kernel restart, your own `net` and `task`.
 
         Returns:
-            The model that the run evaluates at this width, with BatchNorm statistics of its own. Example:
-            `run.submodel(0.25)`.
+            A data frame with the rows "none", "global", "local" and "both", except those that the run's settings rule
+            out. It has the `accuracy`, any other metric that the thresholds maximise, the `global_gap`, and the
+            `local_gap`: the mean gap within a client, weighted by its samples.
+            Example: `run.threshold_choices("odds")`.
 
         Raises:
-            BadInput: For other runs, for an invalid width, and as `model` does.
+            BadInput: Without groups, two classes or validation samples.
         """
-        from ..contrib.capacity.submodel import submodel
+        from .report.threshold_choices import threshold_choices
 
-        with cpu_only(self.events):
-            return submodel(self, width, best, objects)
+        return threshold_choices(self, gap, objects)
+
+    def methods_text(self) -> str:
+        """Draft a paper's methods section from the run's settings and results.
+
+        Returns:
+            A few paragraphs; with several seeds they give mean ± standard deviation. Example:
+            `print(run.methods_text())`.
+        """
+        from .report.methods_text import methods_text
+
+        return methods_text(self)
+
+    def privacy_report(self) -> PrivacyReport:
+        """List what left each client, who sees it, and whether epsilon covers it, preprocessing included.
+
+        Returns:
+            A report that prints as text and displays as a table. Example: `run.privacy_report().to_frame()`.
+        """
+        from .privacy.privacy_report import privacy_report
+
+        return privacy_report(self)
+
+    def code(self) -> str:
+        """The shortest Python code that creates and runs this experiment, with its branches if it has any."""
+        from ..experiments.python_code import as_python
+
+        branches = [(point.round, self.experiment_at(point.round + 1)) for point in self.branch_points]
+        return as_python(self.experiment_at(1), branches)
+
+    # Figures and pages
+
+    def figure(self, name: str, x: str = "rounds", round: int | None = None) -> Figure:
+        """Draw a static figure, which displays itself in a notebook.
+
+        The plane of "round" comes from a PCA of the updates at unit length, with extra weight on the attackers' offset
+        from the honest mean, and is rotated to match the previous round's. Under client-level DP, arrows have their
+        true lengths. Beyond 64 clients it shows a sample, with weights only for a mean. "path" shows the first 12
+        clients in up to 40 rounds, from a random sketch of 64 numbers, so its lengths are approximate.
+
+        Args:
+            name: "convergence", "disparity", "communication", "communication_by_kind", "accuracy_per_mb", "epsilon",
+                "partition", "clients", "hull", "gains", "remedy" (the effect and cost of a fairness mitigation,
+                compared with the run without it in the same folder), "round" (the clients' updates as arrows), "path"
+                (the global model's path, with the clients' endpoints), "confusion" and "roc" (of the samples of
+                `predict()`, with the model of `selected_round` if there is one), "clipping" (the gradients that DP-SGD
+                clips, by class and group), or a key of `views`.
+            x: For figures over rounds: "rounds", "MB", "seconds" or "time" (virtual).
+            round: For "round" and "path": the round to show. Defaults to the last one.
+
+        Returns:
+            A figure. Its `data` are the plotted values, and `save` writes PDF, SVG, PNG or HTML with a CSV beside it.
+            Example: `run.figure("convergence").save("accuracy.pdf", width="column")`.
+
+        Raises:
+            BadInput: For an unknown name, or if the run lacks the data for the figure.
+        """
+        from .figures.run_figures import figure
+
+        return figure(self, name, x, round)
+
+    def panel(self, name: str) -> Any:
+        """Show one panel of the lab for this run.
+
+        Args:
+            name: "convergence", "disparity", "communication", "fairness", "what_if", "clients" or "inside".
+
+        Returns:
+            The panel, which displays itself in a notebook. Example: `run.panel("fairness")`.
+
+        Raises:
+            BadInput: For an unknown name, or if the run lacks the data for the panel.
+        """
+        from ..widgets.lab.run_panels import panel
+
+        return panel(self, name)
+
+    def save_page(self, path: str | Path, title: str = "") -> Path:
+        """Save the run as one offline HTML file with the lab's plots and round slider. It holds no samples.
+
+        Args:
+            path: A file ending in .html. An existing one is replaced.
+            title: The page's heading; by default the run's title, if it has one.
+
+        Returns:
+            The path. Example: `run.save_page("run.html")`.
+
+        Raises:
+            BadInput: If the file cannot be written, or for more than 200 seeds or 50 MB of event logs.
+        """
+        from ..widgets.share.page import save_runs
+
+        return save_runs(path, [self], title=title or self.about.title)
+
+    # Predictions and exports
 
     @overload
-    def predict(self, x: None = None, client: int | str | None = None, *, best: bool | None = None,
-                thresholds: bool = True, on: Literal["validation", "test"] | None = None,
-                **objects: Any) -> HeldOut: ...
+    def predict(
+        self,
+        x: None = None,
+        client: int | str | None = None,
+        *,
+        best: bool | None = None,
+        thresholds: bool = True,
+        on: Literal["validation", "test"] | None = None,
+        **objects: Any,
+    ) -> HeldOut: ...
 
     @overload
-    def predict(self, x: Any, client: int | str | None = None, group: Any = None, *, best: bool = False,
-                thresholds: bool = True, plugged_in: bool = False, **objects: Any) -> np.ndarray: ...
+    def predict(
+        self,
+        x: Any,
+        client: int | str | None = None,
+        group: Any = None,
+        *,
+        best: bool = False,
+        thresholds: bool = True,
+        plugged_in: bool = False,
+        **objects: Any,
+    ) -> np.ndarray: ...
 
-    def predict(self, x: Any = None, client: int | str | None = None, group: Any = None, *, best: bool | None = None,
-                thresholds: bool = True, plugged_in: bool = False, on: Literal["validation", "test"] | None = None,
-                **objects: Any) -> np.ndarray | HeldOut:
+    def predict(
+        self,
+        x: Any = None,
+        client: int | str | None = None,
+        group: Any = None,
+        *,
+        best: bool | None = None,
+        thresholds: bool = True,
+        plugged_in: bool = False,
+        on: Literal["validation", "test"] | None = None,
+        **objects: Any,
+    ) -> np.ndarray | HeldOut:
         """Predict with the model that the run evaluated, including its adapters and decision thresholds.
 
         Without `x`, it predicts the run's own held-out samples, from which the recorded metrics were computed.
@@ -505,42 +369,22 @@ class Run:
         if best is None:
             best = x is None and self.selected_round is not None
         if objects or x is None:
-            self._holding(supplied(self._folder, self.experiment, objects, strict=True, used=("net",)))
+            self._supply(objects)
         with cpu_only(self.events):
             if x is None:
-                return held_out(self, on, client_id(self, client), self._checkpoint(best), thresholds)
-            return predict(final_model(self, client, best, thresholds, plugged_in), x, group)
+                return held_out(self, on, self._client_id(client), self._checkpoint(best), thresholds)
+            model = final_model(self, client, best, thresholds, plugged_in)
+            return predict(model, x, group)
 
-    def threshold_choices(self, gap: str = "parity", **objects: Any) -> pd.DataFrame:
-        """Compare the scopes of `fl.FairThresholds` on the model that the run reports, without training again.
-
-        Thresholds are chosen on training samples, with any privacy noise. Every row is then scored on the validation
-        samples of the evaluation clients. No epsilon covers the result.
-
-        Args:
-            gap: The fairness criterion: "parity", "opportunity" or "odds".
-            **objects: After a kernel restart, your own `net` and `task`.
-
-        Returns:
-            A data frame with the rows "none", "global", "local" and "both", except those that the run's settings rule
-            out. It has the `accuracy`, any other metric that the thresholds maximise, the `global_gap`, and the
-            `local_gap`: the mean gap within a client, weighted by its samples.
-            Example: `run.threshold_choices("odds")`.
-
-        Raises:
-            BadInput: Without groups, two classes or validation samples.
-        """
-        from .report.threshold_choices import threshold_choices
-
-        self._holding(supplied(self._folder, self.experiment, objects, strict=True, used=("net",)))
-        with cpu_only(self.events):
-            table = threshold_choices(self, gap, self._checkpoint(self.selected_round is not None))
-        for text in table.attrs["warnings"]:
-            warnings.warn(text, stacklevel=2)
-        return table
-
-    def save_model(self, path: str | Path, client: int | str | None = None, *, best: bool = False,
-                   thresholds: bool = True, plugged_in: bool = False) -> Path:
+    def save_model(
+        self,
+        path: str | Path,
+        client: int | str | None = None,
+        *,
+        best: bool = False,
+        thresholds: bool = True,
+        plugged_in: bool = False,
+    ) -> Path:
         """Export the model of `predict` to a new folder that works without FedLab Widgets.
 
         Use it with `python new_rows.py people.csv`, or load `model.pt2` with `torch.export.load`. The folder appears
@@ -561,9 +405,30 @@ class Run:
         from .export.save_model import save_model
 
         with cpu_only(self.events):
-            return save_model(final_model(self, client, best, thresholds, plugged_in), Path(path).expanduser(), self)
+            model = final_model(self, client, best, thresholds, plugged_in)
+            return save_model(model, Path(path).expanduser(), self)
 
-    def synthetic(self):
+    def submodel(self, width: float | tuple[float, ...], *, best: bool = False, **objects: Any) -> torch.nn.Module:
+        """A narrower model from a run whose clients trained sub-models, as a new module on the CPU in eval mode.
+
+        Args:
+            width: The fraction of each hidden layer to keep, above 0 and at most 1; or a tuple with one for each.
+            best: As in `model`.
+            **objects: After a kernel restart, your own `net` and `task`.
+
+        Returns:
+            The model that the run evaluates at this width, with BatchNorm statistics of its own. Example:
+            `run.submodel(0.25)`.
+
+        Raises:
+            BadInput: For other runs, for an invalid width, and as `model` does.
+        """
+        from ..contrib.capacity.submodel import submodel
+
+        with cpu_only(self.events):
+            return submodel(self, width, best, objects)
+
+    def synthetic(self) -> pd.DataFrame:
         """The synthetic data of a run with `net=fl.SyntheticTable()`.
 
         Returns:
@@ -577,57 +442,7 @@ class Run:
 
         return synthetic(self)
 
-    def tensors(self):
-        """A data frame of the checkpoint's tensors: shape, dtype and bytes by name. Raises BadInput if there is none.
-        """
-        import pandas as pd
-
-        return pd.DataFrame(self._folder.tensors()).set_index("name")
-
-    def tensor(self, name: str, client: int | None = None) -> torch.Tensor:
-        """Read one tensor of the checkpoint without loading the others.
-
-        Args:
-            name: A name from `tensors()`. "own/rows" holds client models and "memory/SLOT/own/NAME/rows" client state,
-                for the clients in "…/ids". "memory/SLOT/shared/NAME" is a part's shared state.
-            client: For per-client state, whose name ends in "/rows", the client to read.
-
-        Returns:
-            The tensor, on the CPU. Example: `run.tensor("model/1.weight")`.
-
-        Raises:
-            BadInput: For an unknown name or client, or a damaged checkpoint.
-        """
-        return self._folder.tensor(name, client)
-
-    def state(self, client: int | None = None) -> dict:
-        """Read the `server.state` of a `Method`, or a client's `client.state`, from the checkpoint.
-
-        Args:
-            client: A client's ID; by default the server.
-
-        Returns:
-            The dict, with its tensors on the CPU. Example: `run.state()["c"]`. With different architectures the
-            server has a state for each, as in `run.state()[0]["c"]`.
-
-        Raises:
-            BadInput: If the run has no such state.
-        """
-        if not self.experiment.per_architecture:
-            return self._state("local", client)
-        places = [named_for("local", kind) for kind in range(len(self.experiment.net.client_nets))]
-        if client is None:
-            return {kind: self._state(place, None) for kind, place in enumerate(places)}
-        return self._state(places[client % len(places)], client)
-
-    def _state(self, place: str, client: int | None) -> dict:
-        name = f"memory/{place}/shared/{SERVER_STATE}" if client is None else f"memory/{place}/own/state/rows"
-        if name not in self.tensors().index:
-            raise BadInput("this run has no such state, which needs local to be an fl.Method; run.tensors() lists the "
-                           "state of other parts")
-        return decode(self.tensor(name, client), torch.device("cpu"))
-
-    def samples(self, rows: int = 1000, seed: int = 0, **how):
+    def samples(self, rows: int = 1000, seed: int = 0, **how: Any) -> Drawn:
         """Generate samples from a trained diffusion model.
 
         Args:
@@ -652,8 +467,16 @@ class Run:
 
         return prompt(self)
 
-    def recommend(self, users: Any = None, k: int | None = None, *, history: Any = None, exclude: str = "all",
-                  best: bool = False, **objects: Any) -> pd.DataFrame:
+    def recommend(
+        self,
+        users: Any = None,
+        k: int | None = None,
+        *,
+        history: Any = None,
+        exclude: str = "all",
+        best: bool = False,
+        **objects: Any,
+    ) -> pd.DataFrame:
         """Recommend items to the users of a recommendation task, with the IDs of its table.
 
         Args:
@@ -676,10 +499,23 @@ class Run:
 
         return recommend(self, users, k, history, exclude, best, objects)
 
-    def resume(self, *, rounds: int | None = None, on_round: OnRound | None = None, strict: bool = True,
-               executor: Executor | None = None, here: bool = False, device: str | None = None,
-               workers: int | None = None, chunk: int | None = None, progress: bool | None = None, stop: Stop = never,
-               **objects: Any) -> Run:
+    # Further training. A warning must point at the user's line, so each method calls `run_to_end` itself.
+
+    def resume(
+        self,
+        *,
+        rounds: int | None = None,
+        on_round: OnRound | None = None,
+        strict: bool = True,
+        executor: Executor | None = None,
+        here: bool = False,
+        device: str | None = None,
+        workers: int | None = None,
+        chunk: int | None = None,
+        progress: bool | None = None,
+        stop: Stop = never,
+        **objects: Any,
+    ) -> Run:
         """Continue the run and its replicates from the last checkpoint, or extend a finished run.
 
         Rounds recorded after the checkpoint are recomputed, and on the CPU must be bit-identical. If they differ on a
@@ -705,29 +541,66 @@ class Run:
         check_callback(on_round)
         check_slots(objects)
         for run in (self, *self.replicates):
-            folder = RunFolder(run.path)   # not run._folder: the lock belongs to one call
+            folder = RunFolder(run.path)  # not run._folder: the lock belongs to one call
             if is_finished(folder.events(), rounds):
                 continue
             with folder.writing():
-                known = folder.events()
-                if is_finished(known, rounds):   # by the writer that has just left
+                events = folder.events()
+                if is_finished(events, rounds):  # by the writer that has just left
                     continue
-                recorded, experiment = run._to_resume(known, rounds, objects, strict)
-                resumed = reopened(folder, known, executor, device, workers, chunk, here, experiment)
+                recorded, experiment = run._to_resume(events, rounds, objects, strict)
+                plan, state, placed_executor = reopened(
+                    folder, events, executor, device, workers, chunk, here, experiment
+                )
                 if experiment is not recorded:
                     folder.write(SPEC, [experiment.to_json().encode()])
                 run.experiment = experiment
                 try:
-                    run_to_end(folder, *resumed, stop, progress, known, on_round)
+                    run_to_end(folder, plan, state, placed_executor, stop, progress, events, on_round)
                 finally:
                     if rounds is not None:
                         run._forget_record()
         return self._reread()
 
-    def branch(self, round: int | None = None, *, out: str | Path | None = None, on_round: OnRound | None = None,
-               executor: Executor | None = None, here: bool = False, device: str | None = None,
-               workers: int | None = None, chunk: int | None = None, progress: bool | None = None, stop: Stop = never,
-               by: str | None = None, **changes: Any) -> Run:
+    def _to_resume(
+        self, events: list[Event], rounds: int | None, objects: dict[str, Any], strict: bool
+    ) -> tuple[Experiment, Experiment]:
+        """Find the settings with which the run continues.
+
+        Args:
+            events: The events that the folder holds now.
+            rounds: As in `resume`, like `objects` and `strict`.
+
+        Returns:
+            The recorded experiment with the user's objects, and the one to run: the same object unless extended.
+        """
+        stored = self._folder.experiment()  # another object may have extended the run
+        latest = self.experiment if self.experiment == stored else stored
+        recorded = supplied(self._folder, latest, objects, strict)
+        experiment = recorded if rounds is None else cut(extended(recorded, rounds, events))
+        if experiment.rounds <= recorded.rounds:
+            experiment = recorded
+        for part in parts_in(experiment):
+            if isinstance(part, UserObject):
+                part.require()
+        return recorded, experiment
+
+    def branch(
+        self,
+        round: int | None = None,
+        *,
+        out: str | Path | None = None,
+        on_round: OnRound | None = None,
+        executor: Executor | None = None,
+        here: bool = False,
+        device: str | None = None,
+        workers: int | None = None,
+        chunk: int | None = None,
+        progress: bool | None = None,
+        stop: Stop = never,
+        by: str | None = None,
+        **changes: Any,
+    ) -> Run:
         """Continue from an earlier round with other settings, as a new run. This run is not modified.
 
         The branch's history begins with this run's first rounds. They are recomputed unless a checkpoint precedes
@@ -752,153 +625,26 @@ class Run:
         from .branching import create, warn, with_changes
 
         check_callback(on_round)
-        round = cut_branch(len(Run(self.path).rows) if round is None else round, self.experiment)
+        if round is None:
+            round = len(StoredRun(self.path).rows)  # read anew: the run may have been continued
+        round = cut_branch(round, self.experiment)
         lineage, experiment = with_changes(self, round, changes, device)
-        folder, plan, state, settled = create(lineage, int(round), cut(experiment), out, by, executor=executor,
-                                              device=device, workers=workers, chunk=chunk, here=here)
-        warn(known := folder.events())
-        run_to_end(folder, plan, state, settled, stop, progress, known, on_round)
+        folder, plan, state, placed_executor = create(
+            lineage,
+            int(round),
+            cut(experiment),
+            out,
+            by,
+            executor=executor,
+            device=device,
+            workers=workers,
+            chunk=chunk,
+            here=here,
+        )
+        events = folder.events()
+        warn(events)
+        run_to_end(folder, plan, state, placed_executor, stop, progress, events, on_round)
         return Run(folder.path)._holding(plan.experiment)
-
-    @property
-    def branch_points(self) -> list[Branched]:
-        """For a branch, where its settings changed: events with the `round`, the `changes` and the `parent`'s name."""
-        return branchings(self.events)
-
-    def experiment_at(self, round: int) -> Experiment:
-        """The settings with which a round is trained. They differ from `experiment` only in a branch's early rounds.
-
-        Args:
-            round: A round, from 1.
-
-        Returns:
-            The experiment. Example: `branch.experiment_at(1)` is that of the original run.
-        """
-        return experiment_in(round, self.experiment, self.events)
-
-    def _to_resume(self, known: list[Event], rounds: int | None, objects: dict[str, Any],
-                   strict: bool) -> tuple[Experiment, Experiment]:
-        """The recorded experiment with the user's objects, and the one to run: the same object unless extended."""
-        stored = self._folder.experiment()   # another object may have extended the run
-        recorded = supplied(self._folder, self.experiment if self.experiment == stored else stored, objects, strict)
-        experiment = recorded if rounds is None else cut(extended(recorded, rounds, known))
-        if experiment.rounds <= recorded.rounds:
-            experiment = recorded
-        for part in parts_in(experiment):
-            if isinstance(part, UserObject):
-                part.require()
-        return recorded, experiment
-
-    def _reread(self) -> Run:
-        run = Run(self.path, [other._reread() for other in self.replicates])
-        return run._holding(self.experiment) if "experiment" in vars(self) else run
-
-    def _forget_record(self) -> None:
-        for name, member in vars(Run).items():
-            if isinstance(member, cached_property) and name != "experiment":
-                vars(self).pop(name, None)
-
-    def figure(self, name: str, x: str = "rounds", round: int | None = None):
-        """Draw a static figure, which displays itself in a notebook.
-
-        The plane of "round" comes from a PCA of the updates at unit length, with extra weight on the attackers' offset
-        from the honest mean, and is rotated to match the previous round's. Under client-level DP, arrows have their
-        true lengths. Beyond 64 clients it shows a sample, with weights only for a mean. "path" shows the first 12
-        clients in up to 40 rounds, from a random sketch of 64 numbers, so its lengths are approximate.
-
-        Args:
-            name: "convergence", "disparity", "communication", "communication_by_kind", "accuracy_per_mb", "epsilon",
-                "partition", "clients", "hull", "gains", "remedy" (the effect and cost of a fairness mitigation,
-                compared with the run without it in the same folder), "round" (the clients' updates as arrows), "path"
-                (the global model's path, with the clients' endpoints), "confusion" and "roc" (of the samples of
-                `predict()`, with the model of `selected_round` if there is one), "clipping" (the gradients that DP-SGD
-                clips, by class and group), or a key of `views`.
-            x: For figures over rounds: "rounds", "MB", "seconds" or "time" (virtual).
-            round: For "round" and "path": the round to show. Defaults to the last one.
-
-        Returns:
-            A figure. Its `data` are the plotted values, and `save` writes PDF, SVG, PNG or HTML with a CSV beside it.
-            Example: `run.figure("convergence").save("accuracy.pdf", width="column")`.
-
-        Raises:
-            BadInput: For an unknown name, or if the run lacks the data for the figure.
-        """
-        from .figures.run_figures import figure
-
-        return figure(self, name, x, round)
-
-    def panel(self, name: str):
-        """Show one panel of the lab for this run.
-
-        Args:
-            name: "convergence", "disparity", "communication", "fairness", "what_if", "clients" or "inside".
-
-        Returns:
-            The panel, which displays itself in a notebook. Example: `run.panel("fairness")`.
-
-        Raises:
-            BadInput: For an unknown name, or if the run lacks the data for the panel.
-        """
-        from ..widgets.lab.run_panels import panel
-
-        return panel(self, name)
-
-    def save_page(self, path: str | Path, title: str = "") -> Path:
-        """Save the run as one offline HTML file with the lab's plots and round slider. It holds no samples.
-
-        Args:
-            path: A file ending in .html. An existing one is replaced.
-            title: The page's heading; by default the run's title, if it has one.
-
-        Returns:
-            The path. Example: `run.save_page("run.html")`.
-
-        Raises:
-            BadInput: If the file cannot be written, or for more than 200 seeds or 50 MB of event logs.
-        """
-        from ..widgets.share.page import save_runs
-
-        return save_runs(path, [self], title=title or self.about.title)
-
-    def methods_text(self) -> str:
-        """Draft a paper's methods section from the run's settings and results.
-
-        Returns:
-            A few paragraphs; with several seeds they give mean ± standard deviation. Example:
-            `print(run.methods_text())`.
-        """
-        from .report.methods_text import methods_text
-
-        return methods_text(self)
-
-    def privacy_report(self) -> PrivacyReport:
-        """List what left each client, who sees it, and whether epsilon covers it, preprocessing included.
-
-        Returns:
-            A report that prints as text and displays as a table. Example: `run.privacy_report().to_frame()`.
-        """
-        from .privacy.privacy_report import privacy_report
-
-        return privacy_report(self)
-
-    def code(self) -> str:
-        """The shortest Python code that creates and runs this experiment, with its branches if it has any."""
-        from ..experiments.python_code import as_python
-
-        rounds = [point.round for point in self.branch_points]
-        return as_python(self.experiment_at(1), [(round, self.experiment_at(round + 1)) for round in rounds])
-
-    def spread(self):
-        """The mean and standard deviation of `history` over the seeds, by round, as a frame with two column levels."""
-        import pandas as pd
-
-        table = pd.concat([r.history for r in (self, *self.replicates)])
-        return table.groupby("round").agg(["mean", "std"])
-
-    @property
-    def majority(self) -> float:
-        """The majority-class baseline: the accuracy of always predicting the most frequent test label."""
-        return next((e.majority for e in self.events if isinstance(e, Started)), math.nan)
 
 
 def open_run(path: str | Path) -> Run:
@@ -934,20 +680,50 @@ def open_run(path: str | Path) -> Run:
         >>> fl.open_run("runs/baseline").history  # doctest: +SKIP
     """
     path = Path(path).expanduser()
-    seeds = sorted((p for p in path.glob("seed-*") if p.name[5:].isdecimal()), key=lambda p: int(p.name[5:]))
-    if not seeds and not (path / SPEC).exists() and any(
-            any(path.glob(sign)) for sign in (MANIFEST, f"*/seed-*/{SPEC}", f"*/*/seed-*/{SPEC}")):
-        raise BadInput(f"{str(path)!r} contains no run of its own, but a sweep or several runs; open it with "
-                       "fl.open_sweep or fedlab show. To resume a sweep, repeat its call")
-    run = Run(seeds[0], [Run(p) for p in seeds[1:]]) if seeds and not (path / EVENTS).exists() else Run(path)
+    seed_folders = _seed_folders(path)
+    if not seed_folders and _holds_several_runs(path):
+        raise BadInput(
+            f"{str(path)!r} contains no run of its own, but a sweep or several runs; open it with "
+            "fl.open_sweep or fedlab show. To resume a sweep, repeat its call"
+        )
+    if seed_folders and not (path / EVENTS).exists():
+        replicates = [Run(folder) for folder in seed_folders[1:]]
+        run = Run(seed_folders[0], replicates)
+    else:
+        run = Run(path)
     warn_if_epsilon_was_wrong(run)
     return run
 
 
-def run(experiment: Experiment, out: str | Path | None = None, executor: Executor | None = None,
-        device: str | None = None, seeds: int = 1, *, progress: bool | None = None, stop: Stop = never,
-        by: str | None = None, workers: int | None = None, chunk: int | None = None,
-        on_round: OnRound | None = None, **unknown: Never) -> Run:
+def _seed_folders(path: Path) -> list[Path]:
+    """The subfolders `seed-N` of the folder `path`, by ascending seed."""
+    folders = [folder for folder in path.glob("seed-*") if folder.name.removeprefix("seed-").isdecimal()]
+    return sorted(folders, key=lambda folder: int(folder.name.removeprefix("seed-")))
+
+
+def _holds_several_runs(path: Path) -> bool:
+    """Whether the folder `path` is not a run itself, but a sweep or a parent of runs with several seeds."""
+    if (path / SPEC).exists():
+        return False
+    patterns = (MANIFEST, f"*/seed-*/{SPEC}", f"*/*/seed-*/{SPEC}")
+    return any(any(path.glob(pattern)) for pattern in patterns)
+
+
+def run(
+    experiment: Experiment,
+    out: str | Path | None = None,
+    executor: Executor | None = None,
+    device: str | None = None,
+    seeds: int = 1,
+    *,
+    progress: bool | None = None,
+    stop: Stop = never,
+    by: str | None = None,
+    workers: int | None = None,
+    chunk: int | None = None,
+    on_round: OnRound | None = None,
+    **unknown: Never,
+) -> Run:
     """Train an experiment and record it in a new folder.
 
     The model, data, method and number of rounds are settings of the `Experiment`.
@@ -987,33 +763,63 @@ def run(experiment: Experiment, out: str | Path | None = None, executor: Executo
         raise BadInput(f"seeds = {seeds!r} is not allowed: expected an integer from 1 to 1000")
     check_callback(on_round)
     experiment = refreshed(cut(experiment))
-    plan, settled = ready(experiment, executor, device, workers, chunk)
-    base = folder_for(experiment, out)
-    each = [experiment.changed(seed=experiment.seed + i) for i in range(seeds)] if seeds > 1 else [experiment]
+    plan, placed_executor = ready(experiment, executor, device, workers, chunk)
+    path = folder_for(experiment, out)
     if seeds == 1:
-        folders = [RunFolder.create(base, experiment, by, numbered=out is None)]
-        base = folders[0].path
+        experiments = [experiment]
+        folders = [RunFolder.create(path, experiment, by, numbered=out is None)]
+        path = folders[0].path
     else:
-        due = {f"seed-{e.seed}": e for e in each}   # all at once, so that a resume knows what is due
-        base = new_folder(base, out is None,
-                          lambda draft: [RunFolder(draft / n).fill(e, by, share=draft) for n, e in due.items()])
-        folders = [RunFolder(base / name) for name in due]
+        experiments = [experiment.changed(seed=experiment.seed + offset) for offset in range(seeds)]
+        folders = _create_seed_folders(path, experiments, by, numbered=out is None)
+        path = folders[0].path.parent
     try:
         if seeds == 1:
-            run_to_end(folders[0], plan, begin(plan), settled, stop, progress, [], on_round)
+            run_to_end(folders[0], plan, begin(plan), placed_executor, stop, progress, [], on_round)
         else:
-            del plan   # a GPU holds one seed's data at a time
-            run_seeds(folders, each, executor, device, workers, chunk, stop, progress, on_round)
+            del plan  # a GPU holds one seed's data at a time
+            run_seeds(folders, experiments, executor, device, workers, chunk, stop, progress, on_round)
     except KeyboardInterrupt as interrupt:
-        way = f"fedlab resume {base}"
-        if settled.remote:
-            way = f"fl.open_run({str(base)!r}).resume(executor=study.executor())"
-        interrupt.add_note(f"completed rounds are saved; continue with {way}")
+        command = f"fedlab resume {path}"
+        if placed_executor.remote:
+            command = f"fl.open_run({str(path)!r}).resume(executor=study.executor())"
+        interrupt.add_note(f"completed rounds are saved; continue with {command}")
         raise
-    others = [Run(folder.path)._holding(e) for folder, e in zip(folders[1:], each[1:], strict=True)]
-    return Run(folders[0].path, others)._holding(experiment)
+    other_seeds = zip(folders[1:], experiments[1:], strict=True)
+    replicates = [Run(folder.path)._holding(settings) for folder, settings in other_seeds]
+    return Run(folders[0].path, replicates)._holding(experiment)
+
+
+def _create_seed_folders(path: Path, experiments: list[Experiment], by: str | None, numbered: bool) -> list[RunFolder]:
+    """Create the folders of all seeds at once, so that a resume knows which seeds are due.
+
+    Args:
+        path: The folder to create, with a subfolder for each seed.
+        experiments: The settings of each seed.
+        by: The author.
+        numbered: Whether to use the next free name if `path` exists, instead of raising BadInput.
+
+    Returns:
+        The subfolders, in the order of `experiments`.
+    """
+    by_name = {f"seed-{experiment.seed}": experiment for experiment in experiments}
+
+    def fill(draft: Path) -> None:
+        for name, experiment in by_name.items():
+            RunFolder(draft / name).fill(experiment, by, share=draft)
+
+    parent = new_folder(path, numbered, fill)
+    return [RunFolder(parent / name) for name in by_name]
 
 
 def resume(path: str | Path, **how: Any) -> Run:
-    """Continue the run in a folder; see `Run.resume`."""
+    """Continue the run in a folder.
+
+    Args:
+        path: As in `open_run`.
+        **how: The arguments of `Run.resume`.
+
+    Returns:
+        The continued run.
+    """
     return open_run(path).resume(**how)

@@ -25,25 +25,25 @@ from ..engine.metrics.evaluation import scored_clients
 from ..engine.plan import Plan
 from ..parts.task.recommendation import Recommendation
 from ..readers.tables.original_columns import original_columns
-from .export.trained_model import restored
 from .report.headline_metric import headline_of
 from .store.run_folder import RunFolder
+from .store.stored_run import StoredRun
+from .store.trained_model import restored
 
 if TYPE_CHECKING:
     import pandas as pd
 
-    from .run import Run
-
 METRICS = {"classification": "error rate", "regression": "mean absolute error"}
 
 
-def slices_in_steps(run: Run, on: str | None = None, attributes: pd.DataFrame | None = None,
+def slices_in_steps(run: StoredRun, on: str | None = None, attributes: pd.DataFrame | None = None,
                     **search: Any) -> Generator[float, None, Slices]:
     """`Run.slices`, which yields the fraction done of predicting and then of searching."""
     return (yield from discover((yield from sample_errors(run, on, attributes)), **search))
 
 
-def sample_errors(run: Run, on: str | None, attributes: pd.DataFrame | None) -> Generator[float, None, SampleErrors]:
+def sample_errors(run: StoredRun, on: str | None,
+                  attributes: pd.DataFrame | None) -> Generator[float, None, SampleErrors]:
     """Evaluate the last checkpoint as the run does: with each client's own model and thresholds."""
     e = run.experiment
     if on not in (None, "validation", "test"):
@@ -130,7 +130,7 @@ def _errors(world: World, model: Tensor, x: Tensor | LazyInputs, y: Tensor, rows
     return errors.double().reshape(len(targets), -1).mean(1)[:count]
 
 
-def _attributes(run: Run, plan: Plan, rows: Tensor, clients: Tensor | None,
+def _attributes(run: StoredRun, plan: Plan, rows: Tensor, clients: Tensor | None,
                 given: pd.DataFrame | None) -> tuple[pd.DataFrame, tuple[str, ...]]:
     """The table of the samples, and its optional columns. Test samples have no `clients`."""
     import pandas as pd

@@ -31,6 +31,7 @@ from ..runs.report.selection import Selection
 from ..runs.run import Run
 from ..runs.store.lineage import with_branches
 from ..runs.store.run_folder import SPEC
+from ..runs.store.stored_run import StoredRun
 
 if TYPE_CHECKING:
     from .comparison_figure import ComparisonFigure
@@ -75,7 +76,7 @@ def compare(runs: Mapping[str, Run] | Iterable[Run], metric: str | None = None, 
                             [*comparison.runs] if isinstance(runs, Mapping) else [])
 
 
-def save_page(path: str | Path, runs: Sequence[Run], titles: Sequence[str] = (), title: str = "",
+def save_page(path: str | Path, runs: Sequence[StoredRun], titles: Sequence[str] = (), title: str = "",
               chips: Selection | None = None) -> Path:
     """Save runs as an interactive page; see `ComparisonFigure.save_page`."""
     from ..widgets.share.page import save_runs

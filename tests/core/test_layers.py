@@ -127,6 +127,13 @@ def test_no_circle_of_imports_has_more_than_20_files():
     assert len(largest) <= 20, sorted(path.relative_to(ROOT).as_posix() for path in largest)
 
 
+@pytest.mark.parametrize("folder", ["store", "report", "comparison", "export", "figures", "privacy"])
+def test_what_is_below_the_facade_does_not_import_it(folder):
+    paths = (ROOT / "runs" / folder).rglob("*.py")
+    importers = [path.name for path in paths if any(names[:2] == ("runs", "run") for names in imported(path))]
+    assert importers == [], "take a StoredRun instead of a Run"
+
+
 def is_research(names):
     """Whether an import leads to contrib, also by an old path or by a part's name in its slot's folder."""
     moved = [todays(".".join(names[:end])) or "" for end in range(2, len(names) + 1)]

@@ -9,7 +9,6 @@ from torch.utils.data import TensorDataset
 
 import fedlab_widgets as fl
 from fedlab_widgets.compat.revisions import Change
-from fedlab_widgets.runs.export.final_model import client_id
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 
@@ -85,7 +84,7 @@ def test_many_clients_with_many_classes_keep_their_names_and_accuracies(as_datas
     assert table.accuracy.mean() == pytest.approx(run.reported["mean_client"])
     assert (table.accuracy - table.shared_accuracy).mean() == pytest.approx(run.reported["gain_mean"])
     unevaluated = max(set(range(1200)) - set(table.index))
-    assert client_id(run, f"ward {unevaluated:04}") == unevaluated
+    assert run._client_id(f"ward {unevaluated:04}") == unevaluated
 
 
 def test_clients_without_test_or_training_data(tmp_path):

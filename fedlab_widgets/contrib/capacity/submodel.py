@@ -4,28 +4,26 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from numbers import Real
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from torch import nn
 
 from ...core.errors import BadInput
 from ...core.world import World
 from ...engine.build_world import cpu_world
+from ...runs.store.stored_run import StoredRun
 from .base import PartialTraining
 from .supernet import Supernet, Width
 
-if TYPE_CHECKING:
-    from ...runs.run import Run
 
-
-def submodel(run: Run, width: float | Sequence[float], best: bool, objects: dict[str, Any]) -> nn.Module:
+def submodel(run: StoredRun, width: float | Sequence[float], best: bool, objects: dict[str, Any]) -> nn.Module:
     """See `Run.submodel`."""
     local, model = partial_training(run), run.model(best=best, **objects)
     world = cpu_world(run.experiment)
     return local.submodel(world, world.layout.flatten(model, world.dtype, world.device), checked_width(world, width))
 
 
-def partial_training(run: Run) -> PartialTraining:
+def partial_training(run: StoredRun) -> PartialTraining:
     """The run's local training. Raises BadInput unless it trains sub-models."""
     local = run.experiment.local
     if not isinstance(local, PartialTraining):

@@ -3,20 +3,18 @@
 from __future__ import annotations
 
 from numbers import Integral
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ...core.errors import BadInput
 from ...core.threads import one_thread
 from ...core.user_code.cpu_only import cpu_only
-from ...runs.export.trained_model import restored
 from ...runs.store.run_folder import RunFolder
+from ...runs.store.stored_run import StoredRun
+from ...runs.store.trained_model import restored
 from .flow_net import Drawn, FlowNet
 
-if TYPE_CHECKING:
-    from ...runs.run import Run
 
-
-def samples(run: Run, seed: int, how: dict[str, Any]) -> Drawn:
+def samples(run: StoredRun, seed: int, how: dict[str, Any]) -> Drawn:
     """See `Run.samples`."""
     net = run.experiment.net
     if not isinstance(net, FlowNet):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import torch
 
@@ -12,17 +12,15 @@ from ...core.files import write_new
 from ...core.user_code.cpu_only import cpu_only
 from ...parts.task.benchmarks.austen import CHARACTERS
 from ...runs.export.save_model import save_graph
-from ...runs.export.trained_model import restored
 from ...runs.store.run_folder import RunFolder
+from ...runs.store.stored_run import StoredRun
+from ...runs.store.trained_model import restored
 from . import label_scores
 from .frozen_models import OnDisk, Shipped
 from .text_prompt import Prompted, TextPrompt, prompted
 
-if TYPE_CHECKING:
-    from ...runs.run import Run
 
-
-def prompt(run: Run) -> str:
+def prompt(run: StoredRun) -> str:
     """See `Run.prompt`."""
     if not isinstance(run.experiment.net, TextPrompt):
         raise BadInput(f"net = {run.experiment.net.name} of this run is not a prompt; run the recipe 'dp-opt'")

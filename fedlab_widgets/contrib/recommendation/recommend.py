@@ -17,20 +17,19 @@ from ...core.user_code.cpu_only import cpu_only
 from ...engine.plan import Plan
 from ...parts.task.ranking_metrics import top_items
 from ...parts.task.recommendation import Recommendation, Split
-from ...runs.export.trained_model import restored
 from ...runs.store.run_folder import BEST, SNAPSHOT, RunFolder
+from ...runs.store.stored_run import StoredRun
 from ...runs.store.supplied_objects import supplied
+from ...runs.store.trained_model import restored
 
 if TYPE_CHECKING:
     import pandas as pd
-
-    from ...runs.run import Run
 
 EXCLUDED: dict[str, tuple[Split, ...]] = {"all": ("train", "validation", "test"), "known": ("train", "validation"),
                                           "none": ()}
 
 
-def recommend(run: Run, users: Any, k: int | None, history: Any, exclude: str, best: bool,
+def recommend(run: StoredRun, users: Any, k: int | None, history: Any, exclude: str, best: bool,
               objects: dict[str, Any]) -> pd.DataFrame:
     """See `Run.recommend`."""
     import pandas as pd
@@ -97,7 +96,7 @@ def _for_history(plan: Plan, state: State, items: Tensor) -> Tensor:
     return scores
 
 
-def _trained(run: Run, best: bool, objects: dict[str, Any]) -> tuple[Plan, State]:
+def _trained(run: StoredRun, best: bool, objects: dict[str, Any]) -> tuple[Plan, State]:
     folder = RunFolder.open(run.path)
     e = supplied(folder, run.experiment, objects, strict=True, used=("net",))
     if best and not e.evaluate.keeps_best:

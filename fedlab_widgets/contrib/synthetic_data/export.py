@@ -6,13 +6,13 @@ import pandas as pd
 
 from ...core.errors import BadInput
 from ...engine.build_world import rows_of
-from ...runs.run import Run
 from ...runs.store.run_folder import RunFolder
+from ...runs.store.stored_run import StoredRun
 from .as_frame import as_frame
 from .synthetic_table import SyntheticTable, Table
 
 
-def synthetic(run: Run) -> pd.DataFrame:
+def synthetic(run: StoredRun) -> pd.DataFrame:
     """See `Run.synthetic`."""
     if not isinstance(run.experiment.net, SyntheticTable):
         raise BadInput(f"this run has net = {run.experiment.net.name}, which is not a synthetic table; run the "

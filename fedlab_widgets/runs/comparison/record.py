@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from functools import cached_property
 from statistics import fmean
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 
@@ -27,9 +27,7 @@ from ..report.predictions import favourable_of, group_counts
 from ..report.primary_metric import PrimaryMetric, client_history
 from ..report.run_metrics import BALANCED, GAPS, TEST_BALANCED, column_of, cumulative_costs
 from ..store.run_folder import SPEC
-
-if TYPE_CHECKING:
-    from ..run import Run
+from ..store.stored_run import StoredRun
 
 DOMINANT_CLASS = 0.9  # its share of the test set
 
@@ -55,7 +53,7 @@ class Record:
         self.failed = isinstance(end, Failed)
 
     @classmethod
-    def of(cls, run: Run) -> Record:
+    def of(cls, run: StoredRun) -> Record:
         """The record of a stored run. Raises BadInput if it never started."""
         if not any(isinstance(event, Started) for event in run.events):
             raise BadInput(f"{run.path} has no results, because it never started; resume it, or train it again")

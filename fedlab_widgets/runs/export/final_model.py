@@ -6,7 +6,6 @@ import warnings
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
-from numbers import Integral
 from typing import TYPE_CHECKING, Any
 
 import torch
@@ -15,22 +14,19 @@ from torch import Tensor, nn
 from ...compat.revisions import Change, revision_of
 from ...core.errors import BadInput
 from ...core.events import Started
-from ...core.identifiers import match
 from ...core.user_code.user_objects import implements, runs_user_code
 from ...engine.build_world import cpu_world, rows_of
 from ...experiments.experiment import Experiment
 from ...parts.net.special_modules import Proxy
-from ...parts.partition.natural import client_names
-from ...parts.task.arrays import has_rows
 from ...parts.task.base import Task
 from ...parts.task.recommendation import Recommendation
 from ...parts.task.supervised import Supervised
 from ..store.run_folder import SNAPSHOT, RunFolder
+from ..store.stored_run import StoredRun
 from .backbone import WholeModel
 
 if TYPE_CHECKING:
     from ...parts.net.pretrained import Pretrained
-    from ..run import Run
 
 EMULATOR = "clients' emulator"
 
@@ -55,12 +51,12 @@ class FinalModel:
     backbone: Pretrained | None = None   # if `net` is only its head, and `row_shape` that of its features
 
 
-def final_model(run: Run, client: int | str | None, best: bool, thresholds: bool, plugged_in: bool) -> FinalModel:
+def final_model(run: StoredRun, client: int | str | None, best: bool, thresholds: bool, plugged_in: bool) -> FinalModel:
     """Load a run's model for prediction; the arguments are those of `Run.predict`."""
     if isinstance(run.experiment.task, Recommendation):
         raise BadInput("this run ranks items for users, so it has no per-sample predictor; use run.recommend() for "
                        "rankings, or run.model() for the weights")
-    client = client_id(run, client)
+    client = run._client_id(client)
     net, e = run.model(client, best=best), run.experiment
     start = next((event for event in run.events if isinstance(event, Started)), None)
     if start is None:
@@ -100,26 +96,10 @@ def final_model(run: Run, client: int | str | None, best: bool, thresholds: bool
                       offsets, description, round, runs_user_code(e.net), unshared, backbone)
 
 
-def warn_if_behind(run: Run, checkpoint: str, round: int) -> None:
+def warn_if_behind(run: StoredRun, checkpoint: str, round: int) -> None:
     if checkpoint == SNAPSHOT and round < len(run.rows):
         warnings.warn(f"the last checkpoint is of round {round}, but {len(run.rows)} rounds are recorded; resume the "
                       "run to get its latest model", stacklevel=4)
-
-
-def client_id(run: Run, client: Any) -> int | None:
-    """The ID of a client that is given by ID or by name."""
-    if client is None or isinstance(client, Integral):
-        return client if client is None else int(client)
-    clients = next((event.clients for event in run.events if isinstance(event, Started)), [])
-    ids = {each["name"]: each["client"] for each in clients if "name" in each}
-    e = run.experiment
-    if ids and isinstance(client, str) and client not in ids and has_rows(e.task):   # it may not be evaluated
-        ids |= {name: i for i, name in enumerate(client_names(e.partition, rows_of(e.task)))}
-    if not isinstance(client, str) or (name := match(client, ids)) is None:
-        example = f" or name, such as {next(iter(ids))!r}" if ids else ""
-        raise BadInput(f"client = {client!r:.60} is not a valid client; give one client's ID{example} (see "
-                       "run.clients)")
-    return ids[name]
 
 
 def row_shape(e: Experiment) -> list[int]:

@@ -23,13 +23,12 @@ from ...engine.plan import Plan
 from ...parts.task.recommendation import Recommendation
 from ..report.headline_metric import headlines_of
 from ..store.run_folder import RunFolder
+from ..store.stored_run import StoredRun
+from ..store.trained_model import restored
 from .final_model import warn_if_behind
-from .trained_model import restored
 
 if TYPE_CHECKING:
     import pandas as pd
-
-    from ..run import Run
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -83,7 +82,7 @@ class HeldOut:
         return pd.DataFrame({name: list(values) for name, values in columns.items() if values is not None})
 
 
-def held_out(run: Run, on: str | None, client: int | None, checkpoint: str, thresholds: bool) -> HeldOut:
+def held_out(run: StoredRun, on: str | None, client: int | None, checkpoint: str, thresholds: bool) -> HeldOut:
     """See `Run.predict`. Call it inside `cpu_only`."""
     e = run.experiment
     if on not in (None, "validation", "test"):

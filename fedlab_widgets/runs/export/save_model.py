@@ -27,8 +27,8 @@ from ...readers.tables import portable_reader
 from ..report.primary_metric import PrimaryMetric
 from ..report.run_metrics import guarantee
 from ..report.shortfalls import partial_mitigations
-from ..run import Run
 from ..store.folder_lock import whole_folder
+from ..store.stored_run import StoredRun
 from . import new_rows
 from .backbone import WholeModel, transformed_shape, write_backbone, write_image_reader
 from .final_model import EMULATOR, FinalModel
@@ -38,7 +38,7 @@ from .save_language_model import write_pretrained, write_tokenizer
 FIXED_BATCH = 16   # samples per batch, for a model that cannot be traced for any batch size
 
 
-def save_model(model: FinalModel, folder: Path, run: Run) -> Path:
+def save_model(model: FinalModel, folder: Path, run: StoredRun) -> Path:
     """See `Run.save_model`."""
     about: dict[str, Any] = {}
     if positives := PrimaryMetric.of(run.events).positives:

@@ -7,6 +7,7 @@ and with `both_ways` also ways to learn that share their bytes out differently, 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING
 
 import pandas as pd
 
@@ -16,8 +17,11 @@ from ...drawing.figure import Figure
 from ...drawing.plotly_figure import plotly_figure
 from ...drawing.short_names import shortened
 from ..report.primary_metric import PrimaryMetric
-from ..run import Run
+from ..store.stored_run import StoredRun
 from .over_rounds import started
+
+if TYPE_CHECKING:
+    from ..run import Run
 
 TINTS = ("ink", "blue", "vermillion", "green", "purple", "orange", "sky", "yellow")
 
@@ -71,7 +75,7 @@ def accuracy_per_megabyte(runs: Mapping[str, Run] | Iterable[Run], both_ways: bo
     return Figure("accuracy_per_megabyte", plotly_figure(chart), table)
 
 
-def _bought(name: str, run: Run, column: str) -> pd.DataFrame:
+def _bought(name: str, run: StoredRun, column: str) -> pd.DataFrame:
     """A row a reading: the round, MB so far ("MB up", or "MB" both ways), and accuracy over the seeds."""
     some = []
     for one in (run, *run.replicates):

@@ -3,24 +3,23 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 
 from ...core.errors import BadInput
+from ...core.user_code.cpu_only import cpu_only
 from ...drawing.chart import BEHIND_TEXT, Axis, Cells, Chart, Label, Line, Mark, Points, Shades, style
 from ...drawing.short_names import shortened
+from ..export.held_out import HeldOut, held_out
+from ..store.stored_run import StoredRun
 from .over_rounds import started
-
-if TYPE_CHECKING:
-    from ..export.held_out import HeldOut
-    from ..run import Run
 
 MOST_NAMED = 12   # classes with counts in their cells, and with curves in the legend
 MOST_TICKS = 20
 
 
-def confusion(run: Run, _: str) -> tuple[Chart, dict[str, Any]]:
+def confusion(run: StoredRun, _: str) -> tuple[Chart, dict[str, Any]]:
     """Counts by true and predicted class. Shades are shares of the true class, so that rare classes show."""
     held = _predictions(run, "confusion")
     labels = list(held.labels)
@@ -42,7 +41,7 @@ def confusion(run: Run, _: str) -> tuple[Chart, dict[str, Any]]:
     return chart, {"true": np.repeat(labels, size), "predicted": labels * size, "count": counts.flatten()}
 
 
-def roc(run: Run, _: str) -> tuple[Chart, dict[str, Any]]:
+def roc(run: StoredRun, _: str) -> tuple[Chart, dict[str, Any]]:
     """The curve of the positive class with the point of the model's decisions, or of each class against the rest."""
     from sklearn.metrics import auc, roc_curve  # slow to import
 
@@ -71,14 +70,17 @@ def roc(run: Run, _: str) -> tuple[Chart, dict[str, Any]]:
     return Chart(*axes, marks, equal=True, note=note), dict(zip(columns, zip(*table, strict=True), strict=True))
 
 
-def _predictions(run: Run, name: str) -> HeldOut:
+def _predictions(run: StoredRun, name: str) -> HeldOut:
     if (kind := started(run).kind) != "classification":
         raise BadInput(f"figure = {name!r} needs one class per sample, but the task's kind is {kind}; plot the arrays "
                        "of run.predict() instead")
-    return run.predict()
+    run._supply({})
+    checkpoint = run._checkpoint(best=run.selected_round is not None)
+    with cpu_only(run.events):
+        return held_out(run, on=None, client=None, checkpoint=checkpoint, thresholds=True)
 
 
-def _source(run: Run, held: HeldOut) -> str:
+def _source(run: StoredRun, held: HeldOut) -> str:
     when = f"{'selected ' if run.selected_round else ''}round {held.round}"
     if held.clients is None:
         return f"{len(held.targets):,} test samples, {when}."

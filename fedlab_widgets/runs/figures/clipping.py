@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pandas as pd
 import torch
@@ -21,17 +21,15 @@ from ...drawing.theme import COLOURS
 from ...engine.plan import Plan
 from ...parts.local.class_weights import KeepClassWeights
 from ...parts.local.private_weights import private_class_weights
-from ..export.trained_model import restored
 from ..store.run_folder import RunFolder
-
-if TYPE_CHECKING:
-    from ..run import Run
+from ..store.stored_run import StoredRun
+from ..store.trained_model import restored
 
 SAMPLES = 2000  # gradients that are computed at most, divided equally among the pairs of class and group
 MOST_ROWS = 40
 
 
-def clipping(run: Run, _: str) -> tuple[Chart, dict[str, Any]]:
+def clipping(run: StoredRun, _: str) -> tuple[Chart, dict[str, Any]]:
     """The fraction of training samples whose gradient exceeds the clip at the last model, by class and group."""
     e = run.experiment
     clip = dict(e.local.optimiser_in_force).get("clip")

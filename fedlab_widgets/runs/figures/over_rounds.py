@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import wraps
 from itertools import accumulate
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from ...core.data.metrics import NOISE_MARGIN
 from ...core.errors import BadInput
@@ -20,9 +20,7 @@ from ..report.headline_metric import formatted, headline_of
 from ..report.primary_metric import PrimaryMetric, client_history
 from ..report.run_metrics import guarantee
 from ..store.lineage import marker, parent_events
-
-if TYPE_CHECKING:
-    from ..run import Run
+from ..store.stored_run import StoredRun
 
 AXES = {"rounds": ("round", "Round"), "MB": ("MB", "Communication (MB)"), "seconds": ("seconds", "Time (s)"),
         "time": ("virtual time", "Virtual time")}   # x -> its column and title
@@ -34,7 +32,7 @@ class Plot(NamedTuple):
     columns: dict[str, list[float]]
 
 
-def positions(run: Run, x: str) -> list[float]:
+def positions(run: StoredRun, x: str) -> list[float]:
     """The position of each round on one of `AXES`. Raises BadInput for another axis."""
     if x not in AXES:
         raise BadInput(f"x = {x!r} is not a valid axis; choose rounds, MB, seconds or time")
@@ -48,7 +46,7 @@ def positions(run: Run, x: str) -> list[float]:
 class _Rounds:
     """The rounds of a run in which a column has a value, along one of `AXES`."""
 
-    def __init__(self, run: Run, x: str, column: str = "round"):
+    def __init__(self, run: StoredRun, x: str, column: str = "round"):
         every = positions(run, x)
         if x == "MB" and not every[-1]:
             raise BadInput(f"{run.path} sent nothing; plot convergence over rounds, seconds or time instead of MB")
@@ -67,7 +65,7 @@ class _Rounds:
 def _over_parent(describe: Callable[..., Plot]) -> Callable[..., Plot]:
     """Give the chart of a branch a marker at each change and, in grey, the parent's counterpart of its last line."""
     @wraps(describe)
-    def plot(run: Run, x: str = "rounds", **options: Any) -> Plot:
+    def plot(run: StoredRun, x: str = "rounds", **options: Any) -> Plot:
         chart, columns = describe(run, x, **options)
         if not run.branch_points:
             return Plot(chart, columns)
@@ -91,7 +89,7 @@ def _over_parent(describe: Callable[..., Plot]) -> Callable[..., Plot]:
 
 
 @_over_parent
-def convergence(run: Run, x: str = "rounds", clients: bool = True) -> Plot:
+def convergence(run: StoredRun, x: str = "rounds", clients: bool = True) -> Plot:
     """The run's headline metric. The task's primary metric comes with its baseline and, if `clients`, each client."""
     metric, headline = PrimaryMetric.of(run.events), headline_of(run.experiment, run.events)
     rounds = _Rounds(run, x, headline.column)
@@ -126,7 +124,7 @@ def convergence(run: Run, x: str = "rounds", clients: bool = True) -> Plot:
     return Plot(Chart(rounds.axis, up, marks, note=note), columns)
 
 
-def _clients(run: Run, rounds: _Rounds, metric: PrimaryMetric, columns: dict[str, list[float]]) -> list[Mark]:
+def _clients(run: StoredRun, rounds: _Rounds, metric: PrimaryMetric, columns: dict[str, list[float]]) -> list[Mark]:
     """Each round's worst value over each client or, of many clients, the range. Adds them to `columns`."""
     known, names = client_history(run.events), client_names(run)
     each = {i: [known.get(row["round"], {}).get(i, math.nan) for row in rounds.rows]
@@ -150,7 +148,7 @@ def _clients(run: Run, rounds: _Rounds, metric: PrimaryMetric, columns: dict[str
 
 
 @_over_parent
-def disparity(run: Run, x: str = "rounds") -> Plot:
+def disparity(run: StoredRun, x: str = "rounds") -> Plot:
     """The decomposition as a stack, with ticks where chance alone would end each part, and brackets for the sums."""
     if started(run).kind != "classification":
         raise BadInput(f"The disparity decomposition needs a classification task; see run.groups for {run.metric} by "
@@ -187,7 +185,7 @@ def disparity(run: Run, x: str = "rounds") -> Plot:
 
 
 @_over_parent
-def communication(run: Run, x: str = "rounds") -> Plot:
+def communication(run: StoredRun, x: str = "rounds") -> Plot:
     """Cumulative upload and download."""
     rounds = _Rounds(run, x)
     down, up = ([sent / 1e6 for sent in accumulate(rounds[column])] for column in ("bytes_down", "bytes_up"))
@@ -198,7 +196,7 @@ def communication(run: Run, x: str = "rounds") -> Plot:
 
 
 @_over_parent
-def communication_by_kind(run: Run, x: str = "rounds") -> Plot:
+def communication_by_kind(run: StoredRun, x: str = "rounds") -> Plot:
     """Cumulative communication, stacked by the direction and kind of message."""
     rounds = _Rounds(run, x)
     sent = {event.round: event.bytes_by_kind or {} for event in run.events if isinstance(event, RoundEnded)}
@@ -218,7 +216,7 @@ def communication_by_kind(run: Run, x: str = "rounds") -> Plot:
 
 
 @_over_parent
-def epsilon(run: Run, x: str = "rounds") -> Plot:
+def epsilon(run: StoredRun, x: str = "rounds") -> Plot:
     """The privacy spent so far."""
     spent = guarantee(run)
     if spent is None:
@@ -234,11 +232,11 @@ def epsilon(run: Run, x: str = "rounds") -> Plot:
                 rounds.columns | {f"epsilon so far{spent.qualification}": y})
 
 
-def started(run: Run) -> Started:
+def started(run: StoredRun) -> Started:
     return next(event for event in run.events if isinstance(event, Started))
 
 
-def client_names(run: Run) -> dict[int, str]:
+def client_names(run: StoredRun) -> dict[int, str]:
     return {c["client"]: str(c.get("name") or f"client {c['client']}") for c in started(run).clients}
 
 

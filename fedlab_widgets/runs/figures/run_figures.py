@@ -19,6 +19,7 @@ from ...drawing.plotly_figure import plotly_figure
 from ...drawing.short_names import shortened
 from ...drawing.theme import COLOURS, PATTERNS
 from ...drawing.view_figure import view_data, view_figure
+from ..report.predictions import of_run
 from . import classification, over_rounds
 from .model_path import ModelPath
 from .over_rounds import AXES
@@ -88,7 +89,7 @@ def partition(run, _):
 
 def clients(run, _):
     """Each client's gap with its simultaneous 95 % interval, filled where that excludes 0, and its unadjusted one."""
-    told = reading.read(run.predictions(), draws=0)
+    told = reading.read(of_run(run), draws=0)
     shown = [Client("all", told.rates, told.gap), *told.clients[:MOST_ROWS]]
     gaps = [c.gap for c in shown]
     table = pd.DataFrame({"client": [c.client for c in shown]})
@@ -123,7 +124,8 @@ def hull(run, x):
     """What predictions tell of the group beyond what the client tells: two ROC curves and their hull."""
     from ...disparity.roc_hull_figure import hull_data, hull_figure  # which imports this
 
-    return hull_figure(run.predictions()), hull_data(run.predictions())
+    predictions = of_run(run)
+    return hull_figure(predictions), hull_data(predictions)
 
 
 def gains(run, x):

@@ -3,26 +3,24 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ...engine.privacy.privacy_record import PrivacyRecord
-
-if TYPE_CHECKING:
-    from ..run import Run
+from ..store.stored_run import StoredRun
 
 
-def client_count(run: Run) -> int:
+def client_count(run: StoredRun) -> int:
     """The number of clients, from the record or the spec if possible: the user's data may not be in this process."""
     return PrivacyRecord(run.experiment, run.events).clients
 
 
-def account(run: Run) -> Any:
+def account(run: StoredRun) -> Any:
     """What the accountant was told, with the noise that was used; None without privacy or without noise."""
     record = PrivacyRecord(run.experiment, run.events)
     return None if record.start is None else record.ledger
 
 
-def joint_epsilon(run: Run) -> float | None:
+def joint_epsilon(run: StoredRun) -> float | None:
     """Epsilon of all that a run and its replicates have released together; None for one run, and without privacy.
 
     Each seed is a release of its own about the same clients, so that several cost more than one.

@@ -14,6 +14,7 @@ from ...core.notes import PrivacyNote
 from ...core.spec.guarantee import SIDE_CHANNEL, UNCHECKED, WRONG, Caveat, Guarantee
 from ...engine.privacy.privacy_record import PrivacyRecord
 from ...experiments.experiment import Experiment
+from ..store.stored_run import StoredRun
 
 if TYPE_CHECKING:
     from ..run import Run
@@ -39,9 +40,16 @@ def privacy_guarantees(source: Experiment | Run, events: Sequence[Event] | None 
         >>> print(*privacy_guarantees(fl.recipe("dp-ftrl")))
         ε = 8, δ = 1e-05 per client (central DP)
     """
-    e, events = (source, events or ()) if isinstance(source, Experiment) else (source.experiment, source.events)
-    for other in getattr(source, "replicates", ()):   # their results are reported together
-        events = [*events, *(event for event in other.events if isinstance(event, Warned))]
+    return _guarantees(source, events or ()) if isinstance(source, Experiment) else guarantees_of(source)
+
+
+def guarantees_of(run: StoredRun) -> tuple[Guarantee, ...]:
+    """The `privacy_guarantees` of a run, with the caveats of its replicates, whose results are reported with it."""
+    warned = [event for other in run.replicates for event in other.events if isinstance(event, Warned)]
+    return _guarantees(run.experiment, [*run.events, *warned])
+
+
+def _guarantees(e: Experiment, events: Sequence[Event]) -> tuple[Guarantee, ...]:
     wrong = correction(e, events)
     earlier = [Caveat(WRONG, wrong)] if wrong else []
     earlier += [Caveat(UNCHECKED, text) for text in caveats(e, events)]
@@ -53,10 +61,10 @@ def privacy_guarantees(source: Experiment | Run, events: Sequence[Event] | None 
     return tuple(found)
 
 
-def guarantee_notes(run: Run) -> list[str]:
+def guarantee_notes(run: StoredRun) -> list[str]:
     """What each epsilon of a run means. Runs that differ only in its value have the same notes."""
     with suppress(BadInput):   # a custom part that is not defined in this process
         if run.rows and run.experiment.is_private:
             return [PrivacyNote(f"privacy per {each.unit} ({each.mechanism}). {each.conditions.rstrip('.')}")
-                    for each in privacy_guarantees(run)]
+                    for each in guarantees_of(run)]
     return []

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING
 
 import numpy as np
 import pandas as pd
@@ -16,15 +15,13 @@ from ...disparity.criteria import RATES, subset
 from ...disparity.group_gaps import group_rates
 from ...parts.task.base import Task
 from ..store.run_folder import SPEC
+from ..store.stored_run import StoredRun
 from .predictions import favourable_of, group_counts, last_of_groups
-
-if TYPE_CHECKING:
-    from ..run import Run
 
 COLUMNS = {"selection rate": "selection_rate", "true positive rate": "tpr", "false positive rate": "fpr"}
 
 
-def group_table(run: Run) -> pd.DataFrame:
+def group_table(run: StoredRun) -> pd.DataFrame:
     """The primary metric of each group, followed by whatever the recorded counts give."""
     last = last_of_groups(run._table_events) or Evaluated(0, {})
     primary = last.by_group or {}
@@ -64,7 +61,7 @@ def _rates(counts: np.ndarray, groups: list[str], positive: int | None) -> pd.Da
     return table
 
 
-def _favourable_label(run: Run, start: Started) -> int | None:
+def _favourable_label(run: StoredRun, start: Started) -> int | None:
     """The positive label of the rates, which the gaps in the history use too."""
     # Only the task is read, because this process may lack the user's other parts.
     fields = json.loads((run.path / SPEC).read_bytes())["task"]

@@ -12,9 +12,11 @@ from ...core.events import Event, Started, Stopped
 from ...disparity import reading
 from ...drawing.view_html import page
 from ..store.lineage import described
+from ..store.stored_run import StoredRun
 from .accuracy_picture import accuracy_picture
 from .headline_metric import headline_of
-from .predictions import group_sizes, last_of_groups
+from .notes import notes_of
+from .predictions import group_sizes, last_of_groups, of_run
 from .primary_metric import PrimaryMetric, group_values
 from .run_metrics import guarantee
 from .shortfalls import absences, partial_mitigations
@@ -26,10 +28,9 @@ if TYPE_CHECKING:
     import pandas as pd
 
     from ...experiments.experiment import Experiment
-    from ..run import Run
 
 
-def evaluated(run: Run) -> pd.DataFrame:
+def evaluated(run: StoredRun) -> pd.DataFrame:
     """The rows of the history that include the primary metric, even if it is undefined or only known by client."""
     return run.history.loc[[run.metric in row for row in run.rows]]
 
@@ -40,7 +41,7 @@ def early_stop(events: Sequence[Event]) -> str:
     return (last.detail or "").rstrip(".") if isinstance(last, Stopped) else ""
 
 
-def by_group(run: Run, with_samples: bool = True) -> str:
+def by_group(run: StoredRun, with_samples: bool = True) -> str:
     """The primary metric of each group as a sentence, or an empty string."""
     if run.experiment.task.has_noisy_counts:   # a group's value has no margin, and may be all noise
         return ""
@@ -53,7 +54,7 @@ def by_group(run: Run, with_samples: bool = True) -> str:
     return f"{metric.title} by group: {each}. {samples}".rstrip() if len(values) > 1 else ""
 
 
-def result(run: Run, last: pd.Series) -> str:
+def result(run: StoredRun, last: pd.Series) -> str:
     """The headline metric after the last evaluation, beside its baseline. last: that row of `Run.history`."""
     summary = convergence_summary(run.experiment, run.events)
     note = f" ({summary.note})" if summary.note else ""
@@ -65,13 +66,13 @@ def made_by(experiment: Experiment, start: Started) -> tuple[str, ...]:
     return (*experiment.net.makes, *(["writing"] if start.kind == "language" else []))
 
 
-def made(run: Run) -> list[str]:
+def made(run: StoredRun) -> list[str]:
     """The text that a model has produced, where that is its result."""
     views = (run.views[name][-1][1] for name in run.experiment.net.makes if name in run.views)
     return [f"{view.title}: {view.values[-1][1]!r}" for view in views if view.kind == "text"]
 
 
-def seeds(run: Run) -> str:
+def seeds(run: StoredRun) -> str:
     """The reported primary metric over the seeds for which it is defined; "" for fewer than two."""
     final = [value for r in (run, *run.replicates) if (value := r.reported.get(run.metric)) is not None]
     if len(final) < 2:
@@ -90,7 +91,7 @@ def automatic_values(e: Experiment) -> str:
     return f"Automatic values: {values}." if values else ""
 
 
-def html(run: Run) -> str:
+def html(run: StoredRun) -> str:
     """The sentences, and the primary metric by round."""
     history, reported = run.history, run._as_reported()
     read = evaluated(reported)
@@ -110,22 +111,22 @@ def html(run: Run) -> str:
     drawn = page({name: run.views.get(name, []) for name in run.experiment.net.makes}) or drawn
     if "writing" in run.views:
         drawn += page({"writing": run.views["writing"]})
-    drawn += "".join(f"<p><small>Note: {escape(note)}.</small></p>" for note in run.notes)
+    drawn += "".join(f"<p><small>Note: {escape(note)}.</small></p>" for note in notes_of(run))
     place = f"{escape(automatic_values(run.experiment))} Run folder: <code>{escape(str(run.path))}</code>"
     return f'<div style="max-width:46rem"><p>{escape(" ".join(filter(None, said)))}</p>{drawn}<p>{place}</p></div>'
 
 
-def _disparity(run: Run) -> str:
+def _disparity(run: StoredRun) -> str:
     start = next(event for event in run.events if isinstance(event, Started))
     if caveat := count_caveat(run.experiment, start):   # which a fairness report's intervals leave out
         gap = disparity_summary(run.experiment, run.events)
         return f"{gap.label}: {gap.value} ({gap.note}), from counts with {caveat}." if gap.note else ""
     with suppress(BadInput):   # no groups, or nobody is favoured
-        return reading.headline(reading.read(run.predictions(), draws=0))
+        return reading.headline(reading.read(of_run(run), draws=0))
     return ""
 
 
-def _ended(run: Run) -> str:
+def _ended(run: StoredRun) -> str:
     if run.status == "failed":
         return f"failed ({run.reason})"
     if run.status == "finished" and (why := early_stop(run.events)):

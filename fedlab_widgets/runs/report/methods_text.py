@@ -30,7 +30,7 @@ from ...parts.privatise.correlated_noise import CorrelatedNoise
 from ...parts.schedule.samplers import Full
 from ..privacy.participation import verify_participation
 from ..privacy.privacy_account import account, joint_epsilon
-from ..privacy.privacy_guarantees import privacy_guarantees
+from ..privacy.privacy_guarantees import guarantees_of
 from ..store.lineage import changes_between
 from ..store.placement import moved
 from .headline import by_group, early_stop
@@ -164,7 +164,7 @@ def _guarded(run, start):
         yield f"Of the {seen:,} {where}, {who}."
     for probe in e.probe:
         yield f"{_capital(probe.phrase())}."
-    guarantees = privacy_guarantees(run)
+    guarantees = guarantees_of(run)
     promise = e.local.own_account or e.local.optimiser_in_force.own_account
     if promise and not any(NOTHING_SENT in guarantee.caveats for guarantee in guarantees):
         yield f"{_capital(promise)}."

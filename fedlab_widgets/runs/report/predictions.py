@@ -20,14 +20,14 @@ from ...experiments.supplied import is_supplied
 from ...parts.evaluate.decomposition import Decomposition
 from ...parts.task.base import Task
 from ...parts.task.benchmarks.shipped import Adult
+from ..store.stored_run import StoredRun
 from .wider_intervals import count_caveat, counts_persons
 
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
-    from ..run import Run
 
 
-def of_run(run: Run) -> Predictions:
+def of_run(run: StoredRun) -> Predictions:
     """What `Run.predictions` returns."""
     return of_events(run.experiment, run._table_events, str(run.path))
 
@@ -63,7 +63,7 @@ def favourable_of(task: Task, groups: Sequence[str]) -> int | None:
     return rows_of(task).favourable if favourable is None and len(groups) > 1 and not is_supplied(task) else favourable
 
 
-def recorded(run: Run) -> Iterator[tuple[Evaluated, np.ndarray]]:
+def recorded(run: StoredRun) -> Iterator[tuple[Evaluated, np.ndarray]]:
     """Each reading whose counts are in the record, and these [client, group, label, prediction]."""
     for event in run.events:
         if isinstance(event, Evaluated) and event.counts is not None:
@@ -93,7 +93,7 @@ def _table(event: Evaluated) -> np.ndarray:
     return np.array(event.counts).reshape(event.shape or -1)
 
 
-def private_of(run: Run) -> Private | None:
+def private_of(run: StoredRun) -> Private | None:
     """How a run released the tables of its last reading; None where it read its counts without noise."""
     return _private(run.experiment, _last(run.events))
 

@@ -11,7 +11,7 @@ import json
 import math
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -25,12 +25,10 @@ from ..comparison.rule import RECENT, of_single_runs, quantile
 from ..comparison.sampling_error import binomial_error
 from ..store.run_folder import SPEC
 from ..store.run_list import _read, _settings, began
+from ..store.stored_run import StoredRun
 from .differences import settings
 from .predictions import favourable_of, recorded
 from .run_metrics import describe
-
-if TYPE_CHECKING:
-    from ..run import Run
 
 GAPS = 60   # places along the lines of what is possible
 
@@ -130,7 +128,7 @@ RANDOM = ("Randomised post-processing would do better, with {other:.1f}% accurac
           "That beats randomised post-processing, which reaches {other:.1f}% accuracy.")
 
 
-def effect(run: Run, before: Run | None = None) -> Effect:
+def effect(run: StoredRun, before: StoredRun | None = None) -> Effect:
     """What the remedy of a run did. before: the run without it, looked for beside the run's folder if not given.
 
     Raises BadInput for a run without a remedy, and for one whose record does not say who was answered how.
@@ -175,10 +173,8 @@ def effect(run: Run, before: Run | None = None) -> Effect:
                   tuple(small), clear)
 
 
-def without_remedy(run: Run) -> Run | None:
+def without_remedy(run: StoredRun) -> StoredRun | None:
     """The newest finished run beside a run's folder that has no remedy, and else the same settings and people."""
-    from ..run import Run
-
     free = {path.split(".")[0] for path in remedies(run.experiment)} | {"name"}
     mine, people = _but(settings(json.loads(run.experiment.to_json())), free), _counts(run).sum(3)
     beside = [path for path in run.path.parent.iterdir() if path != run.path and (path / SPEC).is_file()]
@@ -186,7 +182,7 @@ def without_remedy(run: Run) -> Run | None:
         if _but(_read(path / SPEC, _settings) or {}, free) != mine:
             continue
         try:
-            other = Run(path)
+            other = StoredRun(path)
             if (other.status == "finished" and not remedies(other.experiment)
                     and not any(remedies(other.experiment_at(point.round)) for point in other.branch_points)
                     and other.experiment.task == run.experiment.task and _same_code(other, run)
@@ -198,13 +194,13 @@ def without_remedy(run: Run) -> Run | None:
     return None
 
 
-def _changes(run: Run, free: set[str]) -> list[tuple[int, dict[str, Any]]]:
+def _changes(run: StoredRun, free: set[str]) -> list[tuple[int, dict[str, Any]]]:
     """The earlier settings of a branch outside the slots `free`, each with the last round in which they applied."""
     return [(point.round, _but(_settings(point.before.encode()), free)) for point in run.branch_points
             if _but(point.changes, free)]
 
 
-def _same_code(one: Run, other: Run) -> bool:
+def _same_code(one: StoredRun, other: StoredRun) -> bool:
     """Whether the user code that both runs share was the same."""
     first, second = (next(e.settings.get("code", {}) for e in run.events if isinstance(e, Started))
                      for run in (one, other))
@@ -215,7 +211,7 @@ def _but(found: dict[str, Any], free: set[str]) -> dict[str, Any]:
     return {path: value for path, value in found.items() if path.split(".")[0] not in free}
 
 
-def _counts(run: Run) -> np.ndarray:
+def _counts(run: StoredRun) -> np.ndarray:
     table = run.counts()
     kind = next((e.kind for e in run.events if isinstance(e, Started)), "classification")
     if kind != "classification" or table is not None and not table.any():
@@ -284,7 +280,7 @@ def _worst_client(table: np.ndarray) -> tuple[float, float]:
     return min((correct / n, binomial_error(correct / n, n)) for n, correct in clients if n)
 
 
-def _is_clear(metric: str, before: Run | None, after: Run,
+def _is_clear(metric: str, before: StoredRun | None, after: StoredRun,
               estimate: Callable[[np.ndarray], tuple[float, float]]) -> bool:
     """Whether a metric clearly changed. `estimate` gives it, with its standard error, from an evaluation's counts."""
     if before is None:

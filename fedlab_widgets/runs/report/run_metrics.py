@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import accumulate
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 
@@ -18,13 +18,11 @@ from ...core.events import Evaluated, Started
 from ...drawing.chart import last_of
 from ...drawing.numbers import significant
 from ...parts.evaluate.accuracy import ACROSS_CLIENTS, CLIENT_GAINS
-from ..privacy.privacy_guarantees import Guarantee, privacy_guarantees
+from ..privacy.privacy_guarantees import Guarantee, guarantees_of
+from ..store.stored_run import StoredRun
 from .headline_metric import PERSONAL, headlines_of, personalises
 from .predictions import favourable_of, group_counts
 from .primary_metric import PrimaryMetric
-
-if TYPE_CHECKING:
-    from ..run import Run
 
 MOST_GROUPS = 6   # with more, only the largest gap is offered
 OF_PRIMARY = {"mean_client": "Mean client {}", "worst_client": "Worst client {}", "best_client": "Best client {}",
@@ -133,12 +131,12 @@ def column_of(headline: Headline) -> str:
     return headline.label.lower() if headline.scale == "exp" else headline.column
 
 
-def headline(run: Run) -> Headline:
+def headline(run: StoredRun) -> Headline:
     """The run's headline, or its primary metric where its parts are not defined in this process."""
     return headlines(run)[0]
 
 
-def headlines(run: Run) -> list[Headline]:
+def headlines(run: StoredRun) -> list[Headline]:
     """`headline`, and then the method's own."""
     try:
         return headlines_of(run.experiment, run.events)
@@ -146,29 +144,29 @@ def headlines(run: Run) -> list[Headline]:
         return [Headline(run.metric, run.metric)]
 
 
-def guarantee(run: Run) -> Guarantee | None:
+def guarantee(run: StoredRun) -> Guarantee | None:
     """The differential privacy guarantee of the training, if there is one."""
     with suppress(BadInput):   # a part that is not defined in this process
-        return next((each for each in privacy_guarantees(run) if each.slot != "evaluate" and each.epsilon is not None),
+        return next((each for each in guarantees_of(run) if each.slot != "evaluate" and each.epsilon is not None),
                     None)
     return None
 
 
-def curve(run: Run, name: str) -> list[float]:
+def curve(run: StoredRun, name: str) -> list[float]:
     """A metric in each round of `run.rows`; NaN where it was not evaluated. Costs are cumulative."""
     if name == "epsilon" and (spent := guarantee(run)):   # apart, since it may take an accountant's call per round
         return list(spent.by_round[:len(run.rows)])
     return _curves(run).get(name, [math.nan] * len(run.rows))
 
 
-def reported_value(run: Run, name: str, values: Sequence[float]) -> float:
+def reported_value(run: StoredRun, name: str, values: Sequence[float]) -> float:
     """A curve's value in the round of `run.reported`. Costs cover all rounds, as selecting a model needed them all."""
     if name not in TOTALS and (run.selected_round or name in run.reported):
         return next((value for row, value in zip(run.rows, values, strict=False) if row is run.reported), math.nan)
     return last_of(values)
 
 
-def final_values(run: Run) -> dict[str, float]:
+def final_values(run: StoredRun) -> dict[str, float]:
     """The `reported_value` of each metric that has one."""
     values = {name: reported_value(run, name, values) for name, values in _curves(run).items()}
     if (spent := guarantee(run)) and spent.epsilon is not None:
@@ -193,7 +191,7 @@ def cumulative_costs(rows: Sequence[Mapping[str, Any]]) -> dict[str, list[float]
     return found
 
 
-def _curves(run: Run) -> dict[str, list[float]]:
+def _curves(run: StoredRun) -> dict[str, list[float]]:
     rows, names = run.rows, dict.fromkeys(name for row in run.rows for name in row if name not in NO_METRICS)
     found = {name: [math.nan if row.get(name) is None else float(row[name]) for row in rows] for name in names
              if all(isinstance(row.get(name), (int, float, type(None))) for row in rows)}
@@ -204,7 +202,7 @@ def _curves(run: Run) -> dict[str, list[float]]:
                     for name, by_round in _signed_gaps(run).items()}
 
 
-def _signed_gaps(run: Run) -> dict[str, dict[int, float]]:
+def _signed_gaps(run: StoredRun) -> dict[str, dict[int, float]]:
     """Each group's selection rate and true positive rate minus the first group's, by round.
 
     The order of the groups belongs to the dataset, so a gap that reverses between two runs changes its sign.

@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
-if TYPE_CHECKING:
-    from ..run import Run
+from ..store.stored_run import StoredRun
 
 
 class Selection(NamedTuple):
     """Runs with their names and line styles, the positions of two of them, and whether all are drawn."""
 
-    runs: Sequence[Run]
+    runs: Sequence[StoredRun]
     names: Sequence[str]
     styles: Sequence[int]
     selected: int = 0

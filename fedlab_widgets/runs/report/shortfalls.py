@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING
 
 from ...core.events import Event, Warned
 from ...core.text import listed
 from ...parts.fairness.base import PARTIAL, VARIANT
-
-if TYPE_CHECKING:
-    from ..run import Run
+from ..store.stored_run import StoredRun
 
 
 def marks(events: Iterable[Event]) -> list[str]:
@@ -19,21 +16,21 @@ def marks(events: Iterable[Event]) -> list[str]:
     return list(by_topic.values())
 
 
-def departures(run: Run) -> Iterator[str]:
+def departures(run: StoredRun) -> Iterator[str]:
     """A sentence for each mark but those of mitigations, which have fuller ones."""
     for mark in marks(run.events):
         if mark not in (PARTIAL, VARIANT):
             yield f"Note that this run {mark}."
 
 
-def partial_mitigations(run: Run) -> Iterator[str]:
+def partial_mitigations(run: StoredRun) -> Iterator[str]:
     """A sentence for each reason why a fairness mitigation left some groups as they were."""
     findings = (event.problem.text for event in run.events if isinstance(event, Warned) and event.mark == PARTIAL)
     for finding in dict.fromkeys(findings):
         yield f"The mitigation fell short: {finding}."
 
 
-def absences(run: Run) -> Iterator[str]:
+def absences(run: StoredRun) -> Iterator[str]:
     """A sentence on the real sites that missed some rounds, and one on those that the run left out."""
     history = run.history
     if "sites_evaluated" not in history:

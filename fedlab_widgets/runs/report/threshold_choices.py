@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import math
+import warnings
+from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 import torch
@@ -16,6 +18,7 @@ from ...core.evaluation.blocks import Batch
 from ...core.round_state import Round
 from ...core.threads import one_thread
 from ...core.types import State
+from ...core.user_code.cpu_only import cpu_only
 from ...disparity.criteria import comparable, criterion_key
 from ...disparity.group_gaps import group_rates, largest_gap
 from ...engine.metrics.evaluation import predict_alike, scored_clients
@@ -28,13 +31,12 @@ from ...parts.fairness.post_processing import final_reply
 from ...parts.fairness.releases import releases_of
 from ...parts.fairness.threshold_objective import Objective
 from ..export.held_out import held_out_batches
-from ..export.trained_model import restored
 from ..store.run_folder import RunFolder
+from ..store.stored_run import StoredRun
+from ..store.trained_model import restored
 
 if TYPE_CHECKING:
     import pandas as pd
-
-    from ..run import Run
 
 SCOPES = ("global", "local", "both")
 WITHOUT_SELECTION = {"evaluate.patience": None, "evaluate.target": None, "evaluate.keep_best": False}
@@ -46,8 +48,25 @@ def with_scope(e: Experiment, scope: str, gap: str) -> tuple[Fairness, ...]:
     return others if scope == "none" else (*others, FairThresholds.model_validate({"scope": scope, "gap": gap}))
 
 
-def threshold_choices(run: Run, gap: str, checkpoint: str) -> pd.DataFrame:
-    """See `Run.threshold_choices`. Call it inside `cpu_only`."""
+def threshold_choices(run: StoredRun, gap: str, objects: Mapping[str, Any]) -> pd.DataFrame:
+    """Compare the scopes of thresholds on the model that a run reports; see `Run.threshold_choices`.
+
+    Args:
+        run: The run.
+        gap: The fairness criterion.
+        objects: The user's own objects by slot, such as `net`. It may be empty.
+    """
+    run._supply(objects)
+    with cpu_only(run.events):
+        checkpoint = run._checkpoint(best=run.selected_round is not None)
+        table = _table(run, gap, checkpoint)
+    for text in table.attrs["warnings"]:
+        warnings.warn(text, stacklevel=3)
+    return table
+
+
+def _table(run: StoredRun, gap: str, checkpoint: str) -> pd.DataFrame:
+    """The result of `threshold_choices` for the model in the file `checkpoint`. Call it inside `cpu_only`."""
     import pandas as pd  # slow to import, and the lab needs this module after every run
 
     e, gap = run.experiment, criterion_key(gap)

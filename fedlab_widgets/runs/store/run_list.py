@@ -24,12 +24,12 @@ from ...core.events import Event
 from ..report.differences import differing, names, numbered, plain, settings
 from ..report.primary_metric import PrimaryMetric
 from ..report.run_names import short_names, with_number
-from ..run import Run
 from .about import About
 from .event_log import complete_lines, parse
 from .folder_lock import has_writer
 from .lineage import with_branches
 from .run_folder import ABOUT, BEST, EVENTS, PARENT, SPEC, is_run
+from .stored_run import StoredRun
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -120,7 +120,7 @@ class Listed:
         end = End.of(record)
         if self.record is None and (self.path / BEST).exists():
             with suppress(BadInput):
-                if (run := Run(self.path)).selected_round:
+                if (run := StoredRun(self.path)).selected_round:
                     return replace(end, readings={k: v for k, v in run.reported.items() if v is not None})
         return end
 

@@ -19,9 +19,9 @@ from ...core.user_code.captured_values import CONSTANT, Value, captured_values
 from ...core.user_code.user_objects import code_versions, map_objects
 from ...experiments.experiment import Experiment
 from ...experiments.supplied import settings_of
-from ..run import Run
 from .folder_lock import write_shared
 from .run_folder import SPEC
+from .stored_run import StoredRun
 
 VALUES = "values.json"   # beside the runs of a combination
 Names = tuple[str, ...]
@@ -131,8 +131,8 @@ def specs_below(folder: Path) -> list[Path]:
     return sorted(Path(at, SPEC) for at, _, files in os.walk(folder) if SPEC in files and Path(at).match("seed-*"))
 
 
-def _runs(folder: Path) -> list[Run]:
-    return [Run(spec.parent) for spec in folder.glob(f"seed-*/{SPEC}")]
+def _runs(folder: Path) -> list[StoredRun]:
+    return [StoredRun(spec.parent) for spec in folder.glob(f"seed-*/{SPEC}")]
 
 
 def _record(folder: Path) -> Record:

@@ -11,7 +11,7 @@ from ...experiments.experiment import Experiment
 from ...runs.report.differences import settings
 from ...runs.report.run_names import method_name
 from ...runs.run import Run
-from ..runs.runner import Phase
+from ..runs.phase import Phase
 from .board import _Shown
 from .run_bar import ALWAYS
 from .run_chips import relate_runs

@@ -22,7 +22,7 @@ from ...runs.report.primary_metric import PrimaryMetric, client_values
 from ...runs.report.summaries import Summary
 from ...runs.store.lineage import marker
 from ..kit import field_texts
-from ..runs.runner import AT_WORK, Phase
+from ..runs.phase import AT_WORK, Phase
 from .board import Board, _Shown
 from .run_changes import data
 from .scenes import Scenes

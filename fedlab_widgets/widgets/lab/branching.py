@@ -10,7 +10,7 @@ from ...engine.carry_over import CannotContinue, check_settings
 from ...experiments.experiment import Experiment
 from ...runs.quick_try import cut
 from ...runs.store.lineage import branchings, changes_between, experiment_in
-from ..runs.runner import Phase
+from ..runs.phase import Phase
 
 if TYPE_CHECKING:
     from .lab import Lab

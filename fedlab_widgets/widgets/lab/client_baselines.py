@@ -23,7 +23,8 @@ from ...runs.run import Run
 from ...runs.store.run_folder import SPEC
 from ..form.partition_preview import Preview
 from ..runs.baselines import without_federation
-from ..runs.runner import AT_WORK, TICK, Phase, Runner
+from ..runs.phase import AT_WORK, Phase
+from ..runs.runner import TICK, Runner
 
 UNASKED_SECONDS = 20.0  # longer training waits for a click
 FORWARD_SHARE = 1 / 3  # of the time of a training step

@@ -20,10 +20,10 @@ from ...engine.metrics.evaluation import predict_alike, scored_clients
 from ...engine.plan import Plan
 from ...experiments.experiment import Experiment
 from ...runs.export.held_out import held_out_batches
-from ...runs.export.trained_model import restored
 from ...runs.report.headline_metric import headlines_of
 from ...runs.run import Run
 from ...runs.store.run_folder import BEST, SNAPSHOT, RunFolder
+from ...runs.store.trained_model import restored
 from .sample_display import IMAGES, displayed, load
 
 Section = dict[str, Any]

@@ -49,7 +49,8 @@ from ..kit.explain import explained
 from ..kit.ipywidgets_7 import show
 from ..kit.style import Names
 from ..runs.baselines import BaselineFirst
-from ..runs.runner import AT_WORK, Phase, Runner
+from ..runs.phase import AT_WORK, Phase
+from ..runs.runner import Runner
 from . import board_controls, board_feed, front_end, open_labs
 from .backbone_notice import BackboneNotice
 from .board import Board

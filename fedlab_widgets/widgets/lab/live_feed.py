@@ -12,7 +12,7 @@ from ...runs.quick_try import cut
 from ...runs.report.summaries import Summary, convergence_summary, disparity_summary
 from ...runs.report.upload_share import against_full_tuning
 from ..runs.baselines import BaselineFirst, Reference
-from ..runs.runner import AT_WORK, Phase
+from ..runs.phase import AT_WORK, Phase
 from . import board_feed
 from .board import Board
 from .fairness_feed import FairnessFeed

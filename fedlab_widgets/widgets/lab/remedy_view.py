@@ -18,7 +18,8 @@ from ...runs.report.remedy_effect import effect
 from ...runs.run import Run
 from ..kit.explain import explained
 from ..kit.field_texts import Word
-from ..runs.runner import AT_WORK, Phase, Runner
+from ..runs.phase import AT_WORK, Phase
+from ..runs.runner import Runner
 
 ABOUT = Word(
     "The arrow goes from the run without mitigation to the run with it. Both are evaluated on the clients' validation "

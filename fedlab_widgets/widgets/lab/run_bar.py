@@ -14,7 +14,8 @@ from ...experiments.experiment import Experiment
 from ..kit.explain import explained
 from ..kit.glossary import Word
 from ..runs.baselines import BASELINES, baseline_of
-from ..runs.runner import Phase, Runner
+from ..runs.phase import Phase
+from ..runs.runner import Runner
 from .cluster_field import ClusterField
 from .devices import DevicePicker
 

@@ -15,9 +15,9 @@ from ...drawing.short_names import elided
 from ...experiments.experiment import Experiment
 from ...runs.report.run_names import run_names, with_number
 from ...runs.report.selection import Selection
-from ...runs.run import Run
 from ...runs.store.about import About
 from ...runs.store.lineage import branchings, experiment_in
+from ...runs.store.stored_run import StoredRun
 from ..kit import field_texts
 from .board import MAX_RUNS, Board, _Shown
 from .run_changes import changes, nearest, relation
@@ -47,7 +47,7 @@ def introduce(board: Board, label: str = "", store: bool = False) -> None:
     board.change(run, label=name, name=about.title or name)
     if store and run.path:
         with suppress(BadInput, DiskProblem):   # the run itself reports a folder that cannot be written
-            Run(run.path).tell(label=name, colour=run.style + 1)
+            StoredRun(run.path).tell(label=name, colour=run.style + 1)
 
 
 def _names(board: Board) -> list[str]:
@@ -87,7 +87,7 @@ def relate_runs(board: Board) -> None:
 
 def _about(path: Path | None) -> About:
     with suppress(BadInput):   # the folder may have been deleted
-        return Run(path).about if path else About()
+        return StoredRun(path).about if path else About()
     return About()
 
 
@@ -113,15 +113,15 @@ def _branch_name(e: Experiment, events: Sequence[Event]) -> str:
     return translate("{change} after round {round}", change=change, round=points[-1].round)
 
 
-def _stored(runs: Sequence[_Shown | None]) -> dict[_Shown, Run]:
-    found: dict[_Shown, Run] = {}
+def _stored(runs: Sequence[_Shown | None]) -> dict[_Shown, StoredRun]:
+    found: dict[_Shown, StoredRun] = {}
     for run in runs:
         with suppress(BadInput):   # the folder may have been deleted
-            found |= {run: Run(run.path)} if run and run.path else {}
+            found |= {run: StoredRun(run.path)} if run and run.path else {}
     return found
 
 
-def visible_runs(board: Board) -> list[tuple[str, Run]]:
+def visible_runs(board: Board) -> list[tuple[str, StoredRun]]:
     """The name and record of the selected run, and then of each other run in the plots whose folder still exists."""
     others = board.comparable() if board.all_runs else [board.reference()]
     return [(shown.name, run) for shown, run in _stored([board.runs()[0], *others]).items()]

@@ -11,7 +11,7 @@ from ...core.events import Event, Started
 from ...experiments.experiment import Experiment
 from ...experiments.remedies import remedies
 from ...runs.report.headline import made_by
-from ..runs.runner import Phase
+from ..runs.phase import Phase
 from .run_changes import data
 
 NAMES = ("server_view", "made", "border", "remedy_view")   # cached properties of the lab, the most specific first

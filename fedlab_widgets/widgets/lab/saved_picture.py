@@ -19,15 +19,15 @@ from ...drawing.stage.stage import Stage
 from ...drawing.svg import as_images, img
 from ...drawing.view_html import page
 from ...runs.figures import over_rounds
-from ...runs.privacy.privacy_guarantees import privacy_guarantees
+from ...runs.privacy.privacy_guarantees import guarantees_of
 from ...runs.report.client_results import ClientResults
 from ...runs.report.federation_history import FederationHistory
 from ...runs.report.headline_metric import formatted, headline_of
 from ...runs.report.primary_metric import PrimaryMetric
 from ...runs.report.run_names import line_styles
 from ...runs.report.summaries import convergence_summary, disparity_summary
-from ...runs.run import Run
 from ...runs.store.lineage import marker
+from ...runs.store.stored_run import StoredRun
 from ..form.form_state import TRAINING, USUAL
 from ..kit import field_texts
 
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 STYLE = "<style>.jp-OutputArea:has(.fedlab-still):not(:has(.fedlab-lab)) .jupyter-widgets{display:none}</style>"
 
 
-def still(runs: Sequence[tuple[str, Run]]) -> dict[str, str]:
+def still(runs: Sequence[tuple[str, StoredRun]]) -> dict[str, str]:
     """A MIME bundle of the first run's last round, beside the other named runs. Empty without an evaluation."""
     if not runs or all(row.get(runs[0][1].metric) is None for row in runs[0][1].rows):
         return {}
@@ -72,7 +72,7 @@ def still_of_curves(sweeps: Mapping[str, Sweep]) -> dict[str, str]:
         f'<div class="fedlab-still tex2jax_ignore mathjax_ignore">{STYLE}<p><b>{title}</b></p>{charts}</div>')}
 
 
-def _results(run: Run) -> dict[int, tuple[str, bool]]:
+def _results(run: StoredRun) -> dict[int, tuple[str, bool]]:
     """Each client's last result as text, and whether it rests on few samples."""
     start = next(event for event in run.events if isinstance(event, Started))
     results, metric = ClientResults(run.experiment, start), PrimaryMetric.of([start])
@@ -82,7 +82,7 @@ def _results(run: Run) -> dict[int, tuple[str, bool]]:
             for _, last in results.of_rounds()[-1:] for each in last}
 
 
-def _line(run: Run, headline: Headline, name: str, until: float = math.inf) -> Line:
+def _line(run: StoredRun, headline: Headline, name: str, until: float = math.inf) -> Line:
     """A metric over the rounds in which it is known, named with its last value."""
     known = {row["round"]: value for row in run.rows
              if row["round"] <= until and math.isfinite(value := headline.value(row))}
@@ -92,7 +92,7 @@ def _line(run: Run, headline: Headline, name: str, until: float = math.inf) -> L
     return Line([*known], [*known.values()], name=f"{last} {name}")
 
 
-def _convergence(runs: Sequence[tuple[str, Run]]) -> Panel:
+def _convergence(runs: Sequence[tuple[str, StoredRun]]) -> Panel:
     (name, run), *others = runs
     headline, summary = headline_of(run.experiment, run.events), convergence_summary(run.experiment, run.events)
     mine, *styles = line_styles([each.about.colour for _, each in runs], len(DASHES))
@@ -105,7 +105,7 @@ def _convergence(runs: Sequence[tuple[str, Run]]) -> Panel:
     return Panel(translate_label("Convergence"), summary.label, summary.value, summary.note, y, branches + lines)
 
 
-def _disparity(run: Run) -> Panel | None:
+def _disparity(run: StoredRun) -> Panel | None:
     label, value, note, text = disparity_summary(run.experiment, run.events)
     try:
         chart, columns = over_rounds.disparity(run)
@@ -122,7 +122,7 @@ def _disparity(run: Run) -> Panel | None:
     return Panel(translate("Disparity decomposition (bits)"), label, value, note, y, bands)
 
 
-def _spread(run: Run, label: str, value: str, note: str) -> Panel:
+def _spread(run: StoredRun, label: str, value: str, note: str) -> Panel:
     percent = PrimaryMetric.of(run.events).in_percent
     worst, best = (_line(run, Headline(column, "", scale="percent" if percent else "number"), name) for column, name in
                    (("worst_client", translate("worst client")), ("best_client", translate("best client"))))
@@ -134,7 +134,7 @@ def _spread(run: Run, label: str, value: str, note: str) -> Panel:
     return Panel(translate("Spread across clients"), label, value, note, y, marks)
 
 
-def _communication(run: Run) -> Panel:
+def _communication(run: StoredRun) -> Panel:
     rounds, total = over_rounds.positions(run, "rounds"), over_rounds.positions(run, "MB")
     down = over_rounds.communication(run).columns["down, to the clients"]
     sent, received = (sum(row[column] for row in run.rows) for column in ("bytes_up", "bytes_down"))
@@ -145,7 +145,7 @@ def _communication(run: Run) -> Panel:
                  Axis.around(total, zero=True), bands)
 
 
-def _caption(run: Run) -> list[str]:
+def _caption(run: StoredRun) -> list[str]:
     """The settings, and each privacy guarantee with its caveats, which the image has no room for."""
     e = run.experiment
     said = [field_texts.brief(e.task), field_texts.brief(e.partition, everything=True),
@@ -153,7 +153,7 @@ def _caption(run: Run) -> list[str]:
     said += [f"{field_texts.label(type(e), slot)} {field_texts.brief(getattr(e, slot))}"
              for slot in ("net", *TRAINING, "attack") if getattr(e, slot) != getattr(USUAL, slot)]
     said += [f"{translate('after round {round}', round=at.round)}: {marker(at, e)}" for at in run.branch_points]
-    spent = [f"{guarantee}. {translate(guarantee.randomness)}" for guarantee in privacy_guarantees(run)]
+    spent = [f"{guarantee}. {translate(guarantee.randomness)}" for guarantee in guarantees_of(run)]
     if spent:
         spent.append(translate("ε does not cover the sample counts and metrics in this picture."))
     return [translate("Run the cell for the live lab."), without_folders("; ".join(said)) + ".", *spent]

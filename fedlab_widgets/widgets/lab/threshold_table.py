@@ -11,8 +11,8 @@ from ...core.language import numerals, translate
 from ...disparity.predictions import Predictions
 from ...experiments.experiment import Experiment
 from ...parts.fairness.releases import mechanisms, releases_of
-from ...runs.report.threshold_choices import with_scope
-from ...runs.run import Run
+from ...runs.report.threshold_choices import threshold_choices, with_scope
+from ...runs.store.stored_run import StoredRun
 from .board import Choices
 
 
@@ -34,7 +34,7 @@ def choices_of(path: Path, found: Predictions, e: Experiment) -> Choices:
     if found.private or len(found.labels) != 2:
         return Choices()
     try:
-        frame = Run(path).threshold_choices(found.criterion)
+        frame = threshold_choices(StoredRun(path), found.criterion, objects={})
     except BadInput:
         return Choices()
     titles = {

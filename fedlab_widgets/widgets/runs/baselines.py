@@ -21,7 +21,8 @@ from ...parts.partition.iid import IID
 from ...runs.quick_try import cut
 from ...runs.store.lineage import branchings, experiment_in
 from ..form.form_state import TRAINING, USUAL
-from .runner import AT_WORK, Phase, Runner
+from .phase import AT_WORK, Phase
+from .runner import Runner
 
 
 class Baseline(NamedTuple):

@@ -8,7 +8,6 @@ import time
 import traceback
 from collections.abc import Callable
 from contextlib import closing
-from enum import StrEnum
 from pathlib import Path
 from typing import Any
 
@@ -34,6 +33,7 @@ from ...runs.store.lineage import parent_events
 from ...runs.store.replay import once
 from ...runs.store.run_folder import RunFolder
 from ...runs.store.run_list import find
+from .phase import AT_WORK, Phase
 
 TICK = 0.02   # seconds between two looks at the flags while waiting
 LONG = 1.0    # seconds from which on one wants to know how far a round is
@@ -41,21 +41,6 @@ GRACE = 2.0   # seconds after Stop in which a round may still finish its evaluat
 PATIENCE = 60.0   # seconds that a branch or a fresh start waits for the run before it to stop
 Opened = tuple[RunFolder, Plan, State, Executor]
 
-
-class Phase(StrEnum):
-    """Where a run stands; what may be pressed follows from it."""
-
-    IDLE = "idle"
-    PREPARING = "preparing"
-    RUNNING = "running"
-    PAUSED = "paused"
-    STOPPING = "stopping"
-    DONE = "done"
-    STOPPED = "stopped"
-    FAILED = "failed"
-
-
-AT_WORK = frozenset({Phase.PREPARING, Phase.RUNNING, Phase.PAUSED, Phase.STOPPING})
 # What each button needs: pressing another one does nothing.
 MAY = {
     "start": frozenset(Phase) - AT_WORK,

@@ -13,7 +13,7 @@ from ...experiments.experiment import Experiment
 from ...experiments.labels import method_label, path_label, slot_label
 from ...runs.report.differences import differing_choices, plain, settings
 from ...runs.report.run_names import choice_text, short_names
-from ...runs.run import Run
+from ...runs.store.stored_run import StoredRun
 from ..kit.field_texts import brief
 
 ALWAYS = ("task", "partition", "rounds", "seed")   # stated even at their defaults
@@ -45,7 +45,7 @@ def stated(e: Experiment) -> str:
         if slot in ALWAYS or slot not in ("name", "evaluate") and value != getattr(default, slot)))
 
 
-def setting_menus(runs: Sequence[Run], titles: Sequence[str]) -> list[Menu]:
+def setting_menus(runs: Sequence[StoredRun], titles: Sequence[str]) -> list[Menu]:
     """One menu per setting that varies, after one of the runs if any has a title or the settings do not identify them.
 
     Args:

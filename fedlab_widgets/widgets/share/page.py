@@ -12,7 +12,7 @@ from html import escape
 from itertools import zip_longest
 from os import PathLike
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ...core.errors import BadInput
 from ...core.events import RoundEnded, Started
@@ -25,9 +25,9 @@ from ...runs.privacy.privacy_guarantees import guarantee_notes
 from ...runs.report.run_names import line_styles
 from ...runs.report.selection import Selection
 from ...runs.report.summaries import convergence_summary, disparity_summary
-from ...runs.run import Run
+from ...runs.store.replay import once
 from ...runs.store.run_folder import EVENTS
-from ...studies.sweep import Sweep
+from ...runs.store.stored_run import StoredRun
 from ..kit.explain import files
 from ..lab import board_feed
 from ..lab.board import MAX_RUNS, Board
@@ -35,9 +35,12 @@ from ..lab.fairness_feed import FairnessFeed
 from ..lab.findings import Side
 from ..lab.run_changes import data, nearest, relation
 from ..lab.run_chips import chip_names
-from ..runs.runner import Phase, once
+from ..runs.phase import Phase
 from .findings import saved_findings
 from .menus import Menu, setting_menus, stated
+
+if TYPE_CHECKING:
+    from ...studies.sweep_results import Sweep
 
 MOST_RUNS = 200
 MOST_MEGABYTES = 50   # of event logs; a browser holds several times as much, in one string
@@ -50,7 +53,7 @@ class _Unconnected(Board):
         """Tell no notebook about it."""
 
 
-def save_runs(path: str | Path, runs: Sequence[Run], titles: Sequence[str] = (), title: str = "",
+def save_runs(path: str | Path, runs: Sequence[StoredRun], titles: Sequence[str] = (), title: str = "",
               chips: Selection | None = None) -> Path:
     """Save runs and their replicates. `titles` are the user's names for them, and `title` is the page's heading.
 
@@ -73,14 +76,14 @@ def save_runs(path: str | Path, runs: Sequence[Run], titles: Sequence[str] = (),
 
 def save_sweep(path: str | Path, sweep: Sweep, title: str = "") -> Path:
     """Save the runs of a sweep that have ended."""
-    runs = [Run(sweep.path / folder) for folder in sweep.data.get("folder", ())]
+    runs = [StoredRun(sweep.path / folder) for folder in sweep.data.get("folder", ())]
     path, labels = _checked(path, runs), [*sweep.summary().axes, slot_label("seed")]
     menus = [Menu.of(axis, translate_label(label), [sweep.label(axis, value) for value in sweep.data[axis].tolist()])
              for axis, label in zip([*sweep.axes, "seed"], labels, strict=True)]
     return _save(path, runs, menus, title, sweep.statements)
 
 
-def _checked(path: str | Path, runs: Sequence[Run]) -> Path:
+def _checked(path: str | Path, runs: Sequence[StoredRun]) -> Path:
     """The path. Raises BadInput, before any record is read, if these runs cannot be saved there."""
     if not isinstance(path, (str, PathLike)) or Path(path).suffix.lower() not in (".html", ".htm"):
         raise BadInput(f'path = {path!r:.200} must be a file name that ends in .html, such as "results.html"')
@@ -94,7 +97,7 @@ def _checked(path: str | Path, runs: Sequence[Run]) -> Path:
     return path
 
 
-def _save(path: Path, runs: Sequence[Run], menus: Sequence[Menu], title: str = "", notes: Sequence[str] = (),
+def _save(path: Path, runs: Sequence[StoredRun], menus: Sequence[Menu], title: str = "", notes: Sequence[str] = (),
           chips: Selection | None = None) -> Path:
     """Write the page, with menus or else chips, and `notes` beneath the board."""
     chips = chips or Selection([], [], [])
@@ -125,7 +128,7 @@ def _save(path: Path, runs: Sequence[Run], menus: Sequence[Menu], title: str = "
     return path
 
 
-def _privacy_notes(runs: Sequence[Run]) -> list[str]:
+def _privacy_notes(runs: Sequence[StoredRun]) -> list[str]:
     """What each epsilon on the page means. The board shows its value and the kinds of its caveats."""
     return [*dict.fromkeys(f"{note[0].upper()}{note[1:]}." for run in runs for note in guarantee_notes(run))]
 
@@ -144,7 +147,7 @@ def _relations(chips: Selection, own: int) -> dict[str, Any]:
             "relations": {i: each._replace(text=without_folders(each.text))._asdict() for i, each in found.items()}}
 
 
-def _recordings(board: Board, run: Run, pool: dict[str, int]) -> dict[str, list[int]]:
+def _recordings(board: Board, run: StoredRun, pool: dict[str, int]) -> dict[str, list[int]]:
     """For each fairness criterion, the board's messages as indices into `pool`, which holds equal ones once.
 
     A method's own views are left out, because they may show samples or reconstructions, and so is an error's text.

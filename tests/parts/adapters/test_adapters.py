@@ -167,5 +167,5 @@ def test_copies_of_a_net_share_its_weights():
 def test_a_frozen_net_never_comes_back_at_random(tmp_path, monkeypatch):
     plan = plan_of(fl.Lora(of=SMALL))
     run = fl.run(plan.experiment, out=tmp_path / "run", progress=False)
-    monkeypatch.setattr("fedlab_widgets.runs.export.trained_model.has_rows", lambda task: False)
+    monkeypatch.setattr("fedlab_widgets.runs.store.trained_model.has_rows", lambda task: False)
     assert all(map(torch.equal, run.model().net.parameters(), plan.world.net.net.parameters()))

@@ -10,7 +10,7 @@ from ....core.language import language, speaking
 from ....core.threads import aside, ending
 from ....core.types import Interrupted, Stop
 from ....engine.forecast import forecast
-from ...runs.runner import AT_WORK
+from ...runs.phase import AT_WORK
 from .curve_sweep import CurveSweep
 
 POLL = 0.05

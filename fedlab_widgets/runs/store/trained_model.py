@@ -27,8 +27,8 @@ from ...parts.net.torch_module import TorchModule
 from ...parts.partition.changing import in_round
 from ...parts.task.arrays import has_rows
 from ...parts.task.supervised import Supervised
-from ..store.placement import last_settings
-from ..store.run_folder import SNAPSHOT, RunFolder
+from .placement import last_settings
+from .run_folder import SNAPSHOT, RunFolder
 
 
 def restored(folder: RunFolder, e: Experiment, checkpoint: str = SNAPSHOT) -> tuple[Plan, State]:
