@@ -27,9 +27,10 @@ def calls():
     parts = {cls.__name__ for shelf in fl.catalogue().values() for cls in shelf.values()}
     found = []
     for path in (path for path in ROOT.rglob("*.py") if path.relative_to(ROOT).parts[0] not in FOLDERS):
-        if path in LEGACY_HOOKS:
+        source = path.read_text(encoding="utf-8")
+        if path in LEGACY_HOOKS or not any(name in source for name in ("isinstance", "issubclass", "attr(")):
             continue
-        nodes = list(ast.walk(ast.parse(path.read_text(encoding="utf-8"))))
+        nodes = list(ast.walk(ast.parse(source)))
         imported = parts & {alias.name for node in nodes if isinstance(node, ast.ImportFrom)
                             and FOLDERS & {*(node.module or "").split(".")} for alias in node.names}
         found += [(f"{path.relative_to(ROOT)}:{node.lineno}", node.func.id, *node.args[:2], imported) for node in nodes

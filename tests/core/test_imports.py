@@ -106,11 +106,23 @@ def test_as_if_all_were_imported(first, case):
     assert first(CASES[case]) == "fine"
 
 
-def test_any_part_can_be_imported_first(first):
-    """A circular import would show only in this order."""
-    modules = sorted({entry.module for entry in (index.CLASSES | index.METHODS).values()})
+MODULES = sorted({entry.module for entry in (index.CLASSES | index.METHODS).values()})
+
+
+def failed_imports(first, modules):
+    """A circular import would show only if the module is the first to be imported."""
     said = {name: first(f"import {name}\nassert not index.import_slot.cache_info().misses") for name in modules}
-    assert len(said) > 200 and {name: text for name, text in said.items() if text != "fine"} == {}
+    return {name: text for name, text in said.items() if text != "fine"}
+
+
+def test_a_part_of_each_folder_can_be_imported_first(first):
+    by_folder = {name.rpartition(".")[0]: name for name in MODULES}
+    assert len(by_folder) > 20 and failed_imports(first, by_folder.values()) == {}
+
+
+@pytest.mark.release
+def test_any_part_can_be_imported_first(first):
+    assert len(MODULES) > 200 and failed_imports(first, MODULES) == {}
 
 
 def test_the_index_is_current():

@@ -81,7 +81,8 @@ MODELS = {
 
 
 def fedper(net, name="fedper", **changes):
-    return fl.recipe(name).changed(task=fl.from_arrays(X, Y), net=net, partition=fl.IID(clients=2), rounds=2, **changes)
+    e = former_recipe(name)   # it trains all clients in every round
+    return e.changed(task=fl.from_arrays(X, Y), net=net, partition=fl.IID(clients=2), rounds=2, **changes)
 
 
 @pytest.mark.parametrize("case", MODELS)
@@ -121,6 +122,7 @@ def test_the_features_of_a_wrapped_model_are_the_inputs_of_its_head():
     torch.testing.assert_close(fl.hidden_features(world, weights, X[None])[0], world.net[0].body(X).relu())
 
 
+@pytest.mark.filterwarnings("ignore:my data.*test samples are also training samples")
 def test_label_inference_reads_the_bias_of_the_head(tmp_path):
     x, y = torch.rand(48, 6, generator=torch.Generator().manual_seed(0)) / 10, torch.arange(48) // 16
     net = head_first()

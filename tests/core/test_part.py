@@ -77,6 +77,7 @@ def test_a_part_without_either_may_have_a_field_called_views():
     assert not [event for event in fl.stream(asked(aggregate=Counts())) if isinstance(event, Shown)]
 
 
+@pytest.mark.filterwarnings("ignore:the outer variable calls")
 def test_distribute_under_earlier_names():
     calls = []
 

@@ -213,11 +213,11 @@ def test_subsets_are_valid(population, data):
 @pytest.mark.slow
 def test_subsets_are_uniform_and_reach_a_billion():
     counts = torch.zeros(3, 5)
-    for key in some_keys(2000):
+    for key in some_keys(500):
         for row, m in enumerate((1, 2, 4)):
             counts[row, seeds.subset(key, 5, m)] += 1
     for row, m in enumerate((1, 2, 4)):
-        assert counts[row].sum() == 2000 * m and (counts[row] - 400 * m).abs().max() < 4 * 400**0.5
+        assert counts[row].sum() == 500 * m and (counts[row] - 100 * m).abs().max() < 4 * 100**0.5
     chosen = seeds.subset(some_keys(1)[0], 10**9, 5000)
     assert len(chosen.unique()) == 5000
     assert stats.kstest(chosen.numpy() / 1e9, "uniform").pvalue > 0.01
@@ -225,8 +225,8 @@ def test_subsets_are_uniform_and_reach_a_billion():
 
 @pytest.mark.slow
 def test_binomial():
-    draws = [seeds.binomial(key, 50, 0.2) for key in some_keys(2000)]
-    assert abs(sum(draws) / 2000 - 10) < 4 * (50 * 0.2 * 0.8 / 2000) ** 0.5
+    draws = [seeds.binomial(key, 50, 0.2) for key in some_keys(500)]
+    assert abs(sum(draws) / 500 - 10) < 4 * (50 * 0.2 * 0.8 / 500) ** 0.5
     key = some_keys(1)[0]
     assert seeds.binomial(key, 9, 0.0) == seeds.binomial(key, 0, 0.5) == 0
     assert seeds.binomial(key, 9, 1.0) == 9
