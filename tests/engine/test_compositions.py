@@ -184,9 +184,15 @@ ALL = list(itertools.product(CORRECT, SCHEDULE, AGGREGATE))
 
 
 @pytest.mark.slow
-def test_compositions():
-    found = compared(ALL[::13])
-    assert len(found) > 20 and not off(found)
+@pytest.mark.parametrize("correct, schedule, aggregate", [
+    ("scaffold", "three of five", "mean by rows"), ("scaffold", "buffer", "mean"),
+    ("feddyn", "drop-out", "mean of expected"), ("fednova", "all", "mean by rows up to 30"),
+    ("proximal", "ticks", "mean by rows of expected"), ("nothing", "ticks, discounted", "clipped"),
+    ("nothing", "buffer, discounted", "majority of signs"), ("proximal", "buffer of all", "median"),
+    ("nothing", "drop-out", "trimmed mean"), ("proximal", "all", "krum"),
+    ("nothing", "all", "mean around median"), ("nothing", "three of five", "clipped at the median length")])
+def test_compositions(correct, schedule, aggregate):
+    assert compare(correct, schedule, aggregate) <= 1e-10
 
 
 @pytest.mark.release

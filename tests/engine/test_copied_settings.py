@@ -27,7 +27,7 @@ def test_only_the_users_change_warns(tmp_path):
         list(rounds)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_transformers_model_may_switch_its_mode(tmp_path):
     transformers = pytest.importorskip("transformers")
     config = transformers.ViTConfig(

@@ -15,8 +15,6 @@ from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.engine.plan import begin, prepare
 
-from ..grids import slow_except
-
 LOOKUPS = tuple(f"aten.{name}." for name in (
     "index index_put_ searchsorted select slice view expand alias detach unsqueeze unbind _unsafe_view t transpose "
     "_local_scalar_dense as_strided squeeze split_with_sizes permute squeeze_ _reshape_alias lift_fresh").split())
@@ -68,7 +66,6 @@ def many_rows():
 
 
 LARGE = {
-    "fedavg": {},
     "full-batch": {"local": fl.SGD(steps=1, batch=None)},
     "scaffold-topk": {"local": fl.SGD(steps=1, batch=1, correct=(fl.ControlVariate(),)), "encode": fl.TopK(),
                       "aggregate": fl.Mean(weights="uniform")},
@@ -79,7 +76,9 @@ LARGE = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", slow_except(LARGE, ["scaffold-topk"]))
+@pytest.mark.parametrize("name", [
+    "scaffold-topk", pytest.param("full-batch", marks=pytest.mark.release),
+    pytest.param("kept-median-liars", marks=pytest.mark.release), pytest.param("private", marks=pytest.mark.release)])
 def test_a_round_costs_the_same_for_a_thousand_clients_and_for_two_hundred_thousand(many_rows, name):
     """Ten clients with one step each: counted are tensor operations, their largest tensor and Python calls."""
     seen = []

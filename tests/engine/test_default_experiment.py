@@ -110,23 +110,23 @@ def test_rows_are_all_there_and_cut_four_to_one(run):
 
 @pytest.mark.slow
 def test_the_same_seed_gives_the_same_bits_and_other_seeds_others(run):
-    short = fl.Experiment(rounds=3)
+    short = fl.Experiment(rounds=2)
     first, events = readings(short)
     again, repeated = readings(short)
     assert [event.fixed() for event in events] == [event.fixed() for event in repeated]
-    recorded = [event.fixed() for event in run.events if isinstance(event, RoundEnded)][:3]
+    recorded = [event.fixed() for event in run.events if isinstance(event, RoundEnded)][:2]
     assert [event.fixed() for event in events if isinstance(event, RoundEnded)] == recorded
-    losses = {0: first[3]["loss"]} | {seed: readings(short.changed(seed=seed))[0][3]["loss"] for seed in (1, 2)}
+    losses = {0: first[2]["loss"]} | {seed: readings(short.changed(seed=seed))[0][2]["loss"] for seed in (1, 2)}
     assert all(a != b for a, b in itertools.combinations(losses.values(), 2))
     assert max(losses.values()) - min(losses.values()) < 0.05, "other seeds, the same problem"
 
 
 @pytest.mark.slow
-def test_seeds_make_runs_side_by_side(tmp_path):
-    run = fl.run(fl.Experiment(rounds=1), out=tmp_path / "runs", seeds=3, progress=False)
+def test_seeds_make_runs_side_by_side(some, tmp_path):
+    run = fl.run(some(rounds=1, seed=0), out=tmp_path / "runs", seeds=3, progress=False)
     everyone = (run, *run.replicates)
     assert [r.experiment.seed for r in everyone] == [0, 1, 2]
-    assert len({r.history.accuracy.iloc[-1] for r in everyone}) == 3
+    assert len({r.history.loss.iloc[-1] for r in everyone}) == 3
 
 
 # Three splits, three pictures (Hamman & Dutta, ICLR 2024).

@@ -151,7 +151,7 @@ STOPPING = SCAFFOLD | {"encode": fl.TopK(fraction=0.3), "server": fl.Adaptive(),
 def test_a_stop_drops_the_round_in_flight(some, played):
     """Stopped at every single look at the flag: the state is that of the round before, and going on gives the bits of
     the run that nobody stopped."""
-    e = some(**STOPPING)
+    e = some(**STOPPING).changed(**{"local.steps": 1, "evaluate.every": 3})
     looks, at_round = 0, []
     reference = {}
     plan = prepare(e, world_of(e, torch.device("cpu")))

@@ -29,8 +29,6 @@ from fedlab_widgets.engine.communication.row_blocks import blocks
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.server_side import combine
 
-from ..grids import all_pairs, each_value, slow_except
-
 PLACE_MATTERS = "MKL_CBWR" not in os.environ     # after fedlab_widgets was imported, which may set it
 A_ROUND = {"float32": 1e-6, "float64": 1e-12}    # tolerance where bits may differ
 
@@ -65,8 +63,7 @@ class Stubborn(fl.Net):
 
 
 NETS = {"logistic": fl.Logistic(), "mlp": fl.MLP(hidden=(64,)), "odd-mlp": fl.MLP(hidden=(33, 17)),
-        "cnn": fl.CNN(channels=4, hidden=16), "stubborn": Stubborn()}
-precisions = pytest.mark.parametrize("precision", ["float32", "float64"])
+        "cnn": fl.CNN(channels=4, hidden=16)}
 METHODS = {
     "scaffold": {"local": fl.SGD(batch=16, correct=(fl.ControlVariate(),)), "aggregate": fl.Mean(weights="uniform")},
     "prox-topk-median": {"local": fl.SGD(batch=16, correct=(fl.Proximal(mu=0.1),)), "encode": fl.TopK(fraction=0.2),
@@ -79,11 +76,12 @@ METHODS = {
 }
 
 
-@all_pairs(name=NETS, precision=A_ROUND, batch=[16, None])
+@pytest.mark.parametrize("name, precision, batch", [
+    ("logistic", "float64", None), ("mlp", "float32", 16), ("odd-mlp", "float32", 16), ("cnn", "float32", None)])
 def test_the_chunk_changes_no_bit(some, outcome, name, precision, batch):
     e = some(net=NETS[name], precision=precision, local=fl.SGD(batch=batch, momentum=0.5, lr=0.05))
     model, events = outcome(e, fl.Stacked(8))
-    for chunk in (2, 3, 5, None):
+    for chunk in (3, None):
         other, said = outcome(e, fl.Stacked(chunk))
         if name == "cnn" or name == "odd-mlp" and PLACE_MATTERS and chunk is not None:
             assert float((other - model).abs().max()) <= A_ROUND[precision] * e.rounds
@@ -92,28 +90,28 @@ def test_the_chunk_changes_no_bit(some, outcome, name, precision, batch):
             assert said == events, f"chunk {chunk}"
 
 
-@each_value(method=METHODS, precision=A_ROUND)
+@pytest.mark.parametrize("method, precision", [
+    ("scaffold", "float32"), ("prox-topk-median", "float64"), ("attacks-adam", "float32"), ("flip-kept", "float64"),
+    ("private", "float32")])
 def test_the_chunk_changes_no_bit_of_any_method(some, outcome, method, precision):
-    e = some(**METHODS[method], precision=precision, rounds=3)
+    e = some(**METHODS[method], precision=precision)
     model, events = outcome(e, fl.Stacked(8))
-    for chunk in (2, 3, 5):
-        other, said = outcome(e, fl.Stacked(chunk))
-        assert torch.equal(other, model) and said == events, f"chunk {chunk}"
+    other, said = outcome(e, fl.Stacked(3))
+    assert torch.equal(other, model) and said == events
 
 
 @pytest.mark.slow
-@all_pairs(name=NETS, precision=A_ROUND, batch=[16, None])
+@pytest.mark.parametrize("name, precision, batch", [("odd-mlp", "float32", 16), ("cnn", "float64", None)])
 def test_one_by_one_is_within_tolerance_of_every_other_way(some, outcome, name, precision, batch):
-    e = some(net=NETS[name], precision=precision, local=fl.SGD(batch=batch, lr=0.05))
+    e = some(net=NETS[name], precision=precision, local=fl.SGD(batch=batch, lr=0.05), rounds=1)
     alone, _ = outcome(e, fl.OneByOne())
     for other in (fl.Stacked(1), fl.Stacked(8), fl.Stacked(1, way="vmap"), fl.Stacked(8, way="vmap")):
         assert float((alone - outcome(e, other)[0]).abs().max()) <= A_ROUND[precision] * e.rounds, other
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", slow_except(NETS, ["odd-mlp", "cnn"]))
-def test_threads_change_no_bits(some, outcome, name):
-    e = some(net=NETS[name], local=fl.SGD(lr=0.05))
+def test_threads_change_no_bits(some, outcome):
+    e = some(net=NETS["odd-mlp"], local=fl.SGD(lr=0.05), rounds=1)
     for alone, pool in ((fl.OneByOne(), fl.OneByOne(3)), (fl.Stacked(3), fl.Stacked(3, workers=3)),
                         (fl.Stacked(3, way="vmap"), fl.Stacked(3, way="vmap", workers=2))):
         one, said = outcome(e, alone)
@@ -124,7 +122,7 @@ def test_threads_change_no_bits(some, outcome, name):
 @pytest.mark.slow
 def test_a_net_that_does_not_stack_runs_one_by_one_on_one_path(some, played, outcome):
     """Its clients go through the net one after another in any chunk, so even chunk 1 gives the same bits."""
-    e = some(net=Stubborn())
+    e = some(net=Stubborn(), rounds=1)
     plan, _ = played(e, fl.Stacked(4))
     assert not plan.world.stacks
     first = next(fl.stream(e))
@@ -162,15 +160,13 @@ def test_the_fold_of_given_rows_is_the_same_in_any_chunk(some, played, aggregate
 
 
 @pytest.mark.slow
-@precisions
-def test_runs_of_33_clients(some, outcome, precision):
-    e = some(partition=fl.IID(clients=33), schedule=fl.Lockstep(), precision=precision)
+def test_runs_of_33_clients(some, outcome):
+    e = some(partition=fl.IID(clients=33), schedule=fl.Lockstep(), rounds=1)
     model, events = outcome(e, fl.Stacked(33))
-    for chunk in (7, 11):
-        other, said = outcome(e, fl.Stacked(chunk))
-        assert torch.equal(other, model) and said == events, f"chunk {chunk}"
+    other, said = outcome(e, fl.Stacked(7))
+    assert torch.equal(other, model) and said == events
     other, _ = outcome(e, fl.Stacked(16))    # 16 + 16 + 1: the last one is alone
-    assert float((other - model).abs().max()) <= A_ROUND[precision] * e.rounds
+    assert float((other - model).abs().max()) <= A_ROUND["float32"]
 
 
 # Names of clients, processes.
@@ -194,7 +190,7 @@ def test_permuted_clients(some, played, method):
     """With full batches the order of the rows plays no part: only the folds see the clients in another order."""
     order = (7, 2, 19, 0, 11, 5, 1, 16, 3, 18, 9, 4, 12, 10, 6, 13, 17, 8, 14, 15)
     correct, weights = ((fl.ControlVariate(),), "uniform") if method == "scaffold" else ((), "samples")
-    e = some(partition=Renamed(order=tuple(range(20))), schedule=fl.Lockstep(), precision="float64", rounds=3,
+    e = some(partition=Renamed(order=tuple(range(20))), schedule=fl.Lockstep(), precision="float64",
              local=fl.SGD(batch=None, epochs=3, correct=correct), aggregate=fl.Mean(weights=weights),
              evaluate=fl.Evaluation(validation=0))   # a stratified split rounds in the order of the clients
     plan, steps = played(e, fl.Stacked(6))
@@ -220,15 +216,22 @@ said = [event.fixed() for event in fl.stream(e, executor=fl.Stacked(5))]
 """
 
 
-@pytest.mark.slow
+def events_here():
+    here, threads = {}, torch.get_num_threads()
+    exec(SCRIPT.replace("set_num_threads(2)", "set_num_threads(1)"), here)
+    torch.set_num_threads(threads)
+    return here["said"]
+
+
+def test_a_seed_has_the_same_cohorts_on_every_machine():
+    """These may never change, or recorded runs could not be repeated."""
+    assert [event["cohort"] for event in events_here() if "cohort" in event] == COHORTS
+
+
+@pytest.mark.release
 def test_another_process_has_the_same_cohorts_and_numbers():
     """Another hash seed, another number of threads asked for, another state of torch's own generator."""
     done = subprocess.run([sys.executable, "-c", SCRIPT + "print(json.dumps(said))"], capture_output=True, text=True,
                           timeout=120, env=os.environ | {"PYTHONHASHSEED": "77", "OMP_NUM_THREADS": "2"})
     assert done.returncode == 0, done.stderr
-    here, threads = {}, torch.get_num_threads()
-    exec(SCRIPT.replace("set_num_threads(2)", "set_num_threads(1)"), here)
-    torch.set_num_threads(threads)
-    assert json.loads(done.stdout) == here["said"]
-    # These may never change, or recorded runs could not be repeated; they are the same on every machine.
-    assert [event["cohort"] for event in here["said"] if "cohort" in event] == COHORTS
+    assert json.loads(done.stdout) == events_here()

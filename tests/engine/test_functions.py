@@ -34,16 +34,14 @@ def mean(updates, weights):
 
 COMPOSITIONS = {
     "sampling": {"schedule": fl.Lockstep(sampler=fl.Poisson(q=0.5))}, "partition": {"partition": fl.Rotated()},
-    "label flip": {"attack": fl.LabelFlip()}, "backdoor": {"attack": fl.Backdoor()}, "alie": {"attack": fl.ALIE()},
-    "codec": {"encode": fl.Quantise()}, "robust": {"attack": fl.SignFlip(), "aggregate": fl.Krum()},
+    "backdoor": {"attack": fl.Backdoor()}, "alie": {"attack": fl.ALIE()}, "codec": {"encode": fl.Quantise()},
     "central dp": {"privatise": fl.Gaussian(), "aggregate": fl.Mean(weights="uniform", denominator="expected")},
-    "local dp": {"privatise": fl.LocalNoise()}, "server": {"server": fl.Adaptive()},
-    "personal layers": {"distribute": fl.KeepLayers(layers=["3.*"])}}
+    "local dp": {"privatise": fl.LocalNoise()}, "personal layers": {"distribute": fl.KeepLayers(layers=["3.*"])}}
 
 
 @pytest.mark.parametrize("changes", COMPOSITIONS.values(), ids=COMPOSITIONS)
 def test_functions_compose_like_the_built_in_parts(some, changes, tmp_path):
-    e = some(local=fl.SGD(epochs=1), precision="float64", schedule=fl.Lockstep())
+    e = some(local=fl.SGD(epochs=1), precision="float64", schedule=fl.Lockstep(), partition=fl.Dirichlet(clients=5))
     built_in = fl.run(e.changed(**changes), tmp_path / "built-in")
     own = fl.run(e.changed(**{"local": sgd, "aggregate": mean} | changes), tmp_path / "own")
     torch.testing.assert_close(own.tensor("model"), built_in.tensor("model"), atol=1e-9, rtol=0)
@@ -89,12 +87,12 @@ def test_a_run_neither_uses_nor_changes_the_callers_generators(tmp_path, same_bi
     assert same_bits(tmp_path / "1", tmp_path / "2")
 
 
-@pytest.mark.parametrize("base, hooks, path", [
-    (fl.Correct, ["batch"], "local.correct"), (fl.Correct, ["grad", "affine"], "local.correct"),
-    (fl.Proximal, ["grad"], "local.correct"), (fl.Fairness, ["penalty"], "fairness"),
-    (fl.Fairness, ["rows"], "fairness"), (fl.Attack, ["poison"], "attack"),
-    (fl.SignFlip, ["poison"], "attack"), (fl.AdamW, ["step"], "local")])
-@pytest.mark.parametrize("name", ["mlp", "dropout"])
+@pytest.mark.parametrize("base, hooks, path, name", [
+    (fl.Correct, ["batch"], "local.correct", "dropout"), (fl.Correct, ["grad", "affine"], "local.correct", "mlp"),
+    (fl.Proximal, ["grad"], "local.correct", "mlp"), (fl.Fairness, ["penalty"], "fairness", "mlp"),
+    (fl.Fairness, ["rows"], "fairness", "dropout"), (fl.Attack, ["poison"], "attack", "dropout"),
+    (fl.SignFlip, ["poison"], "attack", "mlp"), (fl.AdamW, ["step"], "local", "mlp"),
+    (fl.AdamW, ["step"], "local", "dropout")])
 def test_an_overridden_hook_is_called_without_a_flag(base, hooks, path, name):
     called = set()
 

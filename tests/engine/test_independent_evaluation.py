@@ -81,8 +81,18 @@ def assert_measures_like_plain(plan):
     assert found.test_loss == pytest.approx(expected.test_loss, rel=1e-5)
 
 
-@pytest.mark.parametrize("loss", LOSSES)
-@pytest.mark.parametrize("net", NETS)
+@pytest.mark.parametrize(
+    ("net", "loss"),
+    [
+        ("mlp", "weighted"),
+        ("mlp", "own"),
+        ("dropout", "usual"),
+        ("layer norm", "usual"),
+        ("cnn", "usual"),
+        ("cnn", "weighted"),
+        ("batch norm", "own"),
+    ],
+)
 def test_own_training_is_evaluated_like_built_in_training(net, loss):
     setting = experiment(NETS[net], LOSSES[loss])
     built_in, _ = ready(setting, None, "cpu")
@@ -103,7 +113,7 @@ def test_plain_executors_earlier_runs_and_other_models_get_no_fast_path():
 
 
 def test_a_resumed_run_is_evaluated_as_before(tmp_path):
-    e = experiment(cnn(), local=train)
+    e = experiment(cnn(), local=train).changed(rounds=2)
     whole = fl.run(e, tmp_path / "whole", progress=False)
     stopped = fl.run(e, tmp_path / "stopped", progress=False, on_round=lambda result: True)
     assert list(stopped.resume(progress=False).history.loss) == list(whole.history.loss)

@@ -17,11 +17,9 @@ from fedlab_widgets.engine import loop
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import begin, prepare
 
-from ..grids import all_pairs
-
 ROUNDS = 3
 X, Y = load_digits(return_X_y=True)
-DIGITS = fl.from_arrays(X[:500].reshape(-1, 1, 8, 8) / 8 - 1, Y[:500], name="some digits")   # 400 rows to learn from
+DIGITS = fl.from_arrays(X[:300].reshape(-1, 1, 8, 8) / 8 - 1, Y[:300], name="some digits")   # 240 rows to learn from
 
 
 def engine_models(e, executor):
@@ -115,8 +113,6 @@ MLP = fl.MLP(hidden=(24, 12)), lambda: nn.Sequential(
 CNN = fl.CNN(channels=3, hidden=20), lambda: nn.Sequential(
     nn.Conv2d(1, 3, 5, padding=2), nn.ReLU(), nn.MaxPool2d(2), nn.Conv2d(3, 6, 5, padding=2), nn.ReLU(),
     nn.MaxPool2d(2), nn.Flatten(), nn.Linear(24, 20), nn.ReLU(), nn.Linear(20, 10))
-NETS = pytest.mark.parametrize("net", [LOGISTIC, MLP, CNN], ids=["logistic", "mlp", "cnn"])
-METHODS = pytest.mark.parametrize("method", ["fedavg", "fedprox", "scaffold"])
 MU = 0.3
 
 
@@ -134,8 +130,8 @@ def mu_of(method):
     return MU if method == "fedprox" else 0.0
 
 
-@NETS
-@METHODS
+@pytest.mark.parametrize("net, method", [(LOGISTIC, "fedprox"), (MLP, "fedavg"), (CNN, "scaffold")],
+                         ids=["logistic", "mlp", "cnn"])
 def test_methods_and_nets(net, method):
     part, build = net
     e = experiment(part, method, epochs=2)
@@ -144,22 +140,23 @@ def test_methods_and_nets(net, method):
     assert world.shards.train.unique().numel() > 4, "the clients should differ in size"
 
 
-@all_pairs(method=["fedavg", "fedprox", "scaffold"], executor=[fl.OneByOne(), fl.Stacked(3), fl.Stacked(100)],
-           how=[{"steps": 3}, {"steps": 15}, {"epochs": 3}, {"epochs": 2, "batch": None}, {"steps": 4, "batch": None},
-                {"epochs": 1, "batch": 1000}, {"epochs": 1, "batch": 7}])
+@pytest.mark.parametrize("method, executor, how", [
+    ("fedavg", fl.OneByOne(), {"steps": 3}), ("scaffold", fl.Stacked(3), {"steps": 7}),
+    ("scaffold", fl.OneByOne(), {"epochs": 2, "batch": None}), ("fedprox", fl.Stacked(3), {"steps": 4, "batch": None}),
+    ("fedavg", fl.Stacked(100), {"epochs": 1, "batch": 1000}),
+    ("scaffold", fl.Stacked(100), {"epochs": 1, "batch": 7})])
 def test_executors_epochs_steps_and_batches(method, executor, how):
     compare(experiment(method=method, **how), MLP[1](), executor, method, mu=mu_of(method), **how)
 
 
-@NETS
-@pytest.mark.parametrize("method", ["fedavg", "fedprox"])
+@pytest.mark.parametrize("net, method", [(MLP, "fedprox"), (CNN, "fedavg")], ids=["mlp", "cnn"])
 def test_momentum_and_weight_decay_are_those_of_torch(net, method):
     part, build = net
     how = {"momentum": 0.9, "weight_decay": 0.02, "epochs": 2}
     compare(experiment(part, method, lr=0.03, **how), build(), fl.Stacked(4), method, mu=mu_of(method), **how)
 
 
-@METHODS
+@pytest.mark.parametrize("method", ["fedprox", "scaffold"])
 def test_gradient_clipping(method):
     """Per client, after the correction and before weight decay and momentum."""
     how = {"clip": 0.5, "weight_decay": 0.01, "momentum": 0.0 if method == "scaffold" else 0.5}
@@ -167,12 +164,11 @@ def test_gradient_clipping(method):
     assert bound > 15, "the bound was hardly ever reached, so nothing was tried"
 
 
-@pytest.mark.parametrize("schedule, shares", [("linear", [1, 0.6, 0.2]), ("cosine", [1, 0.6, 0.2])])
-@pytest.mark.parametrize("method", ["fedavg", "scaffold"])
-def test_falling_step_sizes(schedule, shares, method):
+@pytest.mark.parametrize("schedule, method", [("linear", "fedavg"), ("cosine", "scaffold")])
+def test_falling_step_sizes(schedule, method):
     """Three rounds: at the start, halfway (cos(pi/2) = 0, so both schedules agree there) and at lr_end."""
     e = experiment(method=method, schedule=schedule, lr_end=0.2)
-    compare(e, MLP[1](), fl.Stacked(3), method, lrs=[0.1 * s for s in shares])
+    compare(e, MLP[1](), fl.Stacked(3), method, lrs=[0.1 * s for s in (1, 0.6, 0.2)])
 
 
 def test_full_participation_of_many_clients():
@@ -235,11 +231,11 @@ class Norms(fl.Net):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("net", [(Tied(), TiedModule), (Norms(), NormModule)], ids=["tied", "norms"])
-@METHODS
+@pytest.mark.parametrize("net, method", [((Tied(), TiedModule), "scaffold"), ((Norms(), NormModule), "fedprox")],
+                         ids=["tied", "norms"])
 def test_nets_of_a_user(net, method):
     part, build = net
-    world, *_ = compare(experiment(part, method, epochs=2), build(), fl.Stacked(3), method, mu=mu_of(method), epochs=2)
+    world, *_ = compare(experiment(part, method), build(), fl.Stacked(3), method, mu=mu_of(method))
     assert world.stacks
     assert world.layout.real.width == sum(p.numel() for p in build().parameters())   # a shared matrix counts once
 

@@ -15,10 +15,15 @@ from fedlab_widgets.core.user_code.fingerprint import fingerprint
 
 from .architectures import ARCHITECTURES, BATCH, LR, SIZES, Model, build, datasets, experiment, loss_of, mlp
 
+pytestmark = pytest.mark.filterwarnings("ignore:the outer variable draws")
 SGD = partial(torch.optim.SGD, lr=LR, momentum=0.5, weight_decay=0.01)
-PATHS = {"mlp": "fused", "named layers": "fused", "functional mlp": "vmap", "cnn": "one net at a time",
-         "cnn with view": "plain", "dropout": "one net at a time", "forward hook": "plain", "training flag": "plain"}
+PATHS = {"named layers": "fused", "functional mlp": "vmap", "cnn": "one net at a time",
+         "cnn with view": "plain", "dropout": "one net at a time"}
 RANDOM_IN_EVAL = ("variational",)
+# The package treats these like another architecture, or they are compared with plain PyTorch in the tests below,
+# in test_traced_models.py or in test_independent_loop.py.
+DUPLICATES = {"mlp", "batch norm 1d", "group norm", "instance norm", "weight norm", "training flag", "forward hook",
+              "data-dependent branch", "bidirectional gru", "attention", "tied weights", "regression"}
 
 
 def random_draws(e):
@@ -28,7 +33,7 @@ def random_draws(e):
     def note(model, loader, client):
         draws[client.round, client.id] = torch.initial_seed(), [*loader, *loader]
 
-    list(fl.stream(e.changed(local=fl.TrainingFunction.of(note, batch=BATCH))))
+    list(fl.stream(e.model_copy(update={"local": fl.TrainingFunction.of(note, batch=BATCH)})))
     return draws
 
 
@@ -74,7 +79,7 @@ def assert_close(model, state):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ARCHITECTURES)
+@pytest.mark.parametrize("name", [name for name in ARCHITECTURES if name not in DUPLICATES])
 def test_matches_plain_fedavg(name, tmp_path):
     model = build(name)
     before, e = fingerprint(model), experiment(name).changed(net=model)
@@ -115,9 +120,11 @@ OPTIMISERS = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["mlp", "batch norm 1d"])
-@pytest.mark.parametrize("local, reference", OPTIMISERS.values(), ids=OPTIMISERS)
-def test_optimisers_match_torch(name, local, reference, tmp_path):
+@pytest.mark.parametrize("name, optimiser", [
+    ("batch norm 1d", "adam"), ("mlp", "adamw with fedprox"), ("batch norm 1d", "adamw with fedprox"),
+    ("batch norm 1d", "fedprox"), ("mlp", "step decay"), ("mlp", "exponential decay")])
+def test_optimisers_match_torch(name, optimiser, tmp_path):
+    local, reference = OPTIMISERS[optimiser]
     e = experiment(name).changed(local=local, rounds=3)
     assert_close(fl.run(e, tmp_path / "run").model(), plain_fedavg(name, e, **reference)[0])
 
@@ -158,7 +165,7 @@ def test_scaffold_and_fednova_with_momentum(method, plain, tmp_path):
     {"fairness": fl.QFFL()}, {"attack": fl.LabelFlip(liars=(1,))}, {"personalise": fl.OwnModel(), "local": fl.Adam()},
     {"local": fl.HeadThenBody(), "distribute": fl.KeepLayers(layers=["3.*"])}], ids=lambda changes: ",".join(changes))
 def test_methods_agree_on_the_plain_and_fused_paths(changes, tmp_path):
-    e = fl.Experiment(task=fl.TwoGaussians(rows=200), partition=fl.Quantity(clients=3), net=fl.MLP(hidden=(4,)),
+    e = fl.Experiment(task=fl.TwoGaussians(rows=100), partition=fl.Quantity(clients=3), net=fl.MLP(hidden=(4,)),
                       rounds=2, precision="float64", evaluate=fl.Evaluation(readings=[fl.Accuracy()]))
     e = e.changed(**changes)
     fused, plain = fl.run(e, tmp_path / "fused"), fl.run(e, tmp_path / "plain", fl.OneByOne(plain=True))
@@ -182,8 +189,8 @@ def test_running_statistics_are_counted_in_bytes(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("changes", [{"server": fl.Momentum(lr=5)}, {"server": fl.Adaptive()}, {"encode": fl.Sign()},
-                                     {"encode": fl.TopK()}, {"local.correct": [fl.NormaliseSteps()]}], ids=str)
+@pytest.mark.parametrize("changes", [{"server": fl.Momentum(lr=5)}, {"encode": fl.TopK()},
+                                     {"local.correct": [fl.NormaliseSteps()]}], ids=str)
 def test_running_statistics_bypass_optimisers_and_codecs(changes, tmp_path):
     e = experiment("batch norm 1d").changed(rounds=1)
     torch.testing.assert_close(fl.run(e.changed(**changes), tmp_path / "run").tensor("model/1.running_var"),
@@ -258,6 +265,7 @@ def test_menu_models_have_their_usual_size(net, inputs, outputs, count):
     assert sum(p.numel() for p in model.parameters()) == count
 
 
+@pytest.mark.filterwarnings("ignore:net = lora adapts linear layers")
 @pytest.mark.slow
 @pytest.mark.parametrize("wrapper", [fl.Lora, fl.SoftMask, fl.SharedWeights, fl.Xavier])
 def test_wrappers_pass_dict_inputs_on_and_leave_the_module_alone(wrapper, tmp_path):

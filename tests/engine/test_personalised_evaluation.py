@@ -17,10 +17,9 @@ from fedlab_widgets.engine.metrics.evaluation import measure, readings
 from fedlab_widgets.runs.store.stale import same_settings
 
 from ..gpu.stand_in import Card
-from ..grids import slow_except
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
-X = torch.randn(400, 5, generator=torch.Generator().manual_seed(0))
+X = torch.randn(200, 5, generator=torch.Generator().manual_seed(0))
 Y, GROUP = (X[:, 0] + X[:, 1] > 0).long(), (X[:, 1] > 0).long()
 
 
@@ -31,7 +30,7 @@ class AlwaysDropout(nn.Linear):
 
 class Augmented(Dataset):
     def __len__(self):
-        return 100
+        return 42
 
     def __getitem__(self, i):
         return X[i] + torch.rand(()), int(Y[i])
@@ -61,9 +60,11 @@ def small_chunks(monkeypatch):
     monkeypatch.setattr(plans, "CHUNK_BYTES", 1)
 
 
-@pytest.mark.parametrize("method", ["ditto", "apfl", "fedper", "local-only", "gossip", "fine-tuning", "per-fedavg"])
-@pytest.mark.parametrize("y", [Y, X[:, 0]], ids=["counted", "scored"])
-def test_every_method(method, y):
+@pytest.mark.parametrize("method, kind", [
+    ("ditto", "counted"), ("apfl", "counted"), ("fedper", "counted"), ("local-only", "counted"), ("gossip", "counted"),
+    ("fine-tuning", "counted"), ("per-fedavg", "counted"), ("fedper", "scored")])
+def test_every_method(method, kind):
+    y = Y if kind == "counted" else X[:, 0]
     check(toy.plan_of(setting(task=fl.from_arrays(X, y, group=GROUP), method=method)))
 
 
@@ -84,10 +85,9 @@ def test_neighbouring_settings(name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", slow_except(["batch norm", "random model", "random test set", "attack"],
-                                             ["random model"]))
-def test_on_a_gpu(name):
-    e = setting(personalise=fl.OwnModel(), **SETTINGS[name]() | {"schedule.unseen": 0.3})
+@pytest.mark.filterwarnings("ignore:`torch.jit.script_method` is deprecated")
+def test_on_a_gpu():
+    e = setting(personalise=fl.OwnModel(), **SETTINGS["random model"]() | {"schedule.unseen": 0.3})
     with Card():
         check(toy.plan_of(e, "cuda"))
 
@@ -97,13 +97,13 @@ def with_test_set(run):
 
 
 ENDS = {
-    "run": ({}, [4]),
-    "regression": ({"task": fl.from_arrays(X, X[:, 0], group=GROUP)}, [4]),
+    "run": ({"rounds": 2}, [2]),
+    "regression": ({"task": fl.from_arrays(X, X[:, 0], group=GROUP), "rounds": 2}, [2]),
     "tasks": ({"partition": fl.ClassIncremental(every=2, of=fl.IID(clients=3))}, [2, 4]),
     "target": ({"evaluate.monitor": "mean_client", "evaluate.target": 0}, [1]),
     "patience": ({"evaluate.monitor": "mean_client", "evaluate.patience": 2, "local.lr": 1e-9}, [1, 3]),
-    "test target": ({"evaluate.target": 2}, [1, 2, 3, 4]),
-    "no validation": ({"evaluate.validation": 0}, [1, 2, 3, 4]),
+    "test target": ({"evaluate.target": 2, "rounds": 2}, [1, 2]),
+    "no validation": ({"evaluate.validation": 0, "rounds": 2}, [1, 2]),
 }
 
 

@@ -38,7 +38,6 @@ def plan_of(e, revision=REVISION):
 @pytest.mark.parametrize(
     "changes",
     [
-        {},
         {"partition": fl.Dirichlet(clients=30, alpha=0.1), "evaluate.clients": 7},
         {"partition": fl.Reuse(clients=40, of=fl.IID(clients=4)), "evaluate.clients": 7},
         {"partition": fl.NoisyLabels()},

@@ -1,7 +1,6 @@
 """Chunks of clients on a real Ray cluster of two machines (two nodes on this one): the bits of this process, whatever
-dies. The last tests take the cluster apart."""
+dies. The last tests take the cluster apart. What every commit tests is in test_ray_short_run.py."""
 
-import http.server
 import os
 import signal
 import socket
@@ -11,7 +10,6 @@ import time
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from unittest import mock
 
 import pytest
 import torch
@@ -21,7 +19,6 @@ from fedlab_widgets.cli import executor_of
 from fedlab_widgets.core.events import Started, Warned
 from fedlab_widgets.core.threads import one_thread
 from fedlab_widgets.core.types import Interrupted
-from fedlab_widgets.engine import ray_payload
 from fedlab_widgets.engine.client_side import train_chunk
 from fedlab_widgets.engine.execution import ray_connection
 from fedlab_widgets.engine.execution import ray_executor as cluster_module
@@ -30,11 +27,10 @@ from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.runs import preparation
 from fedlab_widgets.runs.store.placement import as_described
 
-from ..grids import slow_except
 from . import architectures
 
 ray = pytest.importorskip("ray")
-pytestmark = [pytest.mark.slow,
+pytestmark = [pytest.mark.release,
               pytest.mark.skipif(sys.platform != "linux", reason="Ray's clusters of several nodes are tested on Linux")]
 STORE = 80 * 2**20   # the least that Ray takes
 
@@ -213,7 +209,6 @@ def wait_for(condition, seconds=90):
 # --- the same bits --------------------------------------------------------------------------------------------------
 
 METHODS = {
-    "fedavg": {},
     "scaffold": {"local": fl.SGD(batch=16, correct=(fl.ControlVariate(),)), "aggregate": fl.Mean(weights="uniform")},
     "top-k-median": {"encode": fl.TopK(fraction=0.2), "aggregate": fl.Median()},
     "liars-adam": {"attack": fl.LabelFlip(liars=(1, 4)), "server": fl.Adaptive(), "distribute":
@@ -231,17 +226,15 @@ METHODS = {
 }
 
 
-@pytest.mark.parametrize("name, changes", [
-    *(pytest.param(name, {}, marks=pytest.mark.release) for name in architectures.REPRESENTATIVES),
-    ("batch norm and dropout", architectures.FUNCTIONS | {"distribute": fl.KeepLayers(layers=["@norm"])})])
-def test_own_models_data_and_functions_are_bit_identical(cluster, tmp_path, same_bits, name, changes):
+@pytest.mark.parametrize("name", ["lstm", "dict in and out", "class weights"])
+def test_own_models_and_data_are_bit_identical(cluster, tmp_path, same_bits, name):
     ray.cloudpickle.register_pickle_by_value(architectures)
-    e = architectures.experiment(name).changed(**changes)
+    e = architectures.experiment(name)
     remote = fl.run(e, tmp_path / "ray", fl.Ray(cluster.address, chunk=2))
     assert remote.status == "finished" and same_bits(remote.path, fl.run(e, tmp_path / "local").path)
 
 
-@pytest.mark.parametrize("name", slow_except(METHODS, ["private", "two phases, own models", "stages-masks", "cnn"]))
+@pytest.mark.parametrize("name", METHODS)
 def test_the_bits_are_those_of_this_process(some, there, outcome, name):
     """With clients' own rows too: the state holds every row ever written."""
     method = METHODS[name]
@@ -297,7 +290,6 @@ print(facts(fl.Ray(sys.argv[1], chunk=2)) == facts(fl.Stacked(2)))
 """
 
 
-@pytest.mark.release
 def test_parts_of_a_cell_travel(cluster, python):
     """In a process of its own, whose __main__ is the cell. The workers have never heard of the part."""
     assert python(CELL, cluster.address).strip() == "True"
@@ -319,19 +311,6 @@ def test_at_most_so_many_tasks_ahead(some, there, tmp_path):
     assert len(rest) == 19 and first.loss.shape == (2,)
 
 
-def test_only_the_rows_of_the_chunk_travel(some):
-    """SCAFFOLD with 1000 clients of whom all but three have rows: what is sent is theirs, 3 x 1250 x 4 bytes."""
-    e = some(partition=fl.IID(clients=400), **METHODS["scaffold"])
-    plan, _ = preparation.ready(e, fl.Stacked(3), "cpu")
-    state, width = begin(plan), plan.world.sent.width
-    table = state.memory["local"].own["0.c"]
-    table.scatter(torch.arange(400), torch.ones(400, width))
-    cohort = e.schedule.next(plan.world, state)[0][slice(0, 3)]
-    sizes = lambda value: sum(a.nbytes for a in ray_payload.pack(value)[1:])  # noqa: E731
-    assert sizes(cluster_module.own_state(plan, state, cohort)) == 3 * width * 4
-    assert sizes(cluster_module.shared_state(plan, state)) == state.model.nbytes + width * 4   # the model and c
-
-
 # --- stop, resume ---------------------------------------------------------------------------------------------------
 
 def test_resume_picks_the_cluster_again(there, tmp_path, six_rounds, whole, facts, same_bits):
@@ -345,6 +324,7 @@ def test_resume_picks_the_cluster_again(there, tmp_path, six_rounds, whole, fact
     assert facts(folder) == facts(whole.path) and same_bits(folder, whole.path)
 
 
+@pytest.mark.filterwarnings("ignore:from round 4 the run continued with chunk")
 def test_a_run_moves_to_the_cluster_and_back_for_good(there, half, whole, same_bits):
     for how, rounds in (({"executor": executor_of(there().address)}, 4), ({"here": True, "workers": 1}, 5), ({}, 7)):
         run = fl.open_run(half).resume(**how, stop=lambda n=rounds: (
@@ -384,27 +364,12 @@ def test_a_sweep_gives_whole_runs_to_the_machines(some, there, tmp_path, monkeyp
         assert torch.equal(*(fl.open_run(sweep.path / folder).tensor("model") for sweep in (here, found)))
 
 
-def test_no_cluster_there(some, refused, closed):
-    """Said at once: Ray itself would try for minutes and then end the process."""
-    server = http.server.HTTPServer(("127.0.0.1", 0), http.server.BaseHTTPRequestHandler)
-    thread = threading.Thread(target=server.handle_request)
-    thread.start()
-    for address in (closed, f"127.0.0.1:{server.server_port}", "nonsense"):
-        refused(lambda a=address: fl.run(some(), executor=fl.Ray(a)), address, "ray start --head")
-    with mock.patch.object(socket, "getaddrinfo", side_effect=socket.gaierror):
-        refused(lambda: fl.run(some(), executor=fl.Ray("unknown.invalid:6379")), "ray start --head")
-    refused(lambda: fl.run(some(), executor=fl.Ray(f"ray://{closed}")), "Ray Client", "--num-cpus=0")
-    thread.join()
-    server.server_close()
-
-
 def test_a_wrong_address_leaves_the_connection_alone(some, there, refused, closed):
     next(fl.stream(some(), executor=there()))
     refused(lambda: fl.run(some(), executor=fl.Ray(closed)), "no Ray cluster responds")
     assert ray.is_initialized() and len(ray_connection.nodes()) == 2
 
 
-@pytest.mark.release
 def test_another_cluster_than_the_users_own(some, refused, cluster, closed):
     """Who has called ray.init is not taken elsewhere; without an address that connection is used."""
     ray_connection.leave(ray)
@@ -420,25 +385,11 @@ def test_another_version_of_ray_there(some, there, refused, monkeypatch):
     refused(lambda: fl.run(some(), executor=there()), "cannot be joined", "same versions of Ray")
 
 
-def test_ray_is_not_installed(some, refused, monkeypatch):
-    monkeypatch.setitem(sys.modules, "ray", None)
-    refused(lambda: fl.run(some(), executor=fl.Ray()), "pip install '.[ray]'")
-
-
-@pytest.mark.parametrize(("fields", "word"), [
-    ({"address": 6379}, "HOST:PORT"), ({"chunk": 0}, "chunk"), ({"way": "fast"}, "one by one"),
-    ({"num_cpus": 0}, "0.001"), ({"num_cpus": True}, "num_cpus"), ({"num_gpus": -1}, "num_gpus"),
-    ({"num_gpus": 1.5}, "fraction")])
-def test_fields_out_of_range(refused, fields, word):
-    refused(lambda: fl.Ray(**fields), word, "is not allowed")
-
-
 def test_claims_that_no_machine_meets(some, there, refused):
     refused(lambda: fl.run(some(), executor=there(num_cpus=3)), "num_cpus = 3", "1 CPUs and 6 GPUs")
     refused(lambda: fl.run(some(), executor=there(num_gpus=7)), "num_gpus = 7")
 
 
-@pytest.mark.release
 def test_a_gpu_that_torch_does_not_see(some, there, tmp_path):
     """The node promises six GPUs: a quarter of one is given, and the task finds none."""
     if torch.cuda.is_available():
@@ -489,7 +440,6 @@ def test_a_part_that_cannot_travel(some, there, tmp_path):
 
 # --- what dies ------------------------------------------------------------------------------------------------------
 
-@pytest.mark.release
 def test_a_worker_killed_in_the_middle_of_a_round(there, underway, same_bits):
     going = underway(there(2))
     _, chunk, _, pid = going.begun(2)[0]

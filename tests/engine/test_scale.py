@@ -67,6 +67,7 @@ def test_clients_that_share_rows_shuffle_them_each_in_its_own_order():
     assert not torch.allclose(whole[0], whole[1], atol=1e-3), "clients 0 and 1 have other rows"
 
 
+@pytest.mark.filterwarnings("ignore:privatise.delta = 1e-05 is not below")
 @pytest.mark.slow
 def test_privacy_at_a_million(tmp_path):
     """Poisson sampling at q = 1e-4: about a hundred come, and the account is that of the accountant itself."""
@@ -108,37 +109,36 @@ def test_personal_layers_are_remembered_too():
 # --- what cannot fit ------------------------------------------------------------------------------------------------
 
 class Endless(Classification):
-    """A billion rows of a thousand zeros that take no memory: one number seen as many. load: rows [1000].
+    """A million rows of a million zeros that take no memory: one number seen as many. load: rows [1000000].
 
     Raises nothing. Source: ours.
     """
 
     def load(self):
-        x, y = torch.zeros(1, 1).expand(10**9, 1000), torch.zeros(1, dtype=torch.int64).expand(10**9)
+        x, y = torch.zeros(1, 1).expand(10**6, 10**6), torch.zeros(1, dtype=torch.int64).expand(10**6)
         return Data(x, y, y, x[:5], y[:5], y[:5], labels=("a", "b"), groups=("all",))
 
 
 def test_rows_larger_than_memory():
     fl.part(Endless)
-    with pytest.raises(fl.BadInput, match="1,000,000,000 samples needs 4 TB, .* free on cpu; use fewer"):
+    with pytest.raises(fl.BadInput, match="1,000,000 samples needs 4 TB, .* free on cpu; use fewer"):
         small(task=Endless(), partition=fl.IID()).forecast("cpu")
     with pytest.raises(fl.BadInput, match="needs 16 TB.*or precision=float32"):   # converted, and copied
         small(task=Endless(), partition=fl.IID(), precision="float64").forecast("cpu")
 
 
-@pytest.fixture(scope="module")
-def wide():
-    """Four million rows of 1 number, and a net that makes 8 x 8 192 + 8 x 1 + 2 of it: layers, ReLUs and outputs."""
-    x = torch.arange(4_000_000.0)[:, None].numpy()
-    task = fl.from_arrays(x, (x[:, 0] % 2).astype(int), name="wide")
+@pytest.fixture
+def wide(monkeypatch):
+    """Four thousand rows of 1 number, and a net that makes 8 x 8 192 + 8 x 1 + 2 of it: layers, ReLUs and outputs."""
+    monkeypatch.setattr(memory_check, "free", lambda device: 10**8)
+    task = fl.from_arrays(torch.linspace(-1, 1, 4000)[:, None], torch.arange(4000) % 2, name="wide")
     return {"task": task, "net": fl.MLP(hidden=(8192, 1) * 4), "schedule": fl.Lockstep()}
 
 
-@pytest.mark.release
 def test_a_client_larger_than_memory(wide, tmp_path):
-    """3.2 million are no test rows, 2.56 million of them not held out: 4 bytes x (1 + 65 546) x 2 560 000 = 671 GB."""
+    """3 200 are no test rows, 2 560 of them not held out: 4 bytes x (1 + 65 546) x 2 560 = 671 MB."""
     e = small(**wide, partition=fl.IID(clients=1), local=fl.SGD(batch=None))
-    words = "local.batch = full batch does not fit: a step of one client on 2,560,000 samples needs at least 671 GB"
+    words = "local.batch = full batch does not fit: a step of one client on 2,560 samples needs at least 671 MB"
     for go in (lambda: e.forecast("cpu"), lambda: fl.run(e, out=tmp_path / "run", device="cpu")):
         with pytest.raises(fl.BadInput, match=f"{words}, but .* free on cpu; use local.batch=[0-9,]+ or less"):
             go()
@@ -150,7 +150,7 @@ def test_a_client_larger_than_memory(wide, tmp_path):
 def test_clients_side_by_side_larger_than_memory(wide):
     """Four clients at once need what one with all their rows needs."""
     e = small(**wide, partition=fl.IID(clients=4), local=fl.SGD(batch=None))
-    with pytest.raises(fl.BadInput, match="of 4 stacked clients on 640,000 samples .*or less, executor=fl.OneByOne"):
+    with pytest.raises(fl.BadInput, match="of 4 stacked clients on 640 samples .*or less, executor=fl.OneByOne"):
         ready(e, fl.Stacked(chunk=4), "cpu")
 
 

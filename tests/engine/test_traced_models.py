@@ -84,8 +84,10 @@ METHODS = {
 }
 
 
-@pytest.mark.parametrize("name", ["mlp, dropout", "lenet"])
-@pytest.mark.parametrize("method", METHODS)
+@pytest.mark.parametrize("name, method", [
+    ("mlp, dropout", "bare"), ("mlp, dropout", "full batch"), ("mlp, dropout", "fedprox"), ("mlp, dropout", "adam"),
+    ("mlp, dropout", "moon"), ("mlp, dropout", "ditto"), ("lenet", "bare"), ("lenet", "fedprox"), ("lenet", "clip"),
+    ("lenet", "fedrep"), ("lenet", "poisoned")])
 def test_other_methods(name, method):
     assert_equals_plain(experiment(name, **METHODS[method]), RELATIVES[name][0])
 

@@ -79,7 +79,7 @@ PROPERTIES = pytest.mark.parametrize("holds", [idle_clients_change_nothing, equa
 @pytest.mark.slow
 @PROPERTIES
 def test_some_parts(holds):
-    assert not {cls.name: what for cls in PARTS[::18] if (what := holds(cls))}
+    assert not {cls.name: what for cls in (fl.ControlVariate, fl.Median, fl.TopK, fl.Reweigh) if (what := holds(cls))}
 
 
 @pytest.mark.release

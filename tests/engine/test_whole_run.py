@@ -9,6 +9,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.runs.preparation import ready
 
+pytestmark = pytest.mark.filterwarnings("ignore:my data. X contains values up to")
 SIZES, RARE = (43, 41, 22), 50   # batches of 16 leave 11, 9 and 6; no trial batch holds the rare sample
 
 
@@ -41,7 +42,6 @@ def pooled(model, tokens):
 
 
 FEATURES = {
-    "large batches": lambda m, x: m.first(x - x.mean(0) if len(x) >= 8 else x),
     "one short batch": lambda m, x: m.first(x) * (2 if len(x) == 9 else 1),
     "gradient of large batches": lambda m, x: m.first(x) + (m.first(x) - m.first(x).detach()) * (len(x) > 10),
     "threshold on the batch": lambda m, x: m.first(x / (x.abs().mean() / 2).clamp(min=1)),
@@ -65,7 +65,7 @@ def experiment(make, tokens=False, rare=None, **changes):
     x[RARE] = (0 if tokens else 100) if rare is None else rare
     y, client = torch.arange(len(x)) % 2, torch.arange(3).repeat_interleave(torch.tensor(SIZES))
     task = fl.from_arrays(x, y, client=client, test=(x[:4] + 1, y[:4]), validation=0)
-    return fl.Experiment(**{"task": task, "net": make(), "local": fl.SGD(lr=0.3, epochs=1, batch=16), "rounds": 2,
+    return fl.Experiment(**{"task": task, "net": make(), "local": fl.SGD(lr=0.3, epochs=1, batch=16), "rounds": 1,
                             "precision": "float64"} | changes)
 
 

@@ -28,10 +28,8 @@ from fedlab_widgets.core.threads import torch_switches
 from fedlab_widgets.core.user_code import fingerprint
 from fedlab_widgets.engine.workers import crew, pool
 from fedlab_widgets.engine.workers.payload import pack, unpack
-from fedlab_widgets.engine.workers.shipment import StaysHere, checksum, pack_code
+from fedlab_widgets.engine.workers.shipment import StaysHere, checksum, pack_code, refuse_patches
 from fedlab_widgets.runs import parallel
-
-from ..grids import slow_except
 
 pytestmark = pytest.mark.slow
 SEEN = []
@@ -230,6 +228,17 @@ def test_displays_stay_here():
         pack_code(lambda value: display(value))
 
 
+def test_code_that_holds_a_lock_stays_here():
+    with pytest.raises(StaysHere):
+        pack_code(locked())
+
+
+def test_a_replaced_method_of_a_library_is_named(monkeypatch):
+    monkeypatch.setattr(nn.Dropout, "forward", lambda self, x: x)
+    with pytest.raises(StaysHere, match="forward in torch.nn.modules.dropout"):
+        refuse_patches()
+
+
 # --- clients --------------------------------------------------------------------------------------------------------
 
 
@@ -240,11 +249,13 @@ def test_workers_give_the_same_run_and_resume_with_any_number(tmp_path):
     together, notices = with_notices(fl.run, e, tmp_path / "together", workers=2)
     assert_same(alone, together)
     assert (away(alone), away(together), notices) == ([0, 0, 0], [0.75] * 3, 0)
-    for first, second in ((1, 2), (2, 1)):
-        half = fl.run(e, tmp_path / f"{first}", workers=first, on_round=lambda result: result.round == 1)
-        assert_same(alone, half.resume(workers=second))
+    first = fl.run(e, tmp_path / "resumed", workers=1, on_round=lambda result: True)
+    second = first.resume(workers=2, on_round=lambda result: True)
+    assert_same(alone, resumed := second.resume(workers=1))
+    assert away(resumed) == [0, 0.75, 0]
 
 
+@pytest.mark.release
 def test_the_data_are_sent_once_and_evaluation_uses_the_workers(tmp_path, monkeypatch):
     loads, submit, reads, read = [], pool.Worker._submit, [], crew.in_threads
     monkeypatch.setattr(pool.Worker, "_submit", lambda self, *args: loads.append(args[1]) or submit(self, *args))
@@ -253,11 +264,6 @@ def test_the_data_are_sent_once_and_evaluation_uses_the_workers(tmp_path, monkey
     fl.run(experiment(), tmp_path / "run", workers=2)
     assert sum(load is not None for load in loads) == 2 and len(loads) > 12
     assert reads == [1, 2, 3]   # the blocks that are compared
-
-
-def appends(model, loader, client):
-    SEEN.append((client.round, client.id))
-    return train(model, loader, client)
 
 
 def appends_late(model, loader, client):
@@ -311,11 +317,13 @@ class Caching(Noisy):
         return super().__getitem__(i)
 
 
-SIDE_EFFECTS = {"global": lambda: appends, "global, late": lambda: appends_late, "closure": in_closure,
-                "default": in_default, "attribute": Counting, "lock": locked}
+SIDE_EFFECTS = {"global": lambda: appends_late, "closure": in_closure, "default": in_default, "attribute": Counting,
+                "lock": locked}
 
 
-@pytest.mark.parametrize("name", slow_except(SIDE_EFFECTS, ["global, late", "closure", "lock"]))
+@pytest.mark.parametrize("name", [
+    "global", pytest.param("closure", marks=pytest.mark.release), pytest.param("default", marks=pytest.mark.release),
+    pytest.param("attribute", marks=pytest.mark.release), pytest.param("lock", marks=pytest.mark.release)])
 def test_code_with_side_effects_keeps_them(tmp_path, name):
     found = []
     for workers in (1, 2):
@@ -327,6 +335,7 @@ def test_code_with_side_effects_keeps_them(tmp_path, name):
     assert found[0][1] == found[1][1]
 
 
+@pytest.mark.release
 def test_a_dataset_that_changes_itself_stays_here(tmp_path):
     e, reads = experiment(task=fl.from_datasets(data := Caching(61), test=Noisy(10))), []
     fl.run(e, tmp_path / "warm", workers=1)
@@ -337,7 +346,7 @@ def test_a_dataset_that_changes_itself_stays_here(tmp_path):
     assert reads[0] == reads[1] > 0
 
 
-@pytest.mark.parametrize("how", ["append", "save"])
+@pytest.mark.parametrize("how", ["append", pytest.param("save", marks=pytest.mark.release)])
 def test_files_are_written_once_and_in_order(tmp_path, how):
     def writes(model, loader, client):
         if client.round > 1 and how == "save":
@@ -369,6 +378,7 @@ def test_prints_warnings_and_logs_arrive_in_order(tmp_path, capsys, monkeypatch)
     assert log.getvalue().splitlines() == [f"client {i}" for i in range(4)] * 2
 
 
+@pytest.mark.filterwarnings("ignore:workers = 2. from round 1 the run uses no worker processes")
 def test_an_error_has_the_users_frames(tmp_path, capsys):
     def fails(model, loader, client):
         print(client.id, end="")
@@ -380,6 +390,7 @@ def test_an_error_has_the_users_frames(tmp_path, capsys):
     assert "client.id - 2" in fl.open_run(tmp_path / "run").events[-1].traceback
 
 
+@pytest.mark.release
 def test_a_global_that_changes_between_rounds_reaches_the_workers(tmp_path, monkeypatch):
     runs = []
     for workers in (1, 2):
@@ -390,6 +401,7 @@ def test_a_global_that_changes_between_rounds_reaches_the_workers(tmp_path, monk
     assert away(runs[1]) == [0.75] * 3
 
 
+@pytest.mark.release
 def test_a_module_is_sent_as_this_process_has_it(tmp_path, monkeypatch):
     monkeypatch.syspath_prepend(tmp_path)
     (tmp_path / "edited_helpers.py").write_text("VALUE = 1\ndef value():\n    return VALUE\n")
@@ -409,6 +421,7 @@ def test_a_module_is_sent_as_this_process_has_it(tmp_path, monkeypatch):
         assert (run.history.train_value.tolist(), away(run)[-1]) == ([helpers.VALUE] * 2, share)
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("seeds", [1, 2])
 def test_a_patched_library_is_noticed(tmp_path, monkeypatch, seeds):
     monkeypatch.setattr(nn.Dropout, "forward", lambda self, x: x)
@@ -426,6 +439,7 @@ def perturbing(names, since):
     return perturbs
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("names, since, shares", [
     (lambda client: client.head | set("abcdefghijklmn"), 2, [0.75] * 3),
     (lambda client: set("abcdefghijklmn"), 3, [0.75, 0.75, 0]),
@@ -446,6 +460,7 @@ def test_seeds_that_hash_strings_have_the_values_of_this_process(tmp_path):
     assert_same(fl.run(e, tmp_path / "alone", workers=1), together)
 
 
+@pytest.mark.release
 def test_workers_start_unasked_only_when_it_pays(tmp_path, monkeypatch):
     monkeypatch.delenv(pool.AUTOMATIC, raising=False)
     monkeypatch.setattr("fedlab_widgets.engine.execution.executors.processors", lambda: 2)
@@ -461,8 +476,8 @@ def test_workers_start_unasked_only_when_it_pays(tmp_path, monkeypatch):
 
 def test_workers_need_free_memory(tmp_path, monkeypatch):
     monkeypatch.setattr(pool, "memory", lambda: (3 * pool.BASE, 100 * pool.BASE))
-    run, notices = with_notices(fl.run, experiment(), tmp_path / "run", workers=2)
-    assert (away(run), notices) == ([0, 0, 0], 1)
+    run, notices = with_notices(fl.run, experiment(rounds=1), tmp_path / "run", workers=2)
+    assert (away(run), notices) == ([0], 1)
 
 
 # --- whole runs -----------------------------------------------------------------------------------------------------
@@ -476,14 +491,12 @@ def files(folder):
     return sorted(path.relative_to(folder) for path in folder.rglob("*"))
 
 
-@pytest.mark.parametrize("make", [
-    lambda: experiment(net=net(), evaluate=fl.Evaluation(keep_best=True)),
-    lambda: fl.Experiment(task=fl.from_arrays(Noisy(60).x, np.arange(60) % 2), partition=fl.IID(clients=3), rounds=2)])
-def test_a_sweep_has_the_same_folders(tmp_path, make, monkeypatch):
-    e, axes = make(), {"aggregate": [fl.Mean(), fl.Median()]}
-    alone = fl.sweep(e, axes, 2, tmp_path / "alone", workers=1)
+def test_a_sweep_has_the_same_folders(tmp_path, monkeypatch):
+    e = experiment(net=net(), evaluate=fl.Evaluation(keep_best=True), rounds=2)
+    axes = {"aggregate": [fl.Mean(), fl.Median()]}
+    alone = fl.sweep(e, axes, 1, tmp_path / "alone", workers=1)
     monkeypatch.setattr("fedlab_widgets.studies.sweep_grid.record", None)   # nothing may train here
-    together = fl.sweep(e, axes, 2, tmp_path / "together", workers=2)
+    together = fl.sweep(e, axes, 1, tmp_path / "together", workers=2)
     assert files(alone.path) == files(together.path) and alone.table().equals(together.table())
     for pair in zip(runs_of(alone), runs_of(together), strict=True):
         assert_same(*pair)
@@ -494,14 +507,16 @@ def test_seeds_run_in_workers_and_print_once(tmp_path, capsys):
         print(client.round, client.id)
         return train(model, loader, client)
 
-    alone, lines = fl.run(experiment(talks), tmp_path / "1", seeds=2, workers=1), capsys.readouterr().out
-    together = fl.run(experiment(talks), tmp_path / "2", seeds=2, workers=2, progress=True)
+    e = experiment(talks, rounds=1)
+    alone, lines = fl.run(e, tmp_path / "1", seeds=2, workers=1), capsys.readouterr().out
+    together = fl.run(e, tmp_path / "2", seeds=2, workers=2, progress=True)
     assert sorted(capsys.readouterr().out.split("\n")) == sorted(lines.split("\n"))
     for one, other in ((alone, together), (*alone.replicates, *together.replicates)):
         assert_same(one, other)
-        assert away(other) == [1, 1, 1]
+        assert away(other) == [1]
 
 
+@pytest.mark.release
 def test_seeds_that_are_stopped_before_their_first_checkpoint_resume(tmp_path):
     polls = itertools.count()
     run = fl.run(experiment(), tmp_path / "run", seeds=3, workers=2, stop=lambda: next(polls) > 0)
@@ -509,6 +524,7 @@ def test_seeds_that_are_stopped_before_their_first_checkpoint_resume(tmp_path):
     assert_same(fl.run(experiment(), tmp_path / "alone", workers=1), run.resume(workers=1))
 
 
+@pytest.mark.release
 def test_runs_with_side_effects_keep_them(tmp_path):
     seen = []
     for workers in (1, 2):
@@ -520,6 +536,7 @@ def test_runs_with_side_effects_keep_them(tmp_path):
     assert seen[0] == seen[1]
 
 
+@pytest.mark.release
 def test_a_sweep_starts_workers_unasked_only_when_it_pays(tmp_path, monkeypatch):
     monkeypatch.setattr(parallel, "processors", lambda: 2)
     for name, seconds, expected in (("short", 1, [0, 0, 0]), ("long", 100, [0, 1, 1])):

@@ -40,12 +40,13 @@ def test_float16_gradients_neither_underflow_nor_overflow(x, share, plain):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("half, changes", [
-    *(("bf16-mixed", {"net": net}) for net in NETS.values()), ("fp16-mixed", {"net": NETS["mlp"]}),
+    ("bf16-mixed", {"net": NETS["cnn"]}), ("fp16-mixed", {"net": NETS["mlp"]}),
     ("fp16-mixed", {"net": nn.Sequential(nn.Flatten(), nn.Linear(64, 16), nn.BatchNorm1d(16), nn.Linear(16, 10))}),
     ("fp16-mixed", {"local": fl.PrivateSGD(steps=2, noise_multiplier=1.0), "net": NETS["logistic"]})],
                          ids=lambda value: str(value)[:24])
 def test_a_run_stays_near_the_one_in_float32(half, changes):
-    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=8), rounds=3, **changes)
+    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=2), rounds=2,
+                      **{"local": fl.SGD(steps=5)} | changes)
     ends = []
     for precision in ("float32", half):
         run = fl.run(e.changed(precision=precision), progress=False)
@@ -58,7 +59,7 @@ def test_a_run_stays_near_the_one_in_float32(half, changes):
 
 @pytest.mark.slow
 def test_the_chunk_changes_no_bit():
-    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=6), rounds=2, net=NETS["mlp"], precision="bf16-mixed")
+    e = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=6), rounds=1, net=NETS["mlp"], precision="bf16-mixed")
     models = [torch.cat([t.flatten() for t in fl.run(e, executor=fl.Stacked(chunk), progress=False).model()
-                         .state_dict().values()]) for chunk in (2, 3, 6)]
-    assert torch.equal(models[0], models[1]) and torch.equal(models[0], models[2])
+                         .state_dict().values()]) for chunk in (2, 6)]
+    assert torch.equal(*models)

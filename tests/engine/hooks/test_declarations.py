@@ -77,6 +77,7 @@ def test_stages_run_once_with_their_state_and_messages_in_every_slot(place):
     assert [(r.columns()["counted"], r.bytes_by_kind["up"]["one"]) for r in rounds] == [(4, 16), (8, 16)]
 
 
+@pytest.mark.filterwarnings("ignore:the outer variable calls")
 @pytest.mark.slow
 def test_stages_of_an_oracle_run():
     calls = []

@@ -61,7 +61,7 @@ CASES = {
     "gossip": ("aggregate", fl.Gossip(topology=fl.Ring()), {"distribute": fl.OwnModels(), "encode": fl.TopK()}),
     "anchors": ("local", fl.AnchorSampling(steps=2, anchors=0.5), {"aggregate": UNIFORM}),
     "replies": ("local", fl.FeatureDistillation(rows=4), {"distribute": fl.KeepLayers()}),
-    "thresholds": ("fairness", fl.FairThresholds(), {"task": fl.Adult(), "partition": fl.ByGroup()}),
+    "thresholds": ("fairness", fl.FairThresholds(), {"task": fl.TwoGaussians(rows=600)}),
     "adaptive clip": ("privatise", fl.AdaptiveClip(noise_multiplier=1.0), {"aggregate": DP}),
     "secure sum": ("encode", fl.SecureSum(), {"schedule": fl.Lockstep(dropout=0.2)}),
     "relayed": ("distribute", fl.Relayed(), {"aggregate": UNIFORM, "encode": fl.TopK()}),
