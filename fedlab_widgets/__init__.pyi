@@ -113,10 +113,10 @@ from .disparity.limits import limits as limits
 from .disparity.pid import decompose as decompose
 from .engine.execution.executors import OneByOne as OneByOne
 from .engine.execution.executors import Stacked as Stacked
-from .engine.samples.features import clear_features as clear_features
+from .engine.execution.ray_executor import Ray as Ray
 from .engine.plan import Plan as Plan
 from .engine.privacy.privacy_record import PrivacyRecord as PrivacyRecord
-from .engine.execution.ray_executor import Ray as Ray
+from .engine.samples.features import clear_features as clear_features
 from .experiments.experiment import Evaluation as Evaluation
 from .experiments.experiment import Experiment as Experiment
 from .experiments.methods.algorithm import Algorithm as Algorithm

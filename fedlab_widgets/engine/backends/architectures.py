@@ -97,7 +97,7 @@ def _merge_warnings(round: Round, group: Round) -> None:
 
 def _merge_transfers(round: Round, group: Round) -> None:
     log = round.transfers
-    log.messages = log.messages | group.transfers.messages
+    log.messages = {**log.messages, **group.transfers.messages}
     members = torch.isin(round.cohort.ids, group.cohort.ids)
     for kind, size in (*group.transfers.sizes("up"), *group.transfers.sizes("down")):
         if isinstance(size, Tensor):

@@ -99,7 +99,7 @@ class Evaluator:
         number = driver.state.round
         with located(number, stage="during evaluation"), driver.seeded("metrics", number):
             event = readings(driver.plan.experiment, measurement.tables, number)
-        event = replace(event, metrics=event.metrics | phase_metrics, client_tests=measurement.client_tests)
+        event = replace(event, metrics={**event.metrics, **phase_metrics}, client_tests=measurement.client_tests)
         self._monitor.observe(ended)
         self._monitor.observe(event)
         return event

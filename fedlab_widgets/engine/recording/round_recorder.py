@@ -16,6 +16,7 @@ from ...core.federation import MAX_CLIENTS
 from ...core.machine import free
 from ...core.round_state import Round
 from ...core.stages import Upload
+from ...core.types import View
 from ...parts.partition.changing import begins_phase
 from ..completed import Uploads
 from ..metrics.answers import answered
@@ -133,7 +134,7 @@ def _views(round: Round) -> Iterator[Shown]:
     plan = round.plan
     if not plan.read_after(round.cohort.round):
         return
-    views = {}
+    views: dict[str, View] = {}
     for part in plan.diagnosed():
         views |= type(part).views(part, plan, round.state, round.cohort)  # a user's part may have a field `views`
     if views:
@@ -174,14 +175,14 @@ def _training_loss(round: Round) -> float | None:
     return float(losses.double().mean()) if len(losses) else None
 
 
-def _training_metrics(round: Round) -> dict[str, float] | None:
+def _training_metrics(round: Round) -> dict[str, float | None] | None:
     """The metrics of training functions, each averaged over the clients that report it."""
     chunks_by_name: dict[str, list[Tensor]] = {}
     for result in round.results:
         for name, values in result.metrics.items():
             column = f"train_{name.removeprefix('train_')}"
             chunks_by_name.setdefault(column, []).append(values)
-    means = {}
+    means: dict[str, float | None] = {}
     for name, chunks in chunks_by_name.items():
         values = torch.cat(chunks).cpu().double()
         means[name] = float(values[~values.isnan()].mean())
