@@ -16,8 +16,6 @@ from fedlab_widgets.core.spec.part import Part, Spec
 from fedlab_widgets.engine.plan import models
 from fedlab_widgets.experiments.recipes import BOOK
 
-from ..grids import slow_except
-
 PARTS = ("partition", "net", "schedule", "distribute", "fairness", "local", "personalise", "encode", "attack",
          "privatise", "aggregate", "server")
 
@@ -121,6 +119,11 @@ def _untrue(e, only=()):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", slow_except(RECIPES, ["fedbuff-trimmed-mean"]))
+def test_clauses_of_one_recipe(shortened):
+    assert not untrue("fedbuff-trimmed-mean", shortened)
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", RECIPES)
 def test_clauses_of_every_recipe(name, shortened):
     assert not untrue(name, shortened)

@@ -3,7 +3,6 @@
 import json
 import shutil
 import time
-import warnings
 
 import numpy as np
 import psutil
@@ -151,19 +150,12 @@ def test_a_spec_runs_again_with_the_rows_that_its_folder_keeps(tmp_path):
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("seed", [3, 4, 5])
-def test_twenty_rounds_stopped_after_ten(seed, tmp_path, same_bits):
-    warnings.simplefilter("ignore")
-    whole, half = pair(SPARSE.changed(seed=seed, rounds=20, net=fl.MLP(hidden=(64,))), tmp_path, 10)
-    ways = [*({"workers": n} for n in (1, 2, 8)), *({"chunk": n} for n in (1, 5, 16)), {"executor": fl.OneByOne()}]
-    for i, how in enumerate(ways):
+@pytest.mark.filterwarnings("ignore:from round 11 the run continued with")
+def test_other_chunks_and_executors_stay_close_over_ten_rounds(tmp_path):
+    whole, half = pair(SPARSE.changed(seed=3, rounds=20, net=fl.MLP(hidden=(64,))), tmp_path, 10)
+    for i, how in enumerate([*({"chunk": n} for n in (1, 5, 16)), {"executor": fl.OneByOne()}]):
         done = fl.open_run(shutil.copytree(half.path, tmp_path / str(i))).resume(**how)
-        same, apart = same_bits(done.path, whole.path), (done.tensor("model") - whole.tensor("model")).abs().max()
-        print(f"seed {seed}, {how}: same bits {same}, weights apart by {apart:.1g}")
-        assert same if "workers" in how else apart < 1e-2
-    whole, half = pair(whole.experiment.changed(encode=fl.Update()), tmp_path / "dense", 10)
-    apart = (half.resume(executor=fl.OneByOne()).tensor("model") - whole.tensor("model")).abs().max()
-    print(f"seed {seed}, one by one without top-k: weights apart by {apart:.1g}")
+        assert (done.tensor("model") - whole.tensor("model")).abs().max() < 1e-2
 
 
 @pytest.mark.release

@@ -18,8 +18,6 @@ from fedlab_widgets.parts.net.torch_module import TorchModule
 from fedlab_widgets.readers.text.byte_texts import as_texts
 from fedlab_widgets.runs.export import save_model
 
-from ..grids import slow_except
-
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 
 FEWER = {"dp-opt": {"task.households": 50, "privatise": None, "rounds": 4}}
@@ -116,8 +114,7 @@ COMBINATIONS = {
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("name", slow_except(COMBINATIONS, [
-    "a model that calls len", "thresholds on one logit", "local batch norm"]))
+@pytest.mark.parametrize("name", COMBINATIONS)
 def test_combinations_that_no_recipe_has(name, base, tmp_path):
     run = fl.run(base.changed(**COMBINATIONS[name]), tmp_path / "run")
     folder = check_accuracy(run, tmp_path)

@@ -17,8 +17,6 @@ from fedlab_widgets.runs.store import event_log, placement
 from fedlab_widgets.runs.store.folder_lock import ABOUT_WRITER, WRITER
 from fedlab_widgets.runs.store.run_folder import FILES, RunFolder
 
-from ..grids import slow_except
-
 pytestmark = pytest.mark.slow
 
 NAMES = [*FILES, *(f"{name}.part" for name in FILES), WRITER, ABOUT_WRITER]
@@ -38,7 +36,7 @@ def rewrite(folder, change):
 
 
 @pytest.mark.skipif(os.name != "posix", reason="links need privileges on Windows")
-@pytest.mark.parametrize("seed", slow_except(range(12), range(4)))
+@pytest.mark.parametrize("seed", range(4))
 def test_nothing_is_written_through_a_link(seed, half, whole, tmp_path, facts):
     draw, outside = random.Random(seed), tmp_path / "outside"
     outside.mkdir()

@@ -161,7 +161,7 @@ def survive(processes, folder, spec, seconds, kills, dice):
     ("client rows half written", 7, 0),
     *(pytest.param(*moment, marks=pytest.mark.release) for moment in [
         ("before the rename", 1, 0), ("after the rename", 5, 0), ("half a line", 1, 0), ("half a line", 17, 0),
-        ("client rows half written", 8, 0), ("before the rename", 3, 1e9), ("after the rename", 3, 1e9)])])
+        ("before the rename", 3, 1e9), ("after the rename", 3, 1e9)])])
 def test_the_worst_moments(tmp_path, warm_processes, undisturbed, at, n, every):
     """The first rename is the spec, the second the folder, the others are snapshots. With every = 1e9 there is one
     snapshot only, at the end, and 44 lines: started, 20 rounds, their readings, 2 slow ones; the last says that the

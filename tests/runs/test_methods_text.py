@@ -11,8 +11,6 @@ from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.core.spec.part import Part
 from fedlab_widgets.runs.report.predictions import group_counts, last_of_groups
 
-from ..grids import slow_except
-
 pytestmark = pytest.mark.slow
 
 ADDS = {"pid-iid": "uniformly at random", "pid-sex-skew": "a fraction 0.92 of each group",
@@ -22,7 +20,10 @@ ADDS = {"pid-iid": "uniformly at random", "pid-sex-skew": "a fraction 0.92 of ea
         "centralised": "A single client held all other data"}
 
 
-@pytest.fixture(scope="module", params=slow_except(ADDS, ["fedavg", "dp-fedavg", "local-only", "centralised"]))
+@pytest.fixture(scope="module", params=[
+    "fedavg", "dp-fedavg", "local-only", "centralised",
+    *(pytest.param(name, marks=pytest.mark.release)
+      for name in ("pid-iid", "pid-sex-skew", "pid-masked", "fedprox", "scaffold", "fedadam"))])
 def run(request, tmp_path_factory, shortened):
     """Recipes of every kind for two rounds; test_every_recipe.py holds every recipe to the words of its parts."""
     e = shortened(request.param)

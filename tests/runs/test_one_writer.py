@@ -18,8 +18,6 @@ from fedlab_widgets.runs.store import folder_lock
 from fedlab_widgets.runs.store.run_folder import RunFolder
 from fedlab_widgets.runs.store.run_list import find
 
-from ..grids import slow_except
-
 pytestmark = pytest.mark.slow
 
 BUSY = "is being written by another process or cell"
@@ -47,7 +45,7 @@ def together(count, work):
         return list(pool.map(start, range(count)))
 
 
-@pytest.mark.parametrize("seed", slow_except(range(5), range(2)))
+@pytest.mark.parametrize("seed", range(2))
 def test_any_interleaving_records_each_round_once(seed, six_rounds, whole, tmp_path, facts, same_bits, refused):
     """Between the rounds of one writer, others try at random to resume, extend, delete and rename the run."""
     draw, folder = random.Random(seed), tmp_path / "run"

@@ -9,6 +9,8 @@ import sys
 import threading
 import time
 from contextlib import ExitStack, closing, suppress
+from multiprocessing import AuthenticationError
+from multiprocessing.connection import Client
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -16,7 +18,7 @@ import pytest
 
 from fedlab_widgets.sites import installation, node, programs, reporter, status
 from fedlab_widgets.sites.keys import LOOPBACK, certificate, node_keys
-from fedlab_widgets.sites.programs import Program, free_port, listens
+from fedlab_widgets.sites.programs import Program, RelaySocket, free_port, listens
 from fedlab_widgets.sites.proxy import caddy_configuration
 from fedlab_widgets.sites.serve import serving
 from fedlab_widgets.sites.site import Invitation, Site, write
@@ -143,3 +145,11 @@ def test_the_setup_writes_a_valid_rule_for_sudo():
     rule = subprocess.check_output(line.partition(">")[0], shell=True)
     assert f"({installation.ACCOUNT})".encode() in rule
     subprocess.run(["/usr/sbin/visudo", "-cf", "-"], input=rule, check=True)
+
+
+def test_the_local_socket_needs_its_secret():
+    with closing(RelaySocket(lambda relay: relay.send_bytes(b"hello"))) as server:
+        port, secret = server.environment["FEDLAB_RELAY"].split(":")
+        with pytest.raises(AuthenticationError):
+            Client((LOOPBACK, int(port)), authkey=b"wrong")
+        assert Client((LOOPBACK, int(port)), authkey=secret.encode()).recv_bytes() == b"hello"

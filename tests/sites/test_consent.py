@@ -14,15 +14,14 @@ from fedlab_widgets.parts.task.site_parts import ALLOWED
 from fedlab_widgets.sites.ledger import SiteLedger, Spending
 from fedlab_widgets.sites.messages import experiment_id
 
-from ..grids import slow_except
 from .test_worker import ask, small
 
 pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.slow]
 # Several tests use full batches, whose epsilon has a formula and is quick.
 LOCAL = fl.Reweigh(scope="local")
 ODDS = fl.FairThresholds(gap="odds")
-MITIGATIONS = slow_except([*sorted(ALLOWED["fairness"] - {"prop_fair"}), LOCAL, ODDS],   # which DP-SGD refuses
-                          ["reweigh", "fair_thresholds", "qffl", LOCAL, ODDS])
+MITIGATIONS = ["reweigh", "fair_thresholds", "qffl", LOCAL, ODDS]
+OTHERS = sorted(ALLOWED["fairness"] - {"reweigh", "fair_thresholds", "qffl", "prop_fair"})   # DP-SGD refuses the last
 
 
 def constant_noise(monkeypatch, value):
@@ -65,7 +64,8 @@ def test_a_server_cannot_make_a_run_look_cheap(direct):
     assert screens[0] == screens[1]
 
 
-@pytest.mark.parametrize("fairness", MITIGATIONS, ids=str)
+@pytest.mark.parametrize("fairness", [
+    *MITIGATIONS, *(pytest.param(name, marks=pytest.mark.release) for name in OTHERS)], ids=str)
 def test_mitigations_under_dp_sgd_equal_the_simulation_given_its_noise(fairness, direct, files, declared, monkeypatch):
     constant_noise(monkeypatch, 0.5)
     monkeypatch.setattr("fedlab_widgets.parts.local.private_loop.normals", secret.normals)

@@ -13,8 +13,6 @@ from fedlab_widgets.runs.progress import bar
 from fedlab_widgets.sites import roster
 from fedlab_widgets.sites.messages import experiment_id, pack
 
-from ..grids import each_value, slow_except
-
 pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.slow]
 
 
@@ -56,9 +54,11 @@ def with_dropouts(run):
 
 FAULTS = {"silence": b"", "garbage": b"not a reply", "error": pack({"refused": "error"}),
           "unknown refusal": pack({"refused": [1]}), "wrong shape": pack({}, {"train/loss": torch.zeros(7)})}
+FAIR = {"fairness": "fair_weights", "method": "fedavg"}
 
 
-@each_value(fault=FAULTS, changes=[{}, {"fairness": "fair_weights", "method": "fedavg"}])
+@pytest.mark.parametrize(("fault", "changes"), [
+    ("silence", {}), ("garbage", FAIR), ("error", {}), ("unknown refusal", FAIR), ("wrong shape", {})])
 def test_an_update_that_never_arrives_leaves_the_sites_state_as_it_was(fault, changes, direct, equals_simulation):
     sites, instead = direct(), FAULTS[fault]
     sites.fault = lambda site, ask: instead if (site, ask["round"], ask["steps"][-1]) == ("va", 1, "train") else None
@@ -84,7 +84,7 @@ def test_a_late_site_is_awaited_once_and_returns_when_it_replies(direct, equals_
     equals_simulation(run, schedule=with_dropouts(run))
 
 
-@pytest.mark.parametrize("lost", slow_except([0, 3, 11], [3]))
+@pytest.mark.parametrize("lost", [3, *(pytest.param(lost, marks=pytest.mark.release) for lost in (0, 11))])
 def test_too_few_sites_end_the_run_and_it_resumes_after_all_have_restarted(lost, direct, equals_simulation, refused):
     sites = direct()
     sites.fault = lambda site, ask: b"" if site == "va" and ask["round"] >= lost else None
@@ -97,7 +97,7 @@ def test_too_few_sites_end_the_run_and_it_resumes_after_all_have_restarted(lost,
     equals_simulation(fl.open_run("run").resume(executor=sites.executor(), progress=False))
 
 
-@pytest.mark.parametrize("last", slow_except([2, 10], [2]))
+@pytest.mark.parametrize("last", [2, pytest.param(10, marks=pytest.mark.release)])
 def test_an_interrupted_server_keeps_a_round_that_a_site_missed(last, direct, equals_simulation):
     def interrupt(result):
         if result.round == last:

@@ -9,8 +9,6 @@ import time
 from contextlib import closing, suppress
 from http.client import HTTPSConnection
 from json import dumps, loads
-from multiprocessing import AuthenticationError
-from multiprocessing.connection import Client
 from pathlib import Path
 from subprocess import PIPE
 
@@ -21,7 +19,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.cli import _status
 from fedlab_widgets.sites import link
 from fedlab_widgets.sites.keys import LOOPBACK, certificate, node_keys
-from fedlab_widgets.sites.programs import Program, RelaySocket, as_user, flower, flower_environment, free_port, listens
+from fedlab_widgets.sites.programs import Program, as_user, flower, flower_environment, free_port, listens
 from fedlab_widgets.sites.serve import isolation
 from fedlab_widgets.sites.site import Site
 
@@ -172,6 +170,7 @@ def test_a_rehearsal_ends_with_its_process(files, schema, tmp_path):
     until(lambda: not alive(children))
 
 
+@pytest.mark.release
 def test_flowers_account_must_not_reach_the_data(account, direct, refused):
     site = direct().sites["va"]
     refused(lambda: isolation(site, "no-such-account"), "--flower-user")
@@ -183,14 +182,7 @@ def test_flowers_account_must_not_reach_the_data(account, direct, refused):
     refused(lambda: isolation(site, account), "can read")
 
 
-def test_the_local_socket_needs_its_secret():
-    with closing(RelaySocket(lambda relay: relay.send_bytes(b"hello"))) as socket:
-        port, secret = socket.environment["FEDLAB_RELAY"].split(":")
-        with pytest.raises(AuthenticationError):
-            Client((LOOPBACK, int(port)), authkey=b"wrong")
-        assert Client((LOOPBACK, int(port)), authkey=secret.encode()).recv_bytes() == b"hello"
-
-
+@pytest.mark.release
 def test_a_removed_site_is_admitted_again_and_caddy_is_restarted(files, schema, tmp_path, refused):
     port = free_port()
     with fl.Sites.create(tmp_path / "study", f"{LOOPBACK}:{port}", schema, invite="other") as study:

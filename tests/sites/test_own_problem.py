@@ -13,7 +13,6 @@ import fedlab_widgets as fl
 from fedlab_widgets.runs.export.new_rows import predict
 from fedlab_widgets.sites.messages import experiment_id, unpack
 
-from ..grids import slow_except
 from .test_worker import ask, small, update, zeros
 
 pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.slow]
@@ -56,10 +55,10 @@ def assert_exports_predict_alike(sites, real, simulated, files):
             np.testing.assert_allclose(found, expected, rtol=1e-5)
 
 
-CASES = [(name, method) for name in SCHEMAS for method in ("fedavg", "ditto", "fedper")]
-
-
-@pytest.mark.parametrize("case", slow_except(CASES, [*CASES[::3], ("regression", "ditto")]), ids=str)
+@pytest.mark.parametrize("case", [
+    ("counts", "fedavg"), ("auc", "fedavg"), ("classes", "fedavg"), ("regression", "fedavg"), ("regression", "ditto"),
+    pytest.param(("auc", "ditto"), marks=pytest.mark.release),
+    pytest.param(("classes", "fedper"), marks=pytest.mark.release)], ids=str)
 def test_metrics_and_exports_equal_the_simulations(case, direct, schema, files, equals_simulation):
     sites = direct(schema=fl.Schema(**dict(schema) | SCHEMAS[case[0]]), exports=True)
     real = sites.run(method=case[1])

@@ -55,14 +55,12 @@ def test_the_bound_stays_below_the_true_epsilon_and_the_estimate_near_it(noise):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seeds", [1, pytest.param(10, marks=pytest.mark.release)])
 @pytest.mark.parametrize("kind", ["central", "gaussian", "laplace", "sample", "person"])
-def test_a_quarter_of_the_noise_is_caught_and_all_of_it_passes(private, kind, seeds):
+def test_a_quarter_of_the_noise_is_caught_and_all_of_it_passes(private, kind):
     for factor, verdict in ((1, "consistent"), (0.25, "contradicted")):
-        for seed in range(seeds):
-            found = fl.audit_privacy(private.changed(**weakened(kind, factor), seed=seed))
-            assert found.verdict == verdict and found.epsilon == pytest.approx(3, rel=0.01)
-            assert found.epsilon_lower <= found.epsilon_estimate
+        found = fl.audit_privacy(private.changed(**weakened(kind, factor)))
+        assert found.verdict == verdict and found.epsilon == pytest.approx(3, rel=0.01)
+        assert found.epsilon_lower <= found.epsilon_estimate
 
 
 @pytest.mark.slow

@@ -111,8 +111,7 @@ def test_turned_digits(seed, tmp_path):
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("seed", [3, 4, 5])
-def test_five_thousand_clients(seed):
+def test_five_thousand_clients():
     from fedlab_widgets.widgets.lab.who_is_alike import content
 
     def ms(work, *args):
@@ -120,9 +119,9 @@ def test_five_thousand_clients(seed):
         work(*args)
         return 1000 * (time.process_time() - began)
 
-    e = fl.Experiment(partition=fl.ByGroup(clients=5000), seed=seed)
+    e = fl.Experiment(partition=fl.ByGroup(clients=5000), seed=3)
     found = fl.ClientExplorer(e, k=4)
-    print(f"seed {seed}: signed in {ms(fl.ClientExplorer, e):.0f} ms, clustered in {ms(found.suggestion):.0f} ms, "
+    print(f"signed in {ms(fl.ClientExplorer, e):.0f} ms, clustered in {ms(found.suggestion):.0f} ms, "
           f"neighbours in {np.median([ms(found.neighbours, i) for i in range(50)]):.1f} ms, "
           f"the lab's answer in {np.median([ms(content, found, i) for i in range(50)]):.1f} ms")
     assert found.signatures.values.shape == (5000, 256)

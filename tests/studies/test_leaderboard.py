@@ -23,7 +23,6 @@ from fedlab_widgets.studies.leaderboards.results import Leaderboard
 from fedlab_widgets.studies.leaderboards.scores import run_scores, scored
 from fedlab_widgets.studies.tune import SEED_OFFSET
 
-from ..grids import slow_except
 from ..regenerate.leaderboards import stale
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -57,16 +56,10 @@ def test_the_stored_rows_have_the_current_settings(problem):
         assert row.seeds == 10 and bool(row.marks) == name.startswith("Pooled data")
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("case", slow_except([(problem, name) for problem in CHALLENGES for name in baselines(problem)],
-                                             [("attacks", "Multi-Krum"), ("bytes", "Top 1%"), ("skew", "FedDyn"),
-                                              ("fairness", "Reweighing")]), ids=" ".join)
-def test_a_stored_result_can_be_measured_again(case, tmp_path, monkeypatch):
+def assert_measured_again(problem, name):
     def score(e):
         return run_scores(fl.run(e), [challenge.metric.name])[scored(challenge.metric.name)]
 
-    monkeypatch.chdir(tmp_path)
-    problem, name = case
     challenge, row = CHALLENGES[problem], stored_results()[problem][name]
     setting, tuned = next(iter(row.tuned.items()))
     stored = row.values[setting or next(iter(challenge.attacks), challenge.metric.name)][0]
@@ -78,6 +71,21 @@ def test_a_stored_result_can_be_measured_again(case, tmp_path, monkeypatch):
         roundings = [{"precision": "float64"}, *({"local.lr": e.local.lr * (1 + i * 1e-6)} for i in (-2, -1, 1, 2))]
         found += [score(e.changed(**each)) for each in roundings]
     assert min(found) - 0.015 <= stored <= max(found) + 0.015, f"{FIX} --only {problem} --again"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("problem, name", [("attacks", "Multi-Krum"), ("bytes", "Top 1%"), ("skew", "FedDyn"),
+                                           ("fairness", "Reweighing")])
+def test_a_stored_result_can_be_measured_again(problem, name, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    assert_measured_again(problem, name)
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("problem, name", [(problem, name) for problem in CHALLENGES for name in baselines(problem)])
+def test_every_stored_result_can_be_measured_again(problem, name, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    assert_measured_again(problem, name)
 
 
 @pytest.mark.parametrize("seeds, lead", [(3, 0.07), (10, 0.02)])

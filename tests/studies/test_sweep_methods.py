@@ -11,8 +11,6 @@ from fedlab_widgets.studies.tune import Trial, Tuning
 from fedlab_widgets.widgets.runs.baselines import baseline_of
 from fedlab_widgets.widgets.runs.runs_table import RunsTable
 
-from ..grids import each_value
-
 BASE = fl.Experiment(task=fl.Digits(), net=fl.MLP(hidden=(8,)), partition=fl.Dirichlet(clients=3, alpha=0.1), rounds=1,
                      local=fl.SGD(lr=0.3, batch=16), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
 DP = {"privatise": fl.Gaussian(), "aggregate": fl.Mean(weights="uniform", denominator="expected")}
@@ -40,7 +38,10 @@ OWN_METHODS = {
     "schedule": {"schedule": fl.Election(size=2, spread=0)}}
 
 
-@each_value(own=OWN_METHODS, name=["fedavg", "mine", "fedadam"])
+@pytest.mark.parametrize("own, name", [
+    ("local", "fedavg"), ("correct", "mine"), ("built-in local", "fedadam"), ("server", "fedavg"),
+    ("server step", "mine"), ("aggregate", "fedadam"), ("function", "fedavg"), ("encode", "mine"),
+    ("personalise", "fedadam"), ("fairness", "fedavg"), ("gossip", "mine"), ("schedule", "fedadam")])
 def test_a_row_does_not_depend_on_the_method_of_the_experiment(own, name):
     e = BASE.changed(name=name, **OWN_METHODS[own])
     for method in ("fedavg", "scaffold", "fedadam", "ditto", "fedper", "qsgd", "fedbuff"):

@@ -10,8 +10,6 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.studies.tune import NOT_COVERED
 
-from ..grids import slow_except
-
 BASE = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.Dirichlet(clients=3), rounds=2,
                      local=fl.SGD(batch=128), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
 RATES = [0.001, 1, 100]
@@ -127,8 +125,9 @@ def excluding_a_client(flipped, kind):
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:test has labels")
-@pytest.mark.parametrize("kind", slow_except(["classes", "many classes", "regression", "personalised", "few evaluated"],
-                                             ["classes", "regression"]))
+@pytest.mark.parametrize("kind", [
+    "classes", "regression",
+    *(pytest.param(kind, marks=pytest.mark.release) for kind in ("many classes", "personalised", "few evaluated"))])
 def test_a_client_that_takes_no_part_has_no_say(tmp_path, kind):
     def scores(flipped):
         base = excluding_a_client(flipped, kind)
