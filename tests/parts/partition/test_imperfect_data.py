@@ -20,17 +20,13 @@ from ..method.test_method import CLIENTS, digits, experiment, net, same
 
 pytestmark = pytest.mark.slow
 OF, FULL = fl.Indices(indices=CLIENTS), {"batch": None, "lr": 0.5}
-SETTINGS = {
-    "noise": (fl.NoisyLabels(of=OF), fl.GCE()),
-    "hidden": (fl.HiddenLabels(labelled=0.3, of=OF), fl.PseudoLabel(threshold=0.1)),
-    "tasks": (fl.ClassIncremental(tasks=3, every=1, of=OF), fl.Replay(exemplars=3)),
-    "drift": (fl.Drift(every=1, lag=1, of=OF), fl.DriftReset(threshold=1e-3)),
-    "all": (fl.Drift(kind="features", every=2, of=fl.HiddenLabels(labelled=0.5, of=fl.NoisyLabels(of=OF))),
-            fl.PseudoLabel(threshold=0.1))}
-# "all" nests the noisy, hidden and drifting labels.
 each_setting = pytest.mark.parametrize("partition, method", [
-    pytest.param(*setting, id=name, marks=() if name in ("tasks", "all") else pytest.mark.release)
-    for name, setting in SETTINGS.items()])
+    pytest.param(fl.ClassIncremental(tasks=3, every=1, of=OF), fl.Replay(exemplars=3), id="tasks"),
+    pytest.param(fl.Drift(kind="features", every=2, of=fl.HiddenLabels(labelled=0.5, of=fl.NoisyLabels(of=OF))),
+                 fl.PseudoLabel(threshold=0.1), id="nested"),
+    pytest.param(fl.NoisyLabels(of=OF), fl.GCE(), id="noise", marks=pytest.mark.release),
+    pytest.param(fl.Drift(every=1, lag=1, of=OF), fl.DriftReset(threshold=1e-3), id="drift",
+                 marks=pytest.mark.release)])
 
 
 @pytest.fixture

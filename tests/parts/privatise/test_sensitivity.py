@@ -28,8 +28,6 @@ from fedlab_widgets.parts.contributions import side_messages
 from fedlab_widgets.parts.local import private_loop
 from fedlab_widgets.parts.privatise.discrete_gaussian import displaces
 
-from ...grids import covering_pairs
-
 CLIENTS, TARGET, CLIP, ROUNDS = 8, 0, 0.01, 3
 SLACK = 1 + 1e-5
 
@@ -280,9 +278,8 @@ MECHANISMS = {   # name: experiment, noise step, neighbour, order of the norm
         task=fl.LinearBandit(silos=CLIENTS, users=20, arms=3, dimension=2), rounds=ROUNDS,
         **{"local.batch": 4, "local.fresh": False, "local.privacy": "shuffle"}), bandit, sample_replaced, 2),
 }
-SLOW = ("distributed, nearest", "local laplace", "correlated", "adaptive clip", "label", "votes", "dp-adam",
-        "dp-sgd, any model")
-EACH = [pytest.param(name, marks=[pytest.mark.release] * (name in SLOW)) for name in MECHANISMS]
+REPRESENTATIVES = ["gaussian", "gaussian, secure", "distributed", "local gaussian", "dp-sgd", "synthetic",
+                   "synthetic, adaptive", "heavy hitters", "bandits"]
 SAMPLERS = {"full": {}, "fixed": {"sampler": fl.Fixed(m=6)}, "poisson": {"sampler": fl.Poisson(q=0.9)},
             "sparse": {"sampler": fl.Poisson(q=0.3)}, "capped": {"sampler": fl.Poisson(q=0.99, cap=6)},
             "in turn": {"sampler": fl.InTurn(size=4)}, "dropout": {"sampler": fl.Poisson(q=0.9), "dropout": 0.3}}
@@ -290,9 +287,6 @@ WEIGHTINGS = {"uniform": {}, "capped": {"aggregate.weights": "capped"}, "samples
               "cohort": {"aggregate.denominator": "cohort"}}
 PARTITIONS = {"default": {}, "quantity": {"partition": fl.Quantity(clients=CLIENTS, min_rows=8)},
               "reuse": {"partition": fl.Reuse(clients=CLIENTS, of=fl.IID(clients=CLIENTS // 2))}}
-AXES = ([{"schedule": fl.Lockstep(**sampler)} for sampler in SAMPLERS.values()], [*WEIGHTINGS.values()],
-        [*PARTITIONS.values()])
-GRID = [*product(*(range(len(axis)) for axis in AXES))]
 
 
 def parts(slot):
@@ -348,27 +342,37 @@ def test_the_neighbours_reach_the_mechanism(mechanism):
 
 
 def crossed(rows):
-    """Settings from indices into `AXES`."""
-    return [AXES[0][sampler] | AXES[1][weighting] | AXES[2][partition] for sampler, weighting, partition in rows]
+    """Settings from the names of a sampler, a weighting and a partition."""
+    return [{"schedule": fl.Lockstep(**SAMPLERS[sampler])} | WEIGHTINGS[weighting] | PARTITIONS[partition]
+            for sampler, weighting, partition in rows]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("mechanism", EACH)
-def test_pairs_of_samplers_weightings_and_partitions(mechanism):
-    """Each value also runs beside the defaults, since a refused value hides those that it is paired with."""
-    alone = {row for row in GRID if row.count(0) == 2}
-    assert violations(mechanism, crossed(sorted(alone.union(covering_pairs([*map(len, AXES)]))))) == {}
+@pytest.mark.parametrize("mechanism", REPRESENTATIVES)
+def test_each_sampler_weighting_and_partition(mechanism):
+    """Each value runs beside the defaults, since a refused value hides those that it is combined with."""
+    alone = {*product(SAMPLERS, ["uniform"], ["default"]), *product(["full"], WEIGHTINGS, ["default"]),
+             *product(["full"], ["uniform"], PARTITIONS)}
+    combined = [("fixed", "capped", "quantity"), ("poisson", "capped", "reuse"), ("capped", "capped", "quantity"),
+                ("fixed", "cohort", "default"), ("poisson", "samples", "default")]
+    assert violations(mechanism, crossed([*sorted(alone), *combined])) == {}
 
 
 @pytest.mark.release
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 def test_all_samplers_weightings_and_partitions(mechanism):
-    assert violations(mechanism, crossed(GRID)) == {}
+    assert violations(mechanism, crossed(product(SAMPLERS, WEIGHTINGS, PARTITIONS))) == {}
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("mechanism", EACH)
+@pytest.mark.parametrize("mechanism", REPRESENTATIVES)
 def test_side_messages(mechanism):
+    assert violations(mechanism, SIDE_MESSAGES) == {}
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("mechanism", [name for name in MECHANISMS if name not in REPRESENTATIVES])
+def test_side_messages_of_the_other_mechanisms(mechanism):
     assert violations(mechanism, SIDE_MESSAGES) == {}
 
 

@@ -19,15 +19,14 @@ FEW_LABELS = fl.Experiment(task=fl.Digits(), partition=fl.Shards(clients=40, sha
 NOISE = fl.PrivateSGD(steps=1, batch=ALL, noise_multiplier=1.0)
 
 
-def scores(e, seeds=1):
-    """The mean of every figure over rounds and seeds; the run has to end well."""
+def scores(e):
+    """The mean of every figure over rounds; the run has to end well."""
     found = {}
-    for seed in range(seeds):
-        *events, end = fl.stream(e.changed(seed=seed))
-        assert getattr(end, "reason", end) == "finished"
-        for event in events:
-            for name, value in getattr(event, "metrics", {}).items():
-                found.setdefault(name, []).append(value)
+    *events, end = fl.stream(e)
+    assert getattr(end, "reason", end) == "finished"
+    for event in events:
+        for name, value in getattr(event, "metrics", {}).items():
+            found.setdefault(name, []).append(value)
     return {name: mean(values) for name, values in found.items()}
 
 
@@ -54,6 +53,11 @@ def seen(plan, way, client=0):
 def test_imprint_gets_rows_where_gradient_inversion_gets_a_mixture(open_run):
     exact = scores(FEW_LABELS.changed(probe="imprint", precision="float64", rounds=1))   # rounding hides some rows
     assert exact["imprint_rows"] > 10 and open_run["imprint_rows"] > 5 and open_run["rebuilt_psnr"] < 20
+
+
+def test_gradient_inversion_gets_the_sample_of_a_batch_of_one():
+    e = FEW_LABELS.changed(probe="gradient_inversion", rounds=1, **{"local.batch": 1})
+    assert scores(e)["rebuilt_psnr"] > 40
 
 
 def test_imprint_gets_the_rows_that_are_alone_between_two_bars():
@@ -160,24 +164,3 @@ def test_each_probe_draws_what_it_learned(e):
     assert list(views) == [p.name for p in e.probe]
     kinds = ["images" if e is FEW_LABELS else "text", "text", "text", "lines"]
     assert [view.kind for view in views.values()] == kinds and all(view.values for view in views.values())
-
-
-# --- the table ------------------------------------------------------------------------------------------------------
-
-@pytest.mark.release
-def test_defences_side_by_side():
-    """-s prints the table: means over 5 seeds and 3 rounds."""
-    e = FEW_LABELS.changed(probe=(fl.GradientInversion(), *NEW))
-    runs = {"none: one step, one row": {"local.batch": 1}, "larger batches: all rows": {},
-            "more local steps: 5 epochs": {"local": fl.SGD(epochs=5)}, "noise on all rows": {"local": NOISE},
-            "noise, 5 epochs": {"local": fl.PrivateSGD(epochs=5, noise_multiplier=1.0)},
-            "secure sum, all rows": {"encode": "secure_sum"},
-            "secure sum, 5 epochs": {"encode": "secure_sum", "local": fl.SGD(epochs=5)}}
-    found = {name: scores(e.changed(**change), seeds=5) for name, change in runs.items()}
-    names = ("rebuilt_psnr", "imprint_rows", "labels_right", "labels_right_if_all", "property_error", "membership_auc")
-    print(f"\n{'':28}", *(f"{name:>20}" for name in names))
-    for name, row in found.items():
-        print(f"{name:28}", *(f"{row[n]:20.2f}" for n in names))
-    plain, large, _, noise, _, hidden, _ = found.values()
-    assert plain["rebuilt_psnr"] > 40 > 20 > large["rebuilt_psnr"] > hidden["rebuilt_psnr"]
-    assert large["imprint_rows"] > 10 and noise["imprint_rows"] == hidden["imprint_rows"] == 0

@@ -21,8 +21,6 @@ from fedlab_widgets.readers import shipped as readers
 from fedlab_widgets.runs.export.write_text import write
 from fedlab_widgets.widgets.memory.method_memory import Inside
 
-from ...grids import slow_except
-
 pytestmark = pytest.mark.slow
 CPU = torch.device("cpu")
 SMALL = fl.CharTransformer(width=8, layers=2, heads=2)
@@ -191,7 +189,7 @@ def test_clients_train_side_by_side():
     assert world.stacks and isinstance(fitting(world)[0], Stacked)
 
 
-@pytest.mark.parametrize("contract", slow_except(["stacked", "chunk", "pieces", "precision"], ["stacked"]))
+@pytest.mark.parametrize("contract", ["stacked", pytest.param("precision", marks=pytest.mark.release)])
 def test_the_contracts_of_the_net_on_text(monkeypatch, contract):
     monkeypatch.setattr(toy, "table", toy_text)
     assert list(fl.check_part(SMALL, only=contract).kept) == [contract]

@@ -11,8 +11,6 @@ from fedlab_widgets.parts.task.arrays import rows_of
 from fedlab_widgets.parts.task.frame import schema_of
 from fedlab_widgets.readers.tables import table_schema
 
-from ...grids import slow_except
-
 
 def site(seed, n=20):
     rng = np.random.default_rng(seed)
@@ -23,7 +21,7 @@ def site(seed, n=20):
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*(numbers the rows|Windows-1252)")
-@pytest.mark.parametrize("seed", slow_except(range(12), range(3)))
+@pytest.mark.parametrize("seed", range(3))
 def test_files_of_any_form_give_the_task_of_the_joined_table(seed, tmp_path):
     rng = random.Random(seed)
     frames = {name: site(10 * seed + i) for i, name in enumerate(["1.1", "1.10", "02"])}

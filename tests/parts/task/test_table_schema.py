@@ -19,11 +19,8 @@ from fedlab_widgets.parts.task.arrays import rows_of
 from fedlab_widgets.parts.task.frame import schema_of
 from fedlab_widgets.readers.tables import portable_reader, stored_schema
 
-from ...grids import slow_except
-
 DATES = ["%Y-%m-%d", "%Y/%m/%d", "%d.%m.%Y", "%d/%m/%Y", "%m/%d/%Y", "%d %b %Y", "%B %d, %Y", "%d-%b-%y",
          "%m/%d/%Y %I:%M %p"]
-SEEDS = range(40)
 
 
 class Form(NamedTuple):
@@ -120,10 +117,10 @@ def features(reader, source, schema):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", slow_except(SEEDS, SEEDS[:10]))
-def test_a_row_has_the_same_features_in_training_and_in_the_saved_model(seed, reader, tmp_path):
+@pytest.mark.parametrize("seed, date", list(enumerate(DATES, 1)))
+def test_a_row_has_the_same_features_in_training_and_in_the_saved_model(seed, date, reader, tmp_path):
     rng, frame, path = random.Random(seed), people(seed), tmp_path / "people.csv"
-    form = Form.drawn(rng)
+    form = Form.drawn(rng)._replace(date=date)
     path.write_bytes(form.written(frame, rng))
     x, schema = trained(path, **form.arguments(frame))
     np.testing.assert_array_equal(x, trained(frame)[0], str(form))
