@@ -10,6 +10,7 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.lab.board import MAX_RUNS
 from fedlab_widgets.widgets.lab.vary.axis import Axis
+from fedlab_widgets.widgets.lab.vary.curve_sweep import CurveSweep
 from fedlab_widgets.widgets.lab.vary.draft_choices import DraftChoices
 
 pytestmark = pytest.mark.filterwarnings("ignore")
@@ -99,6 +100,31 @@ def test_a_long_job_waits_and_finished_runs_are_reused(screen, tmp_path, monkeyp
     click(s.lab, "values", value="2, 5")
     click(s.lab, "seeds", value="1")
     assert not ended(s.lab)["start"] and logs(tmp_path) == before
+
+
+def test_a_run_is_adopted_only_if_it_equals_the_point(screen, tmp_path):
+    point = DIGITS.changed(net=fl.Logistic(), rounds=1)
+    setup = screen(point).lab.setup
+    curve = CurveSweep(Axis.of(setup, "clients").with_values([5]), DraftChoices(setup.choices))
+    curve.plan(tmp_path, {}, (), stop=lambda: False)
+    folder = curve.runner.grid.folder(("5",), point.seed)
+    others = {
+        "partition": fl.IID(clients=4),
+        "net": fl.MLP(hidden=(4,)),
+        "local.lr": 0.3,
+        "aggregate": fl.Median(),
+        "encode": fl.TopK(),
+        "attack": fl.SignFlip(),
+        "rounds": 2,
+        "seed": 1,
+    }
+    for path, value in others.items():
+        other = point.changed(**{path: value})
+        curve.adopt([(other, fl.run(other, tmp_path / path, progress=False).path)])
+        assert not folder.exists(), path
+    equal = fl.run(point, tmp_path / "equal", progress=False)
+    curve.adopt([(point, equal.path)])
+    assert fl.open_run(folder).history.equals(equal.history)
 
 
 @pytest.mark.slow
