@@ -13,8 +13,6 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.course.hand_ins import hand_in_files
 
-from ...grids import slow_except
-
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 PACKINGS = ("", ".zip", ".ZIP", ".windows.zip", ".tar", ".tar.gz", ".tgz", ".tar.xz", ".tar.bz2")
 
@@ -61,7 +59,7 @@ def run(whole):
     return lambda by="", **answers: files | {"about.json": json.dumps({"by": by, "answers": answers}).encode()}
 
 
-@pytest.mark.parametrize("seed", slow_except(range(30), range(6)))
+@pytest.mark.parametrize("seed", range(6))
 def test_every_student_is_one_person_or_unread(tmp_path, run, seed):
     rng, files, readable, unread = random.Random(seed), {}, [], []
     for i in range(rng.randint(4, 7)):

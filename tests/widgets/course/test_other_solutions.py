@@ -14,7 +14,6 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.course.questions import find
 
-from ...grids import slow_except
 from .test_exercises_1_to_8 import starter_code
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("error:my data")]   # students would see a check's warnings
@@ -154,7 +153,7 @@ def converted(value, convert):
     return convert(np.array(value.tolist() if hasattr(value, "tolist") else value, dtype=float))
 
 
-@pytest.mark.parametrize("name", slow_except(NAMES, {*NAMES} - TRAINING))
+@pytest.mark.parametrize("name", [name for name in NAMES if name not in TRAINING])
 def test_other_solutions(name):
     for right, changes in (True, CORRECT[name]), (False, WRONG.get(name, ())):
         for change in changes:
@@ -167,14 +166,19 @@ def test_other_solutions(name):
     assert mark.right is None and "`return`" in mark.said, mark.said
 
 
+@pytest.mark.release
+@pytest.mark.parametrize("name", sorted(TRAINING))
+def test_other_solutions_that_train(name):
+    test_other_solutions(name)
+
+
 RETURN_TENSORS = ("implement-parity-penalty", "implement-fedadam", "merge-adapters")   # with which a lesson then trains
 RETURN_NUMBERS = [name for name in NAMES if find(name).wanted.islower()
                   and name not in (*RETURN_TENSORS, "interval-verdict")
                   and not ("implement" in name and "return model" in find(name).solution)]
 
 
-@pytest.mark.parametrize("name", slow_except(
-    RETURN_NUMBERS, [name for name in RETURN_NUMBERS if not name.startswith("implement")]))
+@pytest.mark.parametrize("name", [name for name in RETURN_NUMBERS if not name.startswith("implement")])
 def test_the_values_of_a_result_decide_and_not_its_type(name):
     solution = define(name)
 
@@ -185,3 +189,9 @@ def test_the_values_of_a_result_decide_and_not_its_type(name):
         assert (mark := marked(convert)).right, mark.said
     for convert in (lambda a: a * np.nan, lambda a: 100 * a + 1, lambda a: np.stack([a, a, a])):
         assert (mark := marked(convert)).right is False and "Error" not in mark.said, mark.said
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", [name for name in RETURN_NUMBERS if name.startswith("implement")])
+def test_the_values_decide_in_the_final_exercises_too(name):
+    test_the_values_of_a_result_decide_and_not_its_type(name)

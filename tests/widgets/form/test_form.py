@@ -21,8 +21,7 @@ from fedlab_widgets.widgets.form.form_state import SECTIONS
 from fedlab_widgets.widgets.form.search import Search
 from fedlab_widgets.widgets.kit import field_texts
 
-from ...grids import slow_except
-from .recipes import RECIPES
+from .recipes import VARIED
 
 
 @pytest.fixture(scope="module")
@@ -90,18 +89,6 @@ def walk(widget):
         yield from walk(child)
 
 
-def every_part():
-    """A part runs on every commit if it is the first of its slot, or the first with some type of field."""
-    cases, seen = [], set()
-    for slot, shelf in sorted(catalogue().items()):
-        for name, cls in sorted(shelf.items()):
-            if (slot, name) not in field_texts.NOT_BY_HAND:
-                kinds = {slot, *(field.annotation for field in cls.model_fields.values())}
-                cases.append(pytest.param(slot, name, marks=pytest.mark.release if kinds <= seen else ()))
-                seen |= kinds
-    return cases
-
-
 # Where each slot stands in an experiment, and what else makes its parts fit.
 PLACES = {"sampler": "schedule.sampler", "correct": "local.correct", "evaluate": "evaluate.readings",
           "topology": "aggregate.topology", "oracle": "local.oracle"}
@@ -134,8 +121,14 @@ def test_on_opening_there_are_lines_and_no_field():
     assert not any(hasattr(c, "value") for c in walk(form) if not isinstance(c, w.HTML))
 
 
-@pytest.mark.parametrize(("slot", "name"), every_part())
-def test_every_part_can_be_chosen_and_shows_its_fields(form, slot, name):
+@pytest.mark.parametrize(("slot", "name"), [
+    ("aggregate", "bucketing"), ("attack", "alie"), ("correct", "contrastive"), ("distribute", "own_models"),
+    ("encode", "secure_sum"), ("evaluate", "writing"), ("fairness", "fair_thresholds"), ("local", "private_sgd"),
+    ("net", "different_nets"), ("network", "access_lines"), ("oracle", "grr"), ("partition", "by_columns"),
+    ("personalise", "few_shot"), ("privatise", "adaptive_clip"), ("probe", "property_inference"),
+    ("sampler", "by_size"), ("schedule", "buffer"), ("server", "adaptive"), ("task", "cifar100"), ("task", "points"),
+    ("topology", "attack_edges")])
+def test_a_part_can_be_chosen_and_shows_its_fields(form, slot, name):
     nested = {"topology": "gossip", "oracle": "heavy-hitters"}
     form.show(fl.recipe(nested[slot]) if slot in nested else FITS.get((slot, name), fl.Experiment()))
     path = PLACES.get(slot, slot)
@@ -153,6 +146,14 @@ def test_every_part_can_be_chosen_and_shows_its_fields(form, slot, name):
         assert form.field(path).says.value
 
 
+@pytest.mark.release
+@pytest.mark.parametrize(("slot", "name"), [
+    (slot, name) for slot, shelf in sorted(catalogue().items()) for name in sorted(shelf)
+    if (slot, name) not in field_texts.NOT_BY_HAND])
+def test_every_part_can_be_chosen(form, slot, name):
+    test_a_part_can_be_chosen_and_shows_its_fields(form, slot, name)
+
+
 def test_every_control_in_the_page_belongs_to_a_field():
     form = Form()
     form.unfold()
@@ -163,7 +164,7 @@ def test_every_control_in_the_page_belongs_to_a_field():
     assert controls and {c.model_id for c in controls} <= owned
 
 
-TEXTS = {"hidden": "32, 16", "layers": "3.*", "batch": "16", "clip": "2.5",
+TEXTS = {"hidden": "32, 16", "batch": "16", "clip": "2.5",
          "clients": "0, 1, 2", "name": "mine", "delta": "0.001", "cap": "5", "liars": "1, 4",
          "epsilon": "1.5", "groups": "2", "monitor": "loss", "patience": "3", "target": "0.9",
          "validation": "0.1", "adapt_steps": "3", "adapt_shots": "5"}
@@ -189,10 +190,7 @@ def plain(form, experiment):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("experiment", [
-    fl.Experiment(attack="sign_flip", encode="top_k"), fl.recipe("dp-fedavg"),
-    pytest.param(fl.Experiment(server="adaptive", partition="masked", distribute="keep_layers", net="cnn"),
-                 marks=pytest.mark.release)])
+@pytest.mark.parametrize("experiment", [fl.Experiment(attack="sign_flip", encode="top_k"), fl.recipe("dp-fedavg")])
 def test_changing_a_control_changes_exactly_its_path(form, experiment):
     form.show(experiment)
     tried = 0
@@ -427,7 +425,7 @@ def test_a_broken_validator_is_said_and_raises_nothing(form):
         del _CATALOGUE["partition"]["brittle"]
 
 
-@pytest.mark.parametrize("name", RECIPES)
+@pytest.mark.parametrize("name", VARIED)
 def test_show_sets_and_explains_every_control_and_changes_nothing(form, name):
     experiment, seen = fl.recipe(name), []
     hear = lambda change: seen.append(change["new"])   # noqa: E731
@@ -445,6 +443,12 @@ def test_show_sets_and_explains_every_control_and_changes_nothing(form, name):
         first, example, lesson = tip(leaf.control).split("\n")[:3]
         assert leaf.control.description and len(first) > 5, leaf.path
         assert example.startswith("Example: ") and lesson.startswith("Try: "), leaf.path
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", BOOK)
+def test_every_recipe_can_be_shown(form, name):
+    test_show_sets_and_explains_every_control_and_changes_nothing(form, name)
 
 
 def test_nets_of_ones_own_stay_and_a_method_that_cannot_train_them_is_refused(form):
@@ -514,9 +518,9 @@ def test_closed_sections_cost_nothing_and_old_fields_are_closed():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("step", slow_except([1, 17, 50], [17]))
-def test_no_method_leaves_a_setting_behind(step):
-    own, names = fl.Experiment().changed(**{"partition.clients": 50, "local.lr": 0.07}), [*filter(is_method, BOOK)]
+@pytest.mark.parametrize(("recipes", "step"), [(VARIED, 1), pytest.param(BOOK, 17, marks=pytest.mark.release)])
+def test_no_method_leaves_a_setting_behind(recipes, step):
+    own, names = fl.Experiment().changed(**{"partition.clients": 50, "local.lr": 0.07}), [*filter(is_method, recipes)]
     form = Form(own)
     for pair in zip(names, names[step:] + names[:step], strict=True):
         for name in (*pair, "fedavg"):

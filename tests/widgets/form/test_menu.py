@@ -15,8 +15,6 @@ from fedlab_widgets.widgets.form.menu_groups import grouped, tag_of, when
 from fedlab_widgets.widgets.kit import field_texts
 from fedlab_widgets.widgets.kit.menu import Mark, Menu
 
-from ...grids import slow_except
-
 TAGGED = ("aggregate", "attack", "encode", "partition", "correct", "privatise")
 SLOTS = ("partition", *TRAINING, "attack")
 # They come with clients' own models: a button sets both.
@@ -173,7 +171,7 @@ def test_choices_are_tried_when_somebody_comes_and_never_shown_when_old():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", slow_except(BOOK, ["dp-fedavg", "scaffold", "gossip"]))
+@pytest.mark.parametrize("name", ["dp-fedavg"])
 def test_whatever_is_off_is_one_choice_elsewhere_away(name):
     """Else disabling would shut a door: two choices of which each is off because of the other."""
     host, usual = host_of(fl.recipe(name)), fl.Experiment()
@@ -190,6 +188,12 @@ def test_whatever_is_off_is_one_choice_elsewhere_away(name):
             assert (any(not new.refused(slot, value) for new in ways)   # quicker to ask than for a button
                     or any(new.beside({slot: value}) for new in ways)), (slot, key, mark.why)
             assert re.match("not with |unavailable", mark.note)
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", BOOK)
+def test_no_recipe_shuts_a_choice_off_for_good(name):
+    test_whatever_is_off_is_one_choice_elsewhere_away(name)
 
 
 def test_reasons_are_safe_html_and_say_both_kinds():

@@ -14,7 +14,7 @@ from fedlab_widgets.studies.sweep_methods import changed
 from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.quick_starts import STARTS
 
-from .recipes import RECIPES
+from .recipes import VARIED
 
 DEFENCES = [name for name, entry in BOOK.items() if entry.tag == "robust to liars"]
 ONE_ATTACKER = next(quick.experiment for quick in STARTS if quick.experiment.attack)
@@ -43,8 +43,8 @@ def own():
                          partition=[range(8), range(8, 15)], local=train, aggregate=rule)
 
 
-@pytest.mark.parametrize("name", BOOK)
-def test_the_lab_requests_and_sweeps_agree_on_every_entry(name):
+@pytest.mark.parametrize("name", VARIED)
+def test_the_lab_requests_and_sweeps_agree_on_an_entry(name):
     setting = fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet(), local=fl.SGD(lr=0.03))
     found = picked(setting, name)
     if not is_method(name):   # a scenario is loaded whole
@@ -56,6 +56,12 @@ def test_the_lab_requests_and_sweeps_agree_on_every_entry(name):
         asked = Settings(setting)
         asked.recipe(name)
         assert asked.finish() == found
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", BOOK)
+def test_they_agree_on_every_entry(name):
+    test_the_lab_requests_and_sweeps_agree_on_an_entry(name)
 
 
 @pytest.mark.parametrize("name", DEFENCES)
@@ -82,12 +88,18 @@ def test_privacy_goes_with_the_entry_that_brought_it_unless_it_was_edited():
     form.close()
 
 
-@pytest.mark.parametrize("name", RECIPES)
+@pytest.mark.parametrize("name", VARIED)
 def test_no_method_discards_own_data_or_model(own, name):
     for start in ("fedavg", "my name"):
         found = picked(own.changed(name=start), name)
         assert (found.task, supplied_in(found.net)) == (own.task, own.net), start
         assert found.partition == own.partition or found.partition.clients == 1, start
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", BOOK)
+def test_no_recipe_of_the_book_discards_own_data_or_model(own, name):
+    test_no_method_discards_own_data_or_model(own, name)
 
 
 def test_the_users_functions_are_a_method_that_another_replaces(own):

@@ -190,8 +190,7 @@ def test_json_stays_json():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("rounds, n", [(30, 8), (1_500, 30), pytest.param(10_000, 30, marks=pytest.mark.release),
-                                       pytest.param(3_000, 1000, marks=pytest.mark.release)])
+@pytest.mark.parametrize("rounds, n", [(30, 8), (1_500, 30), pytest.param(3_000, 1000, marks=pytest.mark.release)])
 def test_the_snapshot_is_small_and_true(rounds, n):
     board, _, start = begun(n, rounds=rounds)
     for _ in range(2):

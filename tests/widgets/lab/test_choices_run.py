@@ -7,8 +7,6 @@ from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.scenarios import experiments_of, featured
 from fedlab_widgets.widgets.form import verdict
 
-from ...grids import slow_except
-
 pytestmark = pytest.mark.slow
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(), rounds=2)
 
@@ -88,8 +86,7 @@ def test_a_users_model_is_checked_after_a_choice_and_not_before(screen):
     assert len(built) == before and s.set(fairness="fair_weights") and s.notice["kind"] == "conflict"
 
 
-@pytest.mark.parametrize("key", slow_except(
-    ["partition", "aggregate", "fairness", "privatise", "attack", "encode"], ["encode"]))
+@pytest.mark.parametrize("key", ["encode"])
 def test_exactly_the_marked_entries_conflict(screen, key):
     start = DIGITS.changed(aggregate=fl.Median(), partition=fl.IID(clients=4))
     s = screen(start)
@@ -100,6 +97,12 @@ def test_exactly_the_marked_entries_conflict(screen, key):
         assert (s.notice["kind"] == "conflict") == (value in marked), value
 
 
+@pytest.mark.release
+@pytest.mark.parametrize("key", ["partition", "aggregate", "fairness", "privatise", "attack"])
+def test_exactly_the_marked_entries_of_the_other_menus_conflict(screen, key):
+    test_exactly_the_marked_entries_conflict(screen, key)
+
+
 def test_the_quick_check_does_not_calibrate_noise_but_an_extreme_target_is_checked(monkeypatch):
     mean = fl.Mean(weights="uniform", denominator="expected")
     private = DIGITS.changed(privatise=fl.Gaussian(epsilon=3), aggregate=mean)
@@ -108,7 +111,7 @@ def test_the_quick_check_does_not_calibrate_noise_but_an_extreme_target_is_check
     assert not verdict.verdict_of(private).problems
 
 
-@pytest.mark.parametrize("task", slow_except(["digits", "points", "mnist"], ["digits", "points"]))
+@pytest.mark.parametrize("task", ["digits", "points"])
 def test_data_without_groups_get_a_partition_with_an_effect(screen, task):
     s = screen(fl.Experiment(partition=fl.ByGroup(clients=8)))
     assert s.set(task=task).partition == fl.Dirichlet(clients=8) and s.notice["actions"] == ["Undo"]

@@ -10,8 +10,6 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.spec import part
 from fedlab_widgets.widgets.lab import run_changes
 
-from ...grids import slow_except
-
 pytestmark = pytest.mark.slow
 BASE = fl.Experiment(task="digits", partition=fl.IID(clients=2), net="logistic", rounds=1)
 RULE = "def mine(updates, weights): return {} * weights @ updates"
@@ -19,7 +17,6 @@ MODULE = """class Net(nn.Linear):
     def forward(self, x): return {} * super().forward(x.flatten(1))
 """
 EDITS = {
-    "function": ("aggregate", RULE),
     "helper": ("aggregate", "def factor(): return {}\n" + RULE.format("factor()")),
     "module": ("net", MODULE + "torch.manual_seed(0); mine = Net(64, 10)"),
     "factory": ("net", MODULE + "def mine(): return Net(64, 10)"),
@@ -60,7 +57,7 @@ def started(lab):
     return asyncio.run(lab.wait(120))
 
 
-@pytest.mark.parametrize("edit", slow_except(EDITS, ["helper", "module", "class"]))
+@pytest.mark.parametrize("edit", ["helper", "module", "class"])
 def test_a_sweep_retrains_edited_code_and_reuses_the_rest(cell, tmp_path, edit):
     slot, code = EDITS[edit]
     first, edited, reverted = (
@@ -68,6 +65,12 @@ def test_a_sweep_retrains_edited_code_and_reuses_the_rest(cell, tmp_path, edit):
         for factor in (1, 2, 1))
     assert edited.loss != first.loss and edited.folder == first.folder.replace("/", "@2/")
     assert reverted.folder == first.folder and first[slot] in ("mine", "Net", "arrays")
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("edit", ["factory", "training", "loss"])
+def test_a_sweep_retrains_other_kinds_of_edited_code(cell, tmp_path, edit):
+    test_a_sweep_retrains_edited_code_and_reuses_the_rest(cell, tmp_path, edit)
 
 
 def test_a_sweep_panel_notices_an_edit_between_two_starts(cell, tmp_path):

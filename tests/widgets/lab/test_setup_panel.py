@@ -17,8 +17,6 @@ from fedlab_widgets.widgets.form.partition_preview import Preview
 from fedlab_widgets.widgets.lab.scenes import scene_of
 from fedlab_widgets.widgets.sweep.sweep_settings import settings_of
 
-from ...grids import slow_except
-
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(), rounds=2)
 
 
@@ -109,7 +107,7 @@ def test_an_attack_recipe_brings_its_attack_and_a_defence_keeps_it(screen):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("key", slow_except(CAN_CONFLICT, ["privatise"]))
+@pytest.mark.parametrize("key", ["privatise"])
 def test_every_entry_is_set_or_offers_a_way_out_and_can_be_taken_back(screen, key):
     s = screen()
     usual = s.shows(key)
@@ -119,6 +117,12 @@ def test_every_entry_is_set_or_offers_a_way_out_and_can_be_taken_back(screen, ke
         if s.notice["kind"] == "conflict":
             s.press("Cancel")
         assert s.set(**{key: usual}) == fl.Experiment(), value
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("key", ["aggregate", "fairness", "attack", "encode"])
+def test_every_entry_of_the_other_menus_can_be_taken_back(screen, key):
+    test_every_entry_is_set_or_offers_a_way_out_and_can_be_taken_back(screen, key)
 
 
 @pytest.mark.parametrize("name, shown", [("dp-sgd-local", "DP-SGD"), ("secure-aggregation", "Secure aggregation"),

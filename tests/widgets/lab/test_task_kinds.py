@@ -23,8 +23,6 @@ from fedlab_widgets.widgets.lab.saved_picture import still
 from fedlab_widgets.widgets.runs.comparison import comparison
 from fedlab_widgets.widgets.runs.take_home import figures_of
 
-from ...grids import slow_except
-
 X = torch.randn(240, 4, generator=torch.Generator().manual_seed(0))
 GROUP, CLASS, NUMBER = np.array(["a", "<b>"] * 120), (X[:, 0] > 0).long(), X[:, 0] / 2
 IMAGES = X.view(-1, 1, 2, 2)
@@ -67,7 +65,7 @@ def run_in(lab, e):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("case", slow_except(CASES, ["regression", "no validation"]))
+@pytest.mark.parametrize("case", ["regression", "no validation"])
 def test_every_view_shows_the_primary_metric(lab, tmp_path, case):
     run = run_in(lab, experiment(case))
     lab._ended(run)
@@ -89,6 +87,12 @@ def test_every_view_shows_the_primary_metric(lab, tmp_path, case):
     assert lab.table.table["read"] == (case != "no validation")
     assert {"convergence", "accuracy_per_mb", "partition"} <= {figure.name for figure in figures_of(run)}
     assert fl.accuracy_per_megabyte([run]).data[run.metric].iloc[-1] == run.rows[-1][run.metric]
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("case", ["multilabel", "segmentation", "lazy"])
+def test_every_view_shows_the_metric_of_other_kinds_of_task(lab, tmp_path, case):
+    test_every_view_shows_the_primary_metric(lab, tmp_path, case)
 
 
 def test_the_worst_client_and_group_have_the_highest_error(lab):

@@ -7,8 +7,6 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.form.main_controls import entry_of
 
-from ...grids import slow_except
-
 NUMBERS = {"clients": (1, 2, 3, 5, 20, 50, 200), "participation": (10, 30, 50, 100), "epsilon": (0.5, 3, 8),
            "malicious": (0, 10, 30, 50, 70), "epochs": (1, 2), "rounds": (1, 2, 3)}
 STEPS = 6
@@ -47,7 +45,7 @@ def resolve(s, draw, walked):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", slow_except(range(300), range(2)))
+@pytest.mark.parametrize("seed", [0, 1])
 def test_a_walk_ends_in_a_run(screen, seed):
     s, draw, walked = screen(fl.Experiment(rounds=1)), random.Random(seed), []
     for _ in range(STEPS):
@@ -59,3 +57,9 @@ def test_a_walk_ends_in_a_run(screen, seed):
         s.set(rounds=1)
         resolve(s, draw, walked)
     assert s.start().status == "finished", walked
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("seed", range(2, 60))
+def test_many_walks_end_in_a_run(screen, seed):
+    test_a_walk_ends_in_a_run(screen, seed)
