@@ -5,6 +5,9 @@ import torch
 from PIL import Image
 from torch import nn
 
+TRANSFORMER = {"hidden_size": 16, "intermediate_size": 32, "num_hidden_layers": 1, "num_attention_heads": 2}
+VIT = TRANSFORMER | {"image_size": 24, "patch_size": 8, "initializer_range": 0.2}
+
 
 def tiny_photos(folder, count=40, seed=0):
     """Save bright and dark images of several sizes in two class folders, and return their paths in sorted order."""
@@ -17,19 +20,23 @@ def tiny_photos(folder, count=40, seed=0):
     return sorted(folder.glob("*/*.png"))
 
 
-def tiny_vit(folder, seed=0):
-    """Save a random image classifier of width 16, which has no pooler, and return its path."""
+def tiny_image_model(folder, architecture, settings, seed=0):
+    """Save a random model of the named `transformers` class with a preprocessor, and return its path."""
     import transformers as hf
 
-    sizes = {"hidden_size": 16, "intermediate_size": 32, "num_hidden_layers": 1, "num_attention_heads": 2}
+    cls = getattr(hf, architecture)
     with torch.random.fork_rng(devices=[]):
         torch.manual_seed(seed)
-        config = hf.ViTConfig(**sizes, image_size=24, patch_size=8, initializer_range=0.2)
-        hf.ViTForImageClassification(config).save_pretrained(folder)
+        cls(cls.config_class(**settings)).save_pretrained(folder)
     (folder / "preprocessor_config.json").write_text(
         '{"image_processor_type": "ViTImageProcessor", "size": 24, "image_mean": [0.4, 0.5, 0.6]}'
     )
     return str(folder)
+
+
+def tiny_vit(folder, seed=0):
+    """Save a random image classifier of width 16, which has no pooler, and return its path."""
+    return tiny_image_model(folder, "ViTForImageClassification", VIT, seed)
 
 
 def tiny_module(seed=0):

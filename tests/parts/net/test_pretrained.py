@@ -16,11 +16,10 @@ import fedlab_widgets as fl
 from fedlab_widgets.engine.build_world import cpu_world, forget_worlds
 from fedlab_widgets.engine.samples import features
 from fedlab_widgets.readers.features import cache
+from fedlab_widgets.readers.features.saved_backbone import pooled
 from fedlab_widgets.runs.store.stale import same_settings
 from tests.tiny_language import tiny_model, tiny_texts
-from tests.tiny_photos import corner, tiny_module, tiny_photos, tiny_vit
-
-pytestmark = pytest.mark.filterwarnings("ignore")
+from tests.tiny_photos import TRANSFORMER, VIT, corner, tiny_image_model, tiny_module, tiny_photos, tiny_vit
 
 
 @pytest.fixture(autouse=True)
@@ -112,6 +111,60 @@ from tests.tiny_photos import corner
 print(predict({[*map(str, samples)]}, probabilities=True, transform=corner).tolist())"""
     printed = subprocess.check_output([sys.executable, "-c", script], cwd=run.save_model("export"))
     torch.testing.assert_close(torch.tensor(json.loads(printed)), head(x).softmax(1), atol=1e-5, rtol=0)
+
+
+RESNET = {"embedding_size": 4, "hidden_sizes": [4, 8], "depths": [1, 1]}
+POOLFORMER = {"hidden_sizes": [8], "depths": [1], "num_encoder_blocks": 1}
+CLIP = {"vision_config": VIT, "text_config": TRANSFORMER | {"vocab_size": 8}}
+
+
+@pytest.mark.parametrize(
+    "architecture, settings, plain_features",
+    [
+        pytest.param("Dinov2Model", VIT, lambda model, x: model(x).pooler_output, id="pooler of DINOv2"),
+        pytest.param("ResNetModel", RESNET, lambda model, x: model(x).pooler_output[..., 0, 0], id="pooler of ResNet"),
+        # Unlike the two above, this pooled output is neither the class token nor the mean over positions.
+        pytest.param("CLIPModel", CLIP, lambda model, x: model.vision_model(x).pooler_output, id="pooler of CLIP"),
+        pytest.param("ViTForImageClassification", VIT, lambda model, x: model.vit(x)[0][:, 0], id="class token"),
+        pytest.param("PoolFormerModel", POOLFORMER, lambda model, x: model(x)[0].mean((2, 3)), id="spatial mean"),
+    ],
+)
+def test_image_features_equal_those_of_transformers(architecture, settings, plain_features, tmp_path):
+    import transformers as hf
+
+    path = tiny_image_model(tmp_path / "model", architecture, settings)
+    images = [*map(Image.open, tiny_photos(tmp_path / "photos", 3))]
+    x = hf.AutoImageProcessor.from_pretrained(path)(images, return_tensors="pt").pixel_values
+    expected = plain_features(getattr(hf, architecture).from_pretrained(path), x)
+    backbone = fl.Pretrained(path).loaded(reads_images=True)
+    torch.testing.assert_close(backbone(backbone.prepared(images)), expected)
+    assert torch.pdist(expected).min() > 0.01
+
+
+@pytest.mark.parametrize("kind", ["bert", "gpt2", "encoder of t5"])
+def test_text_features_are_the_mean_over_the_tokens_without_padding(kind, tmp_path):
+    import transformers as hf
+
+    path = tiny_model(tmp_path / "model", "gpt2" if kind == "gpt2" else "bert")
+    torch.manual_seed(0)
+    model = hf.AutoModel.from_pretrained(path)
+    if kind == "encoder of t5":
+        model = hf.T5Model(hf.T5Config(vocab_size=320, d_model=16, d_kv=8, d_ff=32, num_layers=1, num_heads=2))
+    model.eval().save_pretrained(path)  # BERT now has a pooler, which texts must not use
+    encoder = model.encoder if kind == "encoder of t5" else model
+    tokenizer, texts = hf.AutoTokenizer.from_pretrained(path), tiny_texts(3)
+    expected = torch.cat([encoder(**tokenizer(text, return_tensors="pt"))[0].mean(1) for text in texts])
+    backbone = fl.Pretrained(path).loaded(reads_images=False)
+    batch = backbone.prepared(texts)
+    assert not batch["attention_mask"].all()
+    torch.testing.assert_close(backbone(batch), expected)
+
+
+def test_a_modules_tensor_is_flattened_unless_it_has_masked_tokens():
+    outputs, mask = torch.arange(8.0).view(2, 2, 2), torch.tensor([[1, 1], [1, 0]])
+    assert pooled(outputs, None).tolist() == [[0, 1, 2, 3], [4, 5, 6, 7]]
+    assert pooled(outputs, mask).tolist() == [[1, 2], [4, 5]]
+    assert pooled(outputs[:, 0], mask).tolist() == [[0, 1], [4, 5]]
 
 
 def test_the_cache_follows_weights_preprocessing_and_data(files, passed):
