@@ -16,8 +16,6 @@ from fedlab_widgets.engine.plan import begin, prepare
 from tests.gpu.stand_in import Card
 from tests.tiny_language import tiny_model, tiny_texts
 
-from ...grids import slow_except
-
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore"),
               pytest.mark.skipif(not find_spec("transformers"), reason="needs the extra llm")]
 SETTINGS = {
@@ -70,7 +68,9 @@ def test_the_finite_difference_is_the_directional_derivative_of_the_transformers
     assert float(slope) == pytest.approx(float(derivative), rel=1e-4)
 
 
-@pytest.mark.parametrize("method", slow_except(SETTINGS, ["ferret"]))
+@pytest.mark.parametrize("method", ["ferret", pytest.param("fedkseed", marks=pytest.mark.release),
+                                    pytest.param("one-byte", marks=pytest.mark.release),
+                                    pytest.param("streaming-diloco", marks=pytest.mark.release)])
 def test_perplexity_falls(method, path, tmp_path):
     run = fl.run(experiment(method, path), out=tmp_path / "run", progress=False, workers=1)
     assert run.status == "finished" and run.history.perplexity.iloc[-1] < 0.97 * run.events[0].baseline

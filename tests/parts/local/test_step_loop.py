@@ -1,4 +1,4 @@
-"""Optimisers, changes to their steps and paths, in all pairs, equal a plain PyTorch loop.
+"""Optimisers, with changes to their steps and on every path, equal a plain PyTorch loop.
 
 Each step takes all of a client's samples, so the loop here needs none of the package's random streams.
 """
@@ -18,7 +18,6 @@ from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.runs.preparation import ready
 
 from ...gpu.stand_in import Card
-from ...grids import all_pairs
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 SIZES, STEPS, ROUNDS, LR, MU, L1, CLIP, DECAY = (5, 8, 3), 2, 2, 0.05, 0.7, 0.02, 0.4, 0.5
@@ -79,7 +78,8 @@ OPTIMISERS = {
     "adamw": (fl.AdamW, ADAM | {"keep": True},
               lambda weights: torch.optim.AdamW(weights, LR, eps=1e-3, weight_decay=0.1)),
     "private": (fl.PrivateSGD, {"noise_multiplier": 0, "clip": CLIP}, lambda weights: torch.optim.SGD(weights, LR))}
-CHANGES = ["weights proximal", "penalty", "proximal clip schedule", "weights penalty proximal l1 clip schedule"]
+WEIGHTS, PENALTY, CLIPPED = "weights proximal", "penalty", "proximal clip schedule"
+ALL = "weights penalty proximal l1 clip schedule"
 
 
 def experiment(net, local, **fields):
@@ -175,13 +175,23 @@ def compare_with_a_plain_loop(path, name, changes):
     torch.testing.assert_close(found, by_hand(net, name, changes), rtol=0, atol=1e-10)
 
 
-@all_pairs(path=[path for path in PATHS if path != "gpu"], name=OPTIMISERS, changes=CHANGES)
+@pytest.mark.parametrize("path, name, changes", [
+    ("layers", "sgd", WEIGHTS), ("layers", "momentum", PENALTY), ("layers", "adam", CLIPPED),
+    ("layers", "adamw", ALL), ("layers", "private", ALL),
+    ("vmap", "sgd", PENALTY), ("vmap", "momentum", CLIPPED), ("vmap", "adam", ALL),
+    ("vmap", "adamw", WEIGHTS), ("vmap", "private", WEIGHTS),
+    ("convolutions", "sgd", CLIPPED), ("convolutions", "momentum", ALL), ("convolutions", "adam", WEIGHTS),
+    ("convolutions", "adamw", PENALTY), ("convolutions", "private", PENALTY),
+    ("traced", "sgd", ALL), ("traced", "momentum", WEIGHTS), ("traced", "adam", PENALTY),
+    ("traced", "adamw", CLIPPED), ("traced", "private", CLIPPED),
+    ("module", "sgd", WEIGHTS), ("module", "momentum", ALL), ("module", "adam", PENALTY),
+    ("module", "adamw", CLIPPED), ("module", "private", ALL)])
 def test_it_equals_a_plain_loop(path, name, changes):
     compare_with_a_plain_loop(path, name, changes)
 
 
 @pytest.mark.parametrize("name", OPTIMISERS)
-@pytest.mark.parametrize("changes", [changes for changes in CHANGES if "clip" in changes])
+@pytest.mark.parametrize("changes", [CLIPPED, ALL])
 def test_it_equals_a_plain_loop_on_a_gpu(name, changes):
     compare_with_a_plain_loop("gpu", name, changes)
 

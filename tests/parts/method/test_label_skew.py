@@ -18,7 +18,6 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated, RoundEnded
 
 from ...gpu.stand_in import Card
-from ...grids import slow_except
 from .test_further_methods import FULL, SAMPLED, public_split, sampled, with_weights
 from .test_method import (  # noqa: F401
     CENTRAL,
@@ -38,10 +37,13 @@ from .test_method import (  # noqa: F401
 )
 
 pytestmark = pytest.mark.slow
-METHODS = [fl.FedLC(), fl.FedNTD(), fl.FedDF(public_samples=21, server_steps=3, server_batch=10),
-           fl.PowerOfChoice(candidates=3)]
+FEDLC, FEDNTD, POWER_OF_CHOICE = fl.FedLC(), fl.FedNTD(), fl.PowerOfChoice(candidates=3)
+FEDDF = fl.FedDF(public_samples=21, server_steps=3, server_batch=10)
+METHODS = [FEDLC, FEDNTD, FEDDF, POWER_OF_CHOICE]
 # FedDF has public samples and trains on the server.
-some_methods = pytest.mark.parametrize("method", slow_except(METHODS, [METHODS[2]]), ids=lambda method: method.name)
+some_methods = pytest.mark.parametrize("method", [
+    FEDDF, pytest.param(FEDLC, marks=pytest.mark.release), pytest.param(FEDNTD, marks=pytest.mark.release),
+    pytest.param(POWER_OF_CHOICE, marks=pytest.mark.release)], ids=lambda method: method.name)
 each_method = pytest.mark.parametrize("method", METHODS, ids=lambda method: method.name)
 
 

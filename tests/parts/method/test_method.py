@@ -20,7 +20,6 @@ from fedlab_widgets.core.events import RoundEnded, Warned
 
 from ...cells import run_cell
 from ...gpu.stand_in import Card
-from ...grids import slow_except
 
 CLIENTS = [list(range(a, b)) for a, b in ((0, 20), (20, 65), (65, 96), (96, 160))]
 UNIFORM = fl.Mean(weights="uniform")
@@ -504,7 +503,7 @@ def test_a_setting_that_the_code_never_reads_gives_a_warning(go, Scaffold):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("method", slow_except(["Scaffold", "Highest"], ["Scaffold"]))
+@pytest.mark.parametrize("method", ["Scaffold", pytest.param("Highest", marks=pytest.mark.release)])
 def test_it_keeps_the_contracts_of_a_part(request, method):
     fl.check_part(request.getfixturevalue(method))   # raises for a broken contract
 

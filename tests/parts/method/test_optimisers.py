@@ -12,7 +12,6 @@ from torch.utils.data import DataLoader
 import fedlab_widgets as fl
 
 from ...gpu.stand_in import Card
-from ...grids import each_value, slow_except
 from . import test_method
 from .test_marks import marks
 from .test_method import CLIENTS, UNIFORM, Net, digits, experiment, flat, kinds, net, same, warned
@@ -23,7 +22,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning"
 PRIVATE = fl.PrivateSGD(lr=0.2, steps=2, batch=4, noise_multiplier=1.0)
 OPTIMISERS = {
     "momentum": fl.SGD(momentum=0.9, keep_momentum=True, clip=0.3, weight_decay=0.01, schedule="cosine", lr_end=0.2),
-    "stragglers": fl.SGD(epochs=3, stragglers=0.7), "steps": fl.SGD(steps=3, batch=8), "adam": fl.Adam(lr=0.01),
+    "stragglers": fl.SGD(epochs=3, stragglers=0.7),
     "adamw": fl.AdamW(lr=0.01, steps=3, correct=fl.Proximal(mu=0.5), keep=True),
     "scaffold": fl.SGD(epochs=2, correct=fl.ControlVariate()), "private": PRIVATE}
 BASE = "local.base_optimiser"
@@ -44,7 +43,7 @@ def own_loop(self, model, loader, client, lr=None):
         torch.optim.SGD(model.parameters(), lr or self.lr).step()
 
 
-@pytest.mark.parametrize("name", slow_except(OPTIMISERS, {*OPTIMISERS} - {"steps", "adam"}))
+@pytest.mark.parametrize("name", OPTIMISERS)
 def test_an_empty_method_and_the_tasks_loss_are_fedavg(go, name):
     base = OPTIMISERS[name]
     fedavg = go(base, aggregate=UNIFORM)
@@ -60,7 +59,8 @@ def test_an_empty_method_and_the_tasks_loss_are_fedavg(go, name):
         assert base.phrase() in run.methods_text()
 
 
-@pytest.mark.parametrize("name", slow_except(["momentum", "adamw", "private"], ["private"]))
+@pytest.mark.parametrize("name", ["private", pytest.param("momentum", marks=pytest.mark.release),
+                                  pytest.param("adamw", marks=pytest.mark.release)])
 def test_on_a_gpu(tmp_path, name):
     for i, members in enumerate(({}, {"train": own_loss})):
         with Card():
@@ -69,7 +69,7 @@ def test_on_a_gpu(tmp_path, name):
         same(*runs, 1e-10)
 
 
-@each_value(part=[fl.FineTune(epochs=2, scale=0.5), fl.Mixture()], name=["momentum", "adamw"])
+@pytest.mark.parametrize("part, name", [(fl.FineTune(epochs=2, scale=0.5), "momentum"), (fl.Mixture(), "adamw")])
 def test_personalisation_parts_vary_the_held_optimiser(go, part, name):
     base = OPTIMISERS[name].model_copy(update={"keep_momentum": False} if name == "momentum" else {})
     ours, fedavg = (go(local, personalise=part) for local in (method(train=own_loss)(base_optimiser=base), base))

@@ -19,18 +19,22 @@ from fedlab_widgets.core.random import seeds
 from fedlab_widgets.engine.build_world import world_of
 
 from ...gpu.stand_in import Card
-from ...grids import slow_except
 from .test_method import CLIENTS, digits, experiment, flat, go, kinds, net, same  # noqa: F401
 
 LR, EPOCHS, BATCH = 0.2, 2, 16
 BODY, HEAD = 64 * 12 + 12, 12 * 10 + 10
 SETTINGS = {"lr": LR, "epochs": EPOCHS, "batch": BATCH}
-METHODS = [fl.PerFedAvg(alpha=0.05, **SETTINGS), fl.PFedMe(mu=3, inner_steps=2, inner_lr=0.07, **SETTINGS),
-           fl.FedBABU(tune_epochs=3, **SETTINGS), fl.FedRoD(**SETTINGS), fl.FedALA(eta=50, fraction=0.5, **SETTINGS),
-           fl.LGFedAvg(**SETTINGS)]
+PER_FEDAVG, PFEDME = fl.PerFedAvg(alpha=0.05, **SETTINGS), fl.PFedMe(mu=3, inner_steps=2, inner_lr=0.07, **SETTINGS)
+FEDBABU, FEDROD = fl.FedBABU(tune_epochs=3, **SETTINGS), fl.FedRoD(**SETTINGS)
+FEDALA, LG_FEDAVG = fl.FedALA(eta=50, fraction=0.5, **SETTINGS), fl.LGFedAvg(**SETTINGS)
+METHODS = [PER_FEDAVG, PFEDME, FEDBABU, FEDROD, FEDALA, LG_FEDAVG]
 each_method = pytest.mark.parametrize("method", METHODS, ids=lambda method: method.name)
 # FedRoD keeps a head for each client, and LG-FedAvg a body.
-some_methods = pytest.mark.parametrize("method", slow_except(METHODS, METHODS[3::2]), ids=lambda method: method.name)
+some_methods = pytest.mark.parametrize("method", [
+    FEDROD, LG_FEDAVG,
+    pytest.param(PER_FEDAVG, marks=pytest.mark.release), pytest.param(PFEDME, marks=pytest.mark.release),
+    pytest.param(FEDBABU, marks=pytest.mark.release), pytest.param(FEDALA, marks=pytest.mark.release),
+], ids=lambda method: method.name)
 SAMPLED = fl.Lockstep(sampler=fl.Fixed(m=2))
 BY_LABEL = [part.tolist() for part in digits()[1][:160].argsort(stable=True).split([20, 45, 31, 64])]
 

@@ -14,8 +14,7 @@ import fedlab_widgets as fl
 
 ROOT = Path(__file__).parents[3]
 REGRESSIONS = "Diabetes", "Parkinsons", "Counties"
-QUICK = "Heart disease", "Diabetes"
-pytestmark = pytest.mark.filterwarnings("error:.*(one bin|has grown)")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("error:.*(one bin|has grown)")]
 
 
 def shipped(pattern, **options):
@@ -36,7 +35,11 @@ TABLES = {   # the target is the last column
         columns=["subject#", "motor_UPDRS", "total_UPDRS"]),
     "Counties": lambda: shipped("counties/*.gz")[["college", "homeownership", "income", "turnout"]]}
 each_table = pytest.mark.parametrize("name", [
-    pytest.param(name, marks=pytest.mark.slow if name in QUICK else pytest.mark.release) for name in TABLES])
+    "Heart disease", "Diabetes",
+    pytest.param("Breast cancer", marks=pytest.mark.release), pytest.param("Wine", marks=pytest.mark.release),
+    pytest.param("Iris", marks=pytest.mark.release), pytest.param("Digits", marks=pytest.mark.release),
+    pytest.param("Adult", marks=pytest.mark.release), pytest.param("Parkinsons", marks=pytest.mark.release),
+    pytest.param("Counties", marks=pytest.mark.release)])
 
 
 def federated(name, recipe):

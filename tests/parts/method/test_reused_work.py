@@ -13,8 +13,6 @@ from fedlab_widgets.contrib.trees import tree_cache
 from fedlab_widgets.contrib.trees.tree_ensemble import Trees
 from fedlab_widgets.engine.build_world import forget_worlds
 
-from ...grids import slow_except
-
 pytestmark = pytest.mark.slow
 X = np.random.default_rng(0).normal(size=(600, 4)).astype("float32")
 Y = np.digitize(X[:, 0] + X[:, 1] * X[:, 2], [-0.5, 0.5])
@@ -58,7 +56,11 @@ class PlainSamples:
 
 
 @pytest.mark.filterwarnings("ignore::UserWarning")
-@pytest.mark.parametrize("setting", slow_except(SETTINGS, ["sampling", "feature drift", "augmented"]))
+@pytest.mark.parametrize("setting", [
+    "sampling", "feature drift", "augmented",
+    pytest.param("label flip", marks=pytest.mark.release), pytest.param("backdoor", marks=pytest.mark.release),
+    pytest.param("label drift", marks=pytest.mark.release), pytest.param("shared samples", marks=pytest.mark.release),
+    pytest.param("regression", marks=pytest.mark.release)])
 def test_the_trees_are_those_without_reuse(setting, tmp_path, monkeypatch):
     e = experiment(precision="float64", **SETTINGS[setting]())
     found = fl.run(e, out=tmp_path / "reused", progress=False)

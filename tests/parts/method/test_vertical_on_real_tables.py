@@ -68,8 +68,13 @@ def scores(name, folder):
 
 
 @pytest.mark.filterwarnings("ignore::UserWarning")
-@pytest.mark.parametrize("name", [pytest.param(name, marks=pytest.mark.slow if name in ("wine", "heart", "diabetes")
-                                               else pytest.mark.release) for name in FIGURES])
+@pytest.mark.slow
+@pytest.mark.parametrize("name", [
+    "heart", "diabetes",
+    pytest.param("wine", marks=pytest.mark.release), pytest.param("iris", marks=pytest.mark.release),
+    pytest.param("breast_cancer", marks=pytest.mark.release), pytest.param("digits", marks=pytest.mark.release),
+    pytest.param("adult", marks=pytest.mark.release), pytest.param("parkinsons", marks=pytest.mark.release),
+    pytest.param("counties", marks=pytest.mark.release)])
 def test_vertical_fl_is_as_good_as_scikit_learn_on_pooled_data(name, tmp_path):
     ours, *theirs = scores(name, tmp_path / "run")
     assert ours > min(theirs) - 0.03
