@@ -60,7 +60,8 @@ def test_invalid_cuts(cuts):
 
 
 def test_by_default_layers_are_dropped_until_two_remain(tmp_path):
+    e = setting().changed(rounds=3, schedule=fl.Lockstep(clients=(0,)))
     default, two, one = (
-        fl.run(setting().changed(method=fl.DeepToShallow(cuts=cuts, drop_every=1)), tmp_path / f"{i}", progress=False)
+        fl.run(e.changed(method=fl.DeepToShallow(cuts=cuts, drop_every=1)), tmp_path / f"{i}", progress=False)
         .model(0)[1].weight for i, cuts in enumerate([None, (2,), (2, 1)]))
     assert torch.equal(default, two) and not torch.equal(default, one)

@@ -52,7 +52,7 @@ def test_the_classifier_descends_and_the_features_ascend(tmp_path):
 
 @pytest.mark.slow
 def test_without_reversal_it_leaves_feature_matching_and_voting_unchanged():
-    sgd = fl.SGD(batch=4, correct=(fl.MatchFeatures(),))
+    sgd = fl.SGD(epochs=1, batch=4, correct=(fl.MatchFeatures(),))
     models = [toy.run(toy.plan_of(setting(local=local, aggregate=fl.VotedLabels())), 2)[0].model
               for local in (sgd, fl.DomainAdversarial(mu=0, base_optimiser=sgd))]
     torch.testing.assert_close(*models)

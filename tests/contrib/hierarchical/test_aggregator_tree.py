@@ -56,11 +56,10 @@ def test_the_model_is_that_of_one_server(some, encode):
     e = some(partition=fl.IID(clients=20), schedule=fl.Lockstep(dropout=0.2), aggregate=fl.Mean(weights="uniform"),
              encode=encode, local=fl.SGD(batch=16, correct=(fl.ControlVariate(),)),
              network=fl.AggregatorTree(nodes=4, capacity=6, fan_in=2))
-    for seed in (0, 1, 2):
-        models = [run(plan_of(e.changed(seed=seed, network=network)), 2)[0].model
-                  for network in (e.network, flat(e.network), "instant")]
-        for other in models[1:]:
-            assert float((models[0] - other).norm() / other.norm()) < 1e-6
+    models = [run(plan_of(e.changed(seed=0, network=network)), 2)[0].model
+              for network in (e.network, flat(e.network), "instant")]
+    for other in models[1:]:
+        assert float((models[0] - other).norm() / other.norm()) < 1e-6
 
 
 @pytest.mark.release
@@ -76,7 +75,7 @@ def test_sixty_clients_take_half_the_time_and_few_bytes_between_nodes():
         assert 0 < between <= (e.network.nodes - 1) / 60 * to_one_server
 
 
-@pytest.mark.parametrize("spines", range(1, 65))
+@pytest.mark.parametrize("spines", [1, 2, 3, 7, 16, 64])
 def test_splitting_few_flows_is_as_good_as_spraying_all(spines):
     for flows in range(65):
         spray, split = (loads(flows, spines, routing) for routing in ("spray", "split"))

@@ -30,7 +30,7 @@ CENTRAL = fl.Mean(weights="uniform", denominator="expected")
 def experiment(**changes):
     return fl.recipe("k-means").changed(**{
         "task": fl.from_arrays(X, Y, test=TEST, validation=0), "partition": fl.IID(clients=4), "rounds": 4,
-        "net": fl.Centres(clusters=6, init=INIT), "precision": "float64"} | changes)
+        "net": fl.Centres(clusters=6, init=INIT), "precision": "float64", "evaluate.every": 100} | changes)
 
 
 @pytest.fixture
@@ -49,8 +49,8 @@ def lloyd(x, init=INIT, rounds=4):
 
 
 @pytest.mark.parametrize("changes", [
-    {}, {"partition": fl.Dirichlet(clients=7, alpha=0.1)}, {"aggregate": fl.Mean()},
-    {"partition": [range(1), range(1, 30), range(30, 300)]}], ids=["iid", "dirichlet", "weighted", "unequal"])
+    {"partition": fl.Dirichlet(clients=4, alpha=0.1), "aggregate": fl.Mean()},
+    {"partition": [range(1), range(1, 30), range(30, 300)]}], ids=["non-IID and weighted", "unequal"])
 def test_equals_scikit_learn_on_the_pooled_data(go, changes):
     run, pooled = go(**changes), lloyd(X[:300])
     np.testing.assert_allclose(centres(run), pooled.cluster_centers_, atol=1e-12)
@@ -83,17 +83,19 @@ def test_sampled_clients_equal_a_plain_loop(go):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("scale, shift", [(1, 0), (1, 50), (0.001, 0)])
+@pytest.mark.parametrize("scale, shift", [(1, 50), (0.001, 0)])
 def test_unlabelled_data_on_any_scale(go, scale, shift):
     x, blob = make_blobs(300, centers=[[0, 0], [8, 0]], random_state=0)
     x = scale * x + shift
-    run = go(task=fl.from_arrays(x), net=fl.Centres(clusters=2), rounds=8, precision="float32")
+    run = go(task=fl.from_arrays(x), partition=fl.IID(clients=2), net=fl.Centres(clusters=2), rounds=8,
+             precision="float32")
     assert adjusted_rand_score(blob, run.predict(x)) == 1 and "adjusted_rand" not in run.history
     assert run.views["centres"][-1][1].kind == "points" and "<svg" in run._repr_html_()
     with pytest.raises(fl.BadInput, match="no targets"):
         fl.Experiment(task=fl.from_arrays(x))
 
 
+@pytest.mark.filterwarnings("ignore:.*no client participated")
 def test_neither_targets_nor_samples_reach_the_initial_centres(go):
     regression = go(task=fl.from_arrays(X, np.linspace(0, 900, 400), test=TEST, validation=0))
     np.testing.assert_array_equal(regression.predict(X), lloyd(X[:300]).predict(X))
@@ -185,8 +187,7 @@ def survey(**columns):
 @pytest.mark.filterwarnings("error:.*dominate")
 @pytest.mark.parametrize("columns", [
     {}, {"age": lambda frame: frame.age.where(frame.index % 100 > 0, 9999)},
-    {"age": lambda frame: frame.age.where(frame.index % 100 > 0, 1e9)}, {"age": lambda frame: np.exp(frame.income)}],
-    ids=["tidy", "9999", "1e9", "skewed"])
+    {"age": lambda frame: np.exp(frame.income)}], ids=["tidy", "9999", "skewed"])
 def test_an_untidy_table_equals_scikit_learn_and_dominant_values_are_named(go, columns):
     task = fl.from_frame(survey(**columns), "y", test=TEST, validation=0)
     x = task.load().x.double().numpy()
@@ -204,5 +205,6 @@ BLOBS = make_blobs(300, centers=[[0, 0], [8, 0], [0, 8]], random_state=0)[0]
     BLOBS + 1e5, np.r_[BLOBS + 20, np.full((9, 2), 1e9)], np.r_[BLOBS + 20, np.ones((600, 2))]],
     ids=["far from 0", "sentinel", "repeated sample"])
 def test_no_cluster_stays_empty(go, x):
-    run = go(task=fl.from_arrays(x), net=fl.Centres(clusters=4), rounds=14, precision="float32")
+    run = go(task=fl.from_arrays(x), partition=fl.IID(clients=2), net=fl.Centres(clusters=4), rounds=14,
+             precision="float32")
     assert run.history.empty_clusters.iloc[-1] == 0

@@ -50,6 +50,7 @@ def test_clients_learn_nothing_from_withheld_blocks():
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:net = offsite freezes a model with random weights")
 def test_the_owner_gets_its_net_back_with_other_ends(tmp_path):
     e = small(choose="clustered", repeat=True, distil=2)
     run, plain = fl.run(e, out=tmp_path / "run", progress=False), toy.plan_of(e.changed(net=DEEP)).world

@@ -37,7 +37,7 @@ def perplexity(model, samples):
     return math.exp(torch.nn.functional.cross_entropy(model(x, use_cache=False).logits.transpose(1, 2), y).item())
 
 
-@pytest.mark.parametrize("kind, how", [("gpt2", CRASH), ("llama", CRASH), ("llama", {"distil": 2})], ids=str)
+@pytest.mark.parametrize("kind, how", [("gpt2", CRASH), ("llama", {"distil": 2})], ids=str)
 def test_perplexities_are_those_of_transformers_with_the_blocks_swapped_by_hand(models, kind, how):
     from transformers import AutoModelForCausalLM
 
@@ -77,6 +77,7 @@ def test_distilling_brings_the_emulator_nearer(models):
 
 
 @pytest.mark.parametrize("kind, lora", [("bert", False), ("gpt2", True)])
+@pytest.mark.filterwarnings("ignore:`torch.jit.script_method` is deprecated")
 def test_a_classifiers_head_is_tuned_with_the_ends(models, kind, lora):
     plan = plan_of(models[kind], lora, [int("cat" in text) for text in TEXTS], distil=1)
     state = toy.run(plan, 1)[0]

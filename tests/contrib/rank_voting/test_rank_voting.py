@@ -277,12 +277,14 @@ def test_liars_reverse_their_own_vote():
     ({"privatise": fl.Gaussian(), "aggregate": fl.Mean(weights="uniform", denominator="expected"),
       "schedule": fl.Lockstep(sampler=fl.Poisson(q=0.5))}, "accepts values"),
 ], ids=lambda v: "-".join(v) if isinstance(v, dict) else "")
+@pytest.mark.filterwarnings("ignore:FRL was removed")
 def test_what_is_refused(changes, match):
     with pytest.raises(fl.BadInput, match=match):
         plan_of(**changes)
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:Training diverged")
 def test_scores_that_explode_end_the_run():
     run = fl.run(FRL.changed(rounds=2, **{"net.of": fl.MLP(hidden=(8,)), "local.weight_decay": 10.0,
                                           "local.lr": 100.0, "local.epochs": 20}))

@@ -18,8 +18,6 @@ from fedlab_widgets.contrib.recommendation.graph_hash import frequency_buckets, 
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.parts.task.ranking_metrics import recall_and_ndcg, top_items
 
-from ...grids import slow_except
-
 ROUNDS = {"federated-mf": 20, "graphhash": 20, "g-rank": 24}
 USERS = torch.arange(40)
 
@@ -196,7 +194,7 @@ def test_g_rank_ends_at_the_central_log_and_reports_that_peers_see_all_clicks(ru
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", slow_except(ROUNDS, ["graphhash"]))
+@pytest.mark.parametrize("name", ["graphhash", "g-rank"])
 def test_a_stopped_run_resumes_to_the_same_recommendations(runs, task, name, tmp_path):
     fl.run(recipe(name, task), out=tmp_path / "run", progress=False, on_round=lambda result: result.round == 3)
     resumed = fl.open_run(tmp_path / "run").resume(progress=False)

@@ -22,8 +22,6 @@ from fedlab_widgets.parts.local import ForwardGradients
 from fedlab_widgets.parts.schedule import ComeAndGo, Lockstep
 from fedlab_widgets.parts.server import Momentum
 
-from ...grids import slow_except
-
 
 def plan_of(e, **changes):
     e = e.changed(**changes)
@@ -134,6 +132,7 @@ def test_catching_up_by_hand():
     assert far.downloads(plan, state, lost) == 32 + 2 * 19_240   # who drops out is billed a model
 
 
+@pytest.mark.filterwarnings("ignore:Just One Byte was removed")
 def test_the_model_is_sent_where_it_is_shorter_or_was_never_known():
     """A model takes 4 x 4810 = 19,240 bytes. Whole updates are as long: of two missed messages one model is the
     shorter, one missed message is as long. Who does not know the first model is sent one, then hears messages."""
@@ -186,7 +185,7 @@ CHANGES = {"one byte": ("one-byte", {"schedule": Lockstep(sampler=ComeAndGo(peri
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", slow_except(CHANGES, ["one byte", "projections"]))
+@pytest.mark.parametrize("name", CHANGES)
 def test_replicas_end_at_the_same_bits(name):
     """One hears every round as it is; one joins after the last and replays all messages, in their order."""
     recipe, changes = CHANGES[name]

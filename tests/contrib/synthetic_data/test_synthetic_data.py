@@ -87,7 +87,7 @@ def test_silos_together_send_the_counts_of_all_rows_and_only_once(task):
     plan = planned(experiment(task, privatise=None, rounds=2, **{"server.generations": 1}))
     shards, m = plan.world.shards, plan.world.net.marginals
     state, said = run(plan, 2)
-    mine = np.concatenate([np.arange(a, a + n) for a, n in zip(shards.offsets, shards.train, strict=True)])
+    mine = np.concatenate([np.arange(int(a), int(a + n)) for a, n in zip(shards.offsets, shards.train, strict=True)])
     codes = m.codes(shards.x[mine], shards.y[mine], shards.group[mine]).numpy()
     tables = [pd.crosstab(codes[:, a], codes[:, b]).to_numpy().ravel() for a, b in ((0, 2), (1, 2), (0, 1))]
     got = state.memory["server"].shared["answers"]

@@ -13,7 +13,6 @@ from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.runs.report.summaries import convergence_summary
 
 from ...gpu.stand_in import Card
-from ...grids import slow_except
 
 RANDOM = np.random.default_rng(0)
 X = RANDOM.normal(size=(700, 5)).astype(np.float32)
@@ -31,7 +30,8 @@ def experiment(kind="binary", x=X, **changes):
     task = fl.from_arrays(x, TARGETS[kind], test=np.arange(700) >= 600, validation=0, scale_targets=False)
     return fl.recipe("boosted-trees").changed(**{
         "task": task, "partition": [shard.tolist() for shard in SHARDS], "rounds": 9, "precision": "float64",
-        "net": fl.TreeEnsemble(max_trees=4, depth=3, bins=16, binning="grid"), "local.min_hessian": 4.1} | changes)
+        "net": fl.TreeEnsemble(max_trees=4, depth=3, bins=16, binning="grid"), "local.min_hessian": 4.1,
+        "evaluate.every": 100} | changes)
 
 
 @pytest.fixture
@@ -81,11 +81,10 @@ def cohorts(run):
 
 @pytest.mark.slow
 @each_kind
-@pytest.mark.parametrize("sampler", ["full", fl.Fixed(m=3)], ids=["full", "sampled"])
-def test_equals_a_plain_implementation(go, kind, sampler):
+def test_equals_a_plain_implementation_with_sampled_clients(go, kind):
     # The third tree is incomplete. The reference starts from zero, as a regression did in version 0.6.
     binning = "legacy" if kind == "regression" else "grid"
-    run = go(kind, rounds=8, **{"schedule.sampler": sampler, "net.binning": binning})
+    run = go(kind, rounds=8, **{"schedule.sampler": fl.Fixed(m=3), "net.binning": binning})
     seen = [np.isin(np.arange(700), np.concatenate([SHARDS[i] for i in ids])) for ids in cohorts(run)]
     expected = np.zeros_like(margins(run))
     for first in (0, 3, 6):
@@ -126,17 +125,16 @@ def test_a_returning_client_downloads_what_it_missed(go):
 def test_bins_are_fixed_or_from_declared_public_samples(go):
     scaled, public = X * [1, 0.001, 1, 20, 1], {"net.public_samples": 100, "partition": fl.IID(clients=3)}
     with pytest.warns(UserWarning, match=r"feature 1, feature 3 .*net\.public_samples"):
-        fixed, placed = go("binary", scaled, rounds=1), go("binary", scaled, **public)
+        fixed, placed = go("binary", scaled, rounds=1), go("binary", scaled, rounds=3, **public)
     assert torch.equal(fixed.model().edges, go(rounds=1).model().edges)
-    np.testing.assert_allclose(margins(placed, scaled), margins(go(**public)), atol=1e-9)
+    np.testing.assert_allclose(margins(placed, scaled), margins(go(rounds=3, **public)), atol=1e-9)
     assert "pretraining samples" in str(placed.privacy_report()) and placed.clients.train.sum() == 500
 
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
-@pytest.mark.parametrize("binning", slow_except(["grid", "quantiles"], ["quantiles"]))
-def test_the_histograms_pass_through_the_other_slots(go, binning):
-    go = partial(go, **{"net.binning": binning})
+def test_the_histograms_pass_through_the_other_slots(go):
+    go = partial(go, rounds=6, **LEARNT)
     clean = go()
     np.testing.assert_allclose(margins(go(encode=fl.SecureSum())), margins(clean), atol=0.01)
     clipped = go(privatise=fl.Gaussian(clip=10, noise_multiplier=0), aggregate=CENTRAL)

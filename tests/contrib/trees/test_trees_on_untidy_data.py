@@ -17,8 +17,6 @@ from fedlab_widgets.contrib.trees.quantile_bins import PASSES, PROBES
 from fedlab_widgets.parts.task.arrays import same_data
 from fedlab_widgets.parts.task.frame import Plan
 
-from ...grids import slow_except
-
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("error:.*(one bin|has grown)"),
               pytest.mark.filterwarnings("ignore:.*unscaled")]
 
@@ -69,7 +67,10 @@ def pinball(output, y, q=0.9):
     return torch.maximum(q * error, (q - 1) * error).mean()
 
 
-@pytest.mark.parametrize("column", slow_except(COLUMNS, ["log-normal", "two codes", "missing"]))
+@pytest.mark.parametrize("column", [
+    "log-normal", "two codes", "missing",
+    *(pytest.param(column, marks=pytest.mark.release)
+      for column in ("negative", "timestamps", "9999", "1e9", "tiny", "mostly zero", "categories"))])
 def test_one_threshold_is_found_in_any_column(go, column):
     frame, task = table(column)
     run = go(task, Z, **{"local.lr": 1})
@@ -145,18 +146,25 @@ def sample_weighted(output, y):
 
 
 WEIGHTS = torch.tensor([1.0, 9.0], dtype=torch.float64)
+ON_A_GRID = {"net.binning": "grid", "rounds": 4, "precision": "float64"}
+
+
+@pytest.fixture(scope="module")
+def with_repeated_samples(tmp_path_factory):
+    """The outputs of trees that were trained on nine copies of each sample of the rare class."""
+    rows = np.repeat(np.arange(1200), np.where(RARE[~TEST], 9, 1))
+    repeated = fl.from_arrays(X[rows], RARE[rows], test=(X[TEST], RARE[TEST]), validation=0)
+    e = experiment(repeated, partition=fl.IID(clients=1), **ON_A_GRID)
+    return outputs(fl.run(e, out=tmp_path_factory.mktemp("repeated") / "run", progress=False))[:, -1]
 
 
 @pytest.mark.parametrize("loss", [
     nn.CrossEntropyLoss(weight=WEIGHTS), nn.CrossEntropyLoss(weight=WEIGHTS, reduction="sum"),
     nn.BCEWithLogitsLoss(pos_weight=WEIGHTS[1]), partial(F.cross_entropy, weight=WEIGHTS, reduction="none")],
     ids=["weight", "sum", "pos_weight", "function"])
-def test_class_weights_equal_repeated_samples(go, loss):
-    grid = {"net.binning": "grid", "rounds": 4, "precision": "float64"}
-    rows = np.repeat(np.arange(1200), np.where(RARE[~TEST], 9, 1))
-    repeated = fl.from_arrays(X[rows], RARE[rows], test=(X[TEST], RARE[TEST]), validation=0)
-    expected = outputs(go(repeated, partition=fl.IID(clients=1), **grid))[:, -1]
-    np.testing.assert_allclose(outputs(go(arrays(loss=loss), RARE, **grid))[:, -1], expected, atol=1e-9)
+def test_class_weights_equal_repeated_samples(go, loss, with_repeated_samples):
+    found = outputs(go(arrays(loss=loss), RARE, **ON_A_GRID))[:, -1]
+    np.testing.assert_allclose(found, with_repeated_samples, atol=1e-9)
 
 
 @pytest.mark.release
