@@ -6,7 +6,6 @@ from html.parser import HTMLParser
 
 import numpy as np
 import pytest
-from scipy.optimize import linprog
 
 from fedlab_widgets import BadInput
 from fedlab_widgets.disparity.audit import Audit
@@ -110,16 +109,16 @@ def known(shown, total, low, high):
     at = [i for i, v in enumerate(shown) if v is None]
     rest = total - sum(v for v in shown if v is not None)
     width = np.inf
-    for k in range(len(at)):
-        ends = [linprog(sign * np.eye(len(at))[k], A_eq=np.ones((1, len(at))), b_eq=[rest],
-                        bounds=[(low[i], high[i]) for i in at]).fun * sign for sign in (1, -1)]
-        width = min(width, ends[1] - ends[0])
+    for k in at:   # it is greatest where all others are least, and least where they are greatest
+        most = min(high[k], rest - sum(low[i] for i in at if i != k))
+        least = max(low[k], rest - sum(high[i] for i in at if i != k))
+        width = min(width, most - least)
     return width
 
 
 @pytest.mark.slow
 def test_nothing_hidden_can_be_worked_out():
-    """From the printed table alone, by linear programming: no hidden number is known to less than ten values."""
+    """From the printed table alone, no hidden number is known to less than ten values."""
     assert sum(map(attacked, range(25))) > 25
 
 

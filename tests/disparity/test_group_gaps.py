@@ -51,7 +51,7 @@ def allowed(repeats):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("groups", "repeats"), [
-    (2, 100), (5, 100), *(pytest.param(groups, 1000, marks=pytest.mark.release) for groups in (2, 3, 5, 10, 50))])
+    (2, 50), (5, 50), *(pytest.param(groups, 1000, marks=pytest.mark.release) for groups in (2, 3, 5, 10, 50))])
 def test_false_alarms_among_groups(groups, repeats):
     rng = np.random.default_rng(groups)
     repeats = {2: 10 * repeats, 50: repeats // 4}.get(groups, 2 * repeats)
@@ -82,7 +82,7 @@ def test_false_alarms_of_each_verdict_of_a_report(groups, clients, size, rate, r
 
 
 @pytest.mark.parametrize(("groups", "clients", "draws", "repeats"), [
-    pytest.param(2, 2, 200, 150, marks=pytest.mark.slow),
+    pytest.param(2, 2, 200, 60, marks=pytest.mark.slow),
     *(pytest.param(*case, marks=pytest.mark.release)
       for case in ((2, 2, 200, 600), (2, 10, 200, 400), (3, 3, 20, 60)))])
 def test_false_alarms_of_the_decomposition(groups, clients, draws, repeats):

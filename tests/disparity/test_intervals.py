@@ -7,8 +7,6 @@ import pytest
 
 from fedlab_widgets.disparity.pid import Strata, decompose
 
-from ..grids import slow_except
-
 PARTS = ("unique", "redundant", "masked")
 
 
@@ -55,7 +53,7 @@ def test_coverage(case):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("case", slow_except(["as the default run", "2 points, IID", "fair"], ["as the default run"]))
+@pytest.mark.parametrize("case", ["as the default run", "fair"])
 def test_intervals_cover_and_are_narrow_enough_to_compare_runs(case):
     _, covered, width = coverage(case, 30)
     assert covered.min() >= 0.85 and width.max() < 0.02

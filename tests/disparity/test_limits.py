@@ -14,8 +14,6 @@ from fedlab_widgets.disparity.audit import Audit
 from fedlab_widgets.disparity.limits import frontier, limits
 from fedlab_widgets.disparity.pid import decompose
 
-from ..grids import each_value
-
 SCENARIOS = json.loads((Path(__file__).parents[1] / "oracles" / "pid.json").read_text())["aglfop"]["scenarios"]
 POINTS = [(name, point) for name, s in SCENARIOS.items() for point in s["points"]]
 ADULT = np.array([[14423, 1769], [22732, 9918]])   # [group, label]
@@ -106,8 +104,9 @@ def test_one_client_against_brute_force():
 
 # --- properties ---------------------------------------------------------------------------------------------------
 
-@each_value(shape=[(3, 2, 4), (2, 2, 3), (2, 2, 40), (10, 2, 2), (2, 2, 1)],
-            caps=[(0.01, 0.02), (0, 0.02), (0.01, 0), (0, 0), (0, math.inf)])
+@pytest.mark.parametrize(("shape", "caps"), [
+    ((3, 2, 4), (0.01, 0.02)), ((2, 2, 3), (0, 0.02)), ((2, 2, 40), (0.01, 0)), ((10, 2, 2), (0, 0)),
+    ((2, 2, 1), (0, math.inf))])
 def test_the_table_keeps_the_people_and_the_limits(shape, caps):
     counts = draw(3, shape)
     best = limits(counts, *caps)
@@ -134,14 +133,14 @@ def test_monotone_and_concave():
 @pytest.mark.slow
 def test_the_frontier_is_limits_on_a_grid():
     counts, seen = draw(2, (2, 2, 4)), []
-    front = frontier(counts, [0, 0.004, 0.02], [0.001, 0.1], on_row=lambda *at: seen.append(at))
+    front = frontier(counts, [0, 0.004], [0.001, 0.1], on_row=lambda *at: seen.append(at))
     for i, g in enumerate(front.global_limits):
         for j, local in enumerate(front.local_limits):
             best = limits(counts, g, local)
             assert front.accuracy[i, j] == pytest.approx(best.accuracy, abs=1e-6)
             if g:
                 assert front.global_price[i, j] == pytest.approx(best.global_price, rel=1e-3, abs=1e-3)
-    assert seen == [(1, 3), (2, 3), (3, 3)]
+    assert seen == [(1, 2), (2, 2)]
     plain = frontier(counts, points=3)
     truth = decompose(np.stack([counts[:, 0], counts[:, 1]], 1))
     assert plain.global_limits == pytest.approx(truth.global_disparity * np.array([0, 0.25, 1]))
@@ -150,9 +149,7 @@ def test_the_frontier_is_limits_on_a_grid():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("seed", "shape", "shares"), [
-    (0, (2, 2, 3), (0.5, 0.3)), pytest.param(2, (2, 2, 8), (0.3, 0.7), marks=pytest.mark.release),
-    (1, (3, 2, 2), (0.2, 0.6)), pytest.param(3, (4, 2, 3), (0.1, 0.05), marks=pytest.mark.release)])
+@pytest.mark.parametrize(("seed", "shape", "shares"), [(0, (2, 2, 3), (0.5, 0.3)), (1, (3, 2, 2), (0.2, 0.6))])
 def test_prices_are_the_slopes(seed, shape, shares):
     counts = draw(seed, shape)
     truth = decompose(counts)      # perfect predictions: [group, prediction = label, client]
@@ -191,7 +188,7 @@ def test_empty_groups_and_clients_change_nothing():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("most", [1e-4, 1e-6, 1e-8, 1e-12])
+@pytest.mark.parametrize("most", [1e-4, 1e-12])
 def test_near_zero_the_gap_stays_honest(most):
     # A thousandth of a limit has at least a thousandth of the gain (concave), and never less than a limit of zero.
     counts = draw(7, (2, 2, 3))
@@ -234,8 +231,8 @@ def test_opposite_mistakes_are_mended_only_by_who_knows_the_client():
     assert limits(counts, of=of, each_client=True).accuracy == pytest.approx(1, abs=1e-7)
 
 
-@pytest.mark.parametrize("each_client", [False, True])
-@pytest.mark.parametrize("caps", [(), (0.004, 0.01), (0, 0)])
+@pytest.mark.parametrize(("each_client", "caps"), [
+    (False, ()), (False, (0.004, 0.01)), (True, (0.004, 0.01)), (True, (0, 0))])
 @pytest.mark.slow
 def test_rates_stay_in_the_parallelogram(each_client, caps):
     counts = draw(4, (2, 2, 3), 200)

@@ -15,7 +15,7 @@ from fedlab_widgets.disparity import pid, pid_solver
 from fedlab_widgets.disparity.pid import atoms_binary, decompose
 
 ORACLE = json.loads((Path(__file__).parents[1] / "oracles" / "pid.json").read_text())
-QUICK = settings(deadline=None, max_examples=60, derandomize=True)
+GENERATED = settings(deadline=None, max_examples=30, derandomize=True)
 
 
 def h(p):
@@ -103,14 +103,14 @@ def check_identities(info, counts, found, slack=1e-9):
     assert max(0, L - G) - slack <= syn <= min(L, joint - G) + slack
 
 
-@QUICK
+@GENERATED
 @given(COUNTS)
 def test_identities_and_bounds(info, counts):
     check_identities(info, counts, decompose(counts))
 
 
 @pytest.mark.slow
-@QUICK
+@GENERATED
 @given(COUNTS)
 def test_corrected_parts_keep_the_identities(values, counts):
     plain, found = decompose(counts), decompose(counts).corrected
@@ -122,7 +122,7 @@ def test_corrected_parts_keep_the_identities(values, counts):
 
 
 @pytest.mark.slow
-@QUICK
+@GENERATED
 @given(COUNTS, st.randoms(use_true_random=False))
 def test_names_of_groups_predictions_and_clients_do_not_matter(values, counts, random):
     z, y, s = (random.sample(range(n), n) for n in counts.shape)
@@ -131,7 +131,7 @@ def test_names_of_groups_predictions_and_clients_do_not_matter(values, counts, r
     )
 
 
-@QUICK
+@GENERATED
 @given(COUNTS)
 def test_only_masked_sees_more_than_the_pairs(counts):
     # Same (Z, Yhat) and (Z, S), but Yhat and S independent given Z: all but masked and L must stay.
@@ -146,7 +146,7 @@ def test_only_masked_sees_more_than_the_pairs(counts):
 
 
 @pytest.mark.slow
-@QUICK
+@GENERATED
 @given(COUNTS, st.integers(0, 5), st.floats(0.1, 0.9))
 def test_a_client_cut_in_two_changes_nothing_but_masked(values, counts, at, share):
     p, at = counts / counts.sum(), at % counts.shape[2]

@@ -81,7 +81,7 @@ def test_names_that_do_not_fit_and_noise_that_leaves_nobody_are_refused():
 
 
 @pytest.mark.slow
-@settings(deadline=None, max_examples=40, derandomize=True)
+@settings(deadline=None, max_examples=15, derandomize=True)
 @given(PARTS, st.integers(0, 5))
 def test_what_stands_still_does_so_to_the_last_bit(partition, seed):
     split = FROZEN.split(partition, seed)

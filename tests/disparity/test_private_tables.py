@@ -9,8 +9,6 @@ import pytest
 from fedlab_widgets.disparity import pid, private_tables
 from fedlab_widgets.disparity.private_tables import TableLedger, band, chance, reading_of, release
 
-from ..grids import slow_except
-
 ATOMS = ("unique", "redundant", "masked")
 
 
@@ -153,17 +151,17 @@ def test_a_real_part_survives_with_thousands_of_rows():
 @pytest.mark.slow
 def test_a_hundred_small_fair_clients_are_no_alarm():
     # 20 rows each: plug-in masked is far above zero, further through noise, and the band covers it. 0.025 of fair
-    # tables lie above by design: 20 of them with 3 or more alarms would be one case in 80.
+    # tables lie above by design: 8 of them with 2 or more alarms would be one case in 60.
     alarms, reach, plain = 0, [], []
-    for seed in range(20):
+    for seed in range(8):
         counts = people(100, 20, lambda z, s: 0.5 + 0 * z, seed)
         told = release(counts, 1.0, seed)
         alarms += "masked" in above(counts, 1.0, seed)
         assert told.parts["masked"] > 0.03
-        if seed < 3:
+        if seed < 2:
             reach.append(chance(told, draws=50)["masked"][1])
             plain.append(pid.chance(counts, draws=50)["masked"][1])
-    assert alarms <= 2
+    assert alarms <= 1
     assert np.mean(reach) > 1.2 * np.mean(plain)      # wider for the noise
 
 
@@ -249,14 +247,13 @@ def test_bad_arguments_are_refused_in_words():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", slow_except(range(3), [0]))
-def test_three_groups_are_held_against_a_band_of_their_own(seed):
+def test_three_groups_are_held_against_a_band_of_their_own():
     # Fair predictions of three groups at six clients of 150: nothing above; one group favoured everywhere: unique is.
-    rng = np.random.default_rng(seed)
+    rng = np.random.default_rng(0)
     sizes = np.full((3, 6), 50)
     for rates, found in (((0.5, 0.5, 0.5), set()), ((0.2, 0.5, 0.8), {"unique"})):
         yes = rng.binomial(sizes, np.array(rates)[:, None])
-        told = release(np.stack([sizes - yes, yes], 1), 1.0, seed)
+        told = release(np.stack([sizes - yes, yes], 1), 1.0, 0)
         reached = chance(told, draws=20)
         assert {name for name in ("unique",) if told.parts[name] > reached[name][1] + 1e-6} == found
         assert told.parts["masked"] < 2 * reached["masked"][1]

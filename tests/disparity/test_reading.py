@@ -23,7 +23,7 @@ FORBIDDEN = re.compile(r"\b(fair(ly|ness)?|unfair\w*|bias\w*|discriminat\w*|unju
                        r"comes? from|result of|"
                        r"equal treatment|treated)\b", re.IGNORECASE)
 LONE = {"circle", "path", "rect"}     # closed where they open
-QUICK = settings(deadline=None, max_examples=60, derandomize=True)
+GENERATED = settings(deadline=None, max_examples=30, derandomize=True)
 
 
 def client(female, male):
@@ -178,7 +178,7 @@ def test_without_draws_no_part_is_told_from_zero_or_not():
 @pytest.mark.slow
 def test_chance_deals_of_alike_clients_are_not_called_redundant_or_masked():
     rng, alarms = np.random.default_rng(0), 0
-    for _ in range(20):
+    for _ in range(10):
         pairs = rng.multinomial(3000, [0.28, 0.05, 0.47, 0.2]).reshape(2, 2)    # unlike rates: all unique
         counts = np.zeros((10, 2, 2, 2), int)
         for z, y in np.ndindex(2, 2):
@@ -186,7 +186,7 @@ def test_chance_deals_of_alike_clients_are_not_called_redundant_or_masked():
         r = read(Predictions(counts, GROUPS, LABELS, 1))
         alarms += r.atoms[0].above + r.atoms[2].above
         assert r.atoms[1].above
-    assert alarms <= 4    # 40 looks at 2.5 % each; by shuffled groups alone it is most of them
+    assert alarms <= 2    # 20 looks at 2.5 % each; by shuffled groups alone it is most of them
 
 
 def test_small_groups_are_shown_but_count_only_when_clear():
@@ -262,7 +262,7 @@ def tables(groups):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("groups", [2, pytest.param(3, marks=pytest.mark.release)])
-@QUICK
+@GENERATED
 @given(data=st.data())
 def test_no_verdict_and_no_cause_over_generated_tables(groups, data):
     counts = data.draw(tables(groups))

@@ -123,11 +123,12 @@ def test_text_can_be_read_on_the_strongest_shade_behind_it(palette, ground, ink,
     assert (bright + 0.05) / (dim + 0.05) >= 4.5   # WCAG AA
 
 
-@pytest.mark.parametrize("formula", FORMULAS)
 @pytest.mark.parametrize("dtype", [object, "string", "category"])
-def test_no_header_or_cell_of_a_csv_is_a_formula(formula, dtype):
-    text = csv_text(pd.DataFrame({formula: pd.Series([formula, None], dtype=dtype), "x": [-0.5, math.nan]}))
-    assert list(csv.reader(io.StringIO(text, newline=""))) == [[f"'{formula}", "x"], [f"'{formula}", "-0.5"], ["", ""]]
+def test_no_header_or_cell_of_a_csv_is_a_formula(dtype):
+    for formula in FORMULAS:
+        text = csv_text(pd.DataFrame({formula: pd.Series([formula, None], dtype=dtype), "x": [-0.5, math.nan]}))
+        rows = list(csv.reader(io.StringIO(text, newline="")))
+        assert rows == [[f"'{formula}", "x"], [f"'{formula}", "-0.5"], ["", ""]]
 
 
 @pytest.mark.slow

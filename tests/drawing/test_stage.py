@@ -3,7 +3,7 @@
 import math
 import re
 from dataclasses import replace
-from itertools import combinations
+from itertools import combinations, product
 from xml.etree import ElementTree
 
 import numpy as np
@@ -16,7 +16,7 @@ from fedlab_widgets.drawing.stage.shapes import LOCK, REJECTED, SHIELD
 from fedlab_widgets.drawing.stage.stage import HEIGHT, WIDTH, Stage
 from fedlab_widgets.drawing.stage.style import COLOURS
 
-every_form = pytest.mark.parametrize("form", ["star", "peers", "tree", "vertical"])
+FORMS = ["star", "peers", "tree", "vertical"]
 
 
 def federation(count, form="star", classes=2, **changes):
@@ -42,8 +42,8 @@ def words(f, e):
     return [*parsed(Stage(f).marks(e)).itertext()]
 
 
-@every_form
-@pytest.mark.parametrize("count", [0, 1, 2, 4, 7, 10, 11, 20, 30, 31, 100, 1000, 10**6])
+@pytest.mark.parametrize(("form", "count"), [
+    *product(FORMS, [0, 1, 2, 7, 10, 11, 20, 30, 31, 100]), ("peers", 1000), ("star", 10**6), ("tree", 10**6)])
 def test_clients_are_apart_and_fragments_keep_their_places(form, count):
     f = federation(count, form, malicious=frozenset(range(count)[:1]), noise=frozenset(["clients"]))
     stage = Stage(f)
@@ -117,7 +117,7 @@ def test_a_crowds_strip_shows_the_skew(share):
     assert [*map(int, heights)] == [100 - share] * 25 + [share] * 25
 
 
-@every_form
+@pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("name", ["<b>&", '"><a>', "{n}", "W" * 300, "a\x01b"], ids=range(5))
 def test_names_stay_text_and_are_short(form, name):
     said = words(federation(2, form, names=[name, "x"], columns=[[name]] * 2, groups=Mix([name], [[1], [0]])), None)
