@@ -161,6 +161,9 @@ def test_the_lab_can_reset_a_chosen_rate_that_equals_the_usual_one():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("noise", [{"epsilon": 0.1}, {"noise_multiplier": 50}], ids=str)
+@pytest.mark.filterwarnings("ignore:ε treats as public")
+@pytest.mark.filterwarnings("ignore:ε covers this branch")
+@pytest.mark.filterwarnings("ignore:local.epsilon = 0.1 is the budget for 2 rounds")
 def test_a_run_that_continues_keeps_its_numbers(noise, tmp_path):
     e = fl.Experiment(task=table(100, 40), local=fl.PrivateSGD(**noise), partition=fl.IID(clients=2), rounds=2)
     run = fl.run(e, tmp_path / "run")
@@ -170,6 +173,7 @@ def test_a_run_that_continues_keeps_its_numbers(noise, tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:ε treats as public")
 def test_the_private_default_learns_a_small_table(tmp_path):
     e = fl.Experiment(task=fl.from_frame(load_breast_cancer(as_frame=True).frame, "target"))
     before, after = fl.run(e, tmp_path / "plain"), fl.run(private(e, 3), tmp_path / "private")

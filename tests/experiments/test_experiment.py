@@ -52,13 +52,14 @@ def test_json_and_python_give_the_same_experiment_back(fields):
         assert getattr(e, name) == value
 
 
-@pytest.mark.parametrize("recipe", BOOK.values(), ids=BOOK.keys())
-def test_recipes_go_round(recipe):
-    e = recipe.experiment
-    assert fl.recipe(recipe.name) == e == fl.Experiment.from_json(e.to_json())
-    cell = {}
-    exec(e.to_python(), cell)
-    assert cell["experiment"] == e
+@pytest.mark.slow
+def test_recipes_go_round():
+    for name, recipe in BOOK.items():
+        e = recipe.experiment
+        assert fl.recipe(recipe.name) == e == fl.Experiment.from_json(e.to_json()), name
+        cell = {}
+        exec(e.to_python(), cell)
+        assert cell["experiment"] == e, name
 
 
 def test_python_names_only_what_differs():

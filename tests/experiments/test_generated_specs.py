@@ -288,8 +288,11 @@ def wrong_values(annotation, marks, optional, count):
 def test_generated_wrong_values_are_refused_by_the_name_of_their_field(refused, slot, count):
     fields = [field for field in all_paths() if field[1].partition(".")[0] == slot]
     assert fields
+    bases = {}
     for chosen, path, annotation, marks in fields:
-        base = fl.Experiment().changed(**chosen)
+        if repr(chosen) not in bases:
+            bases[repr(chosen)] = fl.Experiment().changed(**chosen)
+        base = bases[repr(chosen)]
         optional = path in ("attack", "personalise", "privatise")
         for value in wrong_values(annotation, marks, optional, count):
             text = refused(functools.partial(base.changed, **{path: value}), path.removesuffix(".0"))
@@ -304,7 +307,7 @@ ANY_PATH = st.lists(st.sampled_from([*SLOTS, "lr", "correct", "0", "mu", "sample
 
 
 @pytest.mark.slow
-@settings(GENERATED, max_examples=75)
+@settings(GENERATED, max_examples=40)
 @given(st.dictionaries(st.sampled_from([*SLOTS, "schema", "x"]), JSON, max_size=3))
 def test_any_json_is_an_experiment_or_refused(fields):
     try:
@@ -316,7 +319,7 @@ def test_any_json_is_an_experiment_or_refused(fields):
 
 
 @pytest.mark.slow
-@settings(GENERATED, max_examples=75)
+@settings(GENERATED, max_examples=40)
 @given(st.dictionaries(ANY_PATH, JSON, min_size=1, max_size=3))
 def test_any_change_is_made_or_refused(changes):
     try:

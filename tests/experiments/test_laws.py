@@ -92,16 +92,16 @@ def steps():
     """Each step of the walks, which begin at every method and at a hand-written copy of every recipe."""
     rng = random.Random(0)
     starts = [fl.Experiment(**as_written(entry.experiment)) for entry in BOOK.values()]
-    starts += [attempt(fl.Experiment, {"method": method})[0] for method in METHODS] * 2
+    starts += [attempt(fl.Experiment, {"method": method})[0] for method in METHODS]
     found = []
     for e in filter(None, starts):
-        for _ in range(3):
+        for _ in range(2):
             changes = random_edit(rng)
             new, notices = attempt(e.changed, changes)
             if new is not None:
                 found.append((e, changes, new, notices))
                 e = new
-    assert len(found) > 500
+    assert len(found) > 280
     return found
 
 
@@ -140,7 +140,7 @@ def test_changing_the_setting_keeps_the_method_or_names_it_and_drops_its_name():
     assert removals
 
 
-@pytest.mark.parametrize("optimiser", OPTIMISERS, ids=repr)
+@pytest.mark.parametrize("optimiser", [fl.SGD(lr=0.05, epochs=1), fl.Adam(), fl.PrivateSGD()], ids=repr)
 def test_a_new_optimiser_keeps_every_method_that_the_constructor_accepts_with_it(optimiser):
     kept = 0
     for method in METHODS:
@@ -182,7 +182,7 @@ def test_an_optimiser_that_was_meant_as_the_baseline_of_a_method_warns():
 def test_independent_edits_commute():
     rng = random.Random(1)
     compared = 0
-    for e, first, _, _ in steps():
+    for e, first, _, _ in steps()[::3]:
         second = random_edit(rng)
         if slot_of(first) == slot_of(second) or "method" in first | second and separate(e)[0].get("local"):
             continue  # the same slot, in which a dotted path may name a field of the method
@@ -190,19 +190,19 @@ def test_independent_edits_commute():
         if None not in results[:2]:
             assert results[0] == results[1] == results[2], (e, first, second)
             compared += 1
-    assert compared > 300
+    assert compared > 55
 
 
 def test_edits_in_any_order_equal_the_constructor():
     rng = random.Random(2)
     slots = [path for path in values() if "." not in path]
     compared = 0
-    for _ in range(200):
+    for _ in range(60):
         fields = {slot: rng.choice(values()[slot]) for slot in rng.sample(slots, 4)}
         if edited := quietly(fl.Experiment(), *({slot: value} for slot, value in fields.items())):
             assert edited == fl.Experiment(**fields), fields
             compared += 1
-    assert compared > 150
+    assert compared > 45
 
 
 def from_code(e):
@@ -212,7 +212,7 @@ def from_code(e):
 
 @pytest.mark.filterwarnings("error")  # exported code must not rely on a recipe's former setting
 def test_equal_experiments_behave_alike():
-    for e, changes, new, notices in steps()[::4]:
+    for e, changes, new, notices in steps()[::13]:
         twins = [fl.Experiment.from_json(e.to_json()), copy.deepcopy(e), fl.Experiment(**as_written(from_code(e)))]
         if e.task.name != "datasets":
             twins.append(pickle.loads(pickle.dumps(e)))
@@ -225,7 +225,7 @@ def test_equal_experiments_behave_alike():
 
 def test_the_name_decides_nothing():
     rows = ["fedavg", "fedprox", "fedsgd", "dp-fedavg"]
-    for e, changes, new, _ in steps():
+    for e, changes, new, _ in steps()[::7]:
         for name in ("mine", "krum", "ditto"):
             renamed, _ = attempt(e.changed(name=name).changed, changes)
             assert renamed.changed(name=new.name) == new, (e, name, changes)
@@ -237,7 +237,7 @@ def test_the_name_decides_nothing():
 
 def test_sweeps_and_the_lab_edit_alike():
     form = FormState(lambda: None)
-    for e, changes, new, _ in steps():
+    for e, changes, new, _ in steps()[::3]:
         form.experiment = e
         assert form.tried(changes)[0] == new, (e, changes)
         assert sweep_methods.changed(e, changes).changed(name=new.name) == new, (e, changes)

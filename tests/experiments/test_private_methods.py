@@ -20,11 +20,20 @@ def own():
     return DIGITS.changed(method=Same(mu=2))
 
 
-@pytest.mark.parametrize("method", [None, "fedprox", "ditto", "scaffold", "fedntd", "fedbabu"])
-@pytest.mark.parametrize("optimiser", [fl.SGD(), fl.SGD(lr=0.3), fl.Adam(epochs=2)], ids=repr)
+@pytest.mark.parametrize(
+    "method, optimiser",
+    [
+        (None, fl.SGD()),
+        (None, fl.Adam(epochs=2)),
+        ("fedprox", fl.SGD()),
+        ("ditto", fl.Adam(epochs=2)),
+        ("scaffold", fl.SGD(epochs=2)),
+        ("fedntd", fl.SGD(lr=0.3)),
+        ("fedbabu", fl.SGD()),
+    ],
+    ids=str,
+)
 def test_the_method_and_the_optimisers_settings_stay(own, method, optimiser):
-    if method == "scaffold" and isinstance(optimiser, fl.Adam):
-        optimiser = fl.SGD(epochs=2)  # its corrections need plain steps
     e = DIGITS.changed(method=method or own.method, local=optimiser)
     assert private(e).method == e.method
     assert private(e) == e.changed(local=optimiser.private(epsilon=3))

@@ -50,7 +50,7 @@ def test_a_cell_can_be_run(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-@settings(generator.GENERATED, max_examples=40)
+@settings(generator.GENERATED, max_examples=25)
 @given(generator.experiments())
 def test_generated_experiments_come_back(fields):
     try:

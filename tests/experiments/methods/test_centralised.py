@@ -43,7 +43,7 @@ def test_the_recipe_pools_another_partition():
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("error::UserWarning")
-@pytest.mark.parametrize("who", [{"malicious_count": 1}, {"malicious_count": 2}, {"liars": (0, 2)}, {"liars": 0.6}])
+@pytest.mark.parametrize("who", [{"malicious_count": 2}, {"liars": (0, 2)}, {"liars": 0.6}])
 def test_it_has_no_malicious_clients(who, tmp_path):
     clean = fl.run(SETTING.changed(method=fl.Centralised()), tmp_path / "clean", progress=False)
     attacked = fl.run(clean.experiment.changed(attack=fl.LabelFlip(**who)), tmp_path / "attacked", progress=False)

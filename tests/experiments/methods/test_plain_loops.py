@@ -1,8 +1,8 @@
 """Every named method, on every kind of setting, equals a plain PyTorch loop or is refused: none ignores a setting."""
 
-import random
 from dataclasses import replace
 from functools import cache
+from tempfile import TemporaryDirectory
 
 import dp_accounting
 import pytest
@@ -46,11 +46,12 @@ OTHER_SETTINGS |= {"DomainAdversarial", "DeepToShallow"}   # theirs are in tests
 # The settings of a group exclude each other. Each group names the slot that a refusal must point to.
 GROUPS = [
     ("local", {"momentum": {"momentum": 0.6}, "momentum and decay": {"momentum": 0.6, "weight_decay": 0.05},
-               "kept momentum": {"momentum": 0.6, "keep": True}, "stragglers": {"epochs": 2, "stragglers": 0.6},
+               "kept momentum": {"momentum": 0.6, "keep": True},
                "adam": {"optimiser": "adam", "lr": 0.03, "weight_decay": 0.05},
                "adamw": {"optimiser": "adamw", "lr": 0.03, "weight_decay": 0.05, "keep": True},
                "dp-sgd": {"optimiser": "dp-sgd", "clip": 0.8, "noise": 1.5}}),
     ("local", {"clip": {"clip": 0.3}}),
+    ("local", {"stragglers": {"epochs": 2, "stragglers": 0.6}}),
     ("local", {"steps": {"steps": 3}, "epochs": {"epochs": 2, "batch": 8}}),
     ("local", {name: {"schedule": name} for name in ("cosine", "step", "linear", "exponential")}),
     ("encode", {name: {"codec": name} for name in ("top-k", "float16", "secure")}),
@@ -59,6 +60,10 @@ GROUPS = [
 SETTINGS = {name: values for _, group in GROUPS for name, values in group.items()}
 SLOTS = {name: slot for slot, group in GROUPS for name in group}
 COMBINED_ONLY = {"step", "linear", "exponential", "float16", "user's model"}   # to save time
+# Each method meets these, without the settings that it refuses. Sampling also makes them cheaper.
+COMBINATIONS = [("momentum and decay", "stragglers", "cosine", "top-k", "sampling"),
+                ("kept momentum", "clip", "steps", "exponential", "float16", "sampling"),
+                ("adamw", "epochs", "linear", "secure", "sampling", "user's model")]
 
 ADAM, DP = {"adam", "adamw"}, {"dp-sgd"}
 CODECS = {"top-k", "float16", "secure"}
@@ -165,28 +170,40 @@ def epsilon(rate, noise, steps):
     return dp_accounting.pld.PLDAccountant(value_discretization_interval=0.01).compose(step, steps).get_epsilon(1e-5)
 
 
-def combinations(name):
-    """The fewest combinations in which a method meets every setting that it accepts."""
-    rng = random.Random(name)
-    groups = [[setting for setting in group if setting not in REFUSED.get(name, ())] for _, group in GROUPS]
-    found = [[] for _ in max(groups, key=len)]
-    for group in groups:
-        for settings, setting in zip(rng.sample(found, len(group)), group, strict=True):
-            settings.append(setting)
-    return [*map(tuple, found)]
+def setting_of(settings):
+    s = Setting(seed=len(settings) // 2)
+    for each in settings:
+        s = replace(s, **SETTINGS[each])
+    return s
 
 
-def cases():
-    """Each method on plain SGD and with every setting. Most accepted settings run alone only before a release."""
-    for name in METHODS:
-        alone = REFUSED.get(name, set()) | NO_EFFECT.get(name, set())
-        marks = {(setting,): pytest.mark.slow if setting in alone or name == "FedAvg" else pytest.mark.release
-                 for setting in SETTINGS if setting not in COMBINED_ONLY - alone}
-        marks |= dict.fromkeys(combinations(name), pytest.mark.slow) | {(): ()}
-        for settings in sorted(marks, key=len):
-            if name in NOISED_STATISTICS and "dp-sgd" in settings:
-                continue
-            yield pytest.param(name, settings, id=f"{name}: {', '.join(settings) or 'sgd'}", marks=marks[settings])
+def accepted(name, settings):
+    return [each for each in settings if each not in REFUSED.get(name, ())]
+
+
+def check(name, settings):
+    """Compare the models, and any epsilon, with the plain loop's. Returns the plan and the loop's models."""
+    s = setting_of(settings)
+    setting, changes = experiment(name, s)
+    plan, found = product(setting.changed(**changes))
+    loop, expected = reference(name, s, plan.world)
+    torch.testing.assert_close(found, expected, rtol=0, atol=TOLERANCE, msg=lambda text: f"{settings}: {text}")
+    if s.optimiser == "dp-sgd" and name != "LocalOnly":   # which takes no noisy step
+        spent = max(epsilon(min(1, s.batch / loop.sizes[i]), s.noise, steps) for i, steps in loop.noisy_steps.items())
+        with TemporaryDirectory() as folder:
+            run = fl.run(plan.experiment, out=f"{folder}/run", progress=False)
+            assert run.history.epsilon.iloc[-1] == pytest.approx(spent, 0.01)
+    return plan, expected
+
+
+def check_alone(name, setting):
+    """Also show that the comparison can fail: the setting moves the result, or a warning says that it cannot."""
+    plan, expected = check(name, [setting])
+    moved = (expected - on_plain_sgd(name)).abs().max() > 100 * TOLERANCE
+    warned = any(isinstance(note, fl.Problem) and {"encode": fl.Update()} in note.changes for note in plan.notes)
+    assert warned == (setting in NO_EFFECT.get(name, ())), setting
+    unprotected = name == "LocalOnly" and setting == "dp-sgd"   # it sends nothing, so it takes plain steps
+    assert moved == (not warned and not unprotected), setting
 
 
 def test_every_named_method_has_a_plain_loop():
@@ -196,35 +213,56 @@ def test_every_named_method_has_a_plain_loop():
     assert names - OTHER_MODELS - OTHER_SETTINGS - {"Centralised"} == METHODS.keys() - {"FineTune"}
 
 
-@pytest.mark.parametrize("name, settings", [*cases()])
-def test_a_method_equals_its_plain_loop_or_refuses_the_setting(name, settings, tmp_path):
-    s = Setting(seed=len(settings) // 2)
-    for each in settings:
-        s = replace(s, **SETTINGS[each])
-    setting, changes = experiment(name, s)
-    if refused := REFUSED.get(name, set()).intersection(settings):
-        problems, slots = setting.problems(**changes), {SLOTS[each] for each in refused}
-        assert problems and all(isinstance(problem, fl.Problem) for problem in problems)
-        assert all(slots & {path.partition(".")[0] for path in problem.paths} for problem in problems)
+@pytest.mark.parametrize("name", METHODS)
+def test_a_method_equals_its_plain_loop_and_differs_from_fedavg(name):
+    expected = check(name, [])[1]
+    if name not in ("FedAvg", "FedBN", "IFCA"):   # FedAvg's loop cannot train the latter's models
+        assert (expected - on_plain_sgd(name, "FedAvg")).abs().max() > 1e-4
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", METHODS)
+def test_a_method_equals_its_plain_loop_with_combined_settings(name):
+    for settings in COMBINATIONS:
+        check(name, accepted(name, settings))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", [name for name in METHODS if accepted(name, DP)])
+def test_a_method_equals_its_plain_loop_with_dp_sgd(name):
+    check(name, accepted(name, ["dp-sgd", "steps", "step", "sampling"]))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name, settings", [
+    ("FedAvg", ["top-k"]), ("FedDyn", ["secure"]), ("FedProx", ["epochs"]), ("LGFedAvg", ["steps", "user's model"])])
+def test_dp_sgd_with_other_settings(name, settings):
+    check(name, ["dp-sgd", *settings])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", REFUSED)
+def test_a_method_refuses_the_settings_that_it_cannot_keep(name):
+    for refused in sorted(REFUSED[name] - (DP if name in NOISED_STATISTICS else set())):
+        setting, changes = experiment(name, setting_of([refused]))
+        problems = setting.problems(**changes)
+        assert problems and all(isinstance(problem, fl.Problem) for problem in problems), refused
+        assert all(SLOTS[refused] in {path.partition(".")[0] for path in each.paths} for each in problems), refused
         with pytest.raises(fl.BadInput):
             product(setting.changed(**changes))
-        return
 
-    plan, found = product(setting.changed(**changes))
-    loop, expected = reference(name, s, plan.world)
-    torch.testing.assert_close(found, expected, rtol=0, atol=TOLERANCE)
 
-    if s.optimiser == "dp-sgd" and name != "LocalOnly":   # which takes no noisy step
-        spent = max(epsilon(min(1, s.batch / loop.sizes[i]), s.noise, steps) for i, steps in loop.noisy_steps.items())
-        run = fl.run(plan.experiment, out=tmp_path / "run", progress=False)
-        assert run.history.epsilon.iloc[-1] == pytest.approx(spent, 0.01)
+@pytest.mark.slow
+@pytest.mark.parametrize("name, setting", [
+    *(("FedAvg", setting) for setting in SETTINGS if setting not in COMBINED_ONLY),
+    ("LocalOnly", "top-k"), ("LocalOnly", "dp-sgd"), ("FedProto", "top-k")])
+def test_a_single_setting_moves_the_result_or_is_warned_about(name, setting):
+    check_alone(name, setting)
 
-    # The comparison can fail: the setting moves the result, and so does the method.
-    if len(settings) == 1 and settings[0] not in COMBINED_ONLY:
-        moved = (expected - on_plain_sgd(name)).abs().max() > 100 * TOLERANCE
-        warned = any(isinstance(note, fl.Problem) and {"encode": fl.Update()} in note.changes for note in plan.notes)
-        assert warned == (settings[0] in NO_EFFECT.get(name, ()))
-        unprotected = name == "LocalOnly" and s.optimiser == "dp-sgd"   # it sends nothing, so it takes plain steps
-        assert moved == (not warned and not unprotected)
-    elif not settings and name not in ("FedAvg", "FedBN", "IFCA"):   # FedAvg's loop cannot train the latter's models
-        assert (expected - on_plain_sgd(name, "FedAvg")).abs().max() > 1e-4
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", METHODS)
+def test_every_method_with_every_single_setting(name):
+    for setting in accepted(name, SETTINGS):
+        if setting not in COMBINED_ONLY:
+            check_alone(name, setting)

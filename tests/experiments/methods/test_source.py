@@ -16,7 +16,6 @@ from fedlab_widgets.experiments.recipes import BOOK
 
 from ...cells import run_cell
 from ...gpu.test_agreement import repeat_on_gpu
-from ...grids import slow_except
 from ...parts.method.test_method import CENTRAL, experiment, net
 
 # No argument is at its default.
@@ -25,9 +24,9 @@ METHODS = [fl.FedAvg(), fl.FedProx(mu=0.5), fl.Scaffold(), fl.FedNova(), fl.FedD
            fl.Ditto(mu=0.5), fl.FedPer(), fl.Median(), fl.Krum(f=1, select=2), fl.TopK(fraction=0.2)]
 EDGES = (0, 12, 50, 70, 79, 110, 160)
 CLIENTS = [list(range(a, b)) for a, b in zip(EDGES, EDGES[1:], strict=False)]
+SHORT = fl.SGD(batch=32, epochs=1)   # one or two steps
 SETTINGS = {
-    "plain": {},
-    "sampling and momentum": {"local": fl.SGD(batch=16, epochs=2, momentum=0.6, weight_decay=0.01, schedule="cosine"),
+    "sampling and momentum": {"local": fl.SGD(batch=32, epochs=2, momentum=0.6, weight_decay=0.01, schedule="cosine"),
                               "schedule": fl.Lockstep(sampler=fl.Fixed(m=5))},
     "BatchNorm and stragglers": {"net": net(norm=True), "local": fl.SGD(batch=16, steps=4, stragglers=0.5, clip=0.5)}}
 WRITTEN = [cls for cls in fl.catalogue("local").values()
@@ -39,7 +38,8 @@ def train(tmp_path):
     folders = (tmp_path / str(i) for i in range(100))
 
     def train(method, **changes):
-        setting = experiment(**{"local": fl.SGD(batch=16), "partition": CLIENTS} | changes)
+        evaluate = fl.Evaluation(validation=0, every=100, readings=(fl.Accuracy(),))
+        setting = experiment(**{"local": SHORT, "partition": CLIENTS, "evaluate": evaluate} | changes)
         return fl.run(setting.changed(method=method), out=next(folders), progress=False)
 
     return train
@@ -67,7 +67,8 @@ def test_every_plain_version_is_compared_and_shown_by_help():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("setting", slow_except(SETTINGS, ["sampling and momentum"]))
+@pytest.mark.parametrize("setting", ["sampling and momentum",
+                                     pytest.param("BatchNorm and stragglers", marks=pytest.mark.release)])
 @pytest.mark.parametrize("method", METHODS, ids=name_of)
 def test_a_plain_version_equals_the_built_in(train, method, setting):
     ours, built_in = train(plain(method), **SETTINGS[setting]), train(method, **SETTINGS[setting])
@@ -79,14 +80,18 @@ def test_a_plain_version_equals_the_built_in(train, method, setting):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("method", slow_except(METHODS, [fl.Scaffold()]), ids=name_of)
+@pytest.mark.parametrize("method", [
+    fl.Scaffold(), *(pytest.param(method, marks=pytest.mark.release) for method in METHODS if method != fl.Scaffold())],
+    ids=name_of)
+@pytest.mark.filterwarnings("ignore:`torch.jit.script_method` is deprecated")
 def test_a_plain_version_gives_the_same_result_on_a_gpu(train, method, tmp_path):
     repeat_on_gpu(train(plain(method)), tmp_path)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("parts", "setting"), [
-    ({}, {"local": fl.SGD(batch=8).private(noise_multiplier=1)}), ({}, {"local": fl.AdamW(batch=16)}),
+    ({}, {"local": fl.SGD(batch=8, steps=2).private(noise_multiplier=1)}),
+    ({}, {"local": fl.AdamW(batch=16, steps=2)}),
     ({"correct": fl.Proximal(mu=0.5)}, {}), ({}, CENTRAL)], ids=["DP-SGD", "AdamW", "correction", "central DP"])
 def test_the_two_classes_of_fedavg_combine_with_other_parts(train, parts, setting):
     cell = run_cell(fl.source(fl.FedAvg()))
@@ -97,7 +102,7 @@ def test_the_two_classes_of_fedavg_combine_with_other_parts(train, parts, settin
 
 @pytest.mark.slow
 def test_dittos_personal_models_are_equal_where_batches_are_not_drawn(train):
-    method, local = fl.Ditto(mu=0.5), fl.SGD(batch=None, epochs=3, momentum=0.5)
+    method, local = fl.Ditto(mu=0.5), fl.SGD(batch=None, epochs=2, momentum=0.5)
     ours, built_in = train(plain(method), local=local), train(method, local=local)
     for client in range(len(CLIENTS)):
         torch.testing.assert_close(weights(ours, client), weights(built_in, client), rtol=0, atol=1e-9)
@@ -174,7 +179,10 @@ def test_every_written_method_is_copied_under_another_name():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("cls", slow_except(WRITTEN, [fl.PFedMe, fl.PowerOfChoice]), ids=lambda cls: cls.__name__)
+@pytest.mark.parametrize("cls", [
+    fl.PowerOfChoice,
+    *(pytest.param(cls, marks=pytest.mark.release) for cls in WRITTEN if cls is not fl.PowerOfChoice)],
+    ids=lambda cls: cls.__name__)
 def test_a_written_method_trains_like_its_copy(cls, shortened, tmp_path):
     recipe = next((name for name, entry in BOOK.items() if type(entry.experiment.local) is cls), None)
     e = shortened(recipe) if recipe else fl.Experiment(**{"task": fl.Digits(), "method": cls()} | cls().example())

@@ -11,7 +11,7 @@ from fedlab_widgets.core.events import Warned
 
 def setting(**changes):
     return fl.Experiment(task=table(), partition=fl.Quantity(clients=3), net=fl.Logistic(), rounds=3,
-                         local=fl.SGD(epochs=1, batch=8, schedule="cosine", lr_end=0.5), precision="float64",
+                         local=fl.SGD(epochs=1, batch=16, schedule="cosine", lr_end=0.5), precision="float64",
                          evaluate=fl.Evaluation(readings="accuracy")).changed(**changes)
 
 
@@ -65,12 +65,13 @@ def test_it_is_saved_exported_changed_and_pickled_as_the_users_class():
 
 @pytest.mark.slow
 def test_it_resumes_exactly():
-    e = setting(local=fl.SGD(), method=shrinking(fl.Scaffold)(factor=0.9))
+    e = setting(local=fl.SGD(epochs=1), method=shrinking(fl.Scaffold)(factor=0.9))
     resumed = fl.open_run(fl.run(e.changed(rounds=1)).path).resume(rounds=3)
     assert resumed.tensor("model").equal(fl.run(e).tensor("model"))
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:OwnLoop.train ignores local.correct")
 def test_a_sweep_names_it_and_marks_what_it_runs_without():
     class OwnLoop(fl.FedProx):
         def train(self, model, loader, client):

@@ -3,6 +3,7 @@
 import itertools
 import pickle
 import re
+from functools import cache
 
 import pytest
 import torch
@@ -13,8 +14,6 @@ from fedlab_widgets.experiments.methods.named import NAMED
 from fedlab_widgets.experiments.methods.recipes import recipe_changes
 from fedlab_widgets.experiments.methods.swap import separate
 from fedlab_widgets.experiments.recipes import BOOK
-
-from ...grids import slow_except
 
 BASE = fl.Experiment(name="trial", task=fl.Digits(), partition=fl.Dirichlet(clients=20), rounds=10)
 BOUNDED = fl.Mean(weights="uniform", denominator="expected")
@@ -40,6 +39,15 @@ class Slow(fl.Method):
 
 def train(model, loader, client):
     pass
+
+
+@cache
+def methods_of_recipes():
+    """Each distinct method, by the name of its first recipe."""
+    names = {}
+    for name, entry in BOOK.items():
+        names.setdefault(entry.experiment.method, name)
+    return {name: method for method, name in names.items()}
 
 
 def refusal(make):
@@ -77,12 +85,15 @@ def test_every_argument_reaches_a_part_and_is_read_back(cls):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("title", slow_except(SETTINGS, ["DP-SGD", "central DP", "secure aggregation"]))
+@pytest.mark.parametrize("title", [
+    "DP-SGD", "central DP", "secure aggregation",
+    *(pytest.param(title, marks=pytest.mark.release)
+      for title in ("defaults", "clipping and sampling", "steps and speeds", "Adam"))])
 def test_no_recipes_method_changes_a_setting_in_silence(title):
     setting, fitted = SETTINGS[title], set()
-    for name, entry in BOOK.items():
+    for name, method in methods_of_recipes().items():
         try:
-            e = setting.changed(method=entry.experiment.method)
+            e = setting.changed(method=method)
         except fl.BadInput as error:
             assert error.problems and all(problem.paths for problem in error.problems), name
             continue
@@ -101,9 +112,10 @@ def test_the_order_of_swaps_does_not_matter():
     setting = fl.Experiment(task=fl.Digits(), local=fl.SGD(lr=0.03, epochs=2), net=fl.MLP(hidden=(8,)))
     methods = [fl.FedAvg(), fl.Scaffold(), fl.IFCA(), fl.FedBuff(), fl.FedRep(), fl.PFedMe(), Ours(mu=1),
                fl.FedAvg(aggregate=fl.Median()), fl.recipe("fed-pub").method, fl.FedAvg(local=Nesterov())]
-    for first, second in itertools.permutations(methods, 2):
-        e = setting.changed(method=first).changed(method=second)
-        assert e == setting.changed(method=second) and e.method == second
+    direct = [setting.changed(method=method) for method in methods]
+    assert [e.method for e in direct] == methods
+    for (_, first), (method, second) in itertools.permutations(zip(methods, direct, strict=True), 2):
+        assert first.changed(method=method) == second
 
 
 @pytest.mark.parametrize("method, name", [

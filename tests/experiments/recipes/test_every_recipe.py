@@ -1,7 +1,11 @@
-"""Every recipe is trained once, for two short rounds, and all checks read that run or compare with it."""
+"""A recipe is trained once, for two short rounds, and all checks read that run or compare with it.
+
+Every commit gives the costly checks a few representative recipes. The release gives all checks all recipes.
+"""
 
 import math
 import re
+from functools import cache
 from types import SimpleNamespace
 
 import pytest
@@ -27,7 +31,7 @@ from ...runs.test_branch import same_state
 from ...runs.test_exported_model import check_accuracy
 from ...runs.test_save_page import content, full
 
-pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning", "ignore:`torch.jit.script_method` is deprecated")
 
 # The headline of each recipe that test accuracy would misrepresent: (label, column of the history).
 HEADLINES = {name: headline for headline, names in {
@@ -53,41 +57,41 @@ HEADLINES = {name: headline for headline, names in {
     ("Marginal error", "count_error"): "private-gsd private-gsd-adaptive",
 }.items() for name in names.split()}
 
-QUICK = ("fedavg", "scaffold", "krum", "ditto", "fedbuff", "gossip")   # in the first lane
-ONE_PER_HEADLINE = {headline: name for name, headline in HEADLINES.items()}.values()
 RANKING = {name for name, recipe in BOOK.items() if recipe.experiment.task.name == "web_visits"}
-
-
-def recipes(every_commit=BOOK, without=()):
-    """Give a test each recipe's run. Recipes outside `every_commit` are checked before a release."""
-    def marks(name):
-        if name in without:
-            return pytest.mark.release, pytest.mark.skip(reason="the check does not apply to this recipe")
-        if name not in every_commit:
-            return pytest.mark.release
-        return () if name in QUICK else pytest.mark.slow
-
-    assert {*every_commit, *without} <= BOOK.keys()
-    # Every test lists all recipes in one order, so that pytest groups the tests of a recipe and trains it once.
-    return pytest.mark.parametrize("trained", [pytest.param(name, marks=marks(name)) for name in BOOK], indirect=True)
+# Ranking and k-means have no accuracy. DP-OPT needs more rounds to write a prompt: see test_exported_model.py.
+NOT_EXPORTED = RANKING | {"k-means", "dp-opt"}
+NEVER_WAITING = ("fedavg", "fedrep", "backdoor", "dp-ftrl", "ifca")
+# All parts of these occur in other recipes, so they are trained only before a release.
+VARIANTS = {"austen", "crash", "data-parallel", "fedcac", "feddf", "fedkseed", "fedkseed-austen",
+            "fedkseed-trimmed-mean", "fedpem", "fedsgd", "ffa-lora", "fjord", "frl", "gossip", "gossip-quantised",
+            "graphhash", "heavy-hitters", "local-only", "pid-iid", "pid-masked", "pid-sex-skew", "reweighing",
+            "streaming-diloco"}
 
 
 @pytest.fixture(scope="module")
-def trained(request, shortened, tmp_path_factory):
-    """A recipe's name, its run, which no test may change, and the weights after its first round."""
-    weights = []
-    run = fl.run(shortened(request.param), tmp_path_factory.mktemp("recipe") / "run", device="cpu", progress=False,
-                 on_round=lambda result: weights.append(result._model.clone()))
-    return SimpleNamespace(name=request.param, run=run, first_weights=weights[0])
+def train(shortened, tmp_path_factory):
+    """train(name) -> the folder of a recipe's run, which no test may change, and the weights after its first round."""
+
+    @cache
+    def train(name):
+        weights = []
+        run = fl.run(shortened(name), tmp_path_factory.mktemp("recipe") / "run", device="cpu", progress=False,
+                     on_round=lambda result: weights.append(result._model.clone()))
+        return run.path, weights[0]
+
+    return train
 
 
 @pytest.fixture
-def run(trained):
-    return trained.run
+def trained(name, train):
+    folder, first_weights = train(name)
+    return SimpleNamespace(run=fl.open_run(folder), first_weights=first_weights)
 
 
-@recipes()
-def test_it_trains_and_sends_the_bytes_of_its_forecast(run):
+# --- checks of the run itself -----------------------------------------------------------------------------------------
+
+
+def check_training_and_forecast(run):
     assert run.status == "finished" and len(run.history) == 2
     assert all(0 < a <= 1 for a in run.history.accuracy.dropna()) and all(map(math.isfinite, run.history.train_loss))
     plan = ready(run.experiment, None, "cpu")[0]
@@ -95,8 +99,7 @@ def test_it_trains_and_sends_the_bytes_of_its_forecast(run):
     assert not exact or sum(sizes.values()) == pytest.approx((run.history.bytes_up + run.history.bytes_down).sum())
 
 
-@recipes()
-def test_the_methods_text_describes_its_parts(run):
+def check_methods_text(run):
     text = run.methods_text()
     for part in _unusual(run.experiment.as_it_works()):
         said = part.phrase()
@@ -112,9 +115,8 @@ def _unusual(e):
             yield from (p for p in (mine if isinstance(mine, tuple) else (mine,)) if isinstance(p, Part))
 
 
-@recipes()
-def test_its_headline_is_the_recorded_metric(trained, run):
-    label, column = HEADLINES.get(trained.name, ("Accuracy", "accuracy"))
+def check_headline(name, run):
+    label, column = HEADLINES.get(name, ("Accuracy", "accuracy"))
     e, value = run.experiment, run.history[column].iloc[-1]
     first, middle = convergence_summary(e, run.events), disparity_summary(e, run.events)
     value = math.exp(value) if label == "Perplexity" else 100 * value if first.value.endswith("%") else value
@@ -125,35 +127,27 @@ def test_its_headline_is_the_recorded_metric(trained, run):
     assert not re.search(r"\bnan\b", " ".join(first + middle), re.I)
 
 
-@recipes()
-def test_its_round_pictures_are_finite(run):
+def check_round_pictures(run):
     pictures = RoundPictures(run.events)
     charts = [*map(pictures.chart, pictures.rounds), *([ModelPath(pictures.rounds).chart()] if pictures.rounds else [])]
     assert not any(re.search(r"[ ML]-?(nan|inf)\b", svg(chart, "")) for chart in charts)
 
 
-@pytest.mark.slow
-@recipes({*QUICK, *ONE_PER_HEADLINE})
-def test_its_page_has_every_round(run, tmp_path):
+def check_run(name, run):
+    check_training_and_forecast(run)
+    check_methods_text(run)
+    check_headline(name, run)
+    check_round_pictures(run)
+
+
+def check_page(run, tmp_path):
     assert full(content(run.save_page(tmp_path / "run.html")))[0]["n"] == len(run.rows)
-
-
-# Ranking and k-means have no accuracy. DP-OPT needs more rounds to write a prompt: see test_exported_model.py.
-@pytest.mark.slow
-@recipes(("fair-thresholds", "ditto", "fedmd", "lora", "diffusion-experts"), without=RANKING | {"k-means", "dp-opt"})
-def test_it_exports_what_it_evaluated(run, tmp_path):
-    check_accuracy(run, tmp_path)
 
 
 # --- a second training, with the shared run as its reference ----------------------------------------------------------
 
-# State of every slot that has any, on the server or per client, and data that change between rounds.
-STATEFUL = (*QUICK, "fedadam", "dp-ftrl", "fedamd", "afl", "powersgd", "mimic", "fedper", "ifca", "rffl", "modest",
-            "hierarchical", "fedmd", "heterofl", "replay")
 
-
-@recipes(STATEFUL)
-def test_a_branch_without_changes_is_bit_identical(run, tmp_path, facts):
+def check_branch(run, tmp_path, facts):
     branch = run.branch(round=1, out=tmp_path / "branch", progress=False)
     assert facts(branch.path) == facts(run.path) and same_state(branch, run)
     assert NOT_REPEATED not in [event.text for event in branch.events if isinstance(event, Warned)]
@@ -171,12 +165,8 @@ def _weights_without_a_network(trained):
     return trained.first_weights if e.network == fl.Instant() else _first_round(e, "instant")[0]
 
 
-ON_NETWORKS = (*QUICK, "dp-fedavg", "secure-aggregation", "fedfb", "hierarchical", "modest", "fedmd", "vertical")
-
-
-@recipes(ON_NETWORKS)
-def test_a_network_takes_time_and_changes_no_synchronous_model(trained, run):
-    e = run.experiment
+def check_network(trained):
+    e = trained.run.experiment
     if not e.schedule.heeds_network:
         with pytest.raises(fl.BadInput, match="which the clock of schedule"):
             e.changed(network="access_lines")
@@ -186,9 +176,8 @@ def test_a_network_takes_time_and_changes_no_synchronous_model(trained, run):
     assert not e.schedule.in_step or torch.equal(weights, _weights_without_a_network(trained))
 
 
-@recipes(ON_NETWORKS)
-def test_a_tree_of_aggregators_learns_the_same_or_is_refused(trained, run):
-    e = run.experiment
+def check_tree_of_aggregators(trained):
+    e = trained.run.experiment
     tree = fl.AggregatorTree(nodes=40, capacity=max(12, toy.plan_of(e).world.clients // 40 + 1), fan_in=3)
     if e.aggregate.folds and e.schedule.in_step and not e.per_architecture:
         found, expected = _first_round(e, tree)[0], _weights_without_a_network(trained)
@@ -198,14 +187,75 @@ def test_a_tree_of_aggregators_learns_the_same_or_is_refused(trained, run):
             e.changed(network=tree)
 
 
-NEVER_WAITING = ("fedavg", "fedrep", "backdoor", "dp-ftrl", "ifca")
-
-
-@pytest.mark.slow
-@recipes(("fedavg", "fedrep", "dp-ftrl"), without=TRANSFORMERS)
-def test_a_gpu_gives_the_same_results(trained, run, tmp_path):
-    if trained.name in DISCONTINUOUS:
+def check_gpu(name, run, tmp_path):
+    if name in DISCONTINUOUS:
         run = fl.run(run.experiment.changed(precision="float64"), tmp_path / "cpu", device="cpu", progress=False)
     card = repeat_on_gpu(run, tmp_path)
     assert not card.unordered
-    assert trained.name not in NEVER_WAITING or not waits_in(card, "sgd_loop", "flat_loop", "step_loop")
+    assert name not in NEVER_WAITING or not waits_in(card, "sgd_loop", "flat_loop", "step_loop")
+
+
+# --- the tests --------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", [name for name in BOOK if name not in VARIANTS])
+def test_it_trains_sends_the_bytes_of_its_forecast_and_is_reported(name, trained):
+    check_run(name, trained.run)
+
+
+# One recipe for each headline, and the schedules that are drawn differently.
+@pytest.mark.slow
+@pytest.mark.parametrize("name", [
+    "fedavg", "krum", "fedbuff", "gossip-common-start", "ditto", "lora", "offsite", "taps", "hiring-agents", "k-means",
+    "private-bandits", "heterofl", "fedrolex", "federated-mf", "g-rank", "backdoor", "foolsgold", "diffusion-experts",
+    "private-gsd-adaptive"])
+def test_its_page_has_every_round(trained, tmp_path):
+    check_page(trained.run, tmp_path)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["fair-thresholds", "ditto", "fedmd", "lora", "diffusion-experts"])
+def test_it_exports_what_it_evaluated(trained, tmp_path):
+    check_accuracy(trained.run, tmp_path)
+
+
+# State of every slot that has any, on the server or per client, and data that change between rounds.
+@pytest.mark.slow
+@pytest.mark.parametrize("name", [
+    "scaffold", "ditto", "fedbuff", "gossip-common-start", "fedadam", "dp-ftrl", "fedamd", "afl", "powersgd", "mimic",
+    "fedper", "ifca", "rffl", "modest", "hierarchical", "fedmd", "heterofl", "replay"])
+def test_a_branch_without_changes_is_bit_identical(trained, tmp_path, facts):
+    check_branch(trained.run, tmp_path, facts)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["scaffold", "krum", "fedbuff", "gossip-common-start", "dp-fedavg",
+                                  "secure-aggregation", "fedfb", "hierarchical", "modest", "fedmd", "vertical"])
+def test_networks_change_no_synchronous_model_or_are_refused(trained):
+    check_network(trained)
+    check_tree_of_aggregators(trained)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["fedavg", "fedrep", "dp-ftrl"])
+def test_a_gpu_gives_the_same_results(name, trained, tmp_path):
+    check_gpu(name, trained.run, tmp_path)
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", BOOK)
+def test_it_passes_all_checks_on_the_cpu(name, trained, tmp_path, facts):
+    check_run(name, trained.run)
+    check_page(trained.run, tmp_path)
+    if name not in NOT_EXPORTED:
+        check_accuracy(trained.run, tmp_path)
+    check_branch(trained.run, tmp_path, facts)
+    check_network(trained)
+    check_tree_of_aggregators(trained)
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", [name for name in BOOK if name not in TRANSFORMERS])
+def test_any_recipe_gives_the_same_results_on_a_gpu(name, trained, tmp_path):
+    check_gpu(name, trained.run, tmp_path)

@@ -154,7 +154,8 @@ class Residual(nn.Module):
 @pytest.mark.parametrize("name", ["fedsam", "fedexp", "fedproto"])
 def test_they_train_a_module_with_batch_norm_and_dropout(name):
     torch.manual_seed(0)
-    e = former_recipe(name).changed(net=Residual(), rounds=3, **{"partition.clients": 3, "local.steps": 3})
+    e = former_recipe(name).changed(net=Residual(), rounds=3, **{"partition.clients": 3, "local.steps": 3,
+                                                                 "evaluate.every": 3})
     first, again = ([event.train_loss for event in fl.stream(e) if hasattr(event, "train_loss")] for _ in range(2))
     assert first == again and first[-1] < first[0]
 

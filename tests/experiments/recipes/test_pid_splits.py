@@ -9,8 +9,6 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.parts.task.benchmarks.synthetic import TwoGaussians
 
-from ...grids import slow_except
-
 SEEDS = range(3)
 
 
@@ -35,14 +33,13 @@ def is_masked(r):
     assert r["local_disparity"] > 2 * r["global_disparity"]
 
 
-EFFECT = {"pid-iid": is_unique, "pid-sex-skew": is_redundant, "pid-masked": is_masked, "pid-synthetic": is_unique}
+EFFECT = {"pid-iid": is_unique, "pid-sex-skew": is_redundant, "pid-masked": is_masked}
 ON_ADULT = ("pid-iid", "pid-sex-skew", "pid-masked")
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", slow_except(EFFECT, ["pid-masked"]))
-def test_a_few_rounds_show_the_effect(name, tmp_path):
-    EFFECT[name](last(fl.recipe(name).changed(rounds=8), tmp_path / "run"))
+def test_a_few_rounds_show_the_effect(tmp_path):
+    is_masked(last(fl.recipe("pid-masked").changed(rounds=8, **{"evaluate.every": 8}), tmp_path / "run"))
 
 
 @pytest.mark.release

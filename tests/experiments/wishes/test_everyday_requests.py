@@ -4,7 +4,7 @@ import pytest
 
 import fedlab_widgets as fl
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:Check the result of the request")]
 
 DEFAULT = fl.Experiment()
 

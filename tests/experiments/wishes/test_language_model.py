@@ -13,7 +13,7 @@ from fedlab_widgets.experiments.wishes import local_model
 from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.search import Search
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:Check the result of the request")]
 
 WISH = "5 rounds, a score of kiosks, coffee"
 

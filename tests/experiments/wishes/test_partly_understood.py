@@ -12,9 +12,7 @@ from fedlab_widgets.experiments.paths import differences, paths_of, value_at
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.wishes.wish import Conflict
 
-from ...grids import slow_except
-
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:Check the result of the request")]
 
 DEFAULT = fl.Experiment()
 BOUNDED = {"aggregate.weights": "uniform", "aggregate.denominator": "expected"}
@@ -200,9 +198,8 @@ def garbled(r, clause):
     return " ".join(words).replace(" ,", ",")
 
 
-@pytest.mark.parametrize("seed", slow_except(range(20), [0]))
-def test_a_garbled_clause_sets_nothing_and_the_others_what_they_mean(seed):
-    r = random.Random(seed)
+def test_a_garbled_clause_sets_nothing_and_the_others_what_they_mean():
+    r = random.Random(0)
     for _ in range(15):
         chosen = [make(r) for make in r.sample(CLAUSES, r.randint(1, 4))]
         damaged = [r.random() < 0.5 for _ in chosen]

@@ -50,10 +50,10 @@ TERMS = {
 }
 
 
-@pytest.mark.parametrize(("term", "keys"), TERMS.items())
-def test_a_standard_term_finds_the_right_thing_first(term, keys):
-    found = [hit.key for hit in search(term, 4)]
-    assert found[0] == keys.split()[0] and {*keys.split()} <= {*found}
+def test_a_standard_term_finds_the_right_thing_first():
+    for term, keys in TERMS.items():
+        found = [hit.key for hit in search(term, 4)]
+        assert found[0] == keys.split()[0] and {*keys.split()} <= {*found}, term
 
 
 def test_papers_and_descriptions_are_searched_but_rank_as_no_name():

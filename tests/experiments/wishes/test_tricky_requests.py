@@ -17,7 +17,7 @@ from fedlab_widgets.experiments.wishes import language_model
 from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.search import Search
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:Check the result of the request")]
 
 
 def train(model, loader, client):

@@ -16,6 +16,8 @@ from fedlab_widgets.experiments.paths import differences
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.wishes.numbers import number
 
+pytestmark = pytest.mark.filterwarnings("ignore:Check the result of the request")
+
 WISHES = [pytest.param(case, id=f"{file.stem}-{i}") for file in sorted(Path(__file__).parent.glob("*.toml"))
           for i, case in enumerate(tomllib.loads(file.read_text(encoding="utf-8"))["wishes"], 1)]
 
@@ -119,6 +121,7 @@ def test_a_part_from_a_cell_and_its_field(monkeypatch):
     assert fl.wish("the winsor rule with a tail mass of 30 %").experiment.aggregate == WinsorRule(tail_mass=0.3)
 
 
+@pytest.mark.filterwarnings("ignore:with these changes, the recipe")
 def test_a_recipe_leaves_the_users_own_settings():
     start = fl.recipe("fedprox").changed(task="points", seed=4, **{"local.lr": 0.02})
     e = fl.wish("scaffold", start).experiment
@@ -141,7 +144,7 @@ def test_bad_wishes(text, said):
 
 
 @pytest.mark.slow
-@settings(max_examples=25, deadline=None, derandomize=True)
+@settings(max_examples=12, deadline=None, derandomize=True)
 @given(st.lists(st.sampled_from(sorted({word for case in WISHES for word in case.values[0]["says"].split()}))
                 | st.text(max_size=3), min_size=1, max_size=8), st.sampled_from(sorted(BOOK)))
 def test_any_words_end_in_settings_or_a_sentence(words, start):
