@@ -85,7 +85,6 @@ def test_neighbouring_settings(name):
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore:`torch.jit.script_method` is deprecated")
 def test_on_a_gpu():
     e = setting(personalise=fl.OwnModel(), **SETTINGS["random model"]() | {"schedule.unseen": 0.3})
     with Card():

@@ -8,6 +8,7 @@ and a default generator repeats the CPU's stream for the same seed, which a real
 
 import sys
 import threading
+import warnings
 import weakref
 from collections import Counter
 from contextlib import ExitStack, contextmanager, suppress
@@ -81,7 +82,9 @@ class Card(TorchDispatchMode):
         if reason := torch_patches.unsupported():
             pytest.skip(reason)
         if "transformers" in sys.modules:
-            with suppress(ImportError):   # peft would import it later, and it would take this GPU for a real one
+            # peft would import it later, and it would take this GPU for a real one.
+            with suppress(ImportError), warnings.catch_warnings():
+                warnings.filterwarnings("ignore", "`torch.jit.script_method` is deprecated")
                 import bitsandbytes  # noqa: F401
         with ExitStack() as stack:
             stack.callback(_clear_caches)

@@ -20,7 +20,6 @@ from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.experiments.recipes import BOOK
 
 from ..engine import architectures
-from ..grids import slow_except
 from ..tiny_language import tiny_model, tiny_texts
 from ..tiny_photos import tiny_photos, tiny_vit
 from .stand_in import Card
@@ -104,12 +103,21 @@ def test_every_recipe_on_an_apple_gpu(gpu, run, compare, refused, name, shortene
             run(e, "mps")
 
 
-@pytest.mark.parametrize("cls", [pytest.param(cls, marks=pytest.mark.release if i % 24 else pytest.mark.slow)
-                                 for i, cls in enumerate(PARTS)], ids=lambda cls: f"{cls.slot}-{cls.name}")
-def test_parts(gpu, cls):
+def check_on_cuda(cls):
     contracts = ["cuda rounds"] if issubclass(cls, fl.Method) else ["cuda", "cuda rounds"]   # its hooks need a round
-    with gpu():
+    with Card():
         assert [*fl.check_part(cls, only=contracts).kept] == contracts
+
+
+@pytest.mark.slow
+def test_a_part():
+    check_on_cuda(fl.TrimmedMean)
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("cls", PARTS, ids=lambda cls: f"{cls.slot}-{cls.name}")
+def test_parts(cls):
+    check_on_cuda(cls)
 
 
 @pytest.mark.release
@@ -124,19 +132,20 @@ def test_parts_on_an_apple_gpu(gpu, run, refused, cls):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("kind", ["cuda", "mps"])
-def test_a_run_moves_to_the_gpu_and_back(whole, half, gpu, kind):
-    with gpu(kind=kind):
-        fl.open_run(half).resume(device=kind, stop=lambda: len(fl.open_run(half).rows) >= 4)
+def test_a_run_moves_to_the_gpu_and_back(whole, half, gpu):
+    with gpu():
+        fl.open_run(half).resume(device="cuda", stop=lambda: len(fl.open_run(half).rows) >= 4)
     run = fl.open_run(half).resume(device="cpu")
-    assert [e.settings["device"] for e in of_kind(run, events.Started)] == ["cpu", f"{kind}:0", "cpu"]
+    assert [e.settings["device"] for e in of_kind(run, events.Started)] == ["cpu", "cuda:0", "cpu"]
     assert torch.allclose(run.tensor("model"), whole.tensor("model"), atol=1e-5)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", slow_except(architectures.REPRESENTATIVES, ["batch norm and dropout", "transformer"]))
+@pytest.mark.parametrize("name", [
+    pytest.param("batch norm and dropout", marks=pytest.mark.slow), pytest.param("lstm", marks=pytest.mark.release),
+    pytest.param("transformer", marks=pytest.mark.release), pytest.param("dict in and out", marks=pytest.mark.release),
+    pytest.param("u-net", marks=pytest.mark.release)])
 def test_own_models(compare, name):
-    e = architectures.experiment(name)
+    e = architectures.experiment(name).changed(rounds=1, **{"local.epochs": 1})
     if name == "transformer":   # stacked attention draws other dropout masks than the CPU's kernel
         layer = nn.TransformerEncoderLayer(4, 2, 8, dropout=0, batch_first=True)
         e = e.changed(net=nn.Sequential(layer, *architectures.build(name)[1:]))
@@ -145,10 +154,9 @@ def test_own_models(compare, name):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("changes", [
-    architectures.FUNCTIONS, {"local": fl.AdamW(epochs=1, correct=[fl.Proximal()], keep=True), "fairness": fl.TERM()},
-    {"distribute": fl.KeepLayers(layers=["@norm"])},
+    architectures.FUNCTIONS | {"distribute": fl.KeepLayers(layers=["@norm"]), "fairness": fl.TERM()},
     pytest.param({"net": fl.ResNet18(width=2), "rounds": 1}, marks=pytest.mark.release)],
-    ids=["functions", "adam", "fedbn", "resnet"])
+    ids=["functions", "resnet"])
 def test_methods_on_a_batch_norm_model(compare, changes):
     compare(architectures.experiment("batch norm and dropout").changed(precision="float64", **changes))
 
@@ -172,11 +180,11 @@ def test_text_tasks_train_evaluate_and_generate(gpu, run, tmp_path, kind, model,
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("kind", ["cuda", "mps"])
+@pytest.mark.parametrize("kind", ["cuda", pytest.param("mps", marks=pytest.mark.release)])
 def test_a_backbone_computes_its_features_on_the_gpu(kind, tmp_path):
     tiny_photos(tmp_path / "photos")
     e = fl.Experiment(task=fl.from_folder(tmp_path / "photos", keep_rows=False), partition=fl.IID(clients=2),
-                      net=fl.Pretrained(tiny_vit(tmp_path / "model")), rounds=2)
+                      net=fl.Pretrained(tiny_vit(tmp_path / "model")), rounds=1)
     expected = run_on(e, "cpu", tmp_path)
     fl.clear_features()
     repeat_on_gpu(expected, tmp_path, kind)

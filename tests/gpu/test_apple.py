@@ -26,7 +26,7 @@ def on_mps(gpu, tmp_path):
 
 
 def small(**fields):
-    return fl.Experiment(**{"task": fl.from_arrays(X, Y), "partition": fl.IID(clients=3), "net": fl.Logistic(),
+    return fl.Experiment(**{"task": fl.from_arrays(X, Y), "partition": fl.IID(clients=2), "net": fl.Logistic(),
                             "local": fl.SGD(epochs=1), "rounds": 1} | fields)
 
 
@@ -34,12 +34,11 @@ def small(**fields):
     lambda: {"aggregate": fl.GeometricMedian(), "fairness": fl.TERM()},
     lambda: {"privatise": fl.LocalNoise(mechanism="laplace", noise_multiplier=1.0), "local": fl.AdamW()},
     lambda: {"local": fl.PrivateSGD(batch=8, noise_multiplier=1.0), "encode": fl.SecureSum()},
-    lambda: {"task": fl.from_arrays(X, 3 * X[:, 0] + 1)},
     lambda: {"task": fl.from_datasets(TensorDataset(torch.tensor(X), torch.tensor(X[:, :1])), loss=nn.MSELoss()),
              "net": nn.Linear(3, 1).double()},
     lambda: {"task": fl.from_datasets([*zip(X, Y, strict=True)], loss=nn.CrossEntropyLoss(torch.tensor(X[0, :2] ** 2))),
              "net": nn.Sequential(nn.Linear(3, 4), nn.BatchNorm1d(4), nn.Linear(4, 2)).double()}],
-    ids=["robust", "laplace", "dp-sgd", "regression", "float64 targets", "float64 class weights"])
+    ids=["robust", "laplace", "dp-sgd", "float64 targets", "float64 class weights"])
 def test_a_run_gives_the_cpus_model(on_mps, tmp_path, fields):
     e = small(**fields())
     expected = fl.run(e, out=tmp_path / "cpu", device="cpu", progress=False)

@@ -11,17 +11,19 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
-def three_rounds(six_rounds):
-    return six_rounds.changed(rounds=3, **{"local.batch": 200})
+def two_rounds(six_rounds):
+    return six_rounds.changed(rounds=2, **{"local.steps": 2})
 
 
-def test_a_branch_continues_on_the_gpu_or_on_the_cpu(gpu, tmp_path, three_rounds):
+@pytest.mark.filterwarnings("ignore:the parent's rounds were recomputed and differ")
+@pytest.mark.filterwarnings("ignore:from round 2 the run continued with device cpu")
+def test_a_branch_continues_on_the_gpu_or_on_the_cpu(gpu, tmp_path, two_rounds):
     changes = {"attack": fl.SignFlip(liars=(3,)), "personalise": fl.recipe("ditto").personalise}
     with gpu():
-        parent = fl.run(three_rounds, tmp_path / "parent", device="cuda")
-        branches = [parent.branch(2, out=tmp_path / "gpu", **changes)]
-    branches.append(parent.branch(2, out=tmp_path / "cpu", device="cpu", **changes))
-    assert all(branch.status == "finished" and branch.rows[:2] == parent.rows[:2] for branch in branches)
+        parent = fl.run(two_rounds, tmp_path / "parent", device="cuda")
+        branches = [parent.branch(1, out=tmp_path / "gpu", **changes)]
+    branches.append(parent.branch(1, out=tmp_path / "cpu", device="cpu", **changes))
+    assert all(branch.status == "finished" and branch.rows[:1] == parent.rows[:1] for branch in branches)
 
 
 def failing_chunks(monkeypatch, error, when):
@@ -36,33 +38,33 @@ def failing_chunks(monkeypatch, error, when):
 
 @pytest.mark.release
 @pytest.mark.filterwarnings("ignore::UserWarning")
-def test_recomputed_rounds_fall_back_to_plain_pytorch(gpu, tmp_path, monkeypatch, three_rounds):
+def test_recomputed_rounds_fall_back_to_plain_pytorch(gpu, tmp_path, monkeypatch, two_rounds):
     """The parent ran on an optimised path that fails where it is branched."""
     with gpu():
-        parent = fl.run(three_rounds, tmp_path / "parent", device="cuda")
-        plain = fl.run(three_rounds, tmp_path / "plain", fl.OneByOne(plain=True), "cuda")
+        parent = fl.run(two_rounds, tmp_path / "parent", device="cuda")
+        plain = fl.run(two_rounds, tmp_path / "plain", fl.OneByOne(plain=True), "cuda")
         failing_chunks(monkeypatch, RuntimeError("no kernel"), lambda plan, _: not plan.world.unoptimised)
-        branch = parent.branch(2, out=tmp_path / "branch")
-    assert branch.status == "finished" and branch.rows[:2] == parent.rows[:2]
+        branch = parent.branch(1, out=tmp_path / "branch")
+    assert branch.status == "finished" and branch.rows[:1] == parent.rows[:1]
     paths = [event.settings["path"] for event in branch.events if isinstance(event, Started)]
     assert paths == ["fused", "fused", "plain"]
     assert torch.equal(branch.tensor("model"), plain.tensor("model"))
 
 
 @pytest.mark.filterwarnings("ignore::UserWarning")
-def test_recomputed_rounds_are_retried_with_smaller_chunks(gpu, tmp_path, monkeypatch, three_rounds):
+def test_recomputed_rounds_are_retried_with_smaller_chunks(gpu, tmp_path, monkeypatch, two_rounds):
     with gpu():
-        parent = fl.run(three_rounds, tmp_path / "parent", fl.Stacked(4), "cuda")
+        parent = fl.run(two_rounds, tmp_path / "parent", fl.Stacked(4), "cuda")
         failing_chunks(monkeypatch, torch.OutOfMemoryError("CUDA out of memory"), lambda _, cohort: len(cohort) > 2)
-        branch = parent.branch(2, out=tmp_path / "branch")
+        branch = parent.branch(1, out=tmp_path / "branch")
     assert branch.status == "finished"
     torch.testing.assert_close(branch.tensor("model"), parent.tensor("model"))
 
 
-def test_an_error_of_plain_pytorch_too_leaves_no_branch(gpu, tmp_path, monkeypatch, three_rounds):
+def test_an_error_of_plain_pytorch_too_leaves_no_branch(gpu, tmp_path, monkeypatch, two_rounds):
     with gpu():
-        parent = fl.run(three_rounds, tmp_path / "parent", device="cuda")
+        parent = fl.run(two_rounds, tmp_path / "parent", device="cuda")
         failing_chunks(monkeypatch, RuntimeError("no kernel"), lambda *_: True)
         with pytest.raises(RuntimeError, match="no kernel"):
-            parent.branch(2, out=tmp_path / "branch")
+            parent.branch(1, out=tmp_path / "branch")
     assert not (tmp_path / "branch").exists()

@@ -5,10 +5,11 @@ import io
 import pytest
 import torch
 from rich.console import Console
+from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.cli import gpu_check
-from fedlab_widgets.cli.bench.gpu_workloads import WORKLOADS, Size
+from fedlab_widgets.cli.bench.gpu_workloads import CLASSES, WORKLOADS, Size, Workload
 
 TINY = Size(clients=2, cohort=2, samples=10, test=10, side=8, width=2)
 SOME = {"noisy": fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=2), rounds=1,
@@ -30,19 +31,22 @@ def no_deadline(monkeypatch):
     monkeypatch.setattr(gpu_check, "SECONDS", float("inf"))
 
 
-@pytest.fixture
-def one_workload(monkeypatch):
-    monkeypatch.setattr(gpu_check, "WORKLOADS", {"ResNet-18": WORKLOADS["CNN with Dropout"]})
+def linear(size):
+    return nn.Sequential(nn.Flatten(), nn.Linear(3 * size.side**2, CLASSES))
 
 
-def test_a_sound_gpu_passes(gpu, one_workload):
+def test_a_sound_gpu_passes(gpu, monkeypatch):
+    monkeypatch.setattr(gpu_check, "WORKLOADS", {"ResNet-18": Workload(linear)})
+    monkeypatch.setattr(gpu_check, "ROUNDS", 1)
+    monkeypatch.setattr(gpu_check, "transformer", lambda size: nn.EmbeddingBag(CLASSES, CLASSES))
     with gpu():
         assert report() == (True, ["ok"] * 7)
 
 
 @pytest.mark.release
-def test_a_gpu_with_erratic_products_fails_and_timing_ends_at_the_deadline(gpu, one_workload, monkeypatch):
+def test_a_gpu_with_erratic_products_fails_and_timing_ends_at_the_deadline(gpu, monkeypatch):
     calls = iter(range(10**9))
+    monkeypatch.setattr(gpu_check, "WORKLOADS", {"ResNet-18": WORKLOADS["CNN with Dropout"]})
     monkeypatch.setattr(gpu_check, "SECONDS", 0)
     with gpu(after=lambda name, out: out.mul_(1.05 + next(calls) % 7 / 100) if name.endswith("mm") else out):
         passed, results = report()

@@ -25,7 +25,8 @@ Y = (X[:, 0] > 0).long()
 
 def small(**fields):
     return fl.Experiment(**{"task": fl.from_arrays(X, Y), "net": fl.Logistic(), "partition": fl.IID(clients=2),
-                            "local": fl.SGD(steps=1), "rounds": 2} | fields)
+                            "local": fl.SGD(steps=1), "rounds": 2,
+                            "evaluate": fl.Evaluation(readings=(fl.Accuracy(),))} | fields)
 
 
 def of(kind, events):
@@ -157,10 +158,9 @@ def large(**fields):
 
 def test_one_copy_of_the_data_for_any_number_of_seeds(gpu, tmp_path):
     with gpu() as card:
-        runs = [fl.run(large(), tmp_path / "seeds", fl.OneByOne(plain=True), "cuda", seeds=2, progress=False),
-                fl.run(large(seed=7), tmp_path / "more", fl.OneByOne(plain=True), "cuda", progress=False)]
-        runs[0].model()
-    assert [run.status for run in (*runs, *runs[0].replicates)] == ["finished"] * 3
+        run = fl.run(large(), tmp_path / "seeds", fl.OneByOne(plain=True), "cuda", seeds=2, progress=False)
+        run.model()
+    assert [each.status for each in (run, *run.replicates)] == ["finished"] * 2
     assert SIZE < card.peak < 1.1 * SIZE
 
 

@@ -47,10 +47,11 @@ def test_other_draws_are_the_same_on_every_device(gpu, draw, portable, revision,
     ({"privatise": fl.Gaussian(noise_multiplier=1.0), "schedule": fl.Lockstep(sampler=fl.Poisson(q=0.8)),
       "aggregate": fl.Mean(weights="uniform", denominator="expected")}, "normal_"),
     ({"privatise": fl.LocalNoise(noise_multiplier=0.01)}, "normal_"),
-    ({"attack": fl.GaussianNoise(std=0.01)}, "normal_"), ({"encode": fl.Quantise()}, "uniform_")],
+    ({"attack": fl.GaussianNoise(std=0.01, liars=(1,))}, "normal_"), ({"encode": fl.Quantise()}, "uniform_")],
     ids=["central", "local", "attack", "codec"])
 def test_runs_use_it_from_revision_2_in_any_chunks(gpu, some, tmp_path, changes, operator):
-    e = some(net=fl.MLP(hidden=(64,)), local=fl.SGD(steps=1), rounds=1, **changes)
+    e = some(net=fl.MLP(hidden=(64,)), local=fl.SGD(steps=1), rounds=1, partition=fl.IID(clients=2),
+             evaluate=fl.Evaluation(readings=(fl.Accuracy(),)), **{"schedule": fl.Lockstep()} | changes)
 
     def model(name, device, **options):
         return fl.run(e, out=tmp_path / name, device=device, progress=False, **options).tensor("model")
@@ -58,7 +59,7 @@ def test_runs_use_it_from_revision_2_in_any_chunks(gpu, some, tmp_path, changes,
     with gpu() as card:
         new = model("new", "cuda")
         assert card.operators[operator] > 0
-        torch.testing.assert_close(model("chunked", "cuda", chunk=3), new)
+        torch.testing.assert_close(model("chunked", "cuda", chunk=1), new)
         old = toy.run(prepare(e, world_of(e, torch.device("cuda:0"), revision=1)), 1)[0].model.cpu()
     assert not torch.allclose(new, old, atol=1e-4)
     torch.testing.assert_close(old, model("cpu", "cpu"))

@@ -37,4 +37,4 @@ def test_a_change_is_found(through_data, gpu, tmp_path):
             (held.data if through_data else held).add_(client.round == 3)
 
         with pytest.warns(UserWarning, match="held.*server.state"):
-            fl.run(BASE.changed(rounds=3, local=train), tmp_path / "run", device="cuda")
+            fl.run(BASE.changed(rounds=3, local=train, **{"evaluate.every": 3}), tmp_path / "run", device="cuda")

@@ -4,7 +4,6 @@ import numpy as np
 import pytest
 import torch
 from torch import nn
-from torch.nn import functional as F
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.user_code.cpu_only import cpu_only
@@ -16,7 +15,7 @@ Y = (X[:, 0] > 0).long()
 
 
 def trained(path, task, **fields):
-    experiment = fl.Experiment(task=task, partition=fl.IID(clients=2), local=fl.SGD(steps=3, lr=0.5), rounds=1,
+    experiment = fl.Experiment(task=task, partition=fl.IID(clients=2), local=fl.SGD(steps=1, lr=0.5), rounds=1,
                                **fields)
     run = fl.run(experiment, path / "run", device="cuda", progress=False)
     assert run.status == "finished"
@@ -52,12 +51,10 @@ def test_the_lab_accepts_a_model_that_names_the_gpu(gpu):
         assert fl.ClientExplorer(experiment).clients == 2
 
 
-@pytest.mark.parametrize("as_module", [False, True])
-def test_class_weights_on_the_gpu(gpu, tmp_path, as_module):
+def test_class_weights_on_the_gpu(gpu, tmp_path):
     with gpu():
         weights = torch.tensor([1.0, 3.0], device="cuda")
-        loss = nn.CrossEntropyLoss(weights) if as_module else lambda out, y: F.cross_entropy(out, y, weights)
-        run = trained(tmp_path, fl.from_arrays(X, Y, loss=loss))
+        run = trained(tmp_path, fl.from_arrays(X, Y, loss=nn.CrossEntropyLoss(weights)))
         model = run.model()
         assert {weight.device.type for weight in model.parameters()} == {"cpu"}
         assert torch.equal(model[1].weight, run.tensor("model/1.weight"))

@@ -57,8 +57,8 @@ def train(model, loader, client):
     return {"gpu": x.device.index}
 
 
-@pytest.mark.parametrize("fields", [{"local": train}, *(pytest.param(fields, marks=pytest.mark.release) for fields in (
-    {"encode": fl.TopK()}, {"net": fl.CNN()}))])
+@pytest.mark.parametrize("fields", [{"local": train}, pytest.param({"encode": fl.TopK()}, marks=pytest.mark.release),
+                                    pytest.param({"net": fl.CNN()}, marks=pytest.mark.release)])
 def test_two_gpus_share_the_clients(gpu, pretended_workers, some, tmp_path, fields):
     with gpu(count=2) as card:
         e, where = some(rounds=1, **fields), {"device": "cuda", "chunk": 1 if "local" in fields else 4}

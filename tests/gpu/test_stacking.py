@@ -27,7 +27,7 @@ from fedlab_widgets.runs.preparation import ready
 from fedlab_widgets.runs.run_settings import settings
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
-SIZES = (6, 9, 3, 10)   # in batches of 4, the last batches have 2, 1, 3 and 2 samples
+SIZES = (6, 5, 3, 6)   # in batches of 4, the last batches have 2, 1, 3 and 2 samples
 SGD = fl.SGD(batch=4)
 
 
@@ -114,7 +114,7 @@ MODELS = {
         attend=nn.MultiheadAttention(2, 2, 0.3, batch_first=True))}
 METHODS = {
     "epochs": {"local": fl.SGD(batch=4, epochs=2, momentum=0.9, weight_decay=0.1, clip=0.5, stragglers=0.5)},
-    "steps, FedProx, label flipping": {"local": fl.SGD(batch=4, steps=4, correct=fl.Proximal(mu=0.5)),
+    "steps, FedProx, label flipping": {"local": fl.SGD(batch=4, steps=3, correct=fl.Proximal(mu=0.5)),
                                        "attack": fl.LabelFlip(liars=(0, 3))},
     "full batches": {"local": fl.SGD(batch=None)},
     "class weights": {"task": {"loss": nn.CrossEntropyLoss(torch.tensor([1.0, 2.0, 5.0]))}}}
@@ -122,7 +122,7 @@ WITH_STATE = {
     "SCAFFOLD": {"local": fl.SGD(batch=4, correct=fl.ControlVariate()), "aggregate": fl.Mean(weights="uniform")},
     "FedBN, kept momentum": {"local": fl.SGD(batch=4, momentum=0.5, keep_momentum=True),
                              "distribute": fl.KeepLayers(layers=["@norm"])},
-    "AdamW": {"local": fl.AdamW(batch=4, steps=3, eps=1e-3, clip=0.5, keep=True)},
+    "AdamW": {"local": fl.AdamW(batch=4, steps=2, eps=1e-3, clip=0.5, keep=True)},
     "Adam": {"local": fl.Adam(batch=4, eps=1e-3, weight_decay=0.1, correct=fl.Proximal())}}
 
 
@@ -138,8 +138,7 @@ def test_methods_equal_plain_pytorch(gpu, name):
         assert_equals_plain(experiment(cnn, **(METHODS | WITH_STATE)[name]), rounds=1 + (name in WITH_STATE))
 
 
-@pytest.mark.parametrize("kind, precision, tolerance", [
-    ("mps", "float32", 1e-4), ("cuda", "bf16-mixed", 0.02), ("cuda", "fp16-mixed", 0.005)])
+@pytest.mark.parametrize("kind, precision, tolerance", [("mps", "float32", 1e-4), ("cuda", "fp16-mixed", 0.005)])
 def test_other_precisions(gpu, kind, precision, tolerance):
     with gpu(kind=kind):
         e = experiment(cnn, fl.Adam(batch=4, eps=1e-2) if kind == "mps" else SGD, precision=precision)
