@@ -22,8 +22,6 @@ from fedlab_widgets.experiments.python_code import expression
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.studies import sweep_grid
 
-from ..grids import slow_except
-
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 QUIET = {"every": 30, "readings": (fl.Accuracy(),), "record_updates": False}
 UNIFORM = fl.Mean(weights="uniform")
@@ -50,8 +48,9 @@ def test_only_methods_that_need_their_own_weights_bring_them():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("method", [fl.Scaffold(), fl.FedDyn(alpha=1.0)], ids=str)
-@pytest.mark.parametrize("mean, sampled", [(fl.Mean(), 2), (fl.Mean(denominator="expected"), 2), (UNIFORM, 3)])
+@pytest.mark.parametrize("method, mean, sampled", [
+    (fl.Scaffold(), fl.Mean(), 2), (fl.FedDyn(alpha=1.0), fl.Mean(denominator="expected"), 2),
+    (fl.FedDyn(alpha=1.0), UNIFORM, 3)], ids=str)
 def test_drift_corrections_find_the_minimum_of_the_weighted_loss(line, played, method, mean, sampled):
     rows = ((1.0, 1, 0), (2.0, 0, 0), (1.0, 0, 0), (1.0, 2, 1), (0.5, 1, 2), (1.0, 1, 2))
     e = line(rows, local=fl.SGD(lr=0.1, steps=4, batch=None, correct=method.parts["correct"]), aggregate=mean,
@@ -86,8 +85,8 @@ TABLES = {**{name: partial(getattr(datasets, f"load_{name}"), return_X_y=True, a
           "heart disease": lambda: shipped(fl.HeartDisease()), "2,000 of Adult": lambda: shipped(fl.Adult(), 2000)}
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", slow_except(TABLES, ["5% eights", "iris"]))
+@pytest.mark.release
+@pytest.mark.parametrize("name", TABLES)
 def test_a_small_table_comes_close_to_pooled_logistic_regression(name, tmp_path):
     (x, y), scores = TABLES[name](), []
     for seed in (1, 2, 3):

@@ -19,8 +19,8 @@ from ..contracts.test_contracts import SHORT, SUBJECTS
 from .changed_model import check_changed_model
 from .fields import silent_fields
 
-# Every commit tries the fields of these slots, and a release those of all.
-QUICK_SLOTS = ("aggregate", "correct", "encode", "sampler", "server")
+WITH_FIELDS = {f"{slot}-{name}": SHORT.get(name) or cls() for slot, name, cls in SUBJECTS
+               if slot != "task" and isinstance(cls, type) and cls.model_fields}   # tasks may need a download
 
 
 def setting(**changes):
@@ -34,10 +34,6 @@ def warned(e):
 
 def subclass(parent, **members):
     return type("Mine", (parent,), {"__module__": __name__, **members})
-
-
-def fields_matter(part):
-    assert silent_fields(part) == {}
 
 
 def written_defaults_count():
@@ -149,19 +145,29 @@ def departures_are_marked():
     assert not warned(cell := setting(method=declared)) and marks_of(setting(), {"method": declared}, cell)
 
 
-def checks():
-    for check in (written_defaults_count, stray_functions_are_reported, helpers_do_not_replace_hooks,
-                  departures_are_marked, check_changed_model):
-        yield pytest.param(check, id=check.__name__)
-    for parent in NAMED:
-        yield pytest.param(partial(hooks_run, parent), id=f"hooks-{parent.__name__}")
-    for slot, name, cls in SUBJECTS:
-        if slot != "task" and isinstance(cls, type) and cls.model_fields:   # tasks may need a download
-            quick = slot in QUICK_SLOTS and "contrib" not in cls.__module__ or cls is fl.SGD
-            yield pytest.param(partial(fields_matter, SHORT.get(name) or cls()), id=f"fields-{slot}-{name}",
-                               marks=() if quick else pytest.mark.release)
-
-
-@pytest.mark.parametrize("check", [*checks()])
+@pytest.mark.parametrize("check", [written_defaults_count, stray_functions_are_reported, helpers_do_not_replace_hooks,
+                                   departures_are_marked, check_changed_model])
 def test_what_the_user_writes_has_an_effect_or_a_warning(check):
     check()
+
+
+@pytest.mark.parametrize("parent", [fl.FedAvg, fl.FedProx, fl.Scaffold, fl.FedBN])
+def test_hooks_run_in_a_subclass_of_some_methods(parent):
+    hooks_run(parent)
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("parent", NAMED)
+def test_hooks_run_in_a_subclass_of_every_method(parent):
+    hooks_run(parent)
+
+
+@pytest.mark.parametrize("cls", [fl.Mean, fl.Proximal, fl.TopK, fl.Poisson, fl.Momentum])
+def test_the_fields_of_some_parts_matter(cls):
+    assert silent_fields(cls()) == {}
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", WITH_FIELDS)
+def test_the_fields_of_every_part_matter(name):
+    assert silent_fields(WITH_FIELDS[name]) == {}

@@ -1,7 +1,6 @@
 """Every method gets a full trial: the setting's whole optimiser, the whole grid, and another try after an accident."""
 
 import itertools
-import random
 from functools import cache
 from unittest import mock
 
@@ -10,7 +9,6 @@ import torch
 from torch import nn
 
 import fedlab_widgets as fl
-from fedlab_widgets.core.spec.sharing import in_setting
 from fedlab_widgets.engine.plan import begin
 from fedlab_widgets.engine.round import run_round
 from fedlab_widgets.experiments.methods.named import NAMED
@@ -93,11 +91,9 @@ def test_every_field_of_the_optimisers_is_tried():
     assert {*fl.SGD.model_fields, *fl.Adam.model_fields, *fl.AdamW.model_fields} - {"correct"} == FIELDS.keys()
 
 
-@pytest.mark.parametrize("every_field", [False, pytest.param(True, marks=pytest.mark.release)])
-@pytest.mark.parametrize("cls", METHODS, ids=lambda cls: cls.__name__)
-def test_each_field_of_the_optimiser_has_an_effect_or_a_reason_to_be_refused(cls, every_field):
-    accepted, drawn = {}, random.Random(cls.__name__).choice([*FIELDS])
-    for field in FIELDS if every_field else ("schedule", "momentum", "beta1", drawn):
+def check_fields(cls, fields):
+    accepted = {}
+    for field in fields:
         wanted = setting(cls).model_copy(update={"local": varied(field)})
         if field in REFUSED.get(cls, ()):
             problems = wanted.problems(**changes(cls))
@@ -106,15 +102,30 @@ def test_each_field_of_the_optimiser_has_an_effect_or_a_reason_to_be_refused(cls
             accepted[field] = wanted.changed(**changes(cls))
             assert separate(accepted[field])[1].local == wanted.local, field
     without = cache(lambda optimiser: trained(setting(cls).changed(local=optimiser).changed(**changes(cls))))
-    # To save time, one field stands for all where the optimiser itself trains, as under FedAvg.
-    sample = {"schedule"} if in_setting(accepted["schedule"].local) else {"schedule", drawn}
-    for field in accepted if every_field else accepted.keys() & sample:
+    for field in accepted:
         assert (trained(accepted[field]) - without(FIELDS[field][0])).abs().max() > 1e-6, field
 
 
-def test_every_method_gets_the_whole_grid_of_its_own_settings(tmp_path):
+def test_each_field_of_the_optimiser_has_an_effect_under_fedavg():
+    check_fields(fl.FedAvg, FIELDS)
+
+
+@pytest.mark.parametrize("cls", [fl.FedLC, *REFUSED])
+def test_some_fields_of_the_optimiser_have_an_effect_or_a_reason_to_be_refused(cls):
+    check_fields(cls, ("schedule", "momentum", "beta1"))
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("cls", METHODS)
+def test_each_field_of_the_optimiser_has_an_effect_or_a_reason_to_be_refused(cls):
+    check_fields(cls, FIELDS)
+
+
+@pytest.mark.parametrize("classes", [[fl.FedAvg, fl.FedProx, fl.Moon, fl.FedLC],
+                                     pytest.param(METHODS, marks=pytest.mark.release)], ids=["some", "all"])
+def test_every_method_gets_the_whole_grid_of_its_own_settings(classes, tmp_path):
     tune = {"local.lr": [0.1], "method.mu": [0.5, 1], "method.tau": [0.1, 0.2, 0.3]}
-    methods = {cls.__name__: changes(cls)["method"] for cls in METHODS
+    methods = {cls.__name__: changes(cls)["method"] for cls in classes
                if setting(cls) == setting() and len(changes(cls)) == 1}
     search = Search.of(Grid.of(setting(), {"method": methods}, 1, tmp_path, tune=tune), tune, 1)
     for name, method in methods.items():

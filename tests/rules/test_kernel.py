@@ -142,8 +142,7 @@ def package_frames(error):
             if frame.f_globals["__name__"].startswith("fedlab_widgets")]
 
 
-@pytest.mark.parametrize("place", [*fl.catalogue(), "forward", "loss", "metric", "later", "method"])
-def test_user_code_in_every_place(place, tmp_path):
+def check_user_code(place, tmp_path):
     act, drawn = Actions(), []
     e = (with_part if place in fl.catalogue() else with_function)(place, act)
     toy.plan_of(e)
@@ -159,6 +158,17 @@ def test_user_code_in_every_place(place, tmp_path):
     assert act.error in (caught.value, caught.value.__cause__)
     assert len(package_frames(caught.value)) <= 1 and len(package_frames(act.error)) <= 1
     assert [*traceback.walk_tb(act.error.__traceback__)][-1][0].f_locals["self"] is act   # for debuggers
+
+
+@pytest.mark.parametrize("place", ["task", "local", "aggregate", "forward", "loss", "metric", "later", "method"])
+def test_user_code_in_the_usual_places(place, tmp_path):
+    check_user_code(place, tmp_path)
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("slot", [*fl.catalogue()])
+def test_user_code_in_every_slot(slot, tmp_path):
+    check_user_code(slot, tmp_path)
 
 
 def test_every_way_to_run(tmp_path, monkeypatch):

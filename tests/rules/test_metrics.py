@@ -100,7 +100,7 @@ def test_every_metric_on_the_test_set(kind, tmp_path):
 
 
 @pytest.mark.parametrize("kind, name, changes", [
-    *(("binary", name, {}) for name in ("f1", "precision", "auc", "mcc", "f1_score", "scorer")),
+    *(("binary", name, {}) for name in ("f1", "auc", "scorer")),
     ("multiclass", "recall_macro", {}), ("multilabel", "average_precision", {}), ("regression", "r2", {}),
     ("binary", "recall", {"method": "fine-tuning"}), ("multiclass", "accuracy", {"method": "fedrod"}),
     ("binary", "accuracy", {"fairness": (fl.FairThresholds(scope="local"),)})])

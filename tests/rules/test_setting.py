@@ -138,7 +138,7 @@ def noisy_setting():
     return setting, net
 
 
-def check_method(method, _):
+def check_method(method):
     setting, normalised = noisy_setting()
     if setting.problems(method=method):
         setting = setting.changed(net=normalised, schedule=fl.Lockstep(clients=range(1, 10)))
@@ -172,12 +172,22 @@ CASES = {
        if "withhold" in cls.model_fields and not hasattr(cls, "download")},
     **{name: partial(check_wrapper, cls) for name, cls in fl.catalogue("partition").items()
        if "of" in cls.model_fields and cls.__module__.startswith("fedlab_widgets")},
-    **{cls.__name__: partial(check_method, cls()) for cls in (*NAMED, *fl.catalogue("local").values())
-       if cls in NAMED or (issubclass(cls, fl.Method) and cls.__module__.startswith("fedlab_widgets")
-                           and not cls.needs_columns)},
     "copies": check_copies, "no groups": check_data_without_groups, "private clients": check_private_clients}
+METHODS = [*NAMED, *(cls for cls in fl.catalogue("local").values() if issubclass(cls, fl.Method)
+                     and cls.__module__.startswith("fedlab_widgets") and not cls.needs_columns)]
 
 
 @pytest.mark.parametrize("case", CASES)
 def test_the_setting_alone_decides_what_is_measured(case, tmp_path):
     CASES[case](tmp_path)
+
+
+@pytest.mark.parametrize("cls", [fl.Centralised, fl.LocalOnly, fl.FedBN, fl.FedDF, fl.FedRep, fl.DomainAdversarial])
+def test_some_methods_leave_the_samples_alone(cls):
+    check_method(cls())
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("cls", METHODS)
+def test_every_method_leaves_the_samples_alone(cls):
+    check_method(cls())

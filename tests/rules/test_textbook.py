@@ -9,9 +9,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated, Failed
 from fedlab_widgets.widgets.runs.baselines import baseline_of
 
-from ..grids import slow_except
-
-pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 STARTS = {"adult": fl.Experiment(), "digits": fl.Experiment(task=fl.Digits())}
 DIRICHLET, SHARDS = {"partition": fl.Dirichlet(alpha=0.1)}, {"partition": fl.Shards()}
 VISIBLE = 0.5   # points
@@ -116,13 +114,15 @@ CASES = [*(("digits", effect) for effect in (*ON_BOTH, server_momentum_helps, er
                                              q_fedavg_does_not_ruin_the_worst_client)),
          *(("adult", effect) for effect in (*ON_BOTH, q_fedavg_lifts_the_worst_client, reweighing_narrows_the_gap,
                                             each_partition_has_its_kind_of_disparity))]
-# Those that a default has once reversed.
-EVERY_COMMIT = [("adult", pooling_is_no_worse), ("digits", scaffold_corrects_drift),
-                ("digits", q_fedavg_does_not_ruin_the_worst_client),
-                ("digits", sign_flips_break_the_mean_but_not_the_median)]
 
 
-@pytest.mark.parametrize("case", slow_except(CASES, EVERY_COMMIT), ids=lambda case: f"{case[0]}-{case[1].__name__}")
+@pytest.mark.slow
+def test_an_attack_and_its_defence_show():
+    sign_flips_break_the_mean_but_not_the_median(STARTS["digits"])
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("case", CASES, ids=lambda case: f"{case[0]}-{case[1].__name__}")
 def test_the_effect_shows(case):
     data, effect = case
     effect(STARTS[data])
