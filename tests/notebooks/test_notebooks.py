@@ -18,24 +18,23 @@ from fedlab_widgets.course.slides import deck
 from fedlab_widgets.course.teacher import asked_in, lessons, teacher_folder
 from fedlab_widgets.runs.store.answer_sheet import AnswerFile
 
-from ..grids import slow_except
+from ..tiny_language import tiny_model
+from ..tiny_photos import tiny_vit
 
 COURSE = Path(__file__).parents[2] / "notebooks"
 NOTEBOOKS = notebooks(COURSE)
 LESSONS = [*lessons(COURSE), *notebooks(COURSE / "de")]
 OLDER = sorted(Path(__file__).with_name("older").glob("*.ipynb"))
-# They need a model or Flower, and run only in `python -m tests.regenerate`.
-DOWNLOADS = {"requests", "search_by_language_model", "lora_in_less_memory",
-             "7_fine_tune_a_language_model", "5_from_the_lab_to_three_sites", "8_from_photos_to_a_private_model"}
-RUNNABLE = [path for path in (*NOTEBOOKS, *OLDER) if path.stem not in DOWNLOADS]
-# The lessons run on every commit, with these of the tutorials, the seminar, the gallery and the earlier lessons.
-REPRESENTATIVES = {"2_your_own_pytorch_model", "1_tour_of_the_lab", "masks", "private_over_time",
-                   "continual_observation", "hiring_agents",
-                   "00_first_run", "01_what_if", "02_your_own_part", "07_bytes"}
-# Each is as long as five others or more.
-LONG_LESSONS = {"13_what_fairness_costs", "17_split_and_vertical", "18_convergence", "19_pretrained_models"}
-EVERY_COMMIT = [path for path in RUNNABLE if path.stem not in LONG_LESSONS
-                and (path.parent in (COURSE, COURSE / "de") or path.stem in REPRESENTATIVES)]
+TUTORIALS = COURSE / "tutorials"
+# They need Flower or a model, and have tests of their own.
+SPECIAL = {"5_from_the_lab_to_three_sites", "7_fine_tune_a_language_model", "8_from_photos_to_a_private_model"}
+REPRESENTATIVES = [
+    *(path for path in notebooks(TUTORIALS) if path.stem not in SPECIAL),
+    COURSE / "01_one_model.ipynb", COURSE / "11_who_is_treated_differently.ipynb", COURSE / "de/01_ein_modell.ipynb",
+    Path(__file__).with_name("older") / "02_your_own_part.ipynb"]
+# They need a real model, and run only in `python -m tests.regenerate`.
+DOWNLOADS = {"requests", "search_by_language_model", "lora_in_less_memory"}
+OTHERS = [path for path in (*NOTEBOOKS, *OLDER) if path not in REPRESENTATIVES and path.stem not in SPECIAL | DOWNLOADS]
 STATIC = {"text/plain", "text/html", "text/markdown", "text/latex", "image/png", "image/jpeg", "image/svg+xml"}
 
 
@@ -50,6 +49,7 @@ def execute(tmp_path_factory, monkeypatch, warm_kernel):
 
     def run(path, folder):
         notebook = nbformat.read(path, as_version=4)
+        notebook.cells = [cell for cell in notebook.cells if not cell.source.startswith("%pip")]
         for cell in notebook.cells:   # nbval refuses what a lesson stores: outputs of cells that have not run
             cell.get("outputs", []).clear()
         nbformat.write(notebook, folder / path.name)
@@ -62,15 +62,48 @@ def execute(tmp_path_factory, monkeypatch, warm_kernel):
     return run
 
 
-@pytest.mark.parametrize("path", slow_except(RUNNABLE, EVERY_COMMIT), ids=lambda p: p.stem)
-def test_runs(path, execute, tmp_path, monkeypatch):
-    if short_form := re.search(r"FEDLAB_(FAST|SHORT)", path.read_text(encoding="utf-8")):
-        monkeypatch.setenv(short_form[0], "1")
-    else:
-        monkeypatch.setenv("FEDLAB_ROUNDS", "2")
-    execute(path, tmp_path)
-    tried = [name for name, question in AnswerFile(tmp_path).read().questions.items() if question.tries]
-    assert tried == [], "a lesson's starter code must not count as an attempt"
+@pytest.fixture
+def run_briefly(execute, tmp_path, monkeypatch):
+    """run_briefly(path) runs a notebook in its short form, or else with two rounds per run."""
+    def run(path):
+        if short_form := re.search(r"FEDLAB_(FAST|SHORT)", path.read_text(encoding="utf-8")):
+            monkeypatch.setenv(short_form[0], "1")
+        else:
+            monkeypatch.setenv("FEDLAB_ROUNDS", "2")
+        execute(path, tmp_path)
+        tried = [name for name, question in AnswerFile(tmp_path).read().questions.items() if question.tries]
+        assert tried == [], "a lesson's starter code must not count as an attempt"
+    return run
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("path", REPRESENTATIVES, ids=lambda p: p.stem)
+def test_runs(path, run_briefly):
+    run_briefly(path)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name, model, save_tiny", [
+    ("7_fine_tune_a_language_model", "distilbert/distilgpt2", tiny_model),
+    ("8_from_photos_to_a_private_model", "facebook/dinov2-small", tiny_vit)], ids=["language", "photos"])
+def test_a_tutorial_runs_with_a_tiny_model(name, model, save_tiny, run_briefly, tmp_path, monkeypatch):
+    """A folder with the model's name takes precedence over the Hugging Face Hub."""
+    pytest.importorskip("peft")
+    monkeypatch.setenv("HF_HUB_OFFLINE", "1")
+    save_tiny(tmp_path / model)
+    run_briefly(TUTORIALS / f"{name}.ipynb")
+
+
+@pytest.mark.slow
+@pytest.mark.skipif("FEDLAB_FLOWER" not in os.environ, reason="FEDLAB_FLOWER is not set")
+def test_the_tutorial_on_flower_sites_runs(run_briefly):
+    run_briefly(TUTORIALS / "5_from_the_lab_to_three_sites.ipynb")
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("path", OTHERS, ids=lambda p: f"{p.parent.name}-{p.stem}")
+def test_every_other_notebook_runs(path, run_briefly):
+    run_briefly(path)
 
 
 def test_an_error_in_a_cell_fails_and_the_kernel_takes_no_port(execute, tmp_path):
@@ -88,16 +121,13 @@ def test_a_cell_may_send_more_messages_than_a_socket_holds(execute, tmp_path):
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("right", [True, False])
-def test_lessons_in_full_with_every_question_answered(tmp_path, execute, right):
-    """A teacher's solved copies, without a limit on rounds; and with a wrong answer before each right one."""
+def test_lessons_in_full_with_every_question_answered(tmp_path, execute):
+    """A teacher's solved copies, without a limit on rounds, and with a wrong answer before each right one."""
     copies = sorted((teacher_folder(tmp_path / "teacher") / "solved").glob("*.ipynb"))
-    if not right:
-        for copy in copies:
-            text = copy.read_text(encoding="utf-8")
-            wrong = re.sub(r'fl\.ask\(\\"([\w-]+)\\", ', r'fl.ask(\\"\1\\", -123456789); \g<0>', text)
-            copy.write_text(wrong, encoding="utf-8")
     for copy in copies:
+        text = copy.read_text(encoding="utf-8")
+        wrong = re.sub(r'fl\.ask\(\\"([\w-]+)\\", ', r'fl.ask(\\"\1\\", -123456789); \g<0>', text)
+        copy.write_text(wrong, encoding="utf-8")
         execute(copy, copy.parent)
     answered = AnswerFile(copies[0].parent).read().questions
     assert len(answered) > 6 * len(copies) and all(its.tries[-1].right for its in answered.values())
