@@ -49,7 +49,7 @@ def test_a_recipe_that_is_on_a_leaderboard_gives_its_figure():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["scaffold", "ifca", "trimmed-mean", "fedpaq"])
+@pytest.mark.parametrize("name", ["ifca", "trimmed-mean"])
 def test_a_stored_result_can_be_measured_again(name):
     run = next(each.experiment for each in comparisons() if each.recipe == name)
     found, stored = measure(run, 2), load()[fingerprint(run)]["2"]

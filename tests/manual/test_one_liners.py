@@ -24,7 +24,8 @@ def test_a_one_liner_runs(line, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     exec(EXAMPLE.search(PAGE)["code"].partition("run = ")[0], scope := {})
     experiment = scope["experiment"].changed(rounds=2)
-    result = eval(line, {"fl": fl, "experiment": experiment, "run": fl.run(experiment)})
+    run = fl.run(experiment) if re.search(r"(?<!\.)\brun\b", line) else None
+    result = eval(line, {"fl": fl, "experiment": experiment, "run": run})
     if isinstance(result, fl.Experiment):
         assert result != experiment
         result = fl.run(result)
