@@ -105,7 +105,7 @@ def test_style_is_advice_beside_what_is_wrong():
         def step(self, world, state, value, memory):
             return state.model + self.lr * world.sent.put(value["update"]), memory
 
-    report = fl.check_part(fl.part(Terse))
+    report = fl.check_part(fl.part(Terse), only=["fields", "wording", "rounds"])
     assert set(report.advice) == {"fields", "wording"}
     assert "Advice (wording): its docstring does not state" in str(report)
 

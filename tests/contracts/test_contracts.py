@@ -38,15 +38,14 @@ SHORT |= {"flow_net": fl.FlowNet(hidden=(6,), rows=8, steps=1), "flow_matching":
 SHORT |= {"feddf": fl.catalogue("local")["feddf"](server_steps=4), "few_shot": fl.FewShot(steps=3),
           "fedbabu": fl.catalogue("local")["fedbabu"](tune_epochs=2)}
 DECLARED = {"defaults", "fields", "wording", "json", "ranges"}
-# The contracts of running train some forty rounds. Every commit runs them for one part of each slot and for the privacy
-# mechanisms, and a release for all parts.
-REPRESENTATIVES = {
-    "aggregate": ["centred_clipping", "collaborators"], "attack": ["label_flip"], "correct": ["control_variate"],
-    "distribute": ["keep_layers"], "encode": ["top_k", "secure_sum"], "evaluate": ["gaps"],
-    "fairness": ["fair_weights"], "local": ["private_sgd"], "net": ["mlp"], "network": ["access_lines"],
-    "oracle": ["grr"], "partition": ["dirichlet"], "personalise": ["own_model"], "privatise": fl.catalogue("privatise"),
-    "probe": ["label_inference"], "sampler": ["poisson"], "schedule": ["buffer"], "server": ["adaptive"],
-    "task": ["digits"], "topology": ["ring"]}
+# The contracts of running train some forty rounds. Every commit runs them for one part of each slot (`Pull` below is
+# the correction) and for the privacy mechanisms, whose noise is given, because calibrating it takes seconds.
+REPRESENTATIVES = [
+    fl.Collaborators(), fl.LabelFlip(), fl.KeepLayers(), fl.TopK(), fl.Gaps(), fl.FairWeights(), fl.MLP(),
+    fl.AccessLines(), fl.catalogue("oracle")["grr"](), fl.Dirichlet(), fl.OwnModel(), fl.LabelInference(), fl.Poisson(),
+    fl.Buffer(), fl.Adaptive(), fl.Digits(), fl.Ring(), fl.SecureSum(), fl.LimitedDomain(),
+    *(cls(noise_multiplier=1.0) for cls in (fl.PrivateSGD, fl.Gaussian, fl.AdaptiveClip, fl.CorrelatedNoise,
+                                            fl.DiscreteGaussian, fl.LocalNoise, fl.RowNoise))]
 
 
 def promises(slot):
@@ -62,12 +61,21 @@ def test_every_part_keeps_what_it_declares(keeps, name, subject):
         keeps(SHORT.get(name, subject), promised)
 
 
-@pytest.mark.parametrize("subject", [
-    pytest.param(SHORT.get(name, subject), id=f"{slot}-{name}",
-                 marks=() if name in REPRESENTATIVES[slot] else pytest.mark.release)
-    for slot, name, subject in SUBJECTS])
+def contracts_of_running(slot):
+    return {*contracts_of(slot)} - DECLARED - promises(slot)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("subject", REPRESENTATIVES, ids=lambda part: f"{part.slot}-{part.name}")
+def test_representatives_keep_the_contracts_of_running(keeps, subject):
+    keeps(subject, contracts_of_running(subject.slot))
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("subject", [pytest.param(SHORT.get(name, subject), id=f"{slot}-{name}")
+                                     for slot, name, subject in SUBJECTS])
 def test_every_part_keeps_the_contracts_of_running(keeps, subject):
-    keeps(subject, {*contracts_of(subject.slot)} - DECLARED - promises(subject.slot))
+    keeps(subject, contracts_of_running(subject.slot))
 
 
 # The contracts of defaults leave the other settings of a part to these: at work, in chunks, resumed, on tiny cohorts.

@@ -11,8 +11,6 @@ from torch.nn.utils import parameters_to_vector
 import fedlab_widgets as fl
 from fedlab_widgets.core.user_code.fingerprint import code_fingerprint
 
-from ..grids import slow_except
-
 pytestmark = pytest.mark.slow
 SMALL = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.Quantity(clients=4, power=2), rounds=2,
                       local=fl.SGD(steps=2))
@@ -112,8 +110,7 @@ def test_a_subclass_is_not_mistaken_for_its_parent():
     assert type(fl.Experiment.from_json(experiment.to_json()).aggregate) is cls
 
 
-@pytest.mark.parametrize("base", slow_except([fl.Aggregate, fl.Median], [fl.Median]))
-def test_an_undecorated_class_in_a_sweep_and_the_lab(base, tmp_path, monkeypatch):
+def test_an_undecorated_class_in_a_sweep_and_the_lab(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     calls = tmp_path / "calls"
 
@@ -121,11 +118,11 @@ def test_an_undecorated_class_in_a_sweep_and_the_lab(base, tmp_path, monkeypatch
         calls.touch()
         return weights @ torch.cat(total) / weights.sum()
 
-    found = fl.sweep(SMALL, {"aggregate": [fl.Median, subclass(base, finish=finish)]}, seeds=1, progress=False)
+    found = fl.sweep(SMALL, {"aggregate": [fl.Median, subclass(fl.Median, finish=finish)]}, seeds=1, progress=False)
     assert calls.exists() and "mine" in found.table().to_string().lower()
-    found = fl.sweep(SMALL, {"method": ["fedavg", subclass(base, finish=finish)]}, seeds=1, progress=False)
+    found = fl.sweep(SMALL, {"method": ["fedavg", subclass(fl.Aggregate, finish=finish)]}, seeds=1, progress=False)
     assert "mine" in found.table().to_string().lower()
-    cls = subclass(base, finish=finish)
+    cls = subclass(fl.Median, finish=finish)
     lab = fl.Lab(SMALL.changed(aggregate=cls))
     assert type(lab.experiment.aggregate) is cls
     lab.close()
