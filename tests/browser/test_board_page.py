@@ -142,6 +142,7 @@ def test_before_the_first_round_the_axis_ends_with_the_last_one_planned(page):
         return axisRange(st, viewOf(st, "rounds")); }}""") == [0, 30]
 
 
+@pytest.mark.release
 def test_a_title_opens_what_it_means_and_gives_the_focus_back(page):
     kernel(page, "begin('Words'); grow(1, 5); end()")
     until(page, n=5)
@@ -267,6 +268,7 @@ def test_without_groups_forty_clients_are_a_band(page):
     assert "(client 39, n" in card(page, "disparity").locator(".flb-read").inner_text()
 
 
+@pytest.mark.release
 def test_plain_keys_do_not_reach_jupyterlab(page):
     kernel(page, "begin('Keys'); grow(1, 5)")
     until(page, n=5)
@@ -310,6 +312,7 @@ def test_a_new_view_shows_the_snapshot_when_nobody_answers(page):
                            "&& d.others === '5' && d.seq === '-1' && d.state === 'done'; }")
 
 
+@pytest.mark.release
 def test_the_same_board_twice(page):
     kernel(page, "begin('Twice'); grow(1, 5); end()")
     show_again(page)

@@ -2,8 +2,6 @@
 
 import pytest
 
-from ..grids import slow_except
-
 pytestmark = [pytest.mark.browser, pytest.mark.slow]
 CELL = """import fedlab_widgets as fl
 from fedlab_widgets.widgets.lab.boundary import Boundary
@@ -14,7 +12,7 @@ for event in fl.stream(fl.Experiment(task=fl.Points(), partition=fl.ByFeature(cl
 panel"""
 
 
-@pytest.mark.parametrize("reload", slow_except([False, True], [False]))
+@pytest.mark.parametrize("reload", [False, pytest.param(True, marks=pytest.mark.release)])
 def test_a_client_is_seen_large_and_a_reload_keeps_it(notebook, reload):
     shown = notebook("border", [CELL], width=1000)
     page = shown.page

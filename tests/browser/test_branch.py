@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=8), out='runs')\nlab"]
 
 
@@ -18,7 +18,6 @@ def changes(page):
     return page.kernel("print([(point.round, *point.changes) for point in lab.run.branch_points])").strip()
 
 
-@pytest.mark.release
 def test_step_then_branch_while_paused_and_after_a_rewind(notebook):
     page = opened(notebook, "branch")
     for round in (1, 2, 3):
@@ -46,7 +45,6 @@ def test_step_then_branch_while_paused_and_after_a_rewind(notebook):
     assert changes(page) == "[(3, 'attack'), (5, 'aggregate')]"
 
 
-@pytest.mark.release
 def test_other_clients_need_a_fresh_start(notebook):
     page = opened(notebook, "fresh")
     page.button("Step").click()

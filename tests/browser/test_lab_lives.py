@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELL = "import fedlab_widgets as fl\nlab = fl.Lab(out='runs-{name}')\nlab"
 FOLDERS = "import os; print(len(os.listdir('runs-{name}')))"
 
@@ -33,7 +33,6 @@ def whole(page) -> None:
     assert rows.count() == 31
 
 
-@pytest.mark.release
 def test_a_page_loaded_again_after_saving_shows_the_run_and_goes_on(lab):
     page = lab("saved")
     page.takes(30)
@@ -54,7 +53,6 @@ def test_a_page_loaded_again_after_saving_shows_the_run_and_goes_on(lab):
     assert page.kernel(FOLDERS.format(name="saved")).strip() == "1"
 
 
-@pytest.mark.release
 def test_widgets_hear_a_page_after_the_one_they_answered_last_has_gone(lab):
     """What ipykernel 7.4.0 notes of a page whose subshell was deleted since (see widgets/kit/ipykernel_fix.py)."""
     page = lab("gone")
@@ -64,7 +62,6 @@ def test_widgets_hear_a_page_after_the_one_they_answered_last_has_gone(lab):
     page.wait_for("+b.dataset.n >= 1", 30)
 
 
-@pytest.mark.release
 def test_a_page_loaded_again_unsaved_gets_the_same_run_back_by_its_cell(lab):
     page = lab("unsaved")
     page.takes(30)
@@ -79,7 +76,6 @@ def test_a_page_loaded_again_unsaved_gets_the_same_run_back_by_its_cell(lab):
     assert page.kernel(FOLDERS.format(name="unsaved")).strip() == "1", "a second run was started"
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("state", ["running", "idle", "done"])
 def test_a_restarted_kernel_is_said_and_the_cell_gives_a_new_lab(lab, state):
     page = lab(f"restart-{state}")
@@ -108,7 +104,6 @@ def nothing_else(page) -> None:
     assert not error.is_visible()
 
 
-@pytest.mark.release
 def test_the_picture_of_a_run_is_in_the_file_and_shows_without_its_kernel(lab, server):
     import nbformat
 
@@ -136,7 +131,6 @@ def test_the_picture_of_a_run_is_in_the_file_and_shows_without_its_kernel(lab, s
     assert page.kernel("print('lab' in globals())").strip() == "False"
 
 
-@pytest.mark.release
 def test_a_notebook_saved_during_the_first_run_says_how_to_get_the_lab_back(lab):
     page = lab("early")
     page.takes(30)
@@ -151,7 +145,6 @@ def test_a_notebook_saved_during_the_first_run_says_how_to_get_the_lab_back(lab)
     nothing_else(page)
 
 
-@pytest.mark.release
 def test_two_cells_have_a_lab_each_and_a_cell_run_again_replaces_its_own(lab):
     page = lab("cells", CELL.format(name="cells"))
     boards = page.page.locator(".flb[data-seq]")
@@ -176,7 +169,6 @@ STALL = """() => { const plain = URL.createObjectURL, pause = "await new Promise
         ? new Blob([pause, blob], { type: blob.type }) : blob); }"""
 
 
-@pytest.mark.release
 def test_widgets_that_load_slowly_still_hear_the_kernel(notebook):
     page = notebook("slow", [CELL.format(name="slow")], run=False)
     page.page.evaluate(STALL)
@@ -202,7 +194,6 @@ panel = fl.WhatIf.of(fl.run(fl.Experiment(rounds=3), out='runs-panel', progress=
 panel"""
 
 
-@pytest.mark.release
 def test_a_panel_alone_leaves_a_picture_that_only_a_page_without_it_shows(notebook):
     page = notebook("panel", [PANEL], height=1600)
     live, still = page.page.locator(".fl-what-if"), page.page.locator(".fl-what-if-still")
@@ -228,7 +219,6 @@ def test_a_panel_alone_leaves_a_picture_that_only_a_page_without_it_shows(notebo
         assert (bright(ink) > bright(ground)) == ("Dark" in theme), (ink, ground)
 
 
-@pytest.mark.release
 def test_two_pages_show_the_same_lab(lab, notebook):
     page = lab("two")
     page.save()

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELL = "import fedlab_widgets as fl\nlab = fl.Lab({}, out='runs-shows')\nlab"
 SMALL = "fl.Experiment(name='small', task=fl.Digits(), partition=fl.Dirichlet(clients=4), rounds=6)"
 # Contrast of the ink farthest from the ground in each canvas, ground and ink as they are on the screen (WCAG 2.2).
@@ -51,7 +51,6 @@ class Loudest(fl.Aggregate):
         return fl.Mean().fold(total, rows, weights)'''
 
 
-@pytest.mark.release
 def test_parts_of_a_cell_are_in_the_menus_at_once_and_run(cell):
     page = opened(cell)
     page.page.locator(".fls option", has_text=re.compile("^Median$")).wait_for(state="attached")
@@ -87,7 +86,6 @@ def test_the_run_before_stays_in_the_plots_and_the_difference_is_said(cell):
     assert name in page.page.locator("[data-card=convergence] .flb-legend").inner_text()
 
 
-@pytest.mark.release
 def test_a_run_that_fails_says_why_in_words(cell):
     page = opened(cell, experiment=SMALL.replace("rounds=6", "rounds=6, local=fl.SGD(lr=1, "
                                                               "weight_decay=10, steps=200)"))
@@ -100,7 +98,6 @@ def test_a_run_that_fails_says_why_in_words(cell):
     assert not page.button("Stop").count()
 
 
-@pytest.mark.release
 def test_a_broken_part_is_said_and_its_details_are_there_on_request(cell):
     broken = PARTS.replace("return fl.Mean().finish(total, weights, expected)", "return total['no such row']")
     broken = broken.replace("Loudest", "Broken").replace("OddEven", "Unused")   # the kernel is shared
@@ -116,7 +113,6 @@ def test_a_broken_part_is_said_and_its_details_are_there_on_request(cell):
     assert "no such row" in trace.inner_text()
 
 
-@pytest.mark.release
 def test_words_on_the_canvas_can_be_read_in_both_themes(notebook):
     page = notebook("themes", [CELL.format("fl.Experiment(rounds=6)")], scale=3)   # whole pixels of ink
     page.wait_for("b.dataset.seq >= 0")
@@ -136,7 +132,6 @@ def test_words_on_the_canvas_can_be_read_in_both_themes(notebook):
     assert all(c["contrast"] >= 4.5 for theme in seen.values() for c in theme)
 
 
-@pytest.mark.release
 def test_on_a_projector_all_is_larger(notebook):
     """Not the plots alone: the question, Start and the settings are read from the last row, too."""
     heights = {}

@@ -14,7 +14,7 @@ from fedlab_widgets.drawing.theme import LIGHT
 from ..regenerate.labs import LABS, statements_of
 from ..widgets.data.test_code_for_files import CSV
 from .page import OUT_OF_SIGHT, UNREADABLE
-from .test_axe import serious
+from .test_axe import NAMELESS, serious
 
 expect = pytest.importorskip("playwright.sync_api").expect
 expect.set_options(timeout=120_000)
@@ -79,14 +79,17 @@ def check_stage(page, round, same_clients=True, is_constant=False):
 
 
 def test_six_runs_in_a_row(lab):
-    page = lab("import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(), out='runs-six')\nlab")
+    page = lab("import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=6), out='runs-six')\nlab")
     find = page.page.locator
     for number, (choices, name, reference) in enumerate(SIX, 1):
         for menu, entry in choices.items():
             page.set(menu, entry)
         if find(".fls-more").get_attribute("aria-expanded") == "true":
             find(".fls-more").click()
+        if choices:
+            expect(find(".flb-old .flb-text")).to_contain_text("Settings changed")
         train(page)
+        expect(find(".flb-old")).to_have_count(0)
         check_screen(page)
         expect(find(".flb-name")).to_have_text([name for _, name, _ in SIX[:number]])
         if reference is None:
@@ -97,7 +100,7 @@ def test_six_runs_in_a_row(lab):
             expect(find(".flb-results select")).to_have_value("gap")
             expect(find(".flb-against [data-good=true]")).to_contain_text("gap")
             continue
-        check_stage(page, 30, same_clients=name != "Dirichlet", is_constant=name == "Sign flipping")
+        check_stage(page, 6, same_clients=name != "Dirichlet", is_constant=name == "Sign flipping")
         if name == "Dirichlet":
             expect(find(".flb-against")).to_contain_text("Clients are not compared")
             few = json.loads(page.kernel("print([c['held_out'] for c in lab.board.runs()[0].clients])"))
@@ -113,14 +116,15 @@ def test_six_runs_in_a_row(lab):
     page.page.get_by_role("button", name="Compare with FedAvg").press("Enter")
     expect(find(".flb-against")).to_contain_text("“FedAvg”")
     check_stage(page, 3, same_clients=False)
-    find(".flb-slider").fill("30")
+    find(".flb-slider").fill("6")
     page.button("Show all").press("Space")
-    expect(page.board()).to_have_attribute("data-others", "30,30,30,30,30")
+    expect(page.board()).to_have_attribute("data-others", "6,6,6,6,6")
     check_screen(page)
     page.command("apputils:change-theme", theme="JupyterLab Dark")
     expect(page.board()).to_have_attribute("data-theme", "dark")
     page.settle()
     assert serious(page, ".fedlab-lab") == []
+    assert NAMELESS.findall(find(".fedlab-lab").aria_snapshot()) == []
     page.command("apputils:change-theme", theme="JupyterLab Light")
 
 
@@ -142,7 +146,8 @@ def test_a_choice_without_effect_is_repeated_and_leads_to_its_standard_setting(l
 
 
 @pytest.mark.parametrize(("lesson", "control", "value"), [
-    ("01", "Partition", "IID"), ("08", "ε", 1), ("11", "Fairness", "Reweighing")])
+    ("01", "Partition", "IID"), pytest.param("08", "ε", 1, marks=pytest.mark.release),
+    pytest.param("11", "Fairness", "Reweighing", marks=pytest.mark.release)])
 def test_lessons_have_the_same_lab(lab, lesson, control, value):
     path, index = next(each for each in LABS if each[0].name.startswith(lesson) and each[0].parent.name == "notebooks")
     page = lab("\n".join(statements_of(nbformat.read(path, 4).cells[:index + 1])))

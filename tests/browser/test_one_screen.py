@@ -7,7 +7,7 @@ import pytest
 from .page import OUT_OF_SIGHT
 from .test_axe import NAMELESS, serious
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELLS = ["import fedlab_widgets as fl\nlab = fl.Lab(fl.Experiment(rounds=3), out='runs-screen')\nlab"]
 SIZES = [(1366, 768), (1280, 720), (1200, 800)]
 TOO_WIDE = "() => { const lab = document.querySelector('.fedlab-lab'); return lab.scrollWidth - lab.clientWidth; }"
@@ -56,7 +56,6 @@ def test_the_first_screen_is_accessible(page):
     assert NAMELESS.findall(page.page.locator(".fedlab-lab").aria_snapshot()) == []
 
 
-@pytest.mark.release
 @pytest.mark.parametrize(("width", "height"), SIZES)
 def test_start_stays_in_sight_beside_the_settings_and_closing_them_restores_the_screen(page, width, height):
     resized(page, width, height)
@@ -77,7 +76,6 @@ def test_start_stays_in_sight_beside_the_settings_and_closing_them_restores_the_
     assert page.page.evaluate(PLACES) == before
 
 
-@pytest.mark.release
 def test_a_study_is_set_up_and_watched_without_scrolling_or_a_drawer(page):
     resized(page, *SIZES[0])
     find, top = page.page.locator, page.page.evaluate(TOP)
@@ -104,7 +102,6 @@ def test_a_study_is_set_up_and_watched_without_scrolling_or_a_drawer(page):
         local=fl.PrivateSGD(epsilon=3.0), rounds=100)""")
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("arguments", ["projector=True", "show=('partition', 'aggregate'), question='Why?'",
                                        "show=('partition',), question='Why?', projector=True"])
 def test_lessons_and_projectors_show_all_three_plots(page, arguments):
@@ -118,7 +115,6 @@ def test_lessons_and_projectors_show_all_three_plots(page, arguments):
     page.page.wait_for_function(f"() => !Object.keys(({OUT_OF_SIGHT})()).some(name => /^(plots|Start)/.test(name))")
 
 
-@pytest.mark.release
 def test_a_lesson_on_points_shows_the_decision_boundary(page):
     from playwright.sync_api import expect
 

@@ -1,5 +1,5 @@
-"""What a student, a teacher, a researcher and an auditor do first, on a laptop's screen: with today's ipywidgets and,
-among the slow tests, with those of Google Colab."""
+"""What a student, a teacher, a researcher and an auditor do first, on a laptop's screen: with today's ipywidgets and
+with those of Google Colab."""
 
 import re
 import subprocess
@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 expect = pytest.importorskip("playwright.sync_api").expect
 expect.set_options(timeout=120_000)
 # JupyterLab 3 is the last that draws ipywidgets 7.
@@ -32,7 +32,7 @@ def older_python(tmp_path_factory):
     return str(folder / "bin/python")
 
 
-@pytest.fixture(params=["today", pytest.param("ipywidgets 7", marks=pytest.mark.release)])
+@pytest.fixture(params=["today", "ipywidgets 7"])
 def lab(request, chromium, tmp_path):
     """lab(arguments) -> its page."""
     if request.param == "today":
@@ -57,7 +57,6 @@ def run(page):
     page.wait_for(f"b.dataset.run > {before} && b.dataset.state === 'done'")
 
 
-@pytest.mark.release
 def test_a_student_sees_it_learn_and_finds_a_clients_line(lab):
     page = lab()
     find = page.page.locator
@@ -79,7 +78,6 @@ def test_a_student_sees_it_learn_and_finds_a_clients_line(lab):
     assert page.page.evaluate("navigator.clipboard.readText()").strip().endswith("run = fl.run(experiment)")
 
 
-@pytest.mark.release
 def test_a_teacher_shows_only_what_the_lesson_needs(lab):
     page = lab("show=('partition', 'aggregate'), fixed={'rounds': 2}, question='Which split is hardest?'")
     find, clients = page.page.locator, page.page.get_by_role("spinbutton", name="clients")
@@ -104,7 +102,6 @@ def test_a_teacher_shows_only_what_the_lesson_needs(lab):
     expect(find(".fedlab-projector .flb-buttons button")).to_have_text(["Start", "Step"])
 
 
-@pytest.mark.release
 def test_a_researcher_compares_names_opens_and_deletes_runs(lab):
     page = lab("experiment=fl.Experiment(task=fl.Digits(), partition=fl.IID(), rounds=6)")
     find = page.page.locator
@@ -134,7 +131,6 @@ def test_a_researcher_compares_names_opens_and_deletes_runs(lab):
     assert page.kernel("print(len(fl.list_runs(lab.out)))").strip() == "1"
 
 
-@pytest.mark.release
 def test_an_auditor_reads_first_where_it_happens(lab):
     page = lab()
     find = page.page.locator

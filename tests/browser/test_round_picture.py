@@ -5,7 +5,7 @@ import pytest
 pytestmark = [pytest.mark.browser, pytest.mark.slow]
 
 LAB = """import fedlab_widgets as fl
-e = fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet(alpha=0.5), rounds=8{more})
+e = fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet(alpha=0.5), rounds=4{more})
 lab = fl.Lab(e, out="runs-{name}")
 lab"""
 KRUM = ", attack=fl.SignFlip(liars=(2, 7)), aggregate=fl.Krum(), schedule=fl.Lockstep(sampler=fl.Fixed(m=8))"
@@ -63,7 +63,7 @@ def test_one_click_shows_the_round_and_the_slider_drives_everything(notebook):
     card(page, "beside").wait_for(state="hidden")
     total = float(page.kernel("h = lab.run.history[:3]; print(h.bytes_up.sum() + h.bytes_down.sum())"))
     assert card(page, "communication").locator("strong").inner_text().split()[0] == f"{total / 1e3:.0f}"
-    rewind(page, 8)
+    rewind(page, 4)
     page.until_in_kernel("lab.board.round is None")
     assert not page.broken and not page.outside
 

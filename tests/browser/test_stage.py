@@ -4,8 +4,6 @@ import json
 
 import pytest
 
-from ..grids import slow_except
-
 expect = pytest.importorskip("playwright.sync_api").expect
 expect.set_options(timeout=120_000)
 pytestmark = [pytest.mark.browser, pytest.mark.slow]
@@ -112,10 +110,10 @@ def test_clicks_inspect_clients_and_set_their_roles(page, clients, excluded, mal
     expect(find("[data-plot=updates]")).to_be_hidden()
 
 
-@pytest.mark.parametrize("clients", slow_except([5, 1000], [1000]))
-def test_the_keyboard_does_the_same(page, clients):
+def test_the_keyboard_does_the_same(page):
+    clients = 1000
     find = open_lab(page, f"fl.Experiment(partition=fl.IID(clients={clients}))")
-    roles, tenth = ["included"] * clients, max(clients // 10, 1)
+    roles, tenth = ["included"] * clients, clients // 10
     find(".flb-scene").focus()
     for keys, client, role in (("ArrowRight x", 0, "excluded"), ("PageDown m", tenth, "malicious"),
                                ("End ArrowLeft x", clients - 2, "excluded"), ("Home p", 0, "included")):

@@ -4,14 +4,13 @@ import csv
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELL = """import fedlab_widgets as fl
 lab = fl.Lab(fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), rounds=3), out="runs-sweep")
 lab"""
 LONG = 120_000
 
 
-@pytest.mark.release
 def test_three_methods_across_alpha_become_a_table_and_a_figure(notebook):
     expect = pytest.importorskip("playwright.sync_api").expect
     page = notebook("sweep", [CELL], width=1366, height=900)
@@ -59,7 +58,6 @@ base = fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), rounds=3)
 fl.SweepPanel(base, {"method": ["fedavg", "fedprox"]}, seeds=2, out="runs-tuned", workers=1)"""
 
 
-@pytest.mark.release
 def test_a_panel_tunes_from_its_control(notebook):
     page = notebook("tuned-sweep", [TUNED], width=1366, height=1100)
     panel = page.page.locator(".fl-sweep")

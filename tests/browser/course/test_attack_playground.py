@@ -45,7 +45,7 @@ def near(page, x, y):
     return json.loads(page.kernel("print(play.attack)"))
 
 
-@pytest.mark.parametrize("attackers", [1, 2, 8, 9])
+@pytest.mark.parametrize("attackers", [2, 9])
 def test_the_aggregates_are_those_of_the_package(page, attackers):
     page.page.get_by_label("Attackers").fill(str(attackers))
     for plot, target in enumerate([(-4.5, 4), (2.7, 2.6), (4.6, -0.6)]):

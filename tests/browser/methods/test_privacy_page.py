@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELL = """import fedlab_widgets as fl
 lab = fl.Lab(fl.wish("epsilon 3, 2 rounds").experiment, out="runs-privacy")
 lab.bar.speed.value = 0.0
@@ -16,7 +16,6 @@ BROKEN_WORDS = """table => { const walk = document.createTreeWalker(table, NodeF
     } return broken; }"""
 
 
-@pytest.mark.release
 def test_it_holds_the_notes_and_breaks_no_word(notebook):
     page = notebook("privacy", [CELL], width=1366, height=768)
     page.button("Start").click(timeout=120_000)

@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = [pytest.mark.browser, pytest.mark.slow]
+pytestmark = [pytest.mark.browser, pytest.mark.release]
 BELOW = """() => { const end = document.querySelector('.jp-WindowedPanel-outer').getBoundingClientRect().bottom;
     const images = [...document.querySelectorAll('.fl-strip img')];
     return Math.max(...images.map(i => i.getBoundingClientRect().bottom - end)); }"""
@@ -12,7 +12,6 @@ COMPLETE = f"""() => document.querySelector('.fl-strip thead th:last-child')?.te
     && ({ALIKE})().every(Number.isFinite) && [...document.querySelectorAll('.fl-strip img')].every(i => i.complete)"""
 
 
-@pytest.mark.release
 def test_a_picture_comes_back_until_a_defence_is_ticked(notebook):
     page = notebook("server-view", ["import fedlab_widgets as fl\nlab = fl.Lab(out='runs-server')\nlab"], width=1366,
                     height=768)
