@@ -1,4 +1,4 @@
-"""The lowest versions that pyproject.toml admits, together: the quick lane passes with them, and the lab starts."""
+"""The lowest versions that pyproject.toml admits, together: a plain `pytest` passes with them."""
 
 import re
 import subprocess
@@ -23,7 +23,7 @@ def test_every_requirement_says_where_it_begins():
 
 
 @pytest.mark.release
-def test_the_quick_lane_passes(tmp_path):
+def test_a_plain_pytest_passes(tmp_path):
     """Gigabytes, where only a CUDA build of that torch is to be had."""
     subprocess.run([sys.executable, "-m", "venv", tmp_path / "venv"], check=True)
     python = tmp_path / "venv" / ("Scripts" if sys.platform == "win32" else "bin") / "python"
@@ -32,6 +32,6 @@ def test_the_quick_lane_passes(tmp_path):
     project, *tools = PROJECT["optional-dependencies"]["test"]
     project = project.replace("quantisation,", "").replace(PROJECT["name"], str(ROOT))
     subprocess.run([python, "-m", "pip", "install", "-q", "-c", tmp_path / "lowest.txt", project, *tools], check=True)
-    done = subprocess.run([python, "-m", "pytest", "-q", "-m", "quick", "--disable-warnings"], cwd=ROOT,
-                          capture_output=True, text=True)
+    done = subprocess.run([python, "-m", "pytest", "-q", "--disable-warnings"], cwd=ROOT, capture_output=True,
+                          text=True)
     assert done.returncode == 0, done.stdout[-4000:]
