@@ -132,9 +132,10 @@ def test_run_and_doctor_offline_from_an_empty_home(python, offline, environment,
     assert not os.listdir(environment["HOME"]), "nothing is cached or written beside the run folder"
 
 
+@pytest.mark.release
 @needs_chromium
 def test_the_readmes_example(python, offline, environment, tmp_path):
-    """For two rounds: tests/manual checks its values at full length."""
+    """Its figure is saved without a network. For two rounds: tests/manual checks its values at full length."""
     environment["FEDLAB_ROUNDS"] = "2"
     example = "".join(block["code"] for block in EXAMPLE.finditer((CHECKOUT / "README.md").read_text(encoding="utf-8")))
     offline(python, "-c", f"{example}assert results.data.accuracy.count() == 15")
@@ -143,7 +144,7 @@ def test_the_readmes_example(python, offline, environment, tmp_path):
 
 @pytest.fixture
 def lab_address(python, environment, tmp_path):
-    """The address that `fedlab lab` prints, once its server listens."""
+    """The address that `fedlab lab` prints, once its server listens. The server must end with the command."""
     port, log = free_port(), tmp_path / "server.log"
     with ipc_config() as config, log.open("w") as errors:
         config.LabApp.extension_manager = "readonly"   # the default one asks PyPI for updates
@@ -163,6 +164,8 @@ def lab_address(python, environment, tmp_path):
         finally:
             server.terminate()
             server.wait(120)
+    with pytest.raises(ConnectionRefusedError):
+        socket.create_connection(("127.0.0.1", int(printed[1])))
 
 
 @needs_chromium
@@ -179,4 +182,5 @@ def test_the_first_lesson_trains_and_fits_one_screen(lab_address):
         lab.wait_for("b.dataset.state === 'done' && b.dataset.n === '2'")
         page.locator(".flb-value", has_text="Parity gap +").wait_for()
         assert page.evaluate(OUT_OF_SIGHT) == {}
+        assert json.loads(page.locator("#jupyter-config-data").text_content())["news"] == {"disabled": True}
         assert page.get_by_text("Jupyter news").count() == 0 and lab.outside == []

@@ -286,7 +286,9 @@ def test_a_mistake_is_one_sentence_and_status_2(mistakes, line):
 
 @pytest.mark.slow
 def test_a_mistake_of_a_real_process(mistakes):
-    done = fedlab("frobnicate", cwd=mistakes)
+    """Through `python -m`: tests/test_wheel.py runs the script."""
+    done = subprocess.run([sys.executable, "-m", "fedlab_widgets", "frobnicate"], cwd=mistakes, capture_output=True,
+                          encoding="utf-8", timeout=120)
     assert done.returncode == 2 and done.stderr.startswith("fedlab: ") and done.stderr.count("\n") == 1
 
 

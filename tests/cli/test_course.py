@@ -1,18 +1,15 @@
-"""`fedlab lab`: a writable copy of the course, and a JupyterLab that answers on it."""
+"""`fedlab lab`: a writable copy of the course. tests/test_wheel.py starts its JupyterLab."""
 
 import contextlib
 import json
 import os
 import re
-import signal
 import subprocess
-import sys
-import time
-import urllib.request
 
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.cli import _status
 from fedlab_widgets.course.folder import FIRST, course_folder, course_source, notebooks
 from fedlab_widgets.course.teacher import lessons, questions_of, teacher_folder
 
@@ -39,14 +36,37 @@ def write_notebook(path):
     nbformat.write(nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell("1")]), path)   # with a random cell ID
 
 
+@pytest.fixture(scope="module")
+def whole_copy(tmp_path_factory):
+    """A copy of the whole course, with Jupyter's signatures in the folder `jupyter-data` beside it."""
+    place = tmp_path_factory.mktemp("course")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("JUPYTER_DATA_DIR", str(place / "jupyter-data"))
+        patch.setattr("fedlab_widgets.course.folder._INSTALLED", course_source())
+        return course_folder(place / "mine")
+
+
+@pytest.fixture
+def small_course(tmp_path, monkeypatch):
+    """An installation with two notebooks."""
+    (source := tmp_path / "installed").mkdir()
+    monkeypatch.setattr("fedlab_widgets.course.folder._INSTALLED", source)
+    write_notebook(source / FIRST), write_notebook(source / "second.ipynb")
+
+
 @pytest.mark.slow
-def test_every_shipped_notebook_is_trusted_and_no_other(tmp_path, monkeypatch):
-    monkeypatch.setattr("fedlab_widgets.course.folder._INSTALLED", source := course_source())
+def test_every_shipped_notebook_is_copied_and_trusted(whole_copy, monkeypatch):
+    monkeypatch.setenv("JUPYTER_DATA_DIR", str(whole_copy.with_name("jupyter-data")))
+    assert (whole_copy / FIRST).read_bytes() == (course_source() / FIRST).read_bytes()
+    assert trusted(whole_copy) == {path.name for path in notebooks(course_source())}
+
+
+def test_a_users_notebooks_stay_and_are_not_trusted(small_course, tmp_path):
     folder = course_folder(tmp_path / "mine")
-    assert (folder / FIRST).read_bytes() == (source / FIRST).read_bytes()
-    assert trusted(folder) == (shipped := {path.name for path in notebooks(source)})
     write_notebook(folder / FIRST), write_notebook(folder / "other.ipynb")
-    assert trusted(course_folder(folder)) == shipped - {FIRST}
+    edited = (folder / FIRST).read_bytes()
+    assert trusted(course_folder(folder)) == {"second.ipynb"}
+    assert (folder / FIRST).read_bytes() == edited
 
 
 @pytest.mark.slow
@@ -69,15 +89,8 @@ def test_copies_that_jupyterlab_keeps_are_no_lessons(tmp_path):
     assert [path.name for path in notebooks(tmp_path)] == ["one.ipynb", "two.ipynb"]
 
 
-def test_the_course_is_copied_and_what_is_there_stays(tmp_path):
-    folder = course_folder(tmp_path / "mine")
-    assert (folder / FIRST).is_file() and len(list(folder.glob("*.ipynb"))) >= 3
-    (folder / FIRST).write_text("mine now")
-    assert (course_folder(folder) / FIRST).read_text() == "mine now"
-
-
-def test_links_of_the_copy_lead_to_its_files_and_it_has_no_teaching_notes(tmp_path):
-    folder = course_folder(tmp_path / "mine")
+def test_links_of_the_copy_lead_to_its_files_and_it_has_no_teaching_notes(whole_copy):
+    folder = whole_copy
     texts = {page: page.read_text(encoding="utf-8") for page in folder.rglob("*.md")}
     for notebook in notebooks(folder):
         cells = json.loads(notebook.read_text(encoding="utf-8"))["cells"]
@@ -114,33 +127,18 @@ def test_a_folder_that_cannot_be_written_is_said(tmp_path):
         course_folder(tmp_path / "file")
 
 
-@pytest.mark.skipif(os.name == "nt", reason="ends the server with a signal to its process group")
-def test_jupyterlab_answers_on_the_first_notebook_and_ends_with_the_command(tmp_path):
-    (tmp_path / ".jupyter").mkdir()   # the default extension manager would contact the package index
-    (tmp_path / ".jupyter/jupyter_lab_config.py").write_text("c.LabApp.extension_manager = 'readonly'")
-    command = [sys.executable, "-m", "fedlab_widgets", "lab", str(tmp_path / "course"), "--no-browser"]
-    process = subprocess.Popen(command, cwd=tmp_path, stderr=subprocess.PIPE, text=True, start_new_session=True,
-                               env=os.environ | {"HOME": str(tmp_path), "PYTHONUNBUFFERED": "1"})
-    try:
-        found, end = None, time.monotonic() + 90
-        while found is None and time.monotonic() < end:
-            found = re.search(rf"(http://127\.0\.0\.1:\d+)/lab/tree/{FIRST}\?(token=\w+)", process.stderr.readline())
-        assert found
-        address = f"{found[1]}/api/contents/{FIRST}?{found[2]}"
-        for _ in range(50):
-            with contextlib.suppress(OSError):
-                assert urllib.request.urlopen(address, timeout=5).status == 200
-                break
-            time.sleep(0.2)
-        else:
-            pytest.fail("the page never answered")
-        page = urllib.request.urlopen(f"{found[1]}/lab?{found[2]}", timeout=20).read().decode()
-        assert re.search(r'"news":\s*{"disabled":\s*true}', page)
-        process.terminate()
-        process.communicate(timeout=60)   # its pipe too: nobody who holds it is left
-        with pytest.raises(OSError):
-            urllib.request.urlopen(address, timeout=5)
-    finally:
-        with contextlib.suppress(ProcessLookupError):   # the group ended with the server
-            os.killpg(process.pid, signal.SIGKILL)
-        process.wait()
+@pytest.mark.skipif(os.name == "nt", reason="Windows starts JupyterLab as a child process")
+def test_the_command_becomes_jupyterlab_on_the_given_folder(small_course, tmp_path, monkeypatch):
+    commands = []
+
+    def replace_process(program, command):
+        commands.append(command)
+        raise SystemExit
+
+    monkeypatch.setattr(os, "execv", replace_process)
+    monkeypatch.setenv("JUPYTER_CONFIG_PATH", "")   # the command changes it
+    with pytest.raises(SystemExit):
+        _status(["lab", str(tmp_path / "mine"), "--no-browser"])
+    assert {"jupyterlab", f"--ServerApp.root_dir={tmp_path / 'mine'}", f"--LabApp.default_url=/lab/tree/{FIRST}",
+            "--no-browser"} <= {*commands[0]}
+    assert (tmp_path / "mine" / FIRST).is_file()
