@@ -46,6 +46,7 @@ def execute(tmp_path_factory, monkeypatch, warm_kernel):
     (data / "kernels/warm/kernel.json").write_text(json.dumps(
         {"argv": warm_kernel, "language": "python", "display_name": "Python 3"}))
     monkeypatch.setenv("JUPYTER_DATA_DIR", str(data))
+    monkeypatch.setenv("FEDLAB_CACHE", str(data / "cache"))   # a pretrained model stores its features there
 
     def run(path, folder):
         notebook = nbformat.read(path, as_version=4)
