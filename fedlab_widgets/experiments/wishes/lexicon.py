@@ -150,10 +150,11 @@ def _key(words: Sequence[str]) -> str:
     return " ".join(stem(word) for i, word in enumerate(words) if not i or word not in ARTICLES)
 
 
-_made = lru_cache(maxsize=1)(Lexicon)
+@lru_cache(maxsize=1)
+def _made(recipes: tuple[str, ...], classes: tuple[type[Part], ...]) -> Lexicon:
+    return Lexicon(recipes, tuple(cls for cls in classes if not is_supplied(cls)))
 
 
 def lexicon() -> Lexicon:
     """That of today's catalogue: a part from a notebook cell can be wished for at once."""
-    return _made(tuple(BOOK), tuple(cls for shelf in catalogue().values() for cls in shelf.values()
-                                    if not is_supplied(cls)))
+    return _made(tuple(BOOK), tuple(cls for shelf in catalogue().values() for cls in shelf.values()))
