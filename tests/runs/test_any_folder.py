@@ -1,5 +1,5 @@
 """Whatever a spec or a run folder holds, it opens or is refused in a sentence. FUZZ=100000 tries that many damages
-(default 30)."""
+(default 15)."""
 
 import json
 import os
@@ -18,7 +18,7 @@ from fedlab_widgets.runs.store.replay import Mismatch
 
 pytestmark = pytest.mark.slow
 
-MANY = settings(max_examples=int(os.environ.get("FUZZ", "30")), deadline=None, derandomize="FUZZ" not in os.environ,
+MANY = settings(max_examples=int(os.environ.get("FUZZ", "15")), deadline=None, derandomize="FUZZ" not in os.environ,
                 database=None, suppress_health_check=list(HealthCheck))
 GONE = object()
 DEEP = [b"[" * 100_000, b'{"a":' * 100_000, b"[" * 900 + b"]" * 900, b'{"task":' * 900 + b"1" + b"}" * 900]

@@ -94,8 +94,9 @@ def test_branches_of_branches_need_no_other_folder(facts):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("changes", [
-    {"attack": ATTACK}, {"personalise": fl.recipe("ditto").personalise}, {"server": fl.recipe("fedadam").server},
-    {"local": fl.recipe("scaffold").local, "aggregate": fl.Mean(weights="uniform")}, {"schedule.clients": (0, 1)}])
+    {"attack": ATTACK, "server": fl.recipe("fedadam").server},
+    {"personalise": fl.recipe("ditto").personalise},
+    {"local": fl.recipe("scaffold").local, "aggregate": fl.Mean(weights="uniform"), "schedule.clients": (0, 1)}])
 def test_a_branch_resumes_and_extends_exactly(changes, facts):
     parent = fl.run(SMALL.changed(**{"schedule.sampler": {"part": "poisson", "q": 0.4}}))
     straight = parent.branch(2, rounds=8, **changes)
@@ -106,7 +107,7 @@ def test_a_branch_resumes_and_extends_exactly(changes, facts):
     for run in (stopped, lost):
         run = fl.open_run(run.path).resume().resume(rounds=8)
         tested = straight.history.accuracy.dropna()   # personalised models were also tested at the first end
-    assert same_state(run, straight) and run.history.accuracy[tested.index].equals(tested)
+        assert same_state(run, straight) and run.history.accuracy[tested.index].equals(tested)
 
 
 @pytest.mark.slow
@@ -260,9 +261,7 @@ def test_the_code_of_a_branch_repeats_it():
     assert same_state(scope["run"], branch)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("archive", sorted(Path(__file__).parent.glob("written_by_*/*.zip")), ids=lambda p: p.stem)
-def test_runs_of_earlier_releases_can_be_branched(archive):
+def assert_can_be_branched(archive):
     with zipfile.ZipFile(archive) as file:
         file.extractall("old")
     for spec in sorted(Path("old").rglob("spec.json"))[:2]:
@@ -274,6 +273,18 @@ def test_runs_of_earlier_releases_can_be_branched(archive):
         if parent.rows and rounds > 1:
             branch = parent.branch(1, **after(2))
             assert branch.rows[0] == parent.rows[0] and len(branch.rows) == 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["scaffold", "ditto", "dp-ftrl", "gossip", "own_rows", "seeds"])
+def test_runs_of_the_first_release_can_be_branched(name):
+    assert_can_be_branched(Path(__file__).parent / "written_by_0_1" / f"{name}.zip")
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("archive", sorted(Path(__file__).parent.glob("written_by_*/*.zip")), ids=lambda p: p.stem)
+def test_every_run_of_the_first_release_can_be_branched(archive):
+    assert_can_be_branched(archive)
 
 
 @pytest.mark.slow

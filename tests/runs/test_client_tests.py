@@ -114,10 +114,10 @@ def test_the_clients_results_average_to_the_global_one(recipe, tmp_path):
 
 
 @pytest.mark.slow
-def test_a_stopped_run_resumes_in_another_process(tmp_path, stopped, python):
+def test_a_stopped_run_resumes_in_another_process(tmp_path, stopped, warm_python):
     half = fl.open_run(stopped(experiment(), tmp_path / "half", 1))
     assert half.clients.test_accuracy.tolist() == pytest.approx(accuracies(half, TEST))
-    python("import sys, fedlab_widgets as fl; fl.open_run(sys.argv[1]).resume()", half.path)
+    warm_python("import sys, fedlab_widgets as fl; fl.open_run(sys.argv[1]).resume()", half.path)
     assert fl.open_run(half.path).clients.equals(fl.run(experiment(), out=tmp_path / "whole").clients)
 
 

@@ -227,23 +227,22 @@ def test_an_export_holds_no_samples_paths_or_weights_of_others(base, tmp_path, s
         assert weight.untyped_storage().nbytes() == weight.nbytes
 
 
-@pytest.mark.parametrize("failure", [OSError(28, "No space left on device"), KeyboardInterrupt()])
-def test_an_export_is_whole_or_absent(failure, whole, tmp_path, monkeypatch):
-    write_new, target = save_model.write_new, tmp_path / "model"
-    for allowed in range(3):
-        written = []
+@pytest.mark.parametrize(("failure", "allowed"), [(OSError(28, "No space left on device"), 2),
+                                                  (KeyboardInterrupt(), 0)])
+def test_an_export_is_whole_or_absent(failure, allowed, whole, tmp_path, monkeypatch):
+    write_new, target, written = save_model.write_new, tmp_path / "model", []
 
-        def failing(path, content, written=written, allowed=allowed):
-            assert not target.exists()
-            write_new(path, content)
-            if len(written) == allowed:
-                raise failure
-            written.append(path)
+    def failing(path, content):
+        assert not target.exists()
+        write_new(path, content)
+        if len(written) == allowed:
+            raise failure
+        written.append(path)
 
-        monkeypatch.setattr(save_model, "write_new", failing)
-        with pytest.raises(DiskProblem if isinstance(failure, OSError) else KeyboardInterrupt):
-            whole.save_model(target)
-        assert not list(tmp_path.iterdir())
+    monkeypatch.setattr(save_model, "write_new", failing)
+    with pytest.raises(DiskProblem if isinstance(failure, OSError) else KeyboardInterrupt):
+        whole.save_model(target)
+    assert not list(tmp_path.iterdir())
 
 
 def test_of_two_exports_to_one_folder_the_first_stays(whole, tmp_path, monkeypatch, refused):

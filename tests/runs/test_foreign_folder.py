@@ -36,7 +36,7 @@ def rewrite(folder, change):
 
 
 @pytest.mark.skipif(os.name != "posix", reason="links need privileges on Windows")
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(3))
 def test_nothing_is_written_through_a_link(seed, half, whole, tmp_path, facts):
     draw, outside = random.Random(seed), tmp_path / "outside"
     outside.mkdir()

@@ -67,6 +67,15 @@ def lines(folder):
     return raw[:raw.rfind(b"\n") + 1]
 
 
+def reported_runs():
+    """The entries of an archive's said.json. A row's finished runs are alike, so only one of them is listed."""
+    found = {}
+    for folder, then in json.loads(Path("said.json").read_text("utf-8")).items():
+        row = Path(folder).parts[1:-1]
+        found[row if then["status"] == "finished" else folder] = folder, then
+    return found.values()
+
+
 def rewrite(folder, change):
     """Change the events of a record, each a dictionary."""
     found = [json.loads(line) for line in lines(folder).splitlines()]
@@ -121,6 +130,8 @@ def assert_whole(run):
     assert len(read) == len(set(read)) and (run.experiment.rounds, "accuracy") in read
 
 
+@pytest.mark.filterwarnings("ignore:the last checkpoint is of round", "ignore:.*Without client= you get",
+                            "ignore:with these changes, the recipe")
 @pytest.mark.parametrize("path", WRITTEN, ids=NAMES)
 def test_a_run_opens_as_it_was(scripts, unpacked, path, monkeypatch):
     """Every figure and weight; words may say them better."""
@@ -207,7 +218,7 @@ def test_a_killed_ranking_run_equals_this_processors_rounds_from_the_stored_tens
 @pytest.mark.parametrize("name", ARCHIVES)
 def test_a_run_of_a_later_release_opens_as_it_was(scripts, unpacked, name):
     unpacked(ARCHIVES[name])
-    for folder, then in json.loads(Path("said.json").read_text("utf-8")).items():
+    for folder, then in reported_runs():
         run, now = fl.open_run(folder), scripts[LATER]["said"](folder)
         assert now["status"] == then["status"]
         for table in ("history", "clients"):   # later versions may add columns, or fill empty ones
@@ -236,10 +247,10 @@ def assert_like_the_undisturbed(folder):
         assert list(run.history[column]) == pytest.approx(list(undisturbed.history[column]), rel=1e-3, nan_ok=True)
 
 
-# Older versions of pydantic set this attribute on a user's class, which changes the class's fingerprint.
-SAME_PYDANTIC = pytest.mark.skipif("model_fields" in vars(fl.Method), reason="written with a later pydantic")
-SWEEPS = [pytest.param(name, marks=SAME_PYDANTIC if name.endswith("sweep_methods") else ())
-          for name in ARCHIVES if "sweep" in name]
+def skip_with_older_pydantic():
+    """Older versions of pydantic set this attribute on a user's class, which changes the class's fingerprint."""
+    if "model_fields" in vars(fl.Method):
+        pytest.skip("written with a later pydantic")
 
 
 def runs_in(folder):
@@ -260,27 +271,23 @@ def test_a_killed_run_of_a_later_release_resumes(scripts, unpacked, name):
     assert last["code"] == first.get("code", {})
 
 
-@pytest.mark.filterwarnings("ignore")
-@pytest.mark.parametrize("name", SWEEPS)
-def test_the_same_call_reuses_a_finished_sweep(scripts, unpacked, name):
-    unpacked(ARCHIVES[name])
+def assert_finished_sweep_is_reused(script, name):
+    if name.endswith("sweep_methods"):
+        skip_with_older_pydantic()
     before = {folder: lines(folder) for folder in runs_in("finished")}
-    found = scripts[LATER]["work"](name.partition("/")[2], "finished")
+    found = script["work"](name.partition("/")[2], "finished")
     assert {folder: lines(folder) for folder in runs_in("finished")} == before
     shown = [*found.data.folder, *(() if found.trials is None else found.trials.folder)]
     assert sorted(Path("finished", folder) for folder in shown) == [*before]
 
 
-@pytest.mark.filterwarnings("ignore")
-@pytest.mark.parametrize("name", SWEEPS)
-def test_the_same_call_resumes_an_interrupted_sweep_from_its_stored_specs(scripts, unpacked, name, monkeypatch):
+def assert_interrupted_sweep_resumes(script, name, monkeypatch):
     """A row that has begun keeps its experiment, also for the seeds that it lacks."""
     # Those seeds are new runs, in which DP-SGD would draw other batches than the archive's.
     monkeypatch.setattr("fedlab_widgets.parts.local.poisson_batches.draws_gaps", lambda world: False)
-    unpacked(ARCHIVES[name])
     before = {folder: (lines(folder), fl.open_run(folder).status) for folder in runs_in("killed")}
     assert [status for _, status in before.values()].count("incomplete") == 1
-    found = scripts[LATER]["work"](name.partition("/")[2], "killed")
+    found = script["work"](name.partition("/")[2], "killed")
     assert set(found.data.status) == {"finished"}
     assert [run.parts[1:] for run in runs_in("killed")] == [run.parts[1:] for run in runs_in("finished")]
     for folder, (recorded, status) in before.items():
@@ -288,6 +295,31 @@ def test_the_same_call_resumes_an_interrupted_sweep_from_its_stored_specs(script
     for folder in runs_in("killed"):
         if folder.parent in {begun.parent for begun in before}:
             assert_like_the_undisturbed(folder)
+
+
+@pytest.mark.filterwarnings("ignore")
+@pytest.mark.parametrize("name", ["0.5.0/sweep", "0.5.0/sweep_recipes", "0.6.0/sweep", "0.6.0/sweep_methods",
+                                  "0.6.0/sweep_methods_by_lr", "0.6.0/sweep_recipes", "0.6.0/sweep_tuned"])
+def test_the_same_call_reuses_a_finished_sweep(scripts, unpacked, name):
+    unpacked(ARCHIVES[name])
+    assert_finished_sweep_is_reused(scripts[LATER], name)
+
+
+@pytest.mark.filterwarnings("ignore")
+@pytest.mark.parametrize("name", ["0.3.0/sweep", "0.5.0/sweep_methods_by_lr", "0.6.0/sweep_in_tuning",
+                                  "0.6.0/sweep_private", "0.7.0/sweep_named"])
+def test_the_same_call_resumes_an_interrupted_sweep_from_its_stored_specs(scripts, unpacked, name, monkeypatch):
+    unpacked(ARCHIVES[name])
+    assert_interrupted_sweep_resumes(scripts[LATER], name, monkeypatch)
+
+
+@pytest.mark.release
+@pytest.mark.filterwarnings("ignore")
+@pytest.mark.parametrize("name", [name for name in ARCHIVES if "sweep" in name])
+def test_every_sweep_is_reused_and_resumed(scripts, unpacked, name, monkeypatch):
+    unpacked(ARCHIVES[name])
+    assert_finished_sweep_is_reused(scripts[LATER], name)
+    assert_interrupted_sweep_resumes(scripts[LATER], name, monkeypatch)
 
 
 def test_what_another_version_recorded_stays_where_the_last_digits_differ(unpacked):
@@ -366,6 +398,7 @@ def test_the_recorded_settings_give_the_executor_that_wrote_them():
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:.*so its row is marked", "ignore:each row of the method axis")
 @pytest.mark.parametrize("axis", ["local.lr", "method"])
 def test_a_stored_sweep_keeps_the_defaults_of_its_version(axis, tmp_path, monkeypatch):
     trees = fl.recipe("boosted-trees").changed(task=fl.Digits(), partition=fl.IID(clients=2), rounds=1)

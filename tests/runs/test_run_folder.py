@@ -67,7 +67,7 @@ def test_a_torn_last_line_is_dropped_and_the_run_goes_on(facts, same_bits, half,
 
 @pytest.mark.slow
 @pytest.mark.parametrize("damage", [b"garbage", b'{"event":"RoundEnded"}', b"\xff\xfe\x00", b'{"event":"Rou', b""])
-def test_a_damaged_line_in_the_middle_is_named(facts, same_bits, half, whole, damage):
+def test_a_damaged_line_in_the_middle_is_named(half, damage):
     path = half / "events.jsonl"
     lines = path.read_bytes().split(b"\n")
     lines[2] = damage
@@ -75,6 +75,11 @@ def test_a_damaged_line_in_the_middle_is_named(facts, same_bits, half, whole, da
     for work in (lambda: fl.open_run(half).history, lambda: resume(half)):
         with pytest.raises(fl.BadInput, match=r"events\.jsonl is damaged in line 3 .*delete that line, those aft"):
             work()
+
+
+def test_a_shortened_record_resumes_once_its_snapshot_is_deleted(facts, same_bits, half, whole):
+    path = half / "events.jsonl"
+    lines = path.read_bytes().split(b"\n")
     path.write_bytes(b"\n".join(lines[:2]) + b"\n")   # half of the remedy would leave a gap in the record
     with pytest.raises(fl.BadInput, match=r"it follows 7 events, and 2 of them are recorded.; delete it"):
         resume(half, progress=False)
@@ -97,7 +102,7 @@ def flip(at):
     lambda raw: b"", lambda raw: raw[:5], lambda raw: raw[:len(raw) // 2], lambda raw: raw[:-1], lambda raw: b"x" * 500,
     flip(0), flip(0.02), flip(0.5), flip(1)],
     ids="empty stump half cut garbage length header middle last".split())
-def test_a_damaged_snapshot(facts, same_bits, half, whole, damage):
+def test_a_damaged_snapshot(half, damage):
     path, record = half / "snapshot.safetensors", (half / "events.jsonl").read_bytes()
     path.write_bytes(damage(path.read_bytes()))
     with pytest.raises(fl.BadInput, match=r"snapshot\.safetensors is damaged .*; delete it, and resuming will"):
@@ -105,10 +110,6 @@ def test_a_damaged_snapshot(facts, same_bits, half, whole, damage):
     with pytest.raises(fl.BadInput, match="is damaged"):
         fl.open_run(half).model()
     assert (half / "events.jsonl").read_bytes() == record
-    path.unlink()
-    assert resume(half, progress=False).status == "finished"
-    assert (half / "events.jsonl").read_bytes().startswith(record)
-    assert facts(half) == facts(whole.path) and same_bits(half, whole.path)
 
 
 @pytest.mark.parametrize("other", [{"net.hidden": (8,)}, {"net": "logistic"}, {"partition.clients": 2},
@@ -126,11 +127,11 @@ def test_the_snapshot_of_another_experiment(six_rounds, half, other):
 
 def test_without_a_snapshot_rounds_are_computed_again_and_verified(facts, same_bits, half, whole, monkeypatch):
     (half / "snapshot.safetensors").unlink()
-    compared = []
+    compared, record = [], (half / "events.jsonl").read_bytes()
     monkeypatch.setattr(replay, "_check_equal", lambda event, recorded, old=replay._check_equal: (
         compared.append(event.round), old(event, recorded)))
-    resume(half, progress=False)
-    assert compared == [1, 1, 2, 2, 3, 3]
+    assert resume(half, progress=False).status == "finished"
+    assert compared == [1, 1, 2, 2, 3, 3] and (half / "events.jsonl").read_bytes().startswith(record)
     assert facts(half) == facts(whole.path) and same_bits(half, whole.path)
 
 

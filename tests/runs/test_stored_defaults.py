@@ -16,21 +16,15 @@ from fedlab_widgets.core.spec.part import _CATALOGUE
 from fedlab_widgets.core.user_code import user_objects
 from fedlab_widgets.widgets.lab import earlier_session
 
-from .test_older_versions import SAME_PYDANTIC, lines, runs_in
+from .test_older_versions import lines, reported_runs, runs_in, skip_with_older_pydantic
 from .test_stored_edits import stored_spec
 
 pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.slow]
 
 FOLDER = Path(__file__).parent / "written_during_0_8"
 ARCHIVES = {path.name.removesuffix(".tar.xz"): path for path in sorted(FOLDER.glob("*/*.tar.xz"))}
-
-
-def cases(names):
-    return [pytest.param(name, marks=SAME_PYDANTIC if "own_method" in name else ()) for name in names]
-
-
-RUNS = cases(name for name in ARCHIVES if not name.startswith(("sweep", "seeds", "lab")))
-SWEEPS = cases(name for name in ARCHIVES if name.startswith("sweep"))
+RUNS = [name for name in ARCHIVES if not name.startswith(("sweep", "seeds", "lab"))]
+SWEEPS = [name for name in ARCHIVES if name.startswith("sweep")]
 REPLICATED = [name for name in ARCHIVES if name.startswith("seeds")]
 LABS = [name for name in ARCHIVES if name.startswith("lab")]
 
@@ -47,6 +41,8 @@ def script():
 @pytest.fixture(autouse=True)
 def experiment(name, script, tmp_path, monkeypatch):
     """Unpacks the archive. The experiment holds the frames and functions that run folders do not keep."""
+    if "own_method" in name:
+        skip_with_older_pydantic()
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("FEDLAB_CACHE", str(tmp_path / "cache"))
     monkeypatch.setattr(user_objects, "_LISTED", {})
@@ -76,7 +72,7 @@ def assert_ends_like_the_finished(before):
 
 @pytest.mark.parametrize("name", [*RUNS, *REPLICATED, *SWEEPS])
 def test_every_run_opens_as_it_was(script, name):
-    for folder, then in json.loads(Path("said.json").read_text("utf-8")).items():
+    for folder, then in reported_runs():
         now = script["said"](folder)
         assert now["status"] == then["status"]
         assert json.loads(fl.open_run(folder).experiment.to_json()) == stored_spec(folder)
@@ -115,14 +111,24 @@ def test_the_same_call_with_one_more_seed_reuses_a_finished_sweep(script, name):
         assert stored_spec(folder) == stored_spec(folder.with_name("seed-0")) | {"seed": 2}
 
 
-@pytest.mark.parametrize("name", SWEEPS)
-def test_the_same_call_finishes_a_killed_sweep_with_the_earlier_results(script, name):
+def assert_killed_sweep_finishes(script, name):
     before = records("killed")
     finished = [folder for folder in before if fl.open_run(folder).status == "finished"]
     assert len(finished) < len(before)
     fl.sweep(**script["sweep_arguments"](name), out="killed", workers=1, progress=False)
     assert all(lines(folder) == before[folder] for folder in finished)
     assert_ends_like_the_finished(before)
+
+
+@pytest.mark.parametrize("name", ["sweep_optimisers", "sweep_tuned_partly", "sweep_row_not_begun"])
+def test_the_same_call_finishes_a_killed_sweep_with_the_earlier_results(script, name):
+    assert_killed_sweep_finishes(script, name)
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", SWEEPS)
+def test_the_same_call_finishes_every_killed_sweep(script, name):
+    assert_killed_sweep_finishes(script, name)
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import Started
 from fedlab_widgets.core.spec.part import _CATALOGUE
 
-from .test_older_versions import SAME_PYDANTIC, assert_like_the_undisturbed, lines, runs_in
+from .test_older_versions import assert_like_the_undisturbed, lines, reported_runs, runs_in, skip_with_older_pydantic
 
 pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.slow]
 
@@ -20,14 +20,8 @@ ARCHIVES = {path.name.removesuffix(".tar.xz"): path for path in sorted(FOLDER.gl
 FORMER_RECIPES = [name for name, path in ARCHIVES.items() if path.parent.name == "517e38d0"]
 LATEST = [name for name in ARCHIVES if name not in FORMER_RECIPES]
 ERASED = "sweep_erased_scaffold"
-
-
-def cases(names):
-    return [pytest.param(name, marks=SAME_PYDANTIC if "own_" in name else ()) for name in names]
-
-
-RUNS = cases(name for name in LATEST if not name.startswith("sweep"))
-SWEEPS = cases(name for name in LATEST if name.startswith("sweep"))
+RUNS = [name for name in LATEST if not name.startswith("sweep")]
+SWEEPS = [name for name in LATEST if name.startswith("sweep")]
 
 
 @pytest.fixture(scope="module")
@@ -52,7 +46,7 @@ def stored_spec(folder):
 
 @pytest.mark.parametrize("name", LATEST)
 def test_every_run_opens_as_it_was(name):
-    for folder, then in json.loads(Path("said.json").read_text("utf-8")).items():
+    for folder, then in reported_runs():
         run = fl.open_run(folder)
         assert run.status == then["status"]
         assert json.loads(run.experiment.to_json()) == stored_spec(folder)
@@ -66,6 +60,8 @@ def test_every_run_opens_as_it_was(name):
 
 @pytest.mark.parametrize("name", RUNS)
 def test_a_killed_run_resumes(name):
+    if "own_" in name:
+        skip_with_older_pydantic()
     before = lines("killed")
     assert fl.open_run("killed").status == "incomplete"
     run = fl.open_run("killed").resume(progress=False)
@@ -77,6 +73,8 @@ def test_a_killed_run_resumes(name):
 
 @pytest.mark.parametrize("name", [*SWEEPS, *FORMER_RECIPES])
 def test_the_same_call_with_one_more_seed_reuses_a_finished_sweep(script, name):
+    if "own_" in name:
+        skip_with_older_pydantic()
     before = {folder: lines(folder) for folder in runs_in("finished")}
     arguments = script["sweep_arguments"](name)
     new_seed = arguments.pop("seeds")
@@ -89,8 +87,9 @@ def test_the_same_call_with_one_more_seed_reuses_a_finished_sweep(script, name):
         assert stored_spec(folder) == stored_spec(folder.with_name("seed-0")) | {"seed": new_seed}
 
 
-@pytest.mark.parametrize("name", SWEEPS)
-def test_the_same_call_resumes_a_killed_sweep(script, name):
+def assert_killed_sweep_resumes(script, name):
+    if "own_" in name:
+        skip_with_older_pydantic()
     before = {folder: lines(folder) for folder in runs_in("killed")}
     assert "incomplete" in {fl.open_run(folder).status for folder in before}
     fl.sweep(**script["sweep_arguments"](name), out="killed", workers=1, progress=False)
@@ -98,6 +97,17 @@ def test_the_same_call_resumes_a_killed_sweep(script, name):
     for folder in runs_in("killed"):
         assert lines(folder).startswith(before.get(folder, b""))
         assert_like_the_undisturbed(folder)
+
+
+@pytest.mark.parametrize("name", ["sweep_wrapper_of_client_column", "sweep_optimisers", "sweep_own_methods", ERASED])
+def test_the_same_call_resumes_a_killed_sweep(script, name):
+    assert_killed_sweep_resumes(script, name)
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", SWEEPS)
+def test_the_same_call_resumes_every_killed_sweep(script, name):
+    assert_killed_sweep_resumes(script, name)
 
 
 @pytest.mark.parametrize("name", [ERASED])

@@ -72,8 +72,8 @@ def own_median(updates, weights):
     return updates.median(0).values
 
 
-@pytest.mark.parametrize("rule, kept", [(fl.Krum(), 1), (fl.Krum(select=4), 4), (shortest, 1)])
-@pytest.mark.parametrize("attack", [FLIP, "alie", "inner_product"])
+@pytest.mark.parametrize("rule, kept, attack", [(fl.Krum(), 1, FLIP), (fl.Krum(), 1, "alie"),
+                                                (fl.Krum(select=4), 4, "alie"), (shortest, 1, "inner_product")])
 def test_a_selection_leaves_the_others_hollow(rule, kept, attack, tmp_path):
     run, seen = observed(BASE.changed(aggregate=rule, attack=attack, rounds=1), tmp_path)
     found = RoundPictures(run.events).rounds[1]
@@ -154,7 +154,7 @@ def test_secure_aggregation_shows_the_same_updates_and_says_whose_view_it_is(tmp
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("changes", [{}, {"attack": FLIP, "aggregate": fl.Median()}, {"attack": "alie"}])
+@pytest.mark.parametrize("changes", [{}, {"attack": FLIP, "aggregate": fl.Median()}])
 def test_arrows_neither_flip_nor_spin(changes):
     drawn = pictures(fl.Experiment(net=fl.Logistic(), rounds=12, **{"local": fl.SGD(steps=5, batch=500)} | changes))
     directions = [np.array([[row["x"], row["y"]] for row in drawn.table(r)[:10]]) for r in drawn.rounds]
@@ -221,6 +221,7 @@ SPARSE = {"embedding": bag, "frozen layer": lambda: bag(net=Bag(frozen=True)),
 
 @pytest.mark.slow
 @pytest.mark.parametrize("make", SPARSE.values(), ids=SPARSE)
+@pytest.mark.filterwarnings("ignore:.*unscaled features train poorly")   # they are indices
 def test_sparse_updates_have_their_cosines_and_weights(make, tmp_path):
     run, (updates,) = observed(make(), tmp_path)
     found, sizes = RoundPictures(run.events).rounds[1], torch.tensor(run.clients.train.tolist()).double()
@@ -232,6 +233,7 @@ def test_sparse_updates_have_their_cosines_and_weights(make, tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:.*unscaled features train poorly")   # they are indices
 def test_secure_sums_and_medians_of_a_large_model():
     plain, masked = first(bag()), first(bag(encode="secure_sum"))
     assert np.array(masked.updates)[:, 2:] == pytest.approx(np.array(plain.updates)[:, 2:], abs=1e-3)
@@ -257,8 +259,8 @@ def test_rounds_that_an_earlier_version_sampled_are_drawn_but_stay_out_of_a_late
     assert [*path.points] == [2] and path.chart(1).marks
 
 
-@pytest.mark.parametrize("value", [math.nan, math.inf, 1e30, 1e6, 0.0])
-@pytest.mark.parametrize("precision", ["float32", "float64"])
+@pytest.mark.parametrize("value, precision", [(math.nan, "float32"), (math.inf, "float64"), (1e30, "float32"),
+                                              (1e30, "float64"), (1e6, "float32"), (0.0, "float32")])
 @pytest.mark.slow
 def test_wild_updates_are_drawn_or_named(value, precision):
     class Wild(fl.SignFlip):

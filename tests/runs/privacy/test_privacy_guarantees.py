@@ -53,6 +53,7 @@ def test_a_saved_spec_keeps_its_delta():
     {"privatise": fl.Gaussian(noise_multiplier=0)}, {"local": fl.PrivateSGD(steps=2, batch=500, noise_multiplier=1.0)},
     {"privatise": fl.DiscreteGaussian(noise_multiplier=1.0), "encode": "secure_sum"},
     {"evaluate": fl.Evaluation(every=2, readings=(fl.Decomposition(epsilon=0.5),))}])
+@pytest.mark.filterwarnings("ignore:privatise.noise_multiplier = 0 adds no noise")
 def test_a_finished_run_spends_what_was_planned(changes, tmp_path):
     e = DIGITS.changed(**changes)
     done = run(e, tmp_path)
@@ -80,6 +81,7 @@ def test_private_thresholds_spend_after_the_last_round():
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:ε covers this branch", "ignore:local.epsilon = 2 is the budget for 3 rounds")
 def test_dp_sgd_meets_a_target_epsilon_for_every_client(tmp_path):
     e = DIGITS.changed(partition=fl.Quantity(clients=6), local=fl.PrivateSGD(batch=64, epsilon=2.0))
     done = run(e, tmp_path)

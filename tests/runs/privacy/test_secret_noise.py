@@ -25,8 +25,9 @@ SECRET = {"local.secret_noise": True, "local.noise_multiplier": 4}
 def test_noise_and_batches_come_from_the_secret_generator(path, unit, units, monkeypatch):
     e = experiment(**PATHS[path](), **SECRET, **{"local.unit": unit})
     monkeypatch.setattr(secret, "normals", lambda keys, n, like: like.new_full((*keys.shape, n), 1e6))
-    assert step(e)[1].tolist() == pytest.approx([4e6 * CLIP / units] * len(step(e)[1]), rel=1e-4)
-    assert step(e)[1].equal(step(e)[1]) == (path != "dropout")
+    first, second = step(e)[1], step(e)[1]
+    assert first.tolist() == pytest.approx([4e6 * CLIP / units] * len(first), rel=1e-4)
+    assert first.equal(second) == (path != "dropout")
     sampled = e.changed(**{"local.batch": 10, "local.steps": 3, "local.noise_multiplier": 0})
     assert not step(sampled)[1].equal(step(sampled)[1])
 
