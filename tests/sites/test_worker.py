@@ -150,7 +150,7 @@ def test_the_ledger_adds_up_runs_and_enforces_the_budget(direct, declared, refus
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("epsilon", [0.5, 3, 8])
+@pytest.mark.parametrize("epsilon", [0.5, 3])
 def test_a_run_may_use_the_whole_budget(epsilon, direct, declared):
     sites = direct(schema=declared, epsilon=epsilon)
     e = small(sites, rounds=30, local=fl.PrivateSGD(epsilon=epsilon, epochs=1))

@@ -124,7 +124,7 @@ def test_noise_that_skips_coordinates_or_repeats_is_caught(private):
         assert fl.audit_privacy(e.changed(privatise=mechanism(epsilon=3))).verdict == "contradicted"
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_few_coordinates_without_noise_are_not_consistent():
     class WithoutBias(fl.Gaussian):
         def noise(self, total, *arguments):

@@ -91,7 +91,7 @@ def test_a_run_equals_itself(plain):
     assert set(fl.difference(plain, fl.open_run(plain.path)).verdicts.values()) == {"equal"}
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_a_harmless_change_rarely_gets_a_verdict_and_a_real_one_always(train):
     false, true = [], []
     for seed in range(20):

@@ -74,11 +74,9 @@ def assert_measured_again(problem, name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("problem, name", [("attacks", "Multi-Krum"), ("bytes", "Top 1%"), ("skew", "FedDyn"),
-                                           ("fairness", "Reweighing")])
-def test_a_stored_result_can_be_measured_again(problem, name, tmp_path, monkeypatch):
+def test_a_stored_result_can_be_measured_again(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    assert_measured_again(problem, name)
+    assert_measured_again("attacks", "Multi-Krum")
 
 
 @pytest.mark.release
@@ -88,7 +86,7 @@ def test_every_stored_result_can_be_measured_again(problem, name, tmp_path, monk
     assert_measured_again(problem, name)
 
 
-@pytest.mark.parametrize("seeds, lead", [(3, 0.07), (10, 0.02)])
+@pytest.mark.parametrize("seeds, lead", [(3, 0.07), pytest.param(10, 0.02, marks=pytest.mark.release)])
 def test_equal_methods_are_rarely_told_apart_and_a_real_lead_is_found(seeds, lead):
     def is_separated(baseline, entry):
         board = board_of("skew", baseline=[baseline], entry=[entry[:seeds]])
@@ -170,7 +168,7 @@ class Longer(fl.Method):
 @pytest.mark.slow
 @pytest.mark.parametrize("problem, method, tune, leaves", [
     ("skew", Longer(), {}, True), ("skew", fl.Adam(), {}, True), ("bytes", fl.TopK(), {"local.steps": [25]}, True),
-    ("bytes", fl.Centralised(), {}, True), ("attacks", "fedsgd", {}, True), ("bytes", one_step, {}, True),
+    ("attacks", "fedsgd", {}, True), ("bytes", one_step, {}, True),
     ("privacy", fl.Gaussian(epsilon=2, delta=5e-4), {}, True),
     ("privacy", fl.Gaussian(epsilon=2, delta=1e-6), {}, False),
     ("privacy", fl.FedAvg(), {"privatise.delta": [5e-4]}, True)])

@@ -40,13 +40,17 @@ def test_the_score_is_the_ratio_of_two_normals():
     assert float(found[0]) == pytest.approx(norm.logpdf(2.5, 2, joint) - norm.logpdf(2.5, 1, 2**0.5))
 
 
-def test_rows_are_found_and_noise_hides_them():
+def test_rows_are_found():
     plain = fl.membership(QUICK, shadows=12)
     assert plain.auc > 0.53
     assert 0 <= plain.tpr_01 <= plain.tpr_1 < 0.2 and plain.members > 4 * plain.others - 100 > 500
+    assert "12 shadow models" in str(plain) and str(plain) in plain._repr_html_()
+
+
+@pytest.mark.release
+def test_noise_hides_the_rows():
     noised = fl.membership(QUICK.changed(local=fl.PrivateSGD(noise_multiplier=8)), shadows=12)
     assert noised.auc == pytest.approx(0.5, abs=0.05)
-    assert "12 shadow models" in str(plain) and str(plain) in plain._repr_html_()
 
 
 def test_the_attack_is_repeatable():

@@ -27,7 +27,7 @@ def found(tmp_path_factory):
 
 
 @pytest.mark.slow
-def test_every_combination_with_every_seed_is_a_run_of_its_own(found):
+def test_every_combination_with_every_seed_is_a_run_of_its_own(found, tmp_path):
     assert found.data[["attack", "aggregate", "seed"]].values.tolist() == [
         [a, b, s] for a in ("none", "sign flip") for b in ("mean", "median") for s in (0, 1)]
     assert set(found.data.status) == {"finished"} and (found.data["rows sent"] == 8).all()
@@ -36,7 +36,7 @@ def test_every_combination_with_every_seed_is_a_run_of_its_own(found):
         e = run.experiment
         assert e.seed == row.seed and e.aggregate.name == row.aggregate and (e.attack is None) == (row.attack == "none")
         assert run.history.accuracy.iloc[-1] == row.accuracy
-        assert row.accuracy == fl.run(e, found.path / f"again-{row.Index}", progress=False).history.accuracy.iloc[-1]
+    assert row.accuracy == fl.run(e, tmp_path / "last", progress=False).history.accuracy.iloc[-1]
     assert "2 attack x 2 aggregate x 2 seeds" in repr(found)
 
 

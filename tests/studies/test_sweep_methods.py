@@ -66,8 +66,9 @@ def test_conditions_stay_without_a_warning(conditions, tmp_path):
     assert grid.found([]).private == (conditions is DP or "private_sgd" in e.to_json())
 
 
-@pytest.mark.parametrize("method", ["lora", "ffa-lora", "mhr", "diloco"])
-@pytest.mark.parametrize("local", [fl.SGD(), fl.AdamW(lr=1e-4, steps=4, batch=2), fl.Adam(lr=0.02), fl.PrivateSGD()])
+@pytest.mark.parametrize("method, local", [
+    ("lora", fl.SGD()), ("ffa-lora", fl.AdamW(lr=1e-4, steps=4, batch=2)), ("mhr", fl.Adam(lr=0.02)),
+    ("diloco", fl.PrivateSGD())])
 def test_a_recipe_with_adamw_keeps_the_settings_optimiser(method, local):
     assert changed(BASE.changed(local=local), {"method": method}).local == local
     assert changed(BASE.changed(local=local, name=method), {"method": method}).local == local

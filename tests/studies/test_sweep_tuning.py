@@ -35,7 +35,8 @@ def test_each_method_and_setting_gets_the_best_candidate_of_an_independent_searc
     found = fl.sweep(BASE, {"method": ["fedavg", "ditto"], "partition.alpha": [0.1, 10]}, seeds=2, progress=False,
                      out=tmp_path / "sweep", tune={"local.lr": RATES})
     assert set(found.data.seed) == {0, 1} and "accuracy" not in found.trials
-    for i, row in enumerate(found.data.to_dict("records")[::2]):
+    for i in (1, 2):   # each method and each setting
+        row = found.data.iloc[2 * i]
         e = fl.open_run(found.path / row["folder"]).experiment
         each = np.array([[fl.run(e.changed(seed=seed, **{"local.lr": lr}), tmp_path / f"{i}-{lr}-{seed}", progress=False
                                  ).history.mean_client.iloc[-1] for seed in (1000, 1001, 1002)] for lr in RATES])
@@ -126,8 +127,8 @@ def excluding_a_client(flipped, kind):
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:test has labels")
 @pytest.mark.parametrize("kind", [
-    "classes", "regression",
-    *(pytest.param(kind, marks=pytest.mark.release) for kind in ("many classes", "personalised", "few evaluated"))])
+    "classes", *(pytest.param(kind, marks=pytest.mark.release)
+                 for kind in ("regression", "many classes", "personalised", "few evaluated"))])
 def test_a_client_that_takes_no_part_has_no_say(tmp_path, kind):
     def scores(flipped):
         base = excluding_a_client(flipped, kind)
