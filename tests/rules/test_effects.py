@@ -151,7 +151,7 @@ def test_what_the_user_writes_has_an_effect_or_a_warning(check):
     check()
 
 
-@pytest.mark.parametrize("parent", [fl.FedAvg, fl.FedProx, fl.Scaffold, fl.FedBN])
+@pytest.mark.parametrize("parent", [fl.FedAvg, fl.FedPAQ, fl.FedRep, fl.Scaffold, fl.FedBN])
 def test_hooks_run_in_a_subclass_of_some_methods(parent):
     hooks_run(parent)
 
