@@ -34,7 +34,8 @@ def unexplained():
     nothing does: neither a tip nor a word that opens a sentence, an example and something to try."""
 
     def told(widget):
-        text = getattr(widget, "tooltip", None) or getattr(widget, "description_tooltip", None) or ""
+        tips = ("tooltip", "description_tooltip")   # ipywidgets 8 and 7
+        text = "".join(getattr(widget, name) or "" for name in tips if widget.has_trait(name))
         if hasattr(widget, "entries"):   # the Examples menu describes them
             return any(about for _, about in widget.entries)
         return "\nTry: " in text or isinstance(widget, w.Button) and bool(text)

@@ -79,18 +79,18 @@ def test_ranges_of_a_crossed_column(tab):
     assert pressed(tab).strip() == "" and len(tab.audit.groups) == 4 and tab.audit.groups[0].startswith("f, 18 to ")
 
 
-@pytest.mark.parametrize("ranges, said", [
-    ("", "bins of age = '': enter a number from 2 to 10"), ("a few", "increasing edges"), ("nan", "increasing edges"),
-    ("11", "bins = 11: from 2 to 10 bins can be compared"), ("1", "from 2 to 10 bins"),
-    ("40, 18", "increasing edges"),
-    ("18, 25, 40", "values outside the bin edges 18 to 40; it ranges from 18 to 65; widen bins")])
-def test_wrong_ranges_are_said_and_nothing_is_lost(tab, ranges, said):
+def test_wrong_ranges_are_said_and_nothing_is_lost(tab):
     pressed(tab)
     before = tab.panel
     tab.controls["group"].value = "age"
-    tab.groups.ranges[0].value = ranges
-    assert said in pressed(tab) and 'role="alert"' in tab.status.value
-    assert tab.panel is before and before in tab.result.children and tab.groups.ranges[0].value == ranges
+    for ranges, said in [
+            ("", "bins of age = '': enter a number from 2 to 10"), ("a few", "increasing edges"),
+            ("11", "bins = 11: from 2 to 10 bins can be compared"), ("nan", "increasing edges"),
+            ("1", "from 2 to 10 bins"), ("40, 18", "increasing edges"),
+            ("18, 25, 40", "values outside the bin edges 18 to 40; it ranges from 18 to 65; widen bins")]:
+        tab.groups.ranges[0].value = ranges
+        assert said in pressed(tab) and 'role="alert"' in tab.status.value
+        assert tab.panel is before and before in tab.result.children and tab.groups.ranges[0].value == ranges
 
 
 def test_more_than_ten_groups_are_refused_with_the_way_out(tab):
@@ -115,6 +115,7 @@ def test_gaps_in_a_column_with_ranges_are_left_out(tab):
     frame = tab.chooser.frame.assign(age=lambda t: t["age"].where(t["age"] > 20))   # 18, 20 and 19 of each 16
     tab.chooser.show(frame, "loans.csv")
     tab.controls["group"].value = "age"
+    tab.groups.ranges[0].value = "2"
     assert "15 of 80 rows have a missing value" in pressed(tab) and tab.audit.counts.sum() == 65
 
 

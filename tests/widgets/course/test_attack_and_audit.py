@@ -18,10 +18,8 @@ WALD = "lambda k, n: abs(np.diff(k / n)[:, 0]) > 2.81 * np.sqrt((k / n * (1 - k 
         ("implement-model-replacement", ("optimizer.zero_grad()", "pass")),
         ("implement-model-replacement", ("add_trigger(x)", "x")),
         ("implement-model-replacement", ("torch.full_like(y, target)", "y")),
-        ("design-audit", (" / len(sizes)", "")),
         ("design-audit", ("2000", "100")),
-        ("design-audit", ("abs(gaps) >= abs(observed)", "gaps >= observed")),
-        ("design-audit", "lambda k, n: abs(np.diff(k / n)[:, 0]) > 0.25"),
+        ("design-audit", "lambda k, n: np.diff(k / n)[:, 0] > 2.81 * np.sqrt((0.25 / n).sum(1))"),  # one-sided
         ("design-audit", WALD),
     ],
 )

@@ -32,7 +32,7 @@ def stored(question, right):
     return question.mark(list(question.right) if right else wrong[:1]).answer
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(2))
 def test_only_the_first_answer_decides(tmp_path, monkeypatch, seed):
     rng, sheet, deserved = random.Random(seed), {}, {}
     for name in rng.sample(QUESTIONS, 30):

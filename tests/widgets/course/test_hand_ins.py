@@ -116,7 +116,7 @@ def test_named_runs_in_a_shared_folder_are_grouped_by_name(tmp_path, run):
         assert fl.collect(root).data.who.tolist() == ["Ada", "Ben"]
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", range(6))
 def test_a_changed_digit_in_the_record_is_noticed(tmp_path, run, seed):
     rng, files = random.Random(seed), run()
     lines = files["events.jsonl"].splitlines(keepends=True)

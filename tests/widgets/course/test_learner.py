@@ -68,9 +68,15 @@ def test_the_chained_solutions_equal_the_built_in_methods(learner):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["Mean", "TopK", "ParityPenalty"])
+@pytest.mark.parametrize("name", ["TopK"])
 def test_a_solution_keeps_the_contracts_of_its_slot(learner, name):
     assert "repeat" in fl.check_part(written(name)).kept
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", ["Mean", "ParityPenalty"])
+def test_the_other_solutions_keep_the_contracts_of_their_slots(learner, name):
+    test_a_solution_keeps_the_contracts_of_its_slot(learner, name)
 
 
 @pytest.mark.slow

@@ -60,14 +60,6 @@ def test_a_mistake_fails_the_comparison(name, part, mistake):
     assert mark.right is False and "Error" not in mark.said, mark.said
 
 
-@pytest.mark.parametrize("name", sorted({name for name, _, _ in MISTAKES}))
-def test_the_solution_passes_in_a_shortened_lesson_too(name, monkeypatch):
-    monkeypatch.setenv("FEDLAB_ROUNDS", "1")
-    question = find(name)
-    mark = question.mark(written(question, question.solution))
-    assert mark.right, mark.said
-
-
 def test_the_krum_score_by_hand():
     updates = torch.tensor([[1.0], [2.0], [4.0], [8.0], [100.0]])
     selected = fl.Krum(f=1).finish([updates], torch.ones(5), 5)

@@ -153,6 +153,7 @@ def converted(value, convert):
     return convert(np.array(value.tolist() if hasattr(value, "tolist") else value, dtype=float))
 
 
+@pytest.mark.filterwarnings("ignore:__array_wrap__")   # one solution mixes tensors and arrays, as a student may
 @pytest.mark.parametrize("name", [name for name in NAMES if name not in TRAINING])
 def test_other_solutions(name):
     for right, changes in (True, CORRECT[name]), (False, WRONG.get(name, ())):
@@ -176,9 +177,10 @@ RETURN_TENSORS = ("implement-parity-penalty", "implement-fedadam", "merge-adapte
 RETURN_NUMBERS = [name for name in NAMES if find(name).wanted.islower()
                   and name not in (*RETURN_TENSORS, "interval-verdict")
                   and not ("implement" in name and "return model" in find(name).solution)]
+FINAL = ("implement", "design")   # the checks of a lesson's final exercise train or simulate
 
 
-@pytest.mark.parametrize("name", [name for name in RETURN_NUMBERS if not name.startswith("implement")])
+@pytest.mark.parametrize("name", [name for name in RETURN_NUMBERS if not name.startswith(FINAL)])
 def test_the_values_of_a_result_decide_and_not_its_type(name):
     solution = define(name)
 
@@ -192,6 +194,6 @@ def test_the_values_of_a_result_decide_and_not_its_type(name):
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("name", [name for name in RETURN_NUMBERS if name.startswith("implement")])
+@pytest.mark.parametrize("name", [name for name in RETURN_NUMBERS if name.startswith(FINAL)])
 def test_the_values_decide_in_the_final_exercises_too(name):
     test_the_values_of_a_result_decide_and_not_its_type(name)

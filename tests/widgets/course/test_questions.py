@@ -41,7 +41,9 @@ def test_no_name_is_given_twice():
     *(pytest.param(lesson, "en", id=lesson.stem) for lesson in LESSONS),
     *(pytest.param(TEXTS / path.name, path.parent.name, id=f"{path.stem}-{path.parent.name}")
       for path in sorted(TEXTS.glob("*/*.toml")))])
-def test_every_text_of_the_package_is_whole(lesson, language, monkeypatch):
+def test_every_text_of_the_package_is_whole(lesson, language, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("FEDLAB_ROUNDS", "1")   # shortens lessons, but must not shorten a check
     monkeypatch.setenv("FEDLAB_LANGUAGE", language)
     space = defined_in(NOTEBOOKS / f"{lesson.stem}.ipynb")
     for name in names(lesson):
@@ -54,6 +56,7 @@ def test_every_text_of_the_package_is_whole(lesson, language, monkeypatch):
             exec(question.solution, space)
             mark = question.mark(space[question.wanted])
             assert mark.right, f"{name}: its solution is not accepted: {mark.said}"
+    assert not [*tmp_path.iterdir()]
 
 
 @pytest.mark.parametrize("text, words", [

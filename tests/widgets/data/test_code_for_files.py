@@ -1,8 +1,6 @@
 """The code of an experiment on the user's files reads them again."""
 
 import json
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -26,6 +24,7 @@ def made_by(code):
     return names["experiment"]
 
 
+@pytest.mark.filterwarnings("ignore:.*test samples are also training samples")
 @pytest.mark.parametrize("read", [
     lambda: fl.from_file("visits.csv", outcome="outcome", sensitive="sex", client="site"),
     lambda: fl.from_file(Path("more/a.csv").absolute(), outcome="outcome", test="more/b.csv"),
@@ -37,12 +36,11 @@ def test_the_code_reads_the_files_where_they_are(read):
 
 
 @pytest.mark.slow
-def test_an_edited_task_is_read_in_a_new_process_too():
+def test_an_edited_task_is_read_in_a_new_process_too(warm_python):
     e = fl.Experiment(task=fl.from_file("more/a.csv", outcome="outcome"), partition=fl.IID(clients=2), rounds=1)
     e = e.changed(**{"task.validation": 0.4})
     code = e.to_python() + "print(fl.run(experiment, progress=False).history.loss.iloc[-1])"
-    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
-    assert float(done.stdout) == fl.run(e, progress=False).history.loss.iloc[-1]
+    assert float(warm_python(code)) == fl.run(e, progress=False).history.loss.iloc[-1]
 
 
 @pytest.mark.parametrize("call", ["fl.from_file('visits.csv', outcome=injected())", "injected('visits.csv')",

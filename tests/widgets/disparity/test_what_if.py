@@ -75,17 +75,12 @@ def test_the_button_hands_the_split_on():
     assert shown(panel).layout.display is None and shown(WhatIf(counts(), **NAMES)).layout.display == "none"
 
 
-def test_masked_is_offered_for_two_groups_only():
-    three = WhatIf(counts(clients=3, n=300, groups=3), groups="abc", labels=("no", "yes"), favourable=1)
-    assert "masked" not in three.choice.options
-    three.choice.value = "by group"
-    assert isinstance(three.partition, fl.ByGroup) and number(three, "by group").min == pytest.approx(0.33)
-
-
-def test_bands_of_three_groups_follow_when_the_slider_rests():
+def test_three_groups_have_no_masked_split_and_their_bands_follow_when_the_slider_rests():
     async def drag():
         panel = WhatIf(counts(clients=3, n=300, groups=3), groups="abc", labels=("no", "yes"), favourable=1)
+        assert "masked" not in panel.choice.options
         panel.choice.value = "by group"
+        assert isinstance(panel.partition, fl.ByGroup) and number(panel, "by group").min == pytest.approx(0.33)
         for value in (0.5, 0.6, 0.7):
             number(panel, "by group").value = value
             assert not panel.reading.atoms[0].known

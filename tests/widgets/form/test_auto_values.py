@@ -14,8 +14,9 @@ def form(request):
     made.close()
 
 
-@pytest.mark.parametrize("private", [False, True])
-@pytest.mark.parametrize(("name", "typed"), [("lr", 0.5), ("lr", -1), ("epochs", 3), ("batch", 8)])
+@pytest.mark.parametrize(
+    ("private", "name", "typed"), [(True, "lr", 0.5), (False, "lr", -1), (True, "epochs", 3), (False, "batch", 8)]
+)
 def test_the_box_returns_a_typed_value_to_automatic(form, private, name, typed):
     if private:
         form.submit({"local": fl.SGD().private()})

@@ -104,19 +104,25 @@ def test_a_part_of_ones_own_stands_among_others_or_where_its_tag_says():
     assert [name for _, name in pairs][-2:] == ["new", "mine"]
 
 
-def test_what_cannot_be_chosen_is_off_with_the_reason():
+def test_a_visit_finds_what_is_off_and_why_and_a_change_discards_it():
     form = Form(fl.recipe("dp-fedavg"))
+    leaf = form.field("aggregate")
+    assert leaf.control.marks is None and "<details" not in leaf.says.value   # nobody knows yet, and nobody asked
+    visit(form, "aggregate", by="pointer")
+    assert any(mark.get("off") for mark in leaf.control.marks) and "<details" not in leaf.says.value
     marks = marks_of(form, "aggregate")
     assert marks["krum"]["off"] and marks["krum"]["note"] == "not with Central DP"
     assert marks["krum"]["why"] == (form.host.tried({"aggregate": "krum"})[1]
                                     + " To choose it, change Privacy first.")
     assert "mean" not in marks   # in use
-    says = form.field("aggregate").says.value
+    says = leaf.says.value
     off = {name for name, mark in marks.items() if mark["off"]}
     assert {*marks} - off == WITH_MODELS | {"sum_by_item"} and len(marks) == len(choices(fl.Aggregate)[0]) - 1
     assert f"<summary>{len(off)} cannot be chosen now; 5 also change another setting: why?" in says
     assert "Bucketing" in says and says.count("Central DP cannot calibrate") == 2   # off, by button
-    form.show(fl.Experiment())
+    form.field("privatise").control.set_state({"index": 0})   # none: all that was off is free
+    assert form.experiment.privatise is None
+    assert leaf.control.marks is None and "<details" not in leaf.says.value
     assert set(marks_of(form, "aggregate")) == WITH_MODELS
 
 
@@ -132,14 +138,16 @@ def test_what_a_recipe_knows_how_to_make_fit_can_be_chosen():
     assert form.experiment.privatise.name == "gaussian" and form.problem == ""
 
 
-@pytest.mark.slow
 def test_what_fits_with_a_change_that_waits_is_free():
+    def mark(form, name):
+        return ChoiceCheck(form.host, "aggregate")({name: name})[name]
+
     form = Form(fl.Experiment(fairness="fair_weights"))
-    assert marks_of(form, "aggregate")["krum"]["note"] == "not with FairFed"
+    assert mark(form, "krum").note == "not with FairFed"
     form.host.submit("fairness", ["reweigh", "reweigh"])   # waits: the same part twice
-    assert form.problem and marks_of(form, "aggregate")["krum"]["off"]
+    assert form.problem and mark(form, "krum").off
     form = Form(fl.recipe("dp-fedavg"))
-    assert marks_of(form, "aggregate")["median"]["off"]
+    assert mark(form, "median").off
     form.host.waiting["privatise"] = {"privatise": None}, "as if something still spoke against it"
     assert form.host.refused("aggregate", "median") == ""
 
@@ -153,21 +161,6 @@ def test_a_list_says_what_is_in_it_already_and_what_the_choice_would_do():
     leaf.control.set_state({"index": [value for _, value in leaf.control.options].index("contrastive")})
     assert leaf.says.value.startswith("Pull representations") and "Use it when the same clients" in leaf.says.value
     assert form.experiment.local.correct == (fl.Proximal(mu=0.1),)
-
-
-@pytest.mark.slow
-def test_choices_are_tried_when_somebody_comes_and_never_shown_when_old():
-    form = Form(fl.recipe("dp-fedavg"))
-    leaf = form.field("aggregate")
-    assert leaf.control.marks is None and "<details" not in leaf.says.value   # nobody knows yet, and nobody asked
-    visit(form, "aggregate", by="pointer")
-    assert any(mark.get("off") for mark in leaf.control.marks) and "<details" not in leaf.says.value
-    visit(form, "aggregate")
-    assert "cannot be chosen now" in leaf.says.value
-    form.field("privatise").control.set_state({"index": 0})   # none: all that was off is free
-    assert form.experiment.privatise is None
-    assert leaf.control.marks is None and "<details" not in leaf.says.value
-    assert set(marks_of(form, "aggregate")) == WITH_MODELS
 
 
 @pytest.mark.slow

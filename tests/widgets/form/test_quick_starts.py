@@ -33,7 +33,8 @@ def test_who_is_treated_differently(seed):
     assert iid["unique"] > 10 * iid["redundant"]
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.release),
+                                  pytest.param(2, marks=pytest.mark.release)])
 def test_clients_that_disagree(seed):
     """Its point is that the middle plot names a client, so it has to, and chance has to be ruled out."""
     e = BY["clients-that-disagree"].changed(seed=seed)

@@ -73,8 +73,9 @@ def test_the_examples_are_known_by_name():
 
 
 @pytest.mark.slow
-def test_a_method_from_the_menu_has_no_chips(form):
-    for name in filter(is_method, BOOK):
+@pytest.mark.parametrize("recipes", [VARIED, pytest.param(BOOK, marks=pytest.mark.release)], ids=["some", "all"])
+def test_a_method_from_the_menu_has_no_chips(form, recipes):
+    for name in filter(is_method, recipes):
         form.show(PLAIN)
         form.choose_method(name)
         assert chips(form.experiment) == [], name

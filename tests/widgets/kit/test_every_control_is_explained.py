@@ -31,6 +31,7 @@ def panels(widget):
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
     made = Lab(QUICK, out=tmp_path_factory.mktemp("runs"), name="explained")
+    made.bar.speed.value = 0.0
     made.start()
     asyncio.run(made.wait(120))
     made.settings(True)

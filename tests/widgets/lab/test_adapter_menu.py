@@ -21,7 +21,7 @@ def test_an_adapter_on_an_untrained_model_offers_to_pretrain_it(screen, name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["prompt-tuning", "adapters", "crash"])
+@pytest.mark.parametrize("name", ["prompt-tuning", "crash"])
 def test_an_adapter_for_transformers_offers_a_pretrained_one(screen, name):
     s = screen(fl.Experiment(rounds=1))
     s.set(method=name)

@@ -6,6 +6,7 @@ import math
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.compat.moved_recipes import bare_recipe
 from fedlab_widgets.widgets.form.quick_starts import STARTS
 from fedlab_widgets.widgets.runs.baselines import baseline_of
 
@@ -93,7 +94,8 @@ def test_stopping_a_baseline_starts_nothing_else(lab):
     ("ditto", "mean_client", "mean_client"), ("backdoor", "headline", "attack_success"),
     ("fedavg", "accuracy", "accuracy")])
 def test_the_plot_and_its_headline_show_the_recipes_metric(lab, name, field, column):
-    run = trained(lab, fl.recipe(name).changed(task=fl.Digits(), partition=fl.IID(clients=5), rounds=2))
+    run = trained(lab, bare_recipe(name).changed(task=fl.Digits(), partition=fl.IID(clients=5), net=fl.Logistic(),
+                                                 rounds=2, **{"local.epochs": 1}))
     assert next(iter(lab.board.runs()[0].curves())) == field
     assert [row[field] for row in lab.board.table()] == [row[column] for row in run.rows]
     assert lab.board._status["headlines"][0][1] == f"{100 * run.rows[-1][column]:.1f}%"

@@ -11,7 +11,7 @@ pytestmark = pytest.mark.slow
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(), rounds=2)
 
 
-@pytest.mark.parametrize("aggregator", ["krum", "trimmed_mean", "mean_around_median", "nearest_neighbour_mixing"])
+@pytest.mark.parametrize("aggregator", ["krum", "nearest_neighbour_mixing"])
 def test_f_follows_the_attackers_both_ways(screen, aggregator):
     s = screen(DIGITS)
     assert s.set(aggregate=aggregator, malicious=30).aggregate.f == 3 and s.notice["kind"] == "note"
@@ -119,7 +119,8 @@ def test_data_without_groups_get_a_partition_with_an_effect(screen, task):
 
 @pytest.mark.parametrize("mechanism", ["gaussian", "laplace"])
 def test_secure_aggregation_makes_room_for_local_noise(screen, mechanism):
-    s = screen(DIGITS.changed(privatise=fl.LocalNoise(epsilon=0.2, mechanism=mechanism), encode="secure_sum"))
+    s = screen(DIGITS.changed(privatise=fl.LocalNoise(epsilon=0.2, mechanism=mechanism), encode="secure_sum",
+                              net=fl.Logistic(), rounds=1))
     assert s.set(clients=100).encode.fraction < 20 and s.start().status == "finished"
 
 

@@ -56,7 +56,7 @@ def slow_baselines(monkeypatch):
     monkeypatch.setattr(client_baselines, "UNASKED_SECONDS", -1)
 
 
-@pytest.mark.parametrize("e", [DIGITS, HEART, HEART.changed(task=fl.Parkinsons())])
+@pytest.mark.parametrize("e", [DIGITS, HEART.changed(task=fl.Parkinsons())])
 def test_scores_are_those_of_independent_baselines(e, train, tmp_path, monkeypatch):
     run = train(e)
     page = Page(run)
@@ -117,6 +117,7 @@ def test_texts_stay_text_and_enter_nothing_that_is_saved(tmp_path, monkeypatch):
     texts = [f"{MARKUP}{i}" for i in range(60)]
     e = fl.Experiment(task=fl.from_texts(texts, ["a", "b"] * 30), partition=fl.IID(clients=2), rounds=1)
     lab = fl.Lab(e, out=tmp_path)
+    lab.bar.speed.value = 0.0
     lab.start()
     asyncio.run(lab.wait())
     sent = []

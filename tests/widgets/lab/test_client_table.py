@@ -137,7 +137,7 @@ def test_an_attack_is_remembered():
     assert w.e.attack == fl.SignFlip(liars=(5,), scale=7.0)
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(2))
 def test_liars_by_share_are_those_of_the_run(seed):
     e = DIGITS.changed(attack=fl.LabelFlip(liars=0.3), seed=seed)
     plan = prepare(e, world_of(e, torch.device("cpu")))

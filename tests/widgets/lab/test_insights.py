@@ -46,6 +46,7 @@ def test_the_table_shows_the_values_while_the_settings_are_theirs(lab):
 
 @pytest.mark.slow
 def test_a_run_without_groups_has_slices_too(lab):
+    lab.bar.speed.value = 0.0
     lab.start()
     run = asyncio.run(lab.wait(120))
     assert press(lab.groups.slices.job) == "" and lab.groups.slices in lab.groups.children

@@ -10,11 +10,13 @@ import ipywidgets
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.compat.moved_recipes import bare_recipe
 from fedlab_widgets.widgets.form.menu_words import in_menu_words
 from fedlab_widgets.widgets.form.quick_starts import STARTS
 from fedlab_widgets.widgets.lab.lab import Lab
 
-QUICK = fl.Experiment(name="quick", partition=fl.ByGroup(clients=4), net=fl.MLP(hidden=(8,)), rounds=3)
+QUICK = fl.Experiment(name="quick", partition=fl.ByGroup(clients=4), net=fl.MLP(hidden=(8,)), rounds=3,
+                      local=fl.SGD(batch=1024))
 
 
 @pytest.fixture
@@ -238,9 +240,9 @@ def test_the_code_of_the_form_makes_the_same_experiment(lab):
 
 @pytest.mark.slow
 def test_what_a_run_warns_of_is_said_once(lab):
-    lab.form.show(fl.recipe("dp-fedavg").changed(**{"task": fl.Digits(), "partition": fl.IID(clients=5),
-                                                    "rounds": 3, "privatise.delta": 0.5,
-                                                    "privatise.noise_multiplier": 1.0}))
+    lab.form.show(bare_recipe("dp-fedavg").changed(**{"task": fl.Digits(), "partition": fl.IID(clients=5),
+                                                      "rounds": 3, "privatise.delta": 0.5,
+                                                      "privatise.noise_multiplier": 1.0}))
     lab.start()
     run = asyncio.run(lab.wait(60))
     assert "δ = 0.5" in lab._warned.value

@@ -42,7 +42,7 @@ def test_only_the_users_choices_count(before, after, names):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("key", ["partition", "method", "aggregate", "fairness", "privatise", "attack", "encode"])
+@pytest.mark.parametrize("key", ["method", "privatise"])
 def test_a_featured_choice_is_one_change_in_its_menus_words(screen, key):
     s = screen()
     labels = {value: label for value, label, _ in s.lab.setup.menus[key]}
@@ -54,6 +54,12 @@ def test_a_featured_choice_is_one_change_in_its_menus_words(screen, key):
             assert (first.key, first.name) == (key, labels[value]) and first.text.startswith(CONTROLS[key][0])
             assert [change.key for change in more] == ["local.batch"] * e.partition.splits_columns, value
             assert relation(e, USUAL).distance == 1 + len(more)
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("key", ["partition", "aggregate", "fairness", "attack", "encode"])
+def test_a_featured_choice_of_the_other_menus_is_one_change(screen, key):
+    test_a_featured_choice_is_one_change_in_its_menus_words(screen, key)
 
 
 def test_the_centralised_baseline_is_one_change_and_its_decay_is_mentioned():

@@ -35,8 +35,9 @@ def test_settings_get_their_labels_and_users_text_stays(message, expected):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("key", "value"), [("privatise", "gaussian"), ("privatise", "secure_sum"),
-                                            ("aggregate", "krum")])
+@pytest.mark.parametrize(("key", "value"), [
+    ("privatise", "gaussian"), pytest.param("privatise", "secure_sum", marks=pytest.mark.release),
+    pytest.param("aggregate", "krum", marks=pytest.mark.release)])
 def test_no_conflict_is_worded_as_code(screen, key, value):
     s, conflicts = screen(DIGITS), 0
     for other in {"method", "aggregate", "fairness", "privatise"} - {key}:

@@ -15,9 +15,11 @@ QUICK = fl.Experiment(name="noisy", task=fl.TwoGaussians(rows=600), net=fl.Logis
 def lab(tmp_path_factory):
     made = Lab(QUICK, out=tmp_path_factory.mktemp("runs"), name="noisy")
     made.form.field("evaluate.readings.1.epsilon").control.value = "0.5"
+    made.bar.speed.value = 0.0
     made.start()
     asyncio.run(made.wait(120))
-    return made
+    yield made
+    made.retire()
 
 
 def words(widget):

@@ -1,5 +1,7 @@
 """The panel of the curious server without a browser: its pictures, and ticks that follow the experiment."""
 
+from functools import cache
+
 import pytest
 
 import fedlab_widgets as fl
@@ -21,9 +23,14 @@ def panel():
     return made
 
 
+@cache
+def events_of(e):
+    return [*fl.stream(e)]
+
+
 def heard(panel, e):
     panel.experiment = e
-    for event in fl.stream(e):
+    for event in events_of(e):
         panel.hear(event)
     assert panel.flush() and not panel.flush()
     return panel.pictures.value
@@ -63,3 +70,4 @@ def test_a_defence_that_does_not_fit_is_said_and_not_ticked(tmp_path):
     lab.server_view.ticks[-1].value = True
     assert "needs individual updates" in lab._problem.value and not lab.server_view.ticks[-1].value
     assert lab.run is None and lab.experiment.encode == fl.Update()
+    lab.retire()

@@ -145,14 +145,14 @@ def test_the_number_of_clients_and_epsilon_survive_other_choices(screen):
     assert s.set(participation=100).schedule == fl.Lockstep()
 
 
-@pytest.mark.parametrize("key, value, message", [
-    ("clients", "0", "Clients = 0"), ("clients", "2.5", "Clients"), ("rounds", "", "Rounds must be a number"),
-    ("participation", "150", "at most 100%"), ("malicious", "-5", "above 0%"), ("epsilon", "0", "positive"),
-    ("epsilon", "nan", "positive"), ("clients", "inf", "Clients"), ("device", "tpu", "selection")])
-def test_an_invalid_number_is_reported_and_changes_nothing(screen, key, value, message):
+def test_an_invalid_number_is_reported_and_changes_nothing(screen):
     s = screen(DIGITS)
-    assert s.set(**{key: value}) == DIGITS and not s.lab.form.problem
-    assert s.notice["kind"] == "error" and message in s.notice["text"]
+    for key, value, message in [   # neighbours differ in their message, so that an old one cannot pass
+            ("clients", "0", "Clients = 0"), ("rounds", "", "Rounds must be a number"), ("clients", "2.5", "Clients"),
+            ("participation", "150", "at most 100%"), ("epsilon", "0", "positive"), ("malicious", "-5", "above 0%"),
+            ("epsilon", "nan", "positive"), ("clients", "inf", "Clients"), ("device", "tpu", "selection")]:
+        assert s.set(**{key: value}) == DIGITS and not s.lab.form.problem
+        assert s.notice["kind"] == "error" and message in s.notice["text"]
 
 
 def test_a_preview_that_an_edit_overtakes_is_not_drawn(screen, monkeypatch):

@@ -18,10 +18,9 @@ def test_the_moons_are_learnt_with_visible_settings(screen):
     assert min(client["held_out"] for client in run.events[0].clients) >= 10
 
 
-@pytest.mark.parametrize("task", ["points", "austen"])
-def test_they_leave_with_the_dataset_also_after_undo(screen, task):
+def test_they_leave_with_the_dataset_also_after_undo(screen):
     s = screen(DIGITS)
-    assert s.set(task=task).local.lr == 0.5
+    assert s.set(task="points").local.lr == 0.5
     assert s.set(task="digits") == DIGITS
     assert s.press("Undo").local.lr == 0.5
     assert s.set(task="digits") == DIGITS

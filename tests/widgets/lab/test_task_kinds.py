@@ -14,6 +14,7 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.cli import read, tables
+from fedlab_widgets.compat.moved_recipes import bare_recipe
 from fedlab_widgets.core.user_code import user_objects
 from fedlab_widgets.runs.report.summaries import convergence_summary, disparity_summary
 from fedlab_widgets.runs.store.run_list import find
@@ -115,8 +116,8 @@ def test_early_stopped_and_extended_runs(lab):
 
 @pytest.mark.slow
 def test_a_private_run_is_described_without_the_users_objects(tmp_path, monkeypatch):
-    e = fl.recipe("dp-fedavg").changed(task=fl.from_datasets(Lazy()), net=lambda: nn.Linear(4, 2), rounds=1,
-                                       partition=fl.IID(clients=3), schedule=fl.Lockstep())
+    e = bare_recipe("dp-fedavg").changed(task=fl.from_datasets(Lazy()), net=lambda: nn.Linear(4, 2), rounds=1,
+                                         partition=fl.IID(clients=3), schedule=fl.Lockstep())
     run = fl.run(e, tmp_path / "run", progress=False)
     monkeypatch.setattr(user_objects, "_STORED", {})
     reopened = fl.open_run(run.path)

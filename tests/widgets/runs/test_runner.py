@@ -42,7 +42,7 @@ def test_a_run_ends_done_with_its_record(runner, tmp_path):
 
 
 @pytest.mark.slow
-def test_pause_holds_step_gives_one_round_and_go_on_finishes(runner, tmp_path):
+def test_pause_holds_step_gives_one_round_and_resuming_equals_an_undisturbed_run(runner, tmp_path):
     runner.step(QUICK, out=tmp_path / "a")
     until(lambda: runner.phase is Phase.PAUSED)
     assert rounds(runner) == 1
@@ -53,14 +53,6 @@ def test_pause_holds_step_gives_one_round_and_go_on_finishes(runner, tmp_path):
     runner.pause()
     runner.join(30)
     assert runner.phase is Phase.DONE and rounds(runner) == 12
-
-
-@pytest.mark.slow
-def test_a_paused_run_has_the_bits_of_an_undisturbed_one(runner, tmp_path):
-    runner.step(QUICK, out=tmp_path / "a")
-    until(lambda: runner.phase is Phase.PAUSED)
-    runner.pause()
-    runner.join(30)
     alone = fl.run(QUICK, tmp_path / "b", progress=False)
     assert [e.fixed() for e in runner.run.events if isinstance(e, RoundEnded)] == [
         e.fixed() for e in alone.events if isinstance(e, RoundEnded)]

@@ -160,12 +160,12 @@ def test_a_folder_that_is_not_there_yet(tmp_path, six_rounds):
     assert page.column("name") == ["quick"]
 
 
-@pytest.mark.parametrize("message", [None, [], "x", {}, {"op": "drop"}, {"op": "sort", "by": "name"}, {"op": "tick"}])
-def test_other_messages_do_nothing(folder, message):
+def test_other_messages_do_nothing(folder):
     page = Page(folder)
     before = page.column("name")
-    page.widget._handle_custom_msg(message, [])
-    assert page.column("name") == before
+    for message in (None, [], "x", {}, {"op": "drop"}, {"op": "sort", "by": "name"}, {"op": "tick"}):
+        page.widget._handle_custom_msg(message, [])
+        assert page.column("name") == before, message
 
 
 def test_the_table_keeps_the_language_it_was_made_in(tmp_path, monkeypatch):

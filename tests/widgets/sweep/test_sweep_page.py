@@ -3,7 +3,6 @@
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.studies.sweep_methods import changed
 from fedlab_widgets.widgets.sweep.sweep_page import SweepPage
 from fedlab_widgets.widgets.sweep.sweep_settings import SUGGESTED, prepared, settings_of
@@ -23,7 +22,7 @@ def test_the_suggested_values_are_different_experiments(path):
     assert len(set(cells(e, path).values())) == 3
 
 
-@pytest.mark.parametrize("name", list(BOOK)[::9])
+@pytest.mark.parametrize("name", ["scaffold", "dp-fedavg", "backdoor", "fairfed", "gossip", "lora"])
 def test_every_setting_of_a_recipe_is_an_axis_that_begins_with_its_value(name):
     e = fl.recipe(name)
     for path, setting in settings_of(e).items():
