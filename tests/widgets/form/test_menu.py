@@ -1,4 +1,4 @@
-"""Menus in groups, with what cannot be chosen now and why: without a browser, and on every recipe of the book."""
+"""Menus in groups, with what cannot be chosen now and why, without a browser."""
 
 import re
 
@@ -14,6 +14,8 @@ from fedlab_widgets.widgets.form.menu_choices import ChoiceCheck, choices, refus
 from fedlab_widgets.widgets.form.menu_groups import grouped, tag_of, when
 from fedlab_widgets.widgets.kit import field_texts
 from fedlab_widgets.widgets.kit.menu import Mark, Menu
+
+from .recipes import VARIED
 
 TAGGED = ("aggregate", "attack", "encode", "partition", "correct", "privatise")
 SLOTS = ("partition", *TRAINING, "attack")
@@ -184,8 +186,8 @@ def test_whatever_is_off_is_one_choice_elsewhere_away(name):
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("name", BOOK)
-def test_no_recipe_shuts_a_choice_off_for_good(name):
+@pytest.mark.parametrize("name", VARIED)
+def test_other_recipes_shut_no_choice_off_for_good(name):
     test_whatever_is_off_is_one_choice_elsewhere_away(name)
 
 

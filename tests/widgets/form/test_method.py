@@ -38,8 +38,8 @@ def rule(updates, weights):
 
 @pytest.fixture
 def own():
-    data = TensorDataset(torch.eye(20), torch.arange(20) % 2)
-    return fl.Experiment(task=fl.from_datasets(data, test=data, name="<my> data"), net=nn.Linear(20, 2),
+    data, test = (TensorDataset(sign * torch.eye(20), torch.arange(20) % 2) for sign in (1, -1))
+    return fl.Experiment(task=fl.from_datasets(data, test=test, name="<my> data"), net=nn.Linear(20, 2),
                          partition=[range(8), range(8, 15)], local=train, aggregate=rule)
 
 
