@@ -93,6 +93,7 @@ def test_a_full_residual_keeps_its_largest_directions():
     assert squares.tolist() == pytest.approx([1, 14])
 
 
+@pytest.mark.filterwarnings("ignore:net = exact_lora freezes a model with random weights")
 def test_truncation_is_announced_and_measured(tmp_path):
     with pytest.warns(UserWarning, match="exact for about 2 of 3 rounds.*set it to 6"):
         run = fl.run(experiment(residual_rank=4), out=tmp_path / "run", progress=False)

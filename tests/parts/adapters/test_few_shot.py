@@ -48,16 +48,17 @@ def test_tuning_all_skills_under_uniform_routing_is_tuning_their_mean():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("method", TUNED)
-def test_unseen_clients_tune_as_in_plain_pytorch_and_the_others_not_at_all(method, tmp_path):
-    e = fl.recipe("mhr").changed(rounds=2, precision="float64", **{"schedule.clients": range(10), "net.of.steps": 5})
-    run = fl.run(e.changed(personalise=fl.FewShot(layers=(TUNED[method],), shots=SHOTS, steps=STEPS)), tmp_path / "run")
+def test_unseen_clients_tune_as_in_plain_pytorch_and_the_others_not_at_all(tmp_path):
+    pattern = "adapter.[rb]*"   # each client's routing and the shared B, but not A
+    shorter = {"net.of.steps": 5, "evaluate.readings": ("accuracy",)}
+    e = fl.recipe("mhr").changed(rounds=2, precision="float64", **{"schedule.clients": range(10)}, **shorter)
+    run = fl.run(e.changed(personalise=fl.FewShot(layers=(pattern,), shots=SHOTS, steps=STEPS)), tmp_path / "run")
     plan = toy.plan_of(e)
     state, shards, before, after = toy.run(plan, 2)[0], plan.world.shards, [], []
     for client in (0, 10, 11):
         x, y = shards.batch(shards.offsets[client] + torch.arange(shards.rows[client]))
         start = plan.world.module(plan.start_models(state, torch.tensor([client]))[0])
-        expected = tuned(start, TUNED[method], x[:SHOTS], y[:SHOTS], 0.01, eps=1e-8) if client else start
+        expected = tuned(start, pattern, x[:SHOTS], y[:SHOTS], 0.01, eps=1e-8) if client else start
         torch.testing.assert_close(run.model(client=client)(x), expected(x), atol=1e-6, rtol=0)
         x, y = x[shards.train[client]:], y[shards.train[client]:]
         before.append(float((start(x).argmax(1) == y).double().mean()))

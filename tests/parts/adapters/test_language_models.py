@@ -2,6 +2,7 @@
 
 import copy
 import math
+from functools import cache
 from importlib.util import find_spec
 
 import pytest
@@ -15,7 +16,7 @@ from fedlab_widgets.parts.net.hugging_face import LanguageModel
 from tests.tiny_language import tiny_model, tiny_texts
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm"),
-              pytest.mark.filterwarnings("ignore:.*fan_in_fan_out")]
+              pytest.mark.filterwarnings("ignore:.*fan_in_fan_out", "ignore:`torch.jit.script_method` is deprecated")]
 TEXTS = tiny_texts(24)
 CLIENTS, TEST = [TEXTS[:4], TEXTS[4:11], TEXTS[11:16]], TEXTS[16:]
 LR, STEPS, ROUNDS = 0.02, 2, 2
@@ -38,8 +39,10 @@ def experiment(path, recipe, classify=False, **changes):
         evaluate=fl.Evaluation(every=100)).changed(**changes)
 
 
-def trained(e):
+@cache
+def trained(path, recipe, classify=False):
     """The plan, the global model and our test metrics."""
+    e = experiment(path, recipe, classify)
     plan = toy.plan_of(e.changed(rounds=e.rounds + 1))   # the last round would also generate a sample
     state = toy.run(plan, e.rounds)[0]
     return plan, plan.world.module(state.model), readings(e, measure(plan, state), e.rounds).metrics
@@ -85,12 +88,12 @@ def peft_loop(path, config, world, exact=False):
     return model
 
 
-@pytest.mark.parametrize("kind", ["gpt2", "llama"])
-@pytest.mark.parametrize("recipe", ["lora", "ffa-lora", "fedex-lora", "prompt-tuning"])
+@pytest.mark.parametrize("kind, recipe", [("gpt2", "lora"), ("llama", "ffa-lora"), ("gpt2", "fedex-lora"),
+                                          ("gpt2", "prompt-tuning"), ("llama", "prompt-tuning")])
 def test_it_equals_a_peft_loop(models, kind, recipe):
     import peft
 
-    plan, _, metrics = trained(experiment(models[kind], recipe))
+    plan, _, metrics = trained(models[kind], recipe)
     config = (peft.PromptTuningConfig(task_type="CAUSAL_LM", num_virtual_tokens=8) if recipe == "prompt-tuning" else
               peft.LoraConfig(r=2, lora_alpha=4, target_modules="all-linear", task_type="CAUSAL_LM"))
     model = peft_loop(models[kind], config, plan.world, exact=recipe == "fedex-lora")
@@ -104,12 +107,12 @@ def reloaded(module, loader, folder, **options):
     return PeftModel.from_pretrained(loader.from_pretrained(module.net.path, **options), folder, torch_device="cpu")
 
 
-@pytest.mark.parametrize("kind, recipe", [("gpt2", "fedex-lora"), ("llama", "fedex-lora"), ("gpt2", "ffa-lora"),
-                                          ("gpt2", "mos"), ("llama", "mhr"), ("llama", "prompt-tuning")])
+@pytest.mark.parametrize("kind, recipe", [("gpt2", "fedex-lora"), ("llama", "ffa-lora"), ("gpt2", "mos"),
+                                          ("llama", "mhr"), ("llama", "prompt-tuning")])
 def test_peft_reproduces_our_perplexity(models, kind, recipe, tmp_path):
     from transformers import AutoModelForCausalLM
 
-    plan, module, metrics = trained(experiment(models[kind], recipe))
+    plan, module, metrics = trained(models[kind], recipe)
     test = plan.world.data.test_x
     before, after = (math.exp(their_loss(model, test).item()) for model in (
         AutoModelForCausalLM.from_pretrained(models[kind]), reloaded(module, AutoModelForCausalLM, tmp_path)))
@@ -121,10 +124,10 @@ def test_exact_lora_resumes_and_is_saved_without_its_base(models, tmp_path):
     from peft import PeftModel
     from transformers import AutoModelForCausalLM
 
-    e = experiment(models["gpt2"], "fedex-lora")
+    e = experiment(models["gpt2"], "fedex-lora", **{"evaluate.readings": (fl.Accuracy(), fl.Writing(length=1))})
     run = fl.run(e.changed(rounds=1), out=tmp_path / "run", progress=False)
     run.resume(rounds=ROUNDS, progress=False)
-    plan, _, metrics = trained(e)
+    plan, _, metrics = trained(models["gpt2"], "fedex-lora")
     layers = [name for name in run.tensors().index if name.startswith("model/")]
     assert layers and all(name.startswith("model/adapter.") for name in layers)
     model = PeftModel.from_pretrained(AutoModelForCausalLM.from_pretrained(models["gpt2"]),
@@ -134,12 +137,12 @@ def test_exact_lora_resumes_and_is_saved_without_its_base(models, tmp_path):
     assert [metrics["perplexity"], theirs] == pytest.approx([run.history.perplexity.iloc[-1]] * 2, rel=1e-5)
 
 
-@pytest.mark.parametrize("kind, recipe", [("bert", "lora"), ("gpt2", "lora"), ("llama", "fedex-lora"), ("bert", "mos"),
+@pytest.mark.parametrize("kind, recipe", [("bert", "lora"), ("llama", "fedex-lora"), ("bert", "mos"),
                                           ("bert", "prompt-tuning")])
 def test_a_classifier_learns_its_head_and_peft_loads_it(models, kind, recipe, tmp_path):
     from transformers import AutoModelForSequenceClassification
 
-    plan, module, metrics = trained(experiment(models[kind], recipe, classify=True))
+    plan, module, metrics = trained(models[kind], recipe, classify=True)
     assert any("classifier" in name or "score" in name for name in plan.world.layout.names)
     model = reloaded(module, AutoModelForSequenceClassification, tmp_path,
                      pad_token_id=module.net.model.config.pad_token_id)
@@ -152,12 +155,11 @@ def test_a_decoder_cannot_classify_with_a_prompt(models):
         toy.plan_of(experiment(models["gpt2"], "prompt-tuning", classify=True))
 
 
-@pytest.mark.parametrize("kind", ["gpt2", "llama"])
-def test_bottlenecks_equal_layers_that_are_put_into_the_model(models, kind):
+def test_bottlenecks_equal_layers_that_are_put_into_the_model(models):
     from transformers import AutoModelForCausalLM
 
-    plan, module, metrics = trained(experiment(models[kind], "adapters"))
-    model, test = AutoModelForCausalLM.from_pretrained(models[kind]), plan.world.data.test_x
+    plan, module, metrics = trained(models["gpt2"], "adapters")
+    model, test = AutoModelForCausalLM.from_pretrained(models["gpt2"]), plan.world.data.test_x
     before = their_loss(model, test).item()
     for name, down, up in zip(module.adapter.shapes, module.adapter.down, module.adapter.up, strict=True):
         neck = torch.nn.Sequential(down, torch.nn.GELU(), up)

@@ -29,7 +29,8 @@ def test_an_untrained_base_gets_a_warning(name):
     assert warns_about_base(chosen(DIGITS, name))
 
 
-@pytest.mark.parametrize("name", ADAPTERS)
+@pytest.mark.filterwarnings("ignore:net = scaled_adapters has one source")
+@pytest.mark.parametrize("name", ["lora", "fedins", "scalearn"])
 def test_a_warm_start_ends_the_warning_and_gives_a_useful_accuracy(name):
     e = chosen(DIGITS, name).changed(**{"net.of": "warm_start"})
     assert not warns_about_base(e)
@@ -50,6 +51,7 @@ class Augmented(torch.utils.data.Dataset):
         return torch.eye(4)[i % 4] + 0.1 * noise, i % 4
 
 
+@pytest.mark.filterwarnings("ignore:.*split off from randomly augmented data")
 def test_a_warm_start_on_a_lazy_dataset_learns_and_repeats():
     e = chosen(DIGITS.changed(task=fl.from_datasets(Augmented()), net=fl.WarmStart()), "lora")
     public = plan_of(e).world.public

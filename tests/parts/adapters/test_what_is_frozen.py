@@ -87,6 +87,7 @@ def test_statistics_change_in_ordinary_training_and_under_fedbn():
     assert plan_of(setting(Model(), method=fl.FedBN(), **CLIENT_DP)).local_buffers.width == 6
 
 
+@pytest.mark.filterwarnings("ignore:.*all clients use one mixture")
 @pytest.mark.parametrize("adapter", [fl.Lora, fl.ExactLora, fl.Bottleneck, fl.MixtureOfShards, fl.MultiHeadRouting])
 def test_under_an_adapter_only_the_head_changes(adapter):
     model = Model()
@@ -107,6 +108,9 @@ class Blocks(Model):
         return self.top(x)
 
 
+@pytest.mark.filterwarnings("ignore:net = scaled_adapters has one source")
+@pytest.mark.filterwarnings("ignore:net.kept = 1 drops no block")
+@pytest.mark.filterwarnings("ignore:the communication cost excludes the emulator")
 def test_the_rule_holds_where_public_samples_pass_through_the_model():
     def changed_layers(wrapper, model, **fields):
         tuned = fl.run(setting(wrapper(of=model, **fields)), progress=False).model()

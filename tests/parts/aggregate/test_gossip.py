@@ -251,10 +251,10 @@ def test_quantised_links_cost_a_quarter_and_learn_as_well(corrected):
     assert (forecast.bytes_up, forecast.bytes_down, forecast.exact) == (60 * up, 0, True)
 
 
-def test_what_is_shown(corrected):
-    views = corrected[3]
+def test_what_is_shown():
+    views = at("gossip-variance-corrected", 1)[3]
     graph = views["topology"]
     assert graph["kind"] == "graph" and len(graph["labels"]) == len(graph["values"]) == 16
     assert len(set(map(tuple, graph["links"]))) == 32 and all(a < b for a, b in graph["links"])   # 16 x 4 / 2
-    assert views["consensus"]["values"][0] == pytest.approx(sum(graph["values"]) / 16)
+    assert views["consensus"]["values"][0] == pytest.approx(sum(graph["values"]) / 16, abs=1e-4)   # both are rounded
     assert views["variance"]["labels"] == ("after mixing", "after correction")

@@ -170,7 +170,7 @@ def test_moon_remembers_the_end_of_the_last_round_and_begins_as_fedavg():
 @pytest.mark.parametrize("net", [fl.MLP(hidden=(9,)), fl.CNN(channels=2, hidden=6)], ids=["mlp", "cnn"])
 def test_moon_side_by_side_and_one_by_one(net):
     """The contracts look at it on a net of one layer, where there is nothing to contrast."""
-    plan = contrast_world(net, 2, local=fl.SGD(lr=0.1, batch=16, correct=(Contrastive(mu=5),)))
+    plan = contrast_world(net, 2, local=fl.SGD(lr=0.1, batch=40, correct=(Contrastive(mu=5),)))
     reference, chunked, alone = (after(plan, 2, e)[0].model for e in (fl.Stacked(4), fl.Stacked(2), fl.OneByOne()))
     assert torch.equal(reference, chunked) and torch.allclose(reference, alone, rtol=0, atol=2e-12)
 

@@ -248,7 +248,7 @@ def test_what_is_no_number_is_seen_to_be_none(codec):
 
 @pytest.mark.parametrize("name", ["qsgd", "signsgd-ef", "powersgd", "random-mask", "drive", "fedpaq"])
 def test_recipes_train(name, tmp_path):
-    recipe = fl.recipe(name).changed(task=fl.Digits(), partition=fl.IID(clients=10), rounds=2)
+    recipe = fl.Experiment(**dict(fl.recipe(name))).changed(task=fl.Digits(), partition=fl.IID(clients=10), rounds=2)
     run = fl.run(recipe, out=tmp_path / "run", progress=False)
     e, width = run.experiment, 64 * 64 + 64 + 64 * 10 + 10
     assert run.status == "finished" and type(e.encode).__name__ in encode.__all__

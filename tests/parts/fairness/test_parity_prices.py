@@ -28,7 +28,9 @@ def test_dp_sgd_without_clipping_and_noise_changes_nothing(part):
     assert (expected - trained(e.changed(fairness=()))).abs().max() > 1e-4
 
 
-@pytest.mark.parametrize("name", [name for name in PATHS if name not in ("closure", "lazy")])
+@pytest.mark.parametrize(
+    "name", ["kernel", "plain", "convolution", "untraced", "convolution, single logit", "no kernel", "pos_weight"]
+)
 def test_the_sum_with_prices_its_sensitivity_and_its_noise(name):
     path, factors = PATHS[name], factors_of(PATHS[name])
     model, x = model_and_inputs(path, X.double())

@@ -16,7 +16,7 @@ from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.parts.local.private_loop import PrivateRound
 
-from .private_settings import EPSILON, PAIRS, ROUNDS, TIMES, drawn, experiment, planned
+from .private_settings import EPSILON, MECHANISMS, PAIRS, ROUNDS, TIMES, drawn, experiment, planned
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 DELTA, RATE = 1e-5, 0.7
@@ -81,12 +81,10 @@ def multipliers():
         yield found
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("mechanism, fairness", PAIRS)
-def test_epsilon_with_client_sampling_after_a_resume(mechanism, fairness, multipliers, tmp_path):
+def check_epsilon_after_a_resume(mechanism, fairness, multipliers, folder):
     e = experiment(mechanism, fairness, schedule=fl.Lockstep(sampler=fl.Poisson(q=RATE)))
     with drawn() as releases:
-        done = resumed(e, tmp_path / "run")
+        done = resumed(e, folder)
     plan, others = planned(e), tuple(z for _, z, _ in releases)
     if mechanism == "dp-sgd":
         each = each_clients_epsilon(done, releases, multipliers)
@@ -104,6 +102,20 @@ def test_epsilon_with_client_sampling_after_a_resume(mechanism, fairness, multip
     assert fl.privacy_guarantees(e)[0].epsilon == pytest.approx(EPSILON, rel=2e-3)
     assert done.history.epsilon.is_monotonic_increasing
     assert torch.equal(done.tensor("model"), run(plan, ROUNDS)[0].model)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("mechanism", MECHANISMS)
+@pytest.mark.parametrize("fairness", ["reweigh", "fair_thresholds", "fair_batch"])
+def test_epsilon_with_client_sampling_after_a_resume(mechanism, fairness, multipliers, tmp_path):
+    """These release their statistics in the first round, in the last, and in each."""
+    check_epsilon_after_a_resume(mechanism, fairness, multipliers, tmp_path / "run")
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("mechanism, fairness", PAIRS)
+def test_epsilon_of_every_pair(mechanism, fairness, multipliers, tmp_path):
+    check_epsilon_after_a_resume(mechanism, fairness, multipliers, tmp_path / "run")
 
 
 @pytest.mark.slow

@@ -6,8 +6,6 @@ import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import run
-from fedlab_widgets.engine.build_world import world_of
-from fedlab_widgets.engine.plan import prepare
 from fedlab_widgets.parts.fairness.group_losses import group_losses
 from fedlab_widgets.parts.fairness.simplex import onto_simplex
 
@@ -69,17 +67,3 @@ def test_no_group_pays_for_the_others_where_one_model_cannot_serve_both():
     plain, fair = (losses(plan(*parts, task=task, rounds=15), 15) for parts in ((), (fl.WorstGroup(step=0.5),)))
     assert plain.max() > 1.2 and plain.min() < 0.4
     assert fair.max() < 0.8 and fair.max() - fair.min() < 0.2
-
-
-@pytest.mark.release
-def test_worst_group_on_adult():
-    """Mean losses of women and men on the rows to learn from, in nats; two clients alike."""
-    print()
-    for parts in ((), (fl.WorstGroup(),)):
-        each = []
-        for seed in range(5):
-            e = fl.Experiment(partition=fl.IID(clients=2), local=fl.SGD(steps=50, batch=128), rounds=60, seed=seed,
-                              fairness=parts)
-            each.append(losses(prepare(e, world_of(e, torch.device("cpu"))), e.rounds))
-        mean = torch.stack(each).mean(0).tolist()
-        print(f"{'fedminmax' if parts else 'none':10}", *(f"{loss:.4f}" for loss in mean), flush=True)

@@ -99,7 +99,8 @@ def test_a_term_for_each_sample_does_not_hide_the_coupling_in_a_model_with_one_o
 
 def test_the_suggested_fix_gets_none():
     e = experiment(cox, local=fl.SGD(lr=0.1, epochs=1))
-    assert not warnings_of(fl.recipe("dp-fedavg").changed(task=e.task, net=e.net, partition=e.partition))
+    central = fl.Experiment(**dict(fl.recipe("dp-fedavg"))).changed(**{"privatise.noise_multiplier": 1.0})
+    assert not warnings_of(central.changed(task=e.task, net=e.net, partition=e.partition))
 
 
 def test_the_run_warns_and_still_trains(tmp_path):

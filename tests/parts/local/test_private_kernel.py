@@ -40,7 +40,7 @@ def called(monkeypatch):
 def task():
     i = torch.arange(SIZES.sum())
     x, y = torch.randn(len(i), 11, generator=torch.Generator().manual_seed(0)), i % 3
-    return fl.from_arrays(x, y, group=i % 2, client=torch.repeat_interleave(SIZES), test=(x, y, i % 2), validation=0)
+    return fl.from_arrays(x, y, group=i % 2, client=torch.repeat_interleave(SIZES), test=(-x, y, i % 2), validation=0)
 
 
 def deep():

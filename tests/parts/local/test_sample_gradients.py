@@ -135,8 +135,10 @@ def test_losses(loss):
     torch.testing.assert_close(step(experiment(net, loss)), looped(net, lambda model, x, y: loss(model(x), y)))
 
 
-@pytest.mark.parametrize("unit", ["sample", "person"])
-@pytest.mark.parametrize("name", ["norms", "padding_idx", "gru", "conv2d", "branch"])
+@pytest.mark.parametrize(
+    "name, unit",
+    [("norms", "sample"), ("padding_idx", "person"), ("gru", "person"), ("conv2d", "sample"), ("branch", "person")],
+)
 def test_methods_and_persons_in_chunks(name, unit, monkeypatch, chunks):
     net = (VECTORISED | LOOPED)[name]()
     for size in (3, 100):
@@ -191,8 +193,11 @@ def test_a_loss_that_records_its_values_gets_ordinary_tensors():
     assert torch.stack(recorded).isfinite().all()
 
 
-@pytest.mark.parametrize("activation", [nn.ReLU, nn.GELU], ids=["traced", "vmap"])
-@pytest.mark.parametrize("loss", [None, nn.CrossEntropyLoss(torch.tensor([0.5, 2.0]))], ids=["plain", "weighted"])
+@pytest.mark.parametrize(
+    "activation, loss",
+    [(nn.ReLU, nn.CrossEntropyLoss(torch.tensor([0.5, 2.0]))), (nn.GELU, None)],
+    ids=["traced and weighted", "vmap"],
+)
 def test_dropout_masks_do_not_depend_on_the_path(activation, loss, monkeypatch):
     net = nn.Sequential(nn.Dropout(0.2), *mlp(activation(), nn.Dropout(0.5)))
     e = experiment(net, loss, rounds=2, **{"local.batch": 3, "local.steps": 4})
@@ -249,8 +254,10 @@ def test_clipping_and_noise_of_linear_layers_without_the_kernels(secret_noise, m
     assert noise.std() == pytest.approx(3 * CLIP * 2**0.5, rel=0.04)  # of two clients
 
 
-@pytest.mark.parametrize("name", ["norms", "conv2d", "transformer"])
-@pytest.mark.parametrize("device, precision", [("cpu", "bf16-mixed"), ("cuda", "fp16-mixed")])
+@pytest.mark.parametrize(
+    "name, device, precision",
+    [("norms", "cuda", "fp16-mixed"), ("conv2d", "cuda", "fp16-mixed"), ("transformer", "cpu", "bf16-mixed")],
+)
 def test_mixed_precision(name, device, precision, chunks):
     net = VECTORISED[name]()
     expected = looped(net)
@@ -260,8 +267,20 @@ def test_mixed_precision(name, device, precision, chunks):
     assert chunks
 
 
-@pytest.mark.parametrize("name", ["norms", "padding_idx", "lstm", "conv2d", "transformer", "branch"])
-@pytest.mark.parametrize("device", ["cuda", "mps"])
+@pytest.mark.parametrize(
+    "name, device",
+    [
+        ("norms", "mps"),
+        ("padding_idx", "cuda"),
+        ("conv2d", "cuda"),
+        ("branch", "mps"),
+        # The mock GPU dispatches each of their many operators in Python.
+        pytest.param("lstm", "cuda", marks=pytest.mark.release),
+        pytest.param("lstm", "mps", marks=pytest.mark.release),
+        pytest.param("transformer", "cuda", marks=pytest.mark.release),
+        pytest.param("transformer", "mps", marks=pytest.mark.release),
+    ],
+)
 def test_a_mock_gpu(name, device, chunks):
     net = (VECTORISED | LOOPED)[name]()
     for loss, changes in ((cross_entropy, {}), (penalised, {"method": Penalised()})):

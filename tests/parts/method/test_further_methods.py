@@ -232,6 +232,7 @@ def test_a_result_that_would_be_ignored_is_refused(tmp_path, hook, body, word):
     assert f"Faulty.{hook}" in text and word in text and "round 2" in text
 
 
+@pytest.mark.filterwarnings("ignore:Misnamed.aggregate is not a hook")
 def test_a_hook_under_another_name_gives_a_warning(go, methods):
     class Misnamed(fl.Method):
         def train(self, model, loader, client):

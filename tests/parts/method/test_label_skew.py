@@ -121,6 +121,7 @@ def test_feddf_without_steps_is_fedavg(go):
     same(run, go(fl.SGD(**FULL)))
 
 
+@pytest.mark.filterwarnings("ignore:.*the outer variable asked")
 @pytest.mark.parametrize("batch", [None, 16])
 def test_power_of_choice_equals_a_plain_loop_and_counts_the_polling(go, batch):
     asked = []
@@ -154,6 +155,8 @@ def test_candidates_are_drawn_in_proportion_to_their_samples():
     assert np.mean(large) == pytest.approx(64 / 84, abs=0.1)   # three standard deviations
 
 
+@pytest.mark.filterwarnings("ignore:power_of_choice has no effect")
+@pytest.mark.filterwarnings("ignore:.*no client participated")
 @pytest.mark.parametrize("schedule", [fl.Lockstep(sampler=fl.Fixed(m=1)), fl.Lockstep(clients=(1, 3)),
                                       fl.Lockstep(dropout=0.7)], ids=["one sampled", "two eligible", "dropouts"])
 def test_power_of_choice_makes_do_with_fewer_clients(go, schedule):
@@ -187,6 +190,8 @@ def test_it_resumes_bit_for_bit_on_a_users_model(go, method):
     same(whole, half.resume(rounds=3, progress=False), 0)
 
 
+@pytest.mark.filterwarnings("ignore:.*are outside the training split")
+@pytest.mark.filterwarnings("ignore:fedntd has no effect with two classes")
 @each_method
 def test_one_logit_trains_as_two(go, method):
     class Two(nn.Linear):
@@ -210,6 +215,8 @@ def test_on_a_gpu_it_gives_the_same_model(tmp_path, method):
     same(run, fl.run(e, out=tmp_path / "cpu", progress=False), 1e-8)
 
 
+@pytest.mark.filterwarnings("ignore:.*are outside the training split")
+@pytest.mark.filterwarnings("ignore:.*treats as public up to")
 def test_what_cannot_work_is_refused_and_the_rest_runs(go, refused):
     lc, ntd, df, power = METHODS
     for method, changes in ((df, CENTRAL), (df, SECURE), (power, CENTRAL), (power, LOCAL)):
@@ -221,6 +228,10 @@ def test_what_cannot_work_is_refused_and_the_rest_runs(go, refused):
         assert go(method, rounds=1, **changes).status == "finished"
 
 
+@pytest.mark.filterwarnings("ignore:.*are outside the training split")
+@pytest.mark.filterwarnings("ignore:power_of_choice has no effect")
+@pytest.mark.filterwarnings("ignore:FedLC learns nothing")
+@pytest.mark.filterwarnings("ignore:.*whatever the task's loss")
 def test_settings_that_defeat_a_method_give_a_warning(go):
     x, y = digits()
     smoothed = fl.from_arrays(x, y, loss=nn.CrossEntropyLoss(label_smoothing=0.1))

@@ -25,6 +25,7 @@ def test_a_mark_is_stored_only_if_there_is_one():
         assert from_json(event.to_json()) == event
 
 
+@pytest.mark.filterwarnings("ignore:.*bypass the (codec|attack)")
 @pytest.mark.slow
 @pytest.mark.parametrize("changes, bypassed, by", [
     ({}, 0, "send"), ({"encode": fl.TopK(fraction=0.1)}, 1, "ask"), ({"attack": fl.SignFlip(liars=(0,))}, 1, "ask"),
@@ -57,6 +58,7 @@ def check_own(model, client):
     assert model[2].in_features == (5, 7)[client.id % 2] and client.head == {"2.weight", "2.bias"}
 
 
+@pytest.mark.filterwarnings("ignore:clients with different models train alone")
 @pytest.mark.slow
 def test_every_hook_gets_the_clients_own_architecture(go):
     def talk(model, loader, client):

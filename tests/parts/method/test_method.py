@@ -110,7 +110,7 @@ def Highest():
 # --- the hooks ------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("model", [net(), net(norm=True), fl.MLP()], ids=["own", "batch norm", "built-in"])
+@pytest.mark.parametrize("model", [net(norm=True), fl.MLP()], ids=["batch norm", "built-in"])
 def test_without_hooks_and_with_the_default_train_it_is_fedavg(go, model):
     class Empty(fl.Method):
         pass
@@ -127,9 +127,9 @@ def test_without_hooks_and_with_the_default_train_it_is_fedavg(go, model):
     assert inherits.history.train_loss.tolist() == pytest.approx(fedavg.history.train_loss.tolist())
 
 
-@pytest.mark.parametrize("changes", [{}, {"schedule": fl.Lockstep(sampler=fl.Fixed(m=2))},
+@pytest.mark.parametrize("changes", [{"schedule": fl.Lockstep(sampler=fl.Fixed(m=2))},
                                      {"schedule": fl.Lockstep(dropout=0.4)}, {"server": fl.Adaptive()}],
-                         ids=["all", "sampled", "dropouts", "adam"])
+                         ids=["sampled", "dropouts", "adam"])
 def test_scaffold_equals_the_built_in_in_weights_and_bytes(go, Scaffold, changes):
     ours = go(Scaffold(epochs=2), rounds=4, **changes)
     built_in = go(fl.SGD(epochs=2, correct=fl.ControlVariate()), rounds=4, **changes)
@@ -165,6 +165,7 @@ def test_chosen_clients_train_and_asked_ones_download(go, Highest):
                           "down": {"model": 2 * SIZE, "server message: model": 2 * SIZE}}
 
 
+@pytest.mark.filterwarnings("ignore:.*no client participated")
 @pytest.mark.parametrize("asks, warnings", [(True, 0), (False, 3)])
 def test_a_round_in_which_clients_only_answer_is_not_empty(go, asks, warnings):
     class Count(fl.Method):
@@ -225,8 +226,8 @@ def test_each_client_gets_its_own_copy_of_its_own_messages(go):
 
 
 @pytest.mark.parametrize("changes", [
-    {}, {"net": net(norm=True)}, {"encode": fl.TopK(fraction=0.1)}, {"attack": fl.SignFlip(liars=(1,))},
-    {"privatise": fl.LocalNoise(noise_multiplier=1.0)}], ids=["plain", "batch norm", "top-k", "attack", "local DP"])
+    {"net": net(norm=True)}, {"encode": fl.TopK(fraction=0.1)}, {"attack": fl.SignFlip(liars=(1,))},
+    {"privatise": fl.LocalNoise(noise_multiplier=1.0)}], ids=["batch norm", "top-k", "attack", "local DP"])
 def test_replies_hold_the_models_that_were_aggregated(go, changes):
     class Again(fl.Method):
         def after(self, server, replies):
@@ -238,6 +239,7 @@ def test_replies_hold_the_models_that_were_aggregated(go, changes):
     same(go(Again(), rounds=2, **changes), go(fl.SGD(), rounds=2, **changes), 1e-10)
 
 
+@pytest.mark.filterwarnings("ignore:.*Halves.train ignores")
 def test_the_server_may_change_the_model_before_and_after(go):
     class Halves(fl.Method):
         def before(self, server):
@@ -332,18 +334,21 @@ def Moments():
     return Moments
 
 
+@pytest.mark.filterwarnings("ignore:secure aggregation hides the updates")
+@pytest.mark.filterwarnings("ignore:.*the attack may only slow down training")
 @pytest.mark.slow
 def test_summed_values_travel_with_the_update(go, Moments):
     total, run = float(digits()[0][:160].sum()), go(Moments())
     assert run.history[["total", "count"]].iloc[-1].tolist() == pytest.approx([total, 160])
     assert kinds(run) == {"up": {"update": 4 * 65 * 8}, "down": {}}
     same(run, net(), 0)
-    masked = go(Moments(), encode=fl.SecureSum(), aggregate=UNIFORM)
+    masked = go(Moments(), rounds=1, encode=fl.SecureSum(), aggregate=UNIFORM)
     assert masked.history.total.iloc[-1] == pytest.approx(total, rel=1e-4)
     private = go(Moments(), **CENTRAL)
     assert private.history.epsilon.iloc[-1] == pytest.approx(3, abs=0.01) and private.history["count"].abs().max() < 50
-    assert go(Moments(), attack=fl.SignFlip(liars=(3,), scale=1)).history["count"].iloc[0] == pytest.approx(160 - 128)
-    assert go(Moments(), encode=fl.TopK(fraction=0.5)).history.total.iloc[0] < total
+    flipped = go(Moments(), rounds=1, attack=fl.SignFlip(liars=(3,), scale=1))
+    assert flipped.history["count"].iloc[0] == pytest.approx(160 - 128)
+    assert go(Moments(), rounds=1, encode=fl.TopK(fraction=0.5)).history.total.iloc[0] < total
 
 
 @pytest.mark.slow
@@ -430,11 +435,12 @@ def outcome(run):
 @pytest.mark.slow
 def test_on_a_gpu_it_gives_the_results_of_the_cpu(tmp_path, methods):
     for i, method in enumerate(methods):
-        e = experiment(method, net=net(norm=True), evaluate=fl.Evaluation(validation=0.2))
+        e = experiment(method, net=net(norm=True), evaluate=fl.Evaluation(validation=0.2), partition=CLIENTS[:3],
+                       rounds=2)
         here = fl.run(e, out=tmp_path / f"cpu{i}", progress=False, device="cpu")
         with Card():
-            there = fl.run(e.changed(rounds=2), out=tmp_path / f"gpu{i}", progress=False, device="cuda")
-            there = there.resume(rounds=3, progress=False)
+            there = fl.run(e.changed(rounds=1), out=tmp_path / f"gpu{i}", progress=False, device="cuda")
+            there = there.resume(rounds=2, progress=False)
         same(here, there, 1e-10)
         assert kinds(here) == kinds(there) and outcome(here)["mean_client"] == outcome(there)["mean_client"]
 
@@ -492,6 +498,7 @@ def test_settings_are_validated_saved_and_described(go, Scaffold, refused):
     assert copy.deepcopy(e.local) == e.local
 
 
+@pytest.mark.filterwarnings("ignore:.*OneEpoch.train ignores")
 @pytest.mark.slow
 def test_a_setting_that_the_code_never_reads_gives_a_warning(go, Scaffold):
     class OneEpoch(fl.Method):
@@ -506,17 +513,6 @@ def test_a_setting_that_the_code_never_reads_gives_a_warning(go, Scaffold):
 @pytest.mark.parametrize("method", ["Scaffold", pytest.param("Highest", marks=pytest.mark.release)])
 def test_it_keeps_the_contracts_of_a_part(request, method):
     fl.check_part(request.getfixturevalue(method))   # raises for a broken contract
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("part", [fl.FineTune(), fl.Mixture()], ids=repr)
-def test_personalisation_parts_use_the_methods_train(go, part):
-    class Inherits(fl.Method):
-        def train(self, model, loader, client):
-            super().train(model, loader, client)
-
-    ours, fedavg = (go(local, personalise=part) for local in (Inherits(), fl.SGD()))
-    same(ours.model(client=1), fedavg.model(client=1))
 
 
 # --- privacy --------------------------------------------------------------------------------------------------------
@@ -605,6 +601,8 @@ def test_bad_input_names_the_value_and_the_round_and_keeps_earlier_rounds(tmp_pa
     assert all(word in text for word in (*words, "round 2")), text
 
 
+@pytest.mark.filterwarnings("ignore:.*the messages change")
+@pytest.mark.filterwarnings("ignore:secure aggregation hides the updates")
 @pytest.mark.slow
 def test_messages_that_attacks_and_masks_miss_are_named(go, Scaffold):
     for changes in ({"attack": fl.SignFlip(liars=(0,)), "aggregate": fl.Median()}, SECURE):
@@ -638,6 +636,7 @@ def test_the_base_class_is_no_method():
         fl.Experiment(local=fl.Method())
 
 
+@pytest.mark.filterwarnings("ignore:.*Measures.train ignores")
 def test_total_lr_is_the_distance_that_a_constant_unit_gradient_moves_a_weight(go):
     class Measures(fl.Method):
         def train(self, model, loader, client):

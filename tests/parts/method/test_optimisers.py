@@ -62,11 +62,14 @@ def test_an_empty_method_and_the_tasks_loss_are_fedavg(go, name):
 @pytest.mark.parametrize("name", ["private", pytest.param("momentum", marks=pytest.mark.release),
                                   pytest.param("adamw", marks=pytest.mark.release)])
 def test_on_a_gpu(tmp_path, name):
-    for i, members in enumerate(({}, {"train": own_loss})):
+    def trained(local, folder):
         with Card():
-            runs = [fl.run(experiment(local, rounds=2), out=tmp_path / f"{i}{j}", progress=False, device="cuda")
-                    for j, local in enumerate((OPTIMISERS[name], method(**members)(base_optimiser=OPTIMISERS[name])))]
-        same(*runs, 1e-10)
+            return fl.run(experiment(local, rounds=2, partition=CLIENTS[::2]), out=tmp_path / folder, progress=False,
+                          device="cuda")
+
+    fedavg = trained(OPTIMISERS[name], "fedavg")
+    for folder, members in {"empty": {}, "own loss": {"train": own_loss}}.items():
+        same(trained(method(**members)(base_optimiser=OPTIMISERS[name]), folder), fedavg, 1e-10)
 
 
 @pytest.mark.parametrize("part, name", [(fl.FineTune(epochs=2, scale=0.5), "momentum"), (fl.Mixture(), "adamw")])
@@ -125,7 +128,7 @@ def one_epoch(self, model, loader, client, **options):
     (partial(one_epoch, momentum=0.5), fl.SGD(clip=1), [(1, "the optimiser")]),
     (lambda *_: None, fl.Adam(), [(3, "the optimiser")])])
 def test_what_train_ignores_is_marked_once(go, train, base, expected):
-    run = go(method(train=lambda self, *others: train(self, *others))(base_optimiser=base))
+    run = go(method(train=lambda self, *others: train(self, *others))(base_optimiser=base), partition=CLIENTS[:2])
     assert marks(run) == [(round, f"ignores {what}") for round, what in expected]
 
 

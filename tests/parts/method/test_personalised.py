@@ -147,7 +147,7 @@ def lg_fedavg(w, data, state, training):
 @pytest.mark.slow
 @each_method
 def test_it_equals_a_plain_loop_and_counts_its_bytes(go, method):  # noqa: F811
-    run = go(method, partition=BY_LABEL, schedule=SAMPLED, rounds=5)
+    run = go(method, partition=BY_LABEL, schedule=SAMPLED, rounds=5, evaluate=fl.Evaluation(every=5, validation=0))
     epochs_of = partial(shuffled_epochs, world_of(run.experiment, torch.device("cpu")).shards)
     client, w, states = globals()[method.name], flat(net()), defaultdict(dict)
     for event in (event for event in run.events if isinstance(event, RoundEnded)):
