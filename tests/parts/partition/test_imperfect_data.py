@@ -2,6 +2,7 @@
 
 import copy
 import math
+from functools import cache
 
 import numpy as np
 import pytest
@@ -66,7 +67,8 @@ def of_task(round, client):
 
 
 def held(e):
-    return lambda round, client: [training(world_in(e, round).shards, client, name) for name in "xy"]
+    shards_in = cache(lambda round: world_in(e, round).shards)
+    return lambda round, client: [training(shards_in(round), client, name) for name in "xy"]
 
 
 @pytest.mark.parametrize("kind, shifts", [("symmetric", {*range(1, 10)}), ("pair", {1})])
@@ -162,10 +164,10 @@ def test_gce_equals_a_plain_loop(go):
 def test_pseudo_labelling_equals_a_plain_loop(go):
     e = experiment(fl.PseudoLabel(threshold=0.14, input_dropout=0, lr=0.5, batch=100),
                    partition=fl.HiddenLabels(labelled=0.3, of=OF))
-    kept = []
+    kept, labelled = [], world_in(e).shards
 
     def loss(model, x, y, round, client):
-        logits = model(digits()[0][sorted({*CLIENTS[client]} - {*training(world_in(e).shards, client).tolist()})])
+        logits = model(digits()[0][sorted({*CLIENTS[client]} - {*training(labelled, client).tolist()})])
         kept.extend(sure := logits.softmax(1).amax(1) >= 0.14)
         return cross_entropy(model(x), y) - logits.log_softmax(1).amax(1)[sure].sum() / len(logits)
 

@@ -9,7 +9,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.core.data.client_data import Data
 from fedlab_widgets.core.random import seeds
-from fedlab_widgets.engine.build_world import world_of
+from fedlab_widgets.engine.build_world import rows_of, world_of
 from fedlab_widgets.parts.partition import ByFeature, Quantity, Shards
 from fedlab_widgets.parts.partition.natural import client_names
 
@@ -124,7 +124,7 @@ def test_noise_of_a_row_is_its_own(monkeypatch):
 @pytest.mark.slow
 def test_clients_by_a_column_of_words():
     """Adult's people by where they work: as many clients as values, and every row with its own."""
-    adult = fl.Adult().load()
+    adult = rows_of(fl.Adult())
     natural = fl.Natural(column="workclass")
     owner, names = natural.assign(adult, None), client_names(natural, adult)
     assert natural.count(adult) == len(names) == 9 and "Private" in names

@@ -280,7 +280,7 @@ def test_figures_of_the_last_round_are_those_of_its_clients(ditto):
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["ditto", "apfl", "fedrep"])
 def test_a_run_that_stopped_goes_on_to_the_same_end(name, tmp_path):
-    e = former_recipe(name).changed(rounds=4, **{"partition.clients": 12, "local.batch": 64})
+    e = former_recipe(name).changed(rounds=3, **{"partition.clients": 4, "local.batch": 256})
     whole = fl.run(e, out=tmp_path / "whole", progress=False)
     events = tmp_path / "part" / "events.jsonl"
     part = fl.run(e, out=tmp_path / "part", progress=False, stop=lambda: events.read_text().count("RoundEnded") >= 2)

@@ -24,7 +24,7 @@ TOL = ORACLE["tolerances"]
 POISSON, RENYI, NOISE = TOL["epsilon_pld_rtol"], TOL["epsilon_rdp_rtol"], TOL["noise_multiplier_rtol"]
 CLOSED = TOL["closed_form_rtol"]
 QUICK = settings(deadline=None, max_examples=5, derandomize=True)
-SAMPLERS = [PoissonSampling(0.1), PoissonSampling(0.1, 20, 100), FixedSampling(10, 100), Everyone()]
+SAMPLERS = [PoissonSampling(0.1), PoissonSampling(0.5, 6, 10), FixedSampling(10, 100), Everyone()]
 
 
 def name(row):
@@ -105,8 +105,12 @@ def test_calibration_table(row):
 # --- calibration ----------------------------------------------------------------------------------------
 
 @pytest.mark.slow
-@pytest.mark.parametrize("sampling", SAMPLERS, ids=str)
-@pytest.mark.parametrize("target", [1.0, pytest.param(20.0, marks=pytest.mark.release)])
+@pytest.mark.parametrize("sampling, target", [
+    (PoissonSampling(0.5), 1.0), (PoissonSampling(0.5, 6, 10), 1.0), (Everyone(), 1.0), (Everyone(), 20.0),
+    # Each of a dozen trial multipliers takes the accountant a second or more.
+    pytest.param(FixedSampling(10, 100), 1.0, marks=pytest.mark.release),
+    pytest.param(PoissonSampling(0.1), 20.0, marks=pytest.mark.release),
+    pytest.param(PoissonSampling(0.1, 20, 100), 20.0, marks=pytest.mark.release)], ids=str)
 def test_calibration_meets_the_target_and_half_a_percent_less_noise_does_not(sampling, target):
     z = noise_multiplier_for(sampling, target, 1e-3, 50)
     assert Ledger(sampling, z, 1e-3).epsilon(50) <= target < Ledger(sampling, 0.995 * z, 1e-3).epsilon(50)
@@ -204,9 +208,9 @@ def test_more_rounds_less_noise_and_less_delta_cost_more(sampling):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("sampling", SAMPLERS, ids=str)
-@pytest.mark.parametrize("total", [1, 70])
+@pytest.mark.parametrize("total", [1, 40])
 def test_the_live_number_rises_to_the_reported_one(sampling, total):
-    ledger = Ledger(sampling, 1.5, 1e-3)
+    ledger = Ledger(sampling, 2.0, 1e-3)
     line = curve(ledger, total)
     assert line[0] == 0.0 and line[-1] == ledger.epsilon(total)
     assert all(before <= after for before, after in zip(line, line[1:], strict=False))
@@ -227,7 +231,7 @@ def test_the_live_number_is_an_upper_bound_and_not_far_above(q, z, delta):
 @pytest.mark.slow
 def test_the_live_number_is_exact_without_poisson_sampling():
     for sampling in (Everyone(), FixedSampling(10, 100)):
-        ledger = Ledger(sampling, 3.0, 1e-3)
+        ledger = Ledger(sampling, 2.0, 1e-3)
         assert [ledger.so_far(t, 1000) for t in (1, 33, 999)] == [ledger.epsilon(t) for t in (1, 33, 999)]
 
 

@@ -103,8 +103,9 @@ def factors_of(path):
 def test_the_sum_its_sensitivity_and_its_noise(name):
     path, factors = PATHS[name], factors_of(PATHS[name])
     exact, sensitivity = noisy_sum(path), CLIP * factors.max().item()
-    torch.testing.assert_close(exact, factors[Y] @ clipped(sample_gradients(path)))
-    torch.testing.assert_close(noisy_sum(path, **{"local.clip": 1e6}), factors[Y] @ sample_gradients(path))
+    gradients = sample_gradients(path)
+    torch.testing.assert_close(exact, factors[Y] @ clipped(gradients))
+    torch.testing.assert_close(noisy_sum(path, **{"local.clip": 1e6}), factors[Y] @ gradients)
     for sign in (1, -1):
         with_outlier = noisy_sum(path, torch.cat([X, sign * 500 * X[:1]]), F.pad(Y, (0, 1), value=1))
         assert (with_outlier - exact).norm() <= sensitivity * (1 + 1e-6)

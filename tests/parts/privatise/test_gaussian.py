@@ -69,7 +69,8 @@ def test_a_round_to_which_nobody_comes_releases_noise_only(line):
 def test_the_accountant_is_told_how_clients_come(line):
     given = fl.Gaussian(noise_multiplier=1.5, delta=0.01).ledger(PoissonSampling(0.1), 100, 10)
     assert given == Ledger(PoissonSampling(0.1), 1.5, 0.01)
-    assert fl.Gaussian(delta=None).ledger(FixedSampling(10, 100), 100, 10).delta == pytest.approx(100**-1.1)
+    suggested = fl.Gaussian(noise_multiplier=1.5, delta=None).ledger(FixedSampling(10, 100), 100, 10)
+    assert suggested.delta == pytest.approx(100**-1.1)
     # Without sampling, n rounds of Gaussian noise z cost what one round with z / sqrt(n) costs: a target
     # solved for 4 rounds needs twice the noise of one round.
     target = fl.Gaussian(noise_multiplier=None, epsilon=2.0, delta=1e-5)

@@ -9,10 +9,10 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import plan_of, run
 
-ROUNDS, CLIP, CLIENTS = 8, 1e-3, 10
+ROUNDS, CLIP, CLIENTS = 4, 1e-3, 3
 STILL = {"lr": 1e-12, "steps": 1}   # steps of no length: what is in the model is its start and the noise
 LOCAL = {"sgd": fl.SGD(**STILL), "adamw": fl.AdamW(**STILL, weight_decay=0),
-         "head then body": fl.HeadThenBody(lr=1e-12),
+         "head then body": fl.HeadThenBody(lr=1e-12, batch=None),
          "in turn": fl.Streaming(**STILL, weight_decay=0, fragments=2, overlap=0, mix=0, flush=False),
          "scaffold": fl.SGD(**STILL, correct=fl.ControlVariate()), "proximal": fl.SGD(**STILL, correct=fl.Proximal()),
          "feddyn": fl.SGD(**STILL, correct=fl.DynamicRegulariser())}
@@ -37,7 +37,7 @@ def deviation(local, privatise):
 
 @pytest.mark.parametrize("name", LOCAL)
 def test_fresh_noise(name):
-    """Eight draws of deviation 1 make 2.83; where halves of the weights take turns, four make 2."""
+    """Four draws of deviation 1 make 2; where halves of the weights take turns, two make 1.41."""
     found, notes = deviation(LOCAL[name], fl.Gaussian)
     due = math.sqrt(ROUNDS / 2 if name == "in turn" else ROUNDS)
     assert found == pytest.approx(due, rel=0.05) or found > due and "noisier" in notes

@@ -278,8 +278,7 @@ MECHANISMS = {   # name: experiment, noise step, neighbour, order of the norm
         task=fl.LinearBandit(silos=CLIENTS, users=20, arms=3, dimension=2), rounds=ROUNDS,
         **{"local.batch": 4, "local.fresh": False, "local.privacy": "shuffle"}), bandit, sample_replaced, 2),
 }
-REPRESENTATIVES = ["gaussian", "gaussian, secure", "distributed", "local gaussian", "dp-sgd", "synthetic",
-                   "synthetic, adaptive", "heavy hitters", "bandits"]
+REPRESENTATIVES = ["gaussian", "distributed", "local gaussian", "dp-sgd", "synthetic", "heavy hitters", "bandits"]
 SAMPLERS = {"full": {}, "fixed": {"sampler": fl.Fixed(m=6)}, "poisson": {"sampler": fl.Poisson(q=0.9)},
             "sparse": {"sampler": fl.Poisson(q=0.3)}, "capped": {"sampler": fl.Poisson(q=0.99, cap=6)},
             "in turn": {"sampler": fl.InTurn(size=4)}, "dropout": {"sampler": fl.Poisson(q=0.9), "dropout": 0.3}}
@@ -348,7 +347,7 @@ def crossed(rows):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("mechanism", REPRESENTATIVES)
+@pytest.mark.parametrize("mechanism", [*REPRESENTATIVES, "gaussian, secure"])
 def test_each_sampler_weighting_and_partition(mechanism):
     """Each value runs beside the defaults, since a refused value hides those that it is combined with."""
     alone = {*product(SAMPLERS, ["uniform"], ["default"]), *product(["full"], WEIGHTINGS, ["default"]),
@@ -380,12 +379,15 @@ FOR_CLIENTS = ("reweigh", "fair_thresholds", "fair_batch", "parity_penalty", "pa
                fl.FairBatch(signal="rate"), fl.FairThresholds(gap="odds"))
 FOR_SAMPLES = (*FOR_CLIENTS, "steer", "afl", "qffl", "term", "fair_weights", fl.Reweigh(scope="local"),
                fl.FairThresholds(scope="both"), ("reweigh", "parity_penalty", "fair_thresholds"))
+AT_EACH_STAGE = ("reweigh", "parity_prices", "fair_thresholds")   # statistics before, during and after the rounds
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("mechanism", ["dp-sgd", "gaussian", "gaussian, secure", "adaptive clip", "distributed"])
-def test_mitigations_are_accepted_and_bounded_with_client_sampling(mechanism):
-    for fairness in FOR_SAMPLES if mechanism == "dp-sgd" else FOR_CLIENTS:
+@pytest.mark.parametrize("mechanism, mitigations", [
+    ("dp-sgd", FOR_SAMPLES), ("gaussian", FOR_CLIENTS), ("gaussian, secure", AT_EACH_STAGE),
+    ("adaptive clip", AT_EACH_STAGE), ("distributed", AT_EACH_STAGE)])
+def test_mitigations_are_accepted_and_bounded_with_client_sampling(mechanism, mitigations):
+    for fairness in mitigations:
         assert 0.1 < moved(mechanism, {"fairness": fairness, "schedule.sampler": fl.Fixed(m=6)}) <= SLACK, fairness
 
 

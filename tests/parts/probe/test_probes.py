@@ -1,6 +1,7 @@
 """Curious servers find what is there, lose it behind a defence, and refuse what they cannot read."""
 
 from dataclasses import replace
+from functools import cache
 from statistics import mean
 
 import pytest
@@ -19,6 +20,7 @@ FEW_LABELS = fl.Experiment(task=fl.Digits(), partition=fl.Shards(clients=40, sha
 NOISE = fl.PrivateSGD(steps=1, batch=ALL, noise_multiplier=1.0)
 
 
+@cache
 def scores(e):
     """The mean of every figure over rounds; the run has to end well."""
     found = {}

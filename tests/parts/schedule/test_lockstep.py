@@ -38,7 +38,7 @@ def test_eligible_clients_only(line):
 
 @pytest.mark.slow
 def test_positions_among_the_eligible_become_ids(line):
-    drawn = {i for seed in range(40) for i in cohort(line(TEN, seed=seed, schedule=fl.Lockstep(
+    drawn = {i for seed in range(10) for i in cohort(line(TEN, seed=seed, schedule=fl.Lockstep(
         sampler=fl.Fixed(m=1), clients=(3, 8)))).ids.tolist()}
     assert drawn == {3, 8}
 

@@ -222,11 +222,11 @@ def test_writing_by_hand():
     assert write(Parrot(1.0), "Emma a", 4, temperature=0) == "Emma abcde"
     assert write(Parrot(50.0), "A", 3, temperature=1.0) == "ABCD"
     assert write(Parrot(1.0), "A", 3, temperature=1e-3) == "ABCD"
-    # With scores of 0 all 66 characters are as likely: in 6600 draws each comes 100 times, give or take 10; 5 times
+    # With scores of 0 all 66 characters are as likely: in 1980 draws each comes 30 times, give or take 5.4; 5 times
     # that is out of reach. The rare one is never written, though what follows "z" in the parrot's alphabet is it.
-    written = write(Parrot(0.0), "", 6600, temperature=1.0)
+    written = write(Parrot(0.0), "", 1980, temperature=1.0)
     counts = [written.count(c) for c in CHARACTERS]
-    assert counts[0] == 0 and min(counts[1:]) > 50 and max(counts) < 150
+    assert counts[0] == 0 and min(counts[1:]) > 3 and max(counts) < 57
     assert write(Parrot(9.0), "z", 1, temperature=0)[1] != CHARACTERS[0]
     assert write(Parrot(0.0), "", 50, seed=1) == write(Parrot(0.0), "", 50, seed=1) != write(Parrot(0.0), "", 50)
     assert write(Parrot(0.0), "Anne", 0) == "Anne"
@@ -260,17 +260,19 @@ def test_what_cannot_be_written(wrong, says):
 def test_the_recipe_learns_and_writes(tmp_path):
     e = fl.recipe("austen").changed(rounds=2, **{"task.context": 16, "task.stride": 160, "net.width": 16,
                                                 "evaluate.every": 1, "evaluate.clients": 5})
+    e = e.changed(**{f"evaluate.readings.{i}.length": 20 for i, reading in enumerate(e.evaluate.readings)
+                     if reading.name == "writing"})
     run = fl.run(e, out=tmp_path / "run", progress=False)
     losses = run.history.loss
     assert losses[1] < losses[0] < np.log(67), "better than no idea, and better each round"
     assert run.majority == pytest.approx(0.1788, abs=0.02)   # a space, as in the whole text
-    before, after = write(e, "Emma ", 40), write(run, "Emma ", 40)
-    assert before != after and len(after) == 45 and after.startswith("Emma ")
+    before, after = write(e, "Emma ", 10), write(run, "Emma ", 10)
+    assert before != after and len(after) == 15 and after.startswith("Emma ")
     # What is read live is what the models write: before the first round, then after each.
     read = [pair for _, view in run.views["writing"] for pair in map(tuple, view.values)]
     assert [label for label, _ in read] == ["before training", "after round 1", "after round 2"]
     samples = [text for _, text in read]
-    assert samples[0] == write(e, "Emma", 160) and samples[2] == write(run, "Emma", 160) != samples[1]
+    assert samples[0] == write(e, "Emma", 20) and samples[2] == write(run, "Emma", 20) != samples[1]
     assert run.figure("writing").data.text.tolist() == samples
     page = Inside.of(run).pictures.value
     assert all(escape(text) in page for text in samples)

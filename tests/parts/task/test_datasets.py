@@ -74,14 +74,17 @@ def test_tensor_datasets_give_tensors_and_every_client_keeps_samples():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("draw", [lambda: float(torch.rand(())), np.random.rand, random.random])
-def test_augmentation_is_redrawn_and_reproducible(draw, tmp_path):
+def test_augmentation_is_redrawn_and_reproducible(tmp_path):
+    def draw():
+        """Each generator changes a feature of its own."""
+        return torch.tensor([float(torch.rand(())), np.random.rand(), random.random(), 0])
+
     def task():
         return fl.from_datasets(Samples(lambda i: (X[i] + draw(), Y[i])), TENSORS)
 
     x = task().load().x
     with seeded(0):
-        assert not torch.equal(x.load()[0], x.load()[0])
+        assert (x.load()[0] != x.load()[0]).any(0).tolist() == [True, True, True, False]
     assert task() == task()
     assert train(tmp_path / "a", task()).history.loss.equals(train(tmp_path / "b", task()).history.loss)
 

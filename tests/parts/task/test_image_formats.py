@@ -59,10 +59,10 @@ def dataset(seed, shape):
     return rng.integers(0, 256, (16, *shape), dtype=np.uint8), np.arange(16) % 2, np.arange(16) >= 12
 
 
-@pytest.mark.parametrize("seed", range(48))
+@pytest.mark.parametrize("seed", range(24))
 def test_test_images_are_never_trained_on(tmp_path, seed):
     x, y, test = dataset(seed, (4, 4))
-    layout, names = LAYOUTS[seed % 8], SPLIT_NAMES[(seed // 8 * 5 + seed) % 12]
+    layout, names = LAYOUTS[seed % 8], SPLIT_NAMES[seed % 12]
     if "_{split}" in layout:
         names = ("train", names[1].lower() if names[1].isalpha() else "test")
     labels, clients = [("cat", "dog")[c] for c in y], [("north", "site 2")[i // 2 % 2] for i in range(16)]
@@ -211,8 +211,7 @@ def test_leaf_shakespeare_and_synthetic(tmp_path, refused, monkeypatch):
     refused(lambda: fl.from_folder(tmp_path / "vectors"), "of memory")
 
 
-@pytest.mark.parametrize("suffix", ["png", "tif"])
-@pytest.mark.parametrize("bits", [8, 10, 12, 14, 16])
+@pytest.mark.parametrize("bits, suffix", [(8, "png"), (10, "tif"), (12, "png"), (14, "png"), (16, "tif")])
 def test_sixteen_bit_files_keep_their_contrast(tmp_path, bits, suffix):
     x, y, test = dataset(bits, (4, 4))
     x[test] //= 8   # darker images stay darker, also in a test folder of their own

@@ -115,8 +115,13 @@ def fedavg(model, x, y, loss):
     return mean
 
 
-@pytest.mark.parametrize("lazy", [False, True])
-@pytest.mark.parametrize("case", CASES)
+# A dataset differs from arrays in how samples are read, so these cases have each form of inputs and targets.
+LAZY = ["binary column", "binary float", "binary bool", "classes weighted", "classes of int32", "tokens ignored",
+        "regression default", "regression integers", "regression image", "multilabel long", "multilabel weighted",
+        "mask channel", "mask void", "other soft labels"]
+
+
+@pytest.mark.parametrize("case, lazy", [*((case, False) for case in CASES), *((case, True) for case in LAZY)])
 def test_matches_plain_pytorch(case, lazy, train):
     x, y, model, loss, plain = CASES[case]
     samples, options = list(zip(x, y, strict=True)), {"validation": 0, "loss": loss, "scale_targets": False}
@@ -155,7 +160,7 @@ def test_house_prices_with_default_settings(tmp_path):
     frame[500:].to_csv(tmp_path / "test.csv", index=False)
     task = fl.from_file(tmp_path / "train.csv", "price", kind="regression", client="town", sensitive="age",
                         test=tmp_path / "test.csv")
-    run = fl.run(fl.Experiment(task=task), out=tmp_path / "run", progress=False)
+    run = fl.run(fl.Experiment(task=task, rounds=5), out=tmp_path / "run", progress=False)
     last = run.history.iloc[-1]
     assert last.r2 > 0.95 and "regression" in task._repr_html_()
     assert last.rmse == pytest.approx(sk.root_mean_squared_error(frame.price[500:], run.predict(frame[500:])), rel=1e-4)

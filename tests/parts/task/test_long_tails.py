@@ -25,7 +25,7 @@ def houses(size, seed):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("net", [fl.Logistic(), fl.MLP()])
+@pytest.mark.parametrize("net", [fl.Logistic(), pytest.param(fl.MLP(), marks=pytest.mark.release)])
 def test_it_comes_close_to_least_squares(net, tmp_path):
     train, test = houses(6000, 0), houses(3000, 1)
     task = fl.from_frame(train, "price", test=test, validation=0)

@@ -19,14 +19,18 @@ def test_heart_disease_has_flambys_740_records_in_four_hospitals(tmp_path):
 
 
 @pytest.mark.parametrize("score, first", [("total", 34.398), ("motor", 28.199)])
-def test_parkinsons_is_a_regression_by_patient_in_updrs_points(tmp_path, score, first):
-    task = fl.Parkinsons(score=score)
-    data = task.load()
+def test_parkinsons_is_a_regression_by_patient(score, first):
+    data = fl.Parkinsons(score=score).load()
     assert len(data.y) + len(data.test_y) == 5875 and len(data.client_names) == 42 and data.x.shape[1] == 18
     assert not any("UPDRS" in name for name in data.features)
     assert data.y[0] * data.target_std[0] + data.target_mean[0] == pytest.approx(first)
     assert data.test_x[:, data.features.index("test_time")].mean() > 1, "the latest recordings"
-    run = fl.run(fl.Experiment(task=task, rounds=2), tmp_path / "run", progress=False)
+
+
+def test_parkinsons_is_predicted_in_updrs_points(tmp_path):
+    task = fl.Parkinsons()
+    data = task.load()
+    run = fl.run(fl.Experiment(task=task, rounds=1), tmp_path / "run", progress=False)
     error = run.predict(data.test_x) - (data.test_y.numpy() * data.target_std[0] + data.target_mean[0])
     assert np.sqrt((error ** 2).mean()) == pytest.approx(run.history.rmse.iloc[-1], rel=1e-4)
     assert torch.equal(task.load().x, data.x)

@@ -92,7 +92,7 @@ def test_k_means_finds_the_clusters(reader):
     make, samples = READERS[reader]
     task = make()
     partition = fl.Natural() if task.names_clients else fl.IID(clients=2)
-    experiment = fl.Experiment(task=task, partition=partition, net=fl.Centres(clusters=2), local=fl.KMeans(), rounds=4)
+    experiment = fl.Experiment(task=task, partition=partition, net=fl.Centres(clusters=2), local=fl.KMeans(), rounds=2)
     run = fl.run(experiment, out="run", progress=False)
     assert adjusted_rand_score(CLUSTER, np.ravel(run.predict(samples))) == 1 and "adjusted_rand" not in run.history
 

@@ -185,7 +185,7 @@ def test_sources_lists_the_checksums_that_are_checked():
 
 
 @pytest.mark.slow
-def test_sex_and_race_crossed_and_age_in_ranges():
+def test_sex_and_race_crossed_and_age_in_ranges(adult):
     table = read_adult("sex x race")
     assert not any(f.startswith(("sex=", "race=")) for f in table.features) and "age" in table.features
     sex, race, both = (table.groups[name] for name in ("sex", "race", "sex x race"))
@@ -195,7 +195,7 @@ def test_sex_and_race_crossed_and_age_in_ranges():
     aged = read_adult("age")
     assert "age" not in aged.features and len(aged.features) == len(table.features) + 2 + 5 - 1
     assert aged.group_values["age"][int(aged.groups["age"][0])] == "35 to 49"   # who is 39
-    ages = read_adult("sex").x[:, 0]       # standardised: the order is that of the years
+    ages = adult.x[:, 0]       # standardised: the order is that of the years
     ranges = [ages[aged.groups["age"] == g] for g in range(4)]
     assert all(a.max() < b.min() for a, b in zip(ranges, ranges[1:], strict=False))
 
