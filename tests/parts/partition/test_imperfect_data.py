@@ -108,6 +108,7 @@ def test_fedavg_trains_on_the_current_task_alone(go, executor):
     same(go(e, executor=executor), averaged(5, of_task))
 
 
+@pytest.mark.filterwarnings("ignore:the run ends after . of its . tasks")
 def test_forgetting_is_the_drop_from_the_best_end_of_a_task(go):
     e = experiment(fl.SGD(lr=0.3, epochs=2), partition=fl.ClassIncremental(tasks=3, every=2, of=OF))
     x, y = (values[160:] for values in digits())
@@ -119,7 +120,8 @@ def test_forgetting_is_the_drop_from_the_best_end_of_a_task(go):
     assert 0.1 < history.forgetting[6] == pytest.approx((a[:2, 0].max() - a[2, 0] + a[1, 1] - a[2, 1]) / 2)
     assert history.seen_accuracy[4] == pytest.approx(a[1, :2].mean())
     assert history.task_2_accuracy[6] == pytest.approx(a[2, 2])
-    assert go(e.changed(**{"rounds": 6, "evaluate.every": 4})).history.forgetting.isna().all()
+    with pytest.warns(UserWarning, match="forgetting is not recorded"):
+        assert go(e.changed(**{"rounds": 6, "evaluate.every": 4})).history.forgetting.isna().all()
 
 
 def test_the_stage_shows_the_classes_of_each_task(go):
@@ -175,6 +177,7 @@ def test_pseudo_labelling_equals_a_plain_loop(go):
     assert any(kept) and not all(kept)
 
 
+@pytest.mark.filterwarnings("ignore:.*the outer variable stored in train changed")
 def test_replay_equals_a_plain_loop(go):
     class Reporting(fl.Replay):
         def train(self, model, loader, client):
@@ -225,6 +228,8 @@ def test_a_lazy_dataset_gives_the_same_run(go, partition, method):
 
 
 @each_setting
+@pytest.mark.filterwarnings("ignore:the run ends after . of its . tasks")
+@pytest.mark.filterwarnings("ignore:partition = drift has no effect before round")
 def test_extending_branching_and_workers_change_nothing(go, partition, method, tmp_path):
     whole = go(e := experiment(method, partition=partition, rounds=4), workers=1)
     columns = [name for name in ("loss", "forgetting") if name in whole.history]
@@ -244,6 +249,8 @@ def test_the_mock_gpu_gives_the_same_run(go, partition, method):
 
 
 @pytest.mark.parametrize("local", [fl.SGD(), fl.Adam(), fl.Replay(), fl.DriftReset()])
+@pytest.mark.filterwarnings("ignore:the run ends after . of its . tasks")
+@pytest.mark.filterwarnings("ignore:round 2.*train ignores local")
 def test_a_round_in_which_no_client_has_samples_keeps_the_model(go, local):
     early = [[i for i in own if digits()[1][i] < 5] for own in CLIENTS]
     e = experiment(local, partition=fl.ClassIncremental(every=1, of=fl.Indices(indices=early)), rounds=2)

@@ -36,6 +36,7 @@ def test_indices_count_the_dropped_rows_of_a_frame():
 @pytest.mark.parametrize("lists, message", [
     ([[0], []], "client 1 empty"), ([[0], [40]], "0 to 39"), ([[0], [-1]], "0 to 39"), ([[0, 1], [1]], "more than"),
     ([[0.5]], "integers"), ([0, 1], "integers"), ([[True, False]], "integers"), ([], "one list")])
+@pytest.mark.filterwarnings("ignore:.*test samples are also training samples")
 def test_bad_indices(lists, message):
     with pytest.raises(fl.BadInput, match=message):
         held(fl.from_arrays(X, Y, test=(X, Y)), lists or fl.Indices(indices=lists))

@@ -253,6 +253,7 @@ def held_out(run, i):
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:this run's accuracy is that of each client's personalised model")
 def test_models_and_clients_of_a_run_are_their_own(ditto):
     table = ditto.clients
     for i in table.index:

@@ -135,6 +135,7 @@ def test_a_dataset_with_the_samples_of_an_earlier_one_is_read_itself(net, tmp_pa
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:.*Unused fields")
 def test_hugging_face_text(tmp_path):
     datasets = pytest.importorskip("datasets")
     tokens = [[1 + i % 2] * (2 + i % 5) for i in range(40)]
@@ -223,6 +224,7 @@ SPELLINGS = ["Zürich", "Zu\u0308rich", " Zürich\u200b", "Bern", "Bern\u00a0"] 
 
 
 @pytest.mark.parametrize("as_field", [False, True])
+@pytest.mark.filterwarnings("ignore:.*Unused fields")
 def test_groups_and_clients_that_look_identical_are_one(as_field):
     def made(names):
         data = Samples(lambda i: {"x": X[i], "label": int(Y[i]), "city": names[i]})
@@ -233,6 +235,7 @@ def test_groups_and_clients_that_look_identical_are_one(as_field):
     assert all(torch.equal(getattr(task.load(), name), getattr(tidy.load(), name)) for name in ("group", "client"))
 
 
+@pytest.mark.filterwarnings("ignore:.*test samples are also training samples")
 def test_test_groups_are_matched_to_training_groups_that_look_identical():
     task = fl.from_datasets(TENSORS, test=TENSORS, group=["Zürich", "Bern"] * 20, test_group=SPELLINGS)
     assert task.groups == ("Bern", "Zürich")

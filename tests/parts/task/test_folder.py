@@ -128,6 +128,7 @@ def femnist(folder, **writers):
         "users": list(data), "num_samples": [len(held) for held in writers.values()], "user_data": data}))
 
 
+@pytest.mark.filterwarnings("ignore:.*contains 'A' and 'a', which differ")
 def test_femnist_as_leaf_writes_it(tmp_path):
     femnist(tmp_path / "data" / "train", f0001=[0, 10, 36] * 2, f0002=[0, 10])
     femnist(tmp_path / "data" / "test", f0001=[10], f0002=[36])

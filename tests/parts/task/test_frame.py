@@ -69,6 +69,7 @@ def test_dates_are_days_and_decimals_numbers():
         assert made[name] == pytest.approx(z.tolist(), rel=1e-6)
 
 
+@pytest.mark.filterwarnings("ignore:.*row is left out")
 def test_rows_without_a_role_are_left_out_and_counted():
     frame = people(age=range(12), pay=[None] + [1.0, 2.0] * 5 + [np.inf])
     frame.loc[0, "hired"] = frame.loc[1, "sex"] = None   # row 0 has no outcome and no pay: it counts as the first
@@ -90,6 +91,7 @@ def test_columns_that_say_nothing_are_named():
     assert report.unused == {"a": same, "b": "no values", "c": same} and report.features == ("d",)
 
 
+@pytest.mark.filterwarnings("ignore:.*row is left out")
 def test_whole_numbers_keep_their_names_beside_gaps():
     """A column of 0 and 1 with a gap is one of floats: its labels are 0 and 1 all the same. Clients sort as numbers."""
     frame = people(age=range(12), paid=[None, *[0, 1] * 5, 1], ward=[1, 2, 10] * 4)
@@ -148,6 +150,7 @@ def written(path, delimiter, encoding, decimal="."):
 
 @pytest.mark.parametrize("delimiter, encoding, decimal", [
     (",", "utf-8", "."), (";", "latin-1", ","), (";", "utf-8-sig", "."), ("\t", "latin-1", ",")])
+@pytest.mark.filterwarnings("ignore:.*was read as Windows-1252")
 def test_csv_as_people_have_it(tmp_path, delimiter, encoding, decimal):
     path = written(tmp_path / "Größen.csv", delimiter, encoding, decimal)
     frame = read_table(path)

@@ -15,7 +15,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.random.rng import seeded
 from fedlab_widgets.runs.export import new_rows
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:.*test samples are also training samples")]
 N, CLIENTS = 24, [range(3), range(3, 11), range(11, 24)]
 CE, BCE, S = F.cross_entropy, F.binary_cross_entropy_with_logits, nn.Sequential
 
@@ -122,6 +122,7 @@ LAZY = ["binary column", "binary float", "binary bool", "classes weighted", "cla
 
 
 @pytest.mark.parametrize("case, lazy", [*((case, False) for case in CASES), *((case, True) for case in LAZY)])
+@pytest.mark.filterwarnings("ignore:There is a performance drop .*embedding_bag")
 def test_matches_plain_pytorch(case, lazy, train):
     x, y, model, loss, plain = CASES[case]
     samples, options = list(zip(x, y, strict=True)), {"validation": 0, "loss": loss, "scale_targets": False}

@@ -31,6 +31,7 @@ def test_name_does_not_affect_the_split(source):
     assert torch.equal(*(source[0](name=name).load().test_x for name in ("baseline", "ours")))
 
 
+@pytest.mark.filterwarnings("ignore:.*test samples are also training samples")
 def test_given_test_set_and_no_validation(source, tmp_path):
     make, test = source
     task = make(test=test, validation=0)
@@ -49,6 +50,7 @@ def test_spec_without_a_split_seed_keeps_its_split():
     assert stored.load().test_x.flatten().tolist() == [3.0, 8.0, 14.0, 17.0]
 
 
+@pytest.mark.filterwarnings("ignore:.*test samples are also training samples")
 def test_total_row_is_reported_and_header_case_is_ignored():
     total = pd.concat([FRAME, FRAME.sum().to_frame().T])
     for train, test in ((total, None), (FRAME, total.rename(columns=str.upper))):

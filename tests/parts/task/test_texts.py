@@ -234,6 +234,7 @@ def test_whole_numbers_as_labels_are_token_ids_unless_they_also_spell_tokens(mod
     assert tokens(fl.Experiment.from_json(json.dumps(saved))) == spelled(["3", "7"])
 
 
+@pytest.mark.filterwarnings("ignore:.*texts were truncated to context = 12")
 def test_pairs_are_classified_as_in_transformers(models, tmp_path):
     import transformers as hf
     from tokenizers.processors import TemplateProcessing
