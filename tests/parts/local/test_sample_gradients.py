@@ -274,6 +274,7 @@ def test_mixed_precision(name, device, precision, chunks):
         ("padding_idx", "cuda"),
         ("conv2d", "cuda"),
         ("branch", "mps"),
+        ("rnn", "cuda"),
         # The mock GPU dispatches each of their many operators in Python.
         pytest.param("lstm", "cuda", marks=pytest.mark.release),
         pytest.param("lstm", "mps", marks=pytest.mark.release),

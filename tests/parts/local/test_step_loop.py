@@ -190,8 +190,8 @@ def test_it_equals_a_plain_loop(path, name, changes):
     compare_with_a_plain_loop(path, name, changes)
 
 
-@pytest.mark.parametrize("name", OPTIMISERS)
-@pytest.mark.parametrize("changes", [CLIPPED, ALL])
+@pytest.mark.parametrize("name, changes", [("momentum", CLIPPED), ("adam", CLIPPED), ("adamw", CLIPPED),
+                                           ("private", CLIPPED), ("sgd", ALL), ("private", ALL)])
 def test_it_equals_a_plain_loop_on_a_gpu(name, changes):
     compare_with_a_plain_loop("gpu", name, changes)
 

@@ -186,6 +186,7 @@ def test_a_cut_that_is_not_well_defined_is_refused_with_one_that_is(net, cut, fi
     assert not fixed or e.problems(**problem.changes[0]) == []
 
 
+@pytest.mark.filterwarnings("ignore:.*the messages activations and labels")
 @pytest.mark.filterwarnings("ignore:.*aggregator")
 def test_the_client_side_update_passes_through_attack_codec_and_aggregator(go):
     e = split(fl.MLP(), {"rounds": 1})
@@ -302,6 +303,7 @@ def test_noise_has_the_stated_norm_hides_labels_and_claims_no_epsilon(go):
     assert not run.experiment.is_private
 
 
+@pytest.mark.filterwarnings("ignore:.*Regression.train ignores")
 def test_a_user_can_write_a_vertical_method(go):
     class Regression(fl.Method):
         needs_columns = True

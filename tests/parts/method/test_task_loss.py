@@ -54,6 +54,7 @@ def test_default_applies_in_every_hook():
     assert short.history[["loss", "asked_loss"]].equals(explicit.history[["loss", "asked_loss"]])
 
 
+@pytest.mark.filterwarnings("ignore:.*SeveralCalls.train ignores")
 @pytest.mark.parametrize(("returned", "expected"), [({"other": 1}, 4), (7, 7), (None, 4)])
 def test_recorded_loss_is_the_mean_over_steps_on_the_model(returned, expected):
     def constant(module, value):

@@ -15,7 +15,8 @@ from fedlab_widgets.parts.task.benchmarks import austen
 from fedlab_widgets.readers.shipped import read_austen
 from fedlab_widgets.readers.text import model_folder, tokenizer
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm")]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm"),
+              pytest.mark.filterwarnings("ignore:`torch.jit.script_method` is deprecated")]
 CHAPTERS = 2   # of each novel: to cut all into tokens takes seconds
 
 
@@ -94,6 +95,7 @@ def test_it_keeps_the_contracts(models):
     assert set(report.kept) >= set(contracts_of("net")) - {"cuda", "cuda rounds"}
 
 
+@pytest.mark.filterwarnings("ignore:.*unscaled features train poorly")
 def test_rows_of_ones_own_whose_labels_are_tokens(models):
     x = np.random.default_rng(0).integers(2, 120, (40, 5))
     task = fl.from_arrays(x, np.where(x[:, 0] > 60, "y", "n"))
@@ -158,6 +160,7 @@ def test_every_kind_of_model_learns(models, name, adapter):
     assert second < first
 
 
+@pytest.mark.filterwarnings("ignore:accuracy and loss distinguish only the 20 most frequent tokens")
 def test_lora_sends_its_factors_alone_and_peft_loads_them(models, tmp_path):
     """Rank 2 at 8 -> 24, 8 -> 8, 8 -> 32 and 32 -> 8: 2 (32 + 16 + 40 + 40) = 256 weights, of two clients."""
     from peft import PeftModel

@@ -85,7 +85,10 @@ def plain(kind, files, folder):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("kind", ["transform", "module", "images", "tokens", "strings", "text module"])
+@pytest.mark.parametrize(
+    "kind",
+    ["transform", "module", "images", "strings", "text module", pytest.param("tokens", marks=pytest.mark.release)],
+)
 def test_weights_predictions_and_exports_equal_plain_pytorch(kind, files, tmp_path, passed):
     task, net, samples, backbone = plain(kind, files, tmp_path / "model")
     e = experiment(task, net, evaluate=fl.Evaluation(validation=0))
@@ -224,6 +227,7 @@ def test_only_data_that_may_be_kept_reach_the_disk(files, tmp_path):
     assert fl.clear_features() > 20 * 16 * 4 and not [*(tmp_path / "cache" / "features").iterdir()]
 
 
+@pytest.mark.filterwarnings("ignore:.*split off from randomly augmented data")
 def test_whatever_needs_the_inputs_is_refused(files, refused):
     class Flipped(torch.utils.data.TensorDataset):
         def __getitem__(self, i):
