@@ -283,10 +283,10 @@ def wrong_values(annotation, marks, optional, count):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("count", [4, pytest.param(25, marks=pytest.mark.release)])
+@pytest.mark.parametrize("stride, count", [(5, 4), pytest.param(1, 25, marks=pytest.mark.release)])
 @pytest.mark.parametrize("slot", SLOTS)
-def test_generated_wrong_values_are_refused_by_the_name_of_their_field(refused, slot, count):
-    fields = [field for field in all_paths() if field[1].partition(".")[0] == slot]
+def test_generated_wrong_values_are_refused_by_the_name_of_their_field(refused, slot, stride, count):
+    fields = [field for field in all_paths() if field[1].partition(".")[0] == slot][::stride]
     assert fields
     bases = {}
     for chosen, path, annotation, marks in fields:

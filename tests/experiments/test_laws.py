@@ -32,6 +32,7 @@ METHODS = [
 ]
 WORK = {"local.epochs", "local.steps"}  # one setting, in either unit
 OPTIMISERS = [fl.SGD(lr=0.05), fl.SGD(epochs=1), fl.SGD(momentum=0.5), fl.Adam(), fl.AdamW(), fl.PrivateSGD()]
+on_walks = pytest.mark.parametrize("stride", [8, pytest.param(1, marks=pytest.mark.release)])
 
 
 @cache
@@ -88,11 +89,11 @@ def quietly(e, *edits):
 
 
 @cache
-def steps():
-    """Each step of the walks, which begin at every method and at a hand-written copy of every recipe."""
+def steps(stride):
+    """Each step of the walks, which begin at every `stride`-th method and recipe, the latter as a hand-written copy."""
     rng = random.Random(0)
-    starts = [fl.Experiment(**as_written(entry.experiment)) for entry in BOOK.values()]
-    starts += [attempt(fl.Experiment, {"method": method})[0] for method in METHODS]
+    starts = [fl.Experiment(**as_written(entry.experiment)) for entry in [*BOOK.values()][::stride]]
+    starts += [attempt(fl.Experiment, {"method": method})[0] for method in METHODS[::stride]]
     found = []
     for e in filter(None, starts):
         for _ in range(2):
@@ -101,7 +102,7 @@ def steps():
             if new is not None:
                 found.append((e, changes, new, notices))
                 e = new
-    assert len(found) > 280
+    assert len(found) > 280 // stride
     return found
 
 
@@ -109,8 +110,9 @@ def slot_of(changes):
     return next(iter(changes)).partition(".")[0]
 
 
-def test_an_edit_changes_only_what_it_names():
-    for e, changes, new, _ in steps():
+@on_walks
+def test_an_edit_changes_only_what_it_names(stride):
+    for e, changes, new, _ in steps(stride):
         before = separate(e)[1]
         allowed = {*changes, *(before.automatic if "task" in changes else ())}
         if slot_of(changes) not in ("schedule", "attack"):  # the others decide the width or the noise
@@ -126,9 +128,12 @@ def test_an_edit_changes_only_what_it_names():
         assert still_automatic <= automatic, (e, changes)
 
 
-def test_changing_the_setting_keeps_the_method_or_names_it_and_drops_its_name():
+@on_walks
+def test_changing_the_setting_keeps_the_method_or_names_it_and_drops_its_name(stride):
+    # Edits that remove the method are too rare for a short walk to contain one.
+    start, edit = fl.Experiment(task=fl.Digits(), method=fl.FedNova()), {"local": fl.Adam()}
     removals = 0
-    for e, changes, new, notices in steps():
+    for e, changes, new, notices in [(start, edit, *attempt(start.changed, edit)), *steps(stride)]:
         if notices:
             removals += 1
             assert as_method(e.method).label in notices[0]
@@ -141,15 +146,16 @@ def test_changing_the_setting_keeps_the_method_or_names_it_and_drops_its_name():
 
 
 @pytest.mark.parametrize("optimiser", [fl.SGD(lr=0.05, epochs=1), fl.Adam(), fl.PrivateSGD()], ids=repr)
-def test_a_new_optimiser_keeps_every_method_that_the_constructor_accepts_with_it(optimiser):
+@pytest.mark.parametrize("stride", [3, pytest.param(1, marks=pytest.mark.release)])
+def test_a_new_optimiser_keeps_every_method_that_the_constructor_accepts_with_it(optimiser, stride):
     kept = 0
-    for method in METHODS:
+    for method in METHODS[::stride]:
         before, _ = attempt(fl.Experiment, {"task": fl.Digits(), "method": method})
         expected, _ = attempt(fl.Experiment, {"task": fl.Digits(), "method": method, "local": optimiser})
         if before and expected and method not in (fl.KMeans(), fl.BoostedTrees()):  # these have no optimiser
             assert quietly(before, {"local": optimiser}) == expected, method
             kept += 1
-    assert kept > 25
+    assert kept > 25 // stride
 
 
 @pytest.mark.parametrize(
@@ -179,10 +185,11 @@ def test_an_optimiser_that_was_meant_as_the_baseline_of_a_method_warns():
         assert e.changed(local=fl.SGD()) == e
 
 
-def test_independent_edits_commute():
+@on_walks
+def test_independent_edits_commute(stride):
     rng = random.Random(1)
     compared = 0
-    for e, first, _, _ in steps()[::3]:
+    for e, first, _, _ in steps(stride)[::3]:
         second = random_edit(rng)
         if slot_of(first) == slot_of(second) or "method" in first | second and separate(e)[0].get("local"):
             continue  # the same slot, in which a dotted path may name a field of the method
@@ -190,19 +197,20 @@ def test_independent_edits_commute():
         if None not in results[:2]:
             assert results[0] == results[1] == results[2], (e, first, second)
             compared += 1
-    assert compared > 55
+    assert compared > 55 // stride
 
 
-def test_edits_in_any_order_equal_the_constructor():
+@pytest.mark.parametrize("count", [16, pytest.param(60, marks=pytest.mark.release)])
+def test_edits_in_any_order_equal_the_constructor(count):
     rng = random.Random(2)
     slots = [path for path in values() if "." not in path]
     compared = 0
-    for _ in range(60):
+    for _ in range(count):
         fields = {slot: rng.choice(values()[slot]) for slot in rng.sample(slots, 4)}
         if edited := quietly(fl.Experiment(), *({slot: value} for slot, value in fields.items())):
             assert edited == fl.Experiment(**fields), fields
             compared += 1
-    assert compared > 45
+    assert compared > 0.75 * count
 
 
 def from_code(e):
@@ -211,8 +219,9 @@ def from_code(e):
 
 
 @pytest.mark.filterwarnings("error")  # exported code must not rely on a recipe's former setting
-def test_equal_experiments_behave_alike():
-    for e, changes, new, notices in steps()[::13]:
+@on_walks
+def test_equal_experiments_behave_alike(stride):
+    for e, changes, new, notices in steps(stride)[::13]:
         twins = [fl.Experiment.from_json(e.to_json()), copy.deepcopy(e), fl.Experiment(**as_written(from_code(e)))]
         if e.task.name != "datasets":
             twins.append(pickle.loads(pickle.dumps(e)))
@@ -223,21 +232,26 @@ def test_equal_experiments_behave_alike():
         assert (chosen == e) is (not e.automatic)
 
 
-def test_the_name_decides_nothing():
-    rows = ["fedavg", "fedprox", "fedsgd", "dp-fedavg"]
-    for e, changes, new, _ in steps()[::7]:
+@on_walks
+def test_the_name_decides_nothing(stride):
+    for e, changes, new, _ in steps(stride)[::7]:
         for name in ("mine", "krum", "ditto"):
             renamed, _ = attempt(e.changed(name=name).changed, changes)
             assert renamed.changed(name=new.name) == new, (e, name, changes)
+
+
+def test_the_name_decides_nothing_in_a_sweep():
+    rows = ["fedavg", "fedprox", "fedsgd", "dp-fedavg"]
     for e in (fl.Experiment(method=fl.FedProx(mu=0.5)), fl.Experiment(local=fl.SGD(steps=3))):
         for row in rows:
             cells = {sweep_methods.changed(e.changed(name=name), {"method": row}, others=rows) for name in rows}
             assert len(cells) == 1
 
 
-def test_sweeps_and_the_lab_edit_alike():
+@on_walks
+def test_sweeps_and_the_lab_edit_alike(stride):
     form = FormState(lambda: None)
-    for e, changes, new, _ in steps()[::3]:
+    for e, changes, new, _ in steps(stride)[::3]:
         form.experiment = e
         assert form.tried(changes)[0] == new, (e, changes)
         assert sweep_methods.changed(e, changes).changed(name=new.name) == new, (e, changes)

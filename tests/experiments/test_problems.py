@@ -61,10 +61,11 @@ def test_a_users_message_is_a_problem_of_its_part_and_a_broken_check_is_not_hidd
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.* was removed, because it cannot be kept")
-def test_conflicts_between_recipes_name_settings_that_exist():
+@pytest.mark.parametrize("pairs", [32, pytest.param(120, marks=pytest.mark.release)])
+def test_conflicts_between_recipes_name_settings_that_exist(pairs):
     draw, recipes, refused = np.random.default_rng(0), [entry.experiment for entry in BOOK.values()], 0
     default = fl.Experiment()
-    for one, other in draw.integers(len(recipes), size=(120, 2)):
+    for one, other in draw.integers(len(recipes), size=(pairs, 2)):
         changes = {slot: value for slot, value in recipes[other] if value != getattr(default, slot)}
         try:
             recipes[one].changed(**changes)
@@ -74,7 +75,7 @@ def test_conflicts_between_recipes_name_settings_that_exist():
                 assert problem.paths, problem
                 for path in problem.paths:
                     value_at(recipes[one], path.split(".")[0])
-    assert refused > 15
+    assert refused > pairs // 8
 
 
 @pytest.mark.parametrize("parent", [cls for shelf in fl.catalogue().values() for cls in shelf.values()

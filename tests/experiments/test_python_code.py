@@ -20,8 +20,9 @@ def made(e, **names):
 
 
 @pytest.mark.slow
-def test_a_recipe_is_its_name():
-    for name, entry in BOOK.items():
+@pytest.mark.parametrize("stride", [4, pytest.param(1, marks=pytest.mark.release)])
+def test_a_recipe_is_its_name(stride):
+    for name, entry in [*BOOK.items()][::stride]:
         short = "fl.Experiment()" if name == "fedavg" else f'fl.recipe("{name}")'
         assert expression(entry.experiment) == short
 

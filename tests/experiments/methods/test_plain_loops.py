@@ -60,10 +60,18 @@ GROUPS = [
 SETTINGS = {name: values for _, group in GROUPS for name, values in group.items()}
 SLOTS = {name: slot for slot, group in GROUPS for name in group}
 COMBINED_ONLY = {"step", "linear", "exponential", "float16", "user's model"}   # to save time
-# Each method meets these, without the settings that it refuses. Sampling also makes them cheaper.
-COMBINATIONS = [("momentum and decay", "stragglers", "cosine", "top-k", "sampling"),
-                ("kept momentum", "clip", "steps", "exponential", "float16", "sampling"),
-                ("adamw", "epochs", "linear", "secure", "sampling", "user's model")]
+# A method meets these without the settings that it refuses. Sampling also makes them cheaper.
+COMBINATIONS = {"momentum": ("momentum and decay", "stragglers", "cosine", "top-k", "sampling"),
+                "kept momentum": ("kept momentum", "clip", "steps", "exponential", "float16", "sampling"),
+                "adamw": ("adamw", "epochs", "linear", "secure", "sampling", "user's model"),
+                "dp-sgd": ("dp-sgd", "steps", "step", "sampling")}
+# CI gives each method one combination, and DP-SGD to those that change its steps or what it accounts for.
+IN_CI = {
+    "momentum": "FedAvg FedNova FedDyn FedAvgM FedExP Ditto FedRep FedBN QFedAvg FedBuff FedALA FedDF FedLC SplitFed",
+    "kept momentum": "FedAvg FedSAM FedYogi FedAdagrad LocalOnly APFL FedProto IFCA FedPAQ FjORD FedBABU LGFedAvg "
+                     "PerFedAvg PFedMe PowerOfChoice",
+    "adamw": "FedAvg FedProx Scaffold Moon FedAdam FedPer FairFed FedFB HeteroFL FedNTD FedRoD FineTune",
+    "dp-sgd": "FedAvg Scaffold FedNova Ditto APFL FedBuff FedBABU FedNTD FineTune"}
 
 ADAM, DP = {"adam", "adamw"}, {"dp-sgd"}
 CODECS = {"top-k", "float16", "secure"}
@@ -211,6 +219,7 @@ def test_every_named_method_has_a_plain_loop():
     built_in = [cls for cls in fl.Method.__subclasses__() if cls.__module__.startswith(f"{fl.__name__}.")]
     names = {cls.__name__ for cls in (*NAMED, *built_in)}
     assert names - OTHER_MODELS - OTHER_SETTINGS - {"Centralised"} == METHODS.keys() - {"FineTune"}
+    assert {name for names in IN_CI.values() for name in names.split()} == METHODS.keys()
 
 
 @pytest.mark.parametrize("name", METHODS)
@@ -221,16 +230,9 @@ def test_a_method_equals_its_plain_loop_and_differs_from_fedavg(name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", METHODS)
-def test_a_method_equals_its_plain_loop_with_combined_settings(name):
-    for settings in COMBINATIONS:
-        check(name, accepted(name, settings))
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", [name for name in METHODS if accepted(name, DP)])
-def test_a_method_equals_its_plain_loop_with_dp_sgd(name):
-    check(name, accepted(name, ["dp-sgd", "steps", "step", "sampling"]))
+@pytest.mark.parametrize("name, combination", [(name, key) for key, names in IN_CI.items() for name in names.split()])
+def test_a_method_equals_its_plain_loop_with_combined_settings(name, combination):
+    check(name, accepted(name, COMBINATIONS[combination]))
 
 
 @pytest.mark.slow
@@ -262,7 +264,9 @@ def test_a_single_setting_moves_the_result_or_is_warned_about(name, setting):
 
 @pytest.mark.release
 @pytest.mark.parametrize("name", METHODS)
-def test_every_method_with_every_single_setting(name):
+def test_every_method_with_every_setting_and_combination(name):
     for setting in accepted(name, SETTINGS):
         if setting not in COMBINED_ONLY:
             check_alone(name, setting)
+    for settings in COMBINATIONS.values():
+        check(name, accepted(name, settings))

@@ -91,8 +91,7 @@ def test_a_plain_version_gives_the_same_result_on_a_gpu(train, method, tmp_path)
 @pytest.mark.slow
 @pytest.mark.parametrize(("parts", "setting"), [
     ({}, {"local": fl.SGD(batch=8, steps=2).private(noise_multiplier=1)}),
-    ({}, {"local": fl.AdamW(batch=16, steps=2)}),
-    ({"correct": fl.Proximal(mu=0.5)}, {}), ({}, CENTRAL)], ids=["DP-SGD", "AdamW", "correction", "central DP"])
+    ({"correct": fl.Proximal(mu=0.5)}, {}), ({}, CENTRAL)], ids=["DP-SGD", "correction", "central DP"])
 def test_the_two_classes_of_fedavg_combine_with_other_parts(train, parts, setting):
     cell = run_cell(fl.source(fl.FedAvg()))
     mean = {} if "privatise" in setting else {"aggregate": cell.MyMean()}
@@ -111,8 +110,8 @@ def test_dittos_personal_models_are_equal_where_batches_are_not_drawn(train):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("method", [
-    fl.FedProx(mu=0.5, aggregate=fl.Krum(f=1), encode=fl.TopK(feedback=False)), fl.FedAvg(correct=fl.Proximal(mu=0.5)),
-    fl.Scaffold(aggregate=fl.Mean(weights="uniform")), fl.FedYogi(lr=0.05, aggregate=fl.Median()),
+    fl.FedProx(mu=0.5, aggregate=fl.Krum(f=1), encode=fl.TopK(feedback=False)),
+    fl.FedYogi(lr=0.05, aggregate=fl.Median()),
     fl.FedAvg(local=fl.FedLC(tau=0.5), aggregate=fl.TrimmedMean())], ids=lambda method: method.label)
 def test_a_combination_keeps_all_its_parts(train, method):
     torch.testing.assert_close(weights(train(plain(method))), weights(train(method)), rtol=0, atol=1e-9)

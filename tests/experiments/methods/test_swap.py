@@ -85,26 +85,27 @@ def test_every_argument_reaches_a_part_and_is_read_back(cls):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("title", [
-    "DP-SGD", "central DP", "secure aggregation",
-    *(pytest.param(title, marks=pytest.mark.release)
-      for title in ("defaults", "clipping and sampling", "steps and speeds", "Adam"))])
-def test_no_recipes_method_changes_a_setting_in_silence(title):
-    setting, fitted = SETTINGS[title], set()
-    for name, method in methods_of_recipes().items():
+@pytest.mark.parametrize("title, stride", [
+    ("DP-SGD", 6), ("central DP", 6), ("secure aggregation", 6),
+    *(pytest.param(title, 1, marks=pytest.mark.release) for title in SETTINGS)])
+def test_no_recipes_method_changes_a_setting_in_silence(title, stride):
+    setting, methods, fitted = SETTINGS[title], methods_of_recipes(), set()
+    always_fitting = {"fedavg", "fedprox", "fedadam", "fedntd"}
+    for name in sorted(always_fitting.union([*methods][::stride])):
         try:
-            e = setting.changed(method=method)
+            e = setting.changed(method=methods[name])
         except fl.BadInput as error:
             assert error.problems and all(problem.paths for problem in error.problems), name
             continue
         fitted.add(name)
         assert e.changed(method=fl.FedAvg()) == setting and e.is_private >= setting.is_private, name
         assert fl.Experiment.from_json(e.to_json()) == e == e.changed(method=e.method), name
-    assert {"fedavg", "fedprox", "fedadam", "fedntd"} <= fitted and len(fitted) > 50
+    assert always_fitting <= fitted and len(fitted) > 50 // stride
 
 
 @pytest.mark.slow
-def test_the_order_of_swaps_does_not_matter():
+@pytest.mark.parametrize("stride", [4, pytest.param(1, marks=pytest.mark.release)])
+def test_the_order_of_swaps_does_not_matter(stride):
     @fl.part
     class Nesterov(fl.SGD):
         """A user's subclass of an optimiser is a method."""
@@ -114,7 +115,8 @@ def test_the_order_of_swaps_does_not_matter():
                fl.FedAvg(aggregate=fl.Median()), fl.recipe("fed-pub").method, fl.FedAvg(local=Nesterov())]
     direct = [setting.changed(method=method) for method in methods]
     assert [e.method for e in direct] == methods
-    for (_, first), (method, second) in itertools.permutations(zip(methods, direct, strict=True), 2):
+    pairs = [*itertools.permutations(zip(methods, direct, strict=True), 2)]
+    for (_, first), (method, second) in pairs[::stride]:
         assert first.changed(method=method) == second
 
 

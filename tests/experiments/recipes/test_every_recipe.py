@@ -1,6 +1,6 @@
 """A recipe is trained once, for two short rounds, and all checks read that run or compare with it.
 
-Every commit gives the costly checks a few representative recipes. The release gives all checks all recipes.
+CI trains representative recipes, and gives the costly checks a few of them. The release gives all checks all recipes.
 """
 
 import math
@@ -61,11 +61,16 @@ RANKING = {name for name, recipe in BOOK.items() if recipe.experiment.task.name 
 # Ranking and k-means have no accuracy. DP-OPT needs more rounds to write a prompt: see test_exported_model.py.
 NOT_EXPORTED = RANKING | {"k-means", "dp-opt"}
 NEVER_WAITING = ("fedavg", "fedrep", "backdoor", "dp-ftrl", "ifca")
-# All parts of these occur in other recipes, so they are trained only before a release.
-VARIANTS = {"austen", "crash", "data-parallel", "fedcac", "feddf", "fedkseed", "fedkseed-austen",
-            "fedkseed-trimmed-mean", "fedpem", "fedsgd", "ffa-lora", "fjord", "frl", "gossip", "gossip-quantised",
-            "graphhash", "heavy-hitters", "local-only", "pid-iid", "pid-masked", "pid-sex-skew", "reweighing",
-            "streaming-diloco"}
+REPRESENTATIVES = [
+    # Every slot, and the schedules.
+    "fedavg", "scaffold", "fedadam", "ditto", "fedbn", "powersgd", "flag", "fair-thresholds", "hierarchical", "fedbuff",
+    "gossip-common-start", "equitable-sampling", "lora",
+    # Every privacy mechanism.
+    "dp-fedavg", "dp-fedavg-adaptive", "dp-ftrl", "dp-sgd-local", "local-dp", "distributed-dp", "bag-labels", "dp-opt",
+    "private-bandits", "private-gsd-adaptive", "taps",
+    # Parts that have their own code for the forecast, the headline or the methods text.
+    "adapters", "aranyani", "boosted-trees", "feddf-architectures", "fedkseed-pro", "fedmd", "fedrolex", "g-rank",
+    "hiring-agents", "learned-links", "offsite", "splitfed", "streaming-diloco-private", "vertical"]
 
 
 @pytest.fixture(scope="module")
@@ -199,46 +204,44 @@ def check_gpu(name, run, tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", [name for name in BOOK if name not in VARIANTS])
+@pytest.mark.parametrize("name", REPRESENTATIVES)
 def test_it_trains_sends_the_bytes_of_its_forecast_and_is_reported(name, trained):
     check_run(name, trained.run)
 
 
-# One recipe for each headline, and the schedules that are drawn differently.
+# Different headlines, and the schedules that are drawn differently.
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [
-    "fedavg", "krum", "fedbuff", "gossip-common-start", "ditto", "lora", "offsite", "taps", "hiring-agents", "k-means",
-    "private-bandits", "heterofl", "fedrolex", "federated-mf", "g-rank", "backdoor", "foolsgold", "diffusion-experts",
-    "private-gsd-adaptive"])
+    "fedavg", "flag", "fedbuff", "gossip-common-start", "ditto", "lora", "offsite", "taps", "hiring-agents",
+    "private-bandits", "fedrolex", "g-rank", "private-gsd-adaptive"])
 def test_its_page_has_every_round(trained, tmp_path):
     check_page(trained.run, tmp_path)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["fair-thresholds", "ditto", "fedmd", "lora", "diffusion-experts"])
+@pytest.mark.parametrize("name", ["fair-thresholds", "ditto", "fedmd"])
 def test_it_exports_what_it_evaluated(trained, tmp_path):
     check_accuracy(trained.run, tmp_path)
 
 
-# State of every slot that has any, on the server or per client, and data that change between rounds.
+# State on the server and per client, in different slots.
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [
-    "scaffold", "ditto", "fedbuff", "gossip-common-start", "fedadam", "dp-ftrl", "fedamd", "afl", "powersgd", "mimic",
-    "fedper", "ifca", "rffl", "modest", "hierarchical", "fedmd", "heterofl", "replay"])
+    "scaffold", "ditto", "fedbuff", "gossip-common-start", "fedadam", "dp-ftrl", "powersgd", "fedmd", "g-rank"])
 def test_a_branch_without_changes_is_bit_identical(trained, tmp_path, facts):
     check_branch(trained.run, tmp_path, facts)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["scaffold", "krum", "fedbuff", "gossip-common-start", "dp-fedavg",
-                                  "secure-aggregation", "fedfb", "hierarchical", "modest", "fedmd", "vertical"])
+@pytest.mark.parametrize("name", ["scaffold", "flag", "fedbuff", "gossip-common-start", "distributed-dp",
+                                  "hierarchical", "fedmd"])
 def test_networks_change_no_synchronous_model_or_are_refused(trained):
     check_network(trained)
     check_tree_of_aggregators(trained)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["fedavg", "fedrep", "dp-ftrl"])
+@pytest.mark.parametrize("name", ["fedavg", "dp-ftrl"])
 def test_a_gpu_gives_the_same_results(name, trained, tmp_path):
     check_gpu(name, trained.run, tmp_path)
 

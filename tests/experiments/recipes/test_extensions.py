@@ -21,11 +21,11 @@ from ...engine.test_independent_loop import batches
 
 SMALL = {"partition.clients": 18, "schedule": fl.Lockstep(dropout=0.1), "net.hidden": (8,), "local.steps": 3,
          "precision": "float64", "rounds": 3}
-EXECUTORS = pytest.mark.parametrize("executor", [fl.Stacked(5), fl.OneByOne(plain=True)], ids=["stacked", "plain"])
 
 
-def played(name, executor, **changes):
-    plan, executor = ready(former_recipe(name).changed(**SMALL | changes), executor, "cpu", workers=1)
+def played(name, **changes):
+    """Three rounds, one client at a time; methods/test_plain_loops.py checks the stacked executor."""
+    plan, executor = ready(former_recipe(name).changed(**SMALL | changes), fl.OneByOne(plain=True), "cpu", workers=1)
     state, ended = begin(plan), []
     for _ in range(3):
         state, events = run_round(plan, state, executor, never)
@@ -67,29 +67,26 @@ def sam(model, x, y):
 
 
 @pytest.mark.slow
-@EXECUTORS
-def test_fedsam(executor):
-    plan, state, ended, model = played("fedsam", executor)
+def test_fedsam():
+    plan, state, ended, model = played("fedsam")
     expected, _ = federated(model, plan.world, ended, sam, lambda updates, shares: 1.0)
     assert torch.allclose(plan.world.sent.take(state.model), expected, rtol=0, atol=1e-12)
 
 
 @pytest.mark.slow
-@EXECUTORS
-def test_fedexp(executor):
+def test_fedexp():
     def server_lr(updates, shares):
         return max(1.0, float(shares @ updates.square().sum(1) / (2 * ((shares @ updates).square().sum() + 1e-3))))
 
-    plan, state, ended, model = played("fedexp", executor, **{"server.eps": 1e-3})
+    plan, state, ended, model = played("fedexp", **{"server.eps": 1e-3})
     expected, rates = federated(model, plan.world, ended, lambda m, x, y: cross_entropy(m(x), y).backward(), server_lr)
     assert torch.allclose(plan.world.sent.take(state.model), expected, rtol=0, atol=1e-12)
     assert [event.columns()["server_lr"] for event in ended] == pytest.approx(rates) and min(rates) > 1.5
 
 
 @pytest.mark.slow
-@EXECUTORS
-def test_fedproto(executor):
-    plan, state, ended, first = played("fedproto", executor)
+def test_fedproto():
+    plan, state, ended, first = played("fedproto")
     world, prototypes, models = plan.world, {}, [copy.deepcopy(first) for _ in range(18)]
 
     def backward(model, x, y):
@@ -113,7 +110,7 @@ def test_fedproto(executor):
 
 
 @pytest.mark.slow
-@EXECUTORS
+@pytest.mark.parametrize("executor", [fl.Stacked(5), fl.OneByOne(plain=True)], ids=["stacked", "plain"])
 def test_fedproto_pools_the_features_of_different_architectures(executor):
     e = former_recipe("fedproto").changed(**SMALL).changed(
         net=[fl.MLP(hidden=(4,)), fl.MLP(hidden=(5, 8))], partition=fl.IID(clients=2), schedule=fl.Lockstep())
@@ -151,7 +148,7 @@ class Residual(nn.Module):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["fedsam", "fedexp", "fedproto"])
+@pytest.mark.parametrize("name", ["fedsam", "fedproto"])
 def test_they_train_a_module_with_batch_norm_and_dropout(name):
     torch.manual_seed(0)
     e = former_recipe(name).changed(net=Residual(), rounds=3, **{"partition.clients": 3, "local.steps": 3,

@@ -37,11 +37,6 @@ EFFECT = {"pid-iid": is_unique, "pid-sex-skew": is_redundant, "pid-masked": is_m
 ON_ADULT = ("pid-iid", "pid-sex-skew", "pid-masked")
 
 
-@pytest.mark.slow
-def test_a_few_rounds_show_the_effect(tmp_path):
-    is_masked(last(fl.recipe("pid-masked").changed(rounds=8, **{"evaluate.every": 8}), tmp_path / "run"))
-
-
 @pytest.mark.release
 @pytest.mark.parametrize("name", ON_ADULT)
 def test_the_effect_as_the_recipe_stands(name, tmp_path):

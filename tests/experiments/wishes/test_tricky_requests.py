@@ -82,8 +82,7 @@ def test_no_request_is_misread(file, right):
 
 @pytest.mark.parametrize("start", ["private", "dpsgd", "secure"])
 def test_no_request_about_a_private_run_is_misread(start):
-    found = [case for file in sorted(Path(__file__).parent.glob("*_requests*.txt")) for case in cases(file.name)
-             if case[0] == start]
+    found = [case for case in cases("tricky_requests.txt") if case[0] == start]
     assert found and [case for case in found if outcome(*case) == "misread"] == []
 
 

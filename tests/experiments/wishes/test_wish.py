@@ -18,8 +18,14 @@ from fedlab_widgets.experiments.wishes.numbers import number
 
 pytestmark = pytest.mark.filterwarnings("ignore:Check the result of the request")
 
-WISHES = [pytest.param(case, id=f"{file.stem}-{i}") for file in sorted(Path(__file__).parent.glob("*.toml"))
-          for i, case in enumerate(tomllib.loads(file.read_text(encoding="utf-8"))["wishes"], 1)]
+
+def wishes(file, marks=()):
+    cases = tomllib.loads(Path(__file__).with_name(f"{file}.toml").read_text(encoding="utf-8"))["wishes"]
+    return [pytest.param(case, id=f"{file}-{i}", marks=marks) for i, case in enumerate(cases, 1)]
+
+
+# The held-out set follows the same conventions in other words.
+WISHES = wishes("development") + wishes("unseen", marks=pytest.mark.release)
 
 
 @pytest.fixture(autouse=True, scope="module")
