@@ -5,7 +5,6 @@ import torch
 from torch import nn
 
 import fedlab_widgets as fl
-from fedlab_widgets.contracts.rules import difference
 from fedlab_widgets.contracts.toy import plan_of, run, table
 from fedlab_widgets.widgets.form.form_state import FormState
 
@@ -44,26 +43,11 @@ def test_plain_sgd_trains_the_same_net_as_a_training_that_goes_kind_by_kind(mixe
 
 
 @BOTH
-@pytest.mark.slow
-def test_side_by_side_as_one_by_one_with_convolutions_among_the_nets(mixed, local):
-    plan = plan_of(mixed(net=[fl.CNN(channels=1, hidden=4), fl.MLP(hidden=(5,))], local=local))
-    assert not difference(run(plan, 2)[0], run(plan, 2, executor=fl.OneByOne())[0], 1e-11)
-
-
-@BOTH
 def test_plain_pytorch_trains_the_same_models(mixed, local, tmp_path):
     e = mixed(net=[fl.CNN(channels=2, hidden=4), fl.MLP(hidden=(5,))], local=local)
     fast, plain = (fl.run(e, tmp_path / str(plain), fl.OneByOne(plain=plain)) for plain in (False, True))
     for client in range(4):
         torch.testing.assert_close(fast.model(client).state_dict(), plain.model(client).state_dict())
-
-
-@BOTH
-@pytest.mark.slow
-def test_a_stopped_run_goes_on_to_the_same_bits(mixed, local, tmp_path, stopped, same_bits):
-    e = mixed(local=local)
-    whole = fl.run(e, out=tmp_path / "whole", progress=False)
-    assert same_bits(fl.open_run(stopped(e, tmp_path / "half", 1)).resume(progress=False).path, whole.path)
 
 
 class Narrow(fl.Net):

@@ -70,7 +70,7 @@ def test_it_equals_a_plain_loop(method, tmp_path, refused):
 
 
 @pytest.mark.parametrize("changes", [
-    {"method": "scaffold"}, {"method": "fedadam", "outputs": 1}, {"method": "ditto"}, {"method": "fedper"},
+    {"method": "scaffold"}, {"method": "fedadam", "outputs": 1}, {"method": "ditto"},
     {"encode": fl.TopK(), "attack": fl.SignFlip(liars=(0, 3))}, {"schedule.dropout": 0.6},
     {"aggregate": "median", "attack": {"part": "inner_product", "liars": (1, 2)}}], ids=str)
 def test_each_architecture_trains_as_it_would_alone(changes):

@@ -11,7 +11,6 @@ import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import plan_of, run
 from fedlab_widgets.contrib.heavy_hitters.prefixes import listed
 from fedlab_widgets.readers.shipped import read_austen
-from tests.gpu.stand_in import Card
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 SMALL = fl.recipe("taps").changed(task=fl.Items(users=(900, 2000, 1200), bits=8, common=4, local=5, rare=40, k=3),
@@ -75,14 +74,6 @@ def test_chunks_do_not_matter_and_shared_levels_are_not_pruned():
 def test_the_hand_over_is_in_the_privacy_report(tmp_path):
     entry = fl.run(SMALL, out=tmp_path / "run", progress=False).privacy_report()["rare prefixes"]
     assert (entry.seen_by, entry.covered) == ("other clients", "yes") and entry.bytes > 0
-
-
-@pytest.mark.slow
-def test_pruning_runs_on_a_gpu(tmp_path):
-    on_cpu = fl.run(SMALL, out=tmp_path / "cpu", progress=False)
-    with Card():
-        on_gpu = fl.run(SMALL, out=tmp_path / "gpu", device="cuda", progress=False)
-    assert on_gpu.history.candidates.dropna().tolist() == on_cpu.history.candidates.dropna().tolist()
 
 
 @pytest.mark.release

@@ -208,7 +208,7 @@ def test_bytes_are_those_of_the_lists():
     assert not any(event["bytes_down"] for event in ended)
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_tree_beats_parties_alone_and_shows_what_it_keeps():
     found = {}
     for name in ("heavy-hitters", "fedpem"):

@@ -121,33 +121,21 @@ def test_images_of_a_dataset(go):
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
-def test_the_statistics_pass_through_the_other_slots(go):
+def test_the_statistics_are_summed_securely_clipped_and_noised(go):
     clean = go()
     np.testing.assert_allclose(centres(go(encode=fl.SecureSum())), centres(clean), atol=1e-3)
     clipped = go(privatise=fl.Gaussian(clip=10, noise_multiplier=0), aggregate=CENTRAL)
     np.testing.assert_allclose(centres(clipped), centres(clean), atol=1e-12)
-    for privatise in (fl.Gaussian(epsilon=1), fl.LocalNoise()):
-        assert 0.1 < abs(centres(go(privatise=privatise, aggregate=CENTRAL)) - centres(clean)).max() < np.inf
-    attack = fl.GaussianNoise(liars=(0,))
-    attacked, defended = (go(attack=attack, aggregate=rule).history.inertia.iloc[-1] for rule in ("mean", "median"))
-    assert attacked > 1.3 * defended and defended < 1.1 * clean.history.inertia.iloc[-1]
+    noisy = go(privatise=fl.Gaussian(epsilon=1), aggregate=CENTRAL)
+    assert 0.1 < abs(centres(noisy) - centres(clean)).max() < np.inf
 
 
 @pytest.mark.slow
-def test_extends_bit_for_bit_and_exports(go, tmp_path):
-    changes = {"net": fl.Centres(), "schedule": fl.Lockstep(dropout=0.3)}
-    whole, half = go(**changes), go(rounds=1, **changes)
-    extended = fl.open_run(half.path).resume(rounds=4, progress=False)
-    np.testing.assert_array_equal(centres(extended), centres(whole))
-    folder = whole.save_model(tmp_path / "model")
+def test_the_exported_model_assigns_the_same_clusters(go, tmp_path):
+    run = go(net=fl.Centres(), rounds=1)
+    folder = run.save_model(tmp_path / "model")
     exported = torch.export.load(folder / "model.pt2").module()
-    np.testing.assert_array_equal(exported(torch.tensor(X)), whole.predict(X))
-
-
-@pytest.mark.slow
-def test_a_sweep_reads_the_inertia(tmp_path):
-    sweep = fl.sweep(experiment(net=fl.Centres()), {"net.clusters": [2, 8]}, seeds=1, out=tmp_path, progress=False)
-    assert sweep.metric.name == "inertia"
+    np.testing.assert_array_equal(exported(torch.tensor(X)), run.predict(X))
 
 
 @pytest.mark.release

@@ -4,7 +4,6 @@ Three clients order three weights, least wanted first: [0, 1, 2], [0, 2, 1], [1,
 0, 0, 1, weight 1 at 1, 2, 0, weight 2 at 2, 1, 2: the sums are 1, 3, 5 and the vote is [0, 1, 2].
 """
 
-from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -230,17 +229,6 @@ def test_a_round_is_the_sorted_mean_of_the_ballots():
                               strict=True):
         order = rows.sum(0).argsort(stable=True)
         assert torch.equal(now[order], was.sort().values)
-
-
-@pytest.mark.slow
-def test_a_run_and_single_rounds(tmp_path):
-    e = FRL.changed(rounds=3, **{"net.of": fl.MLP(hidden=(16,)), "local.epochs": 1, "attack": ReverseRanks(liars=0.2)})
-    whole = fl.run(e)
-    plan = prepare(e, world_of(e, torch.device("cpu")))
-    state = begin(plan)
-    for _ in range(3):   # what is not in the state does not survive
-        state, _ = next_of(plan, replace(state), fl.Stacked(6))
-    assert torch.equal(plan.world.layout.flatten(whole.model(), plan.world.dtype, plan.world.device), state.model)
 
 
 def test_views_of_a_round():

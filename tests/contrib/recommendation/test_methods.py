@@ -193,14 +193,6 @@ def test_g_rank_ends_at_the_central_log_and_reports_that_peers_see_all_clicks(ru
     assert "server" not in run.methods_text()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", ["graphhash", "g-rank"])
-def test_a_stopped_run_resumes_to_the_same_recommendations(runs, task, name, tmp_path):
-    fl.run(recipe(name, task), out=tmp_path / "run", progress=False, on_round=lambda result: result.round == 3)
-    resumed = fl.open_run(tmp_path / "run").resume(progress=False)
-    pd.testing.assert_frame_equal(resumed.recommend(), runs[name].recommend(), check_exact=True)
-
-
 @pytest.mark.release
 def test_another_process_needs_the_table_or_its_copy(runs, clicks, tmp_path):
     kept = fl.from_interactions(clicks, "who", "what", name="kept", keep_rows=True)

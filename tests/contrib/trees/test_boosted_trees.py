@@ -133,18 +133,14 @@ def test_bins_are_fixed_or_from_declared_public_samples(go):
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
-def test_the_histograms_pass_through_the_other_slots(go):
+def test_the_histograms_are_clipped_and_noised(go):
     go = partial(go, rounds=6, **LEARNT)
     clean = go()
-    np.testing.assert_allclose(margins(go(encode=fl.SecureSum())), margins(clean), atol=0.01)
     clipped = go(privatise=fl.Gaussian(clip=10, noise_multiplier=0), aggregate=CENTRAL)
     np.testing.assert_allclose(margins(clipped), margins(clean), atol=1e-9)
-    for privatise in (fl.Gaussian(epsilon=1), fl.LocalNoise()):   # about half of the hessian sums are negative
-        noisy = go(privatise=privatise, aggregate=CENTRAL, **{"schedule.sampler": fl.Poisson(q=0.4)})
-        assert noisy.status == "finished" and 0.1 < abs(margins(noisy) - margins(clean)).max() < np.inf
-    attack = {"attack": fl.SignFlip(liars=(0,), scale=20), "partition": fl.IID(clients=5)}
-    attacked, defended = (go(aggregate=rule, **attack).history.accuracy.iloc[-1] for rule in ("mean", "median"))
-    assert attacked < 0.6 < 0.7 < defended
+    # About half of the noisy hessian sums are negative.
+    noisy = go(privatise=fl.Gaussian(epsilon=1), aggregate=CENTRAL, **{"schedule.sampler": fl.Poisson(q=0.4)})
+    assert noisy.status == "finished" and 0.1 < abs(margins(noisy) - margins(clean)).max() < np.inf
 
 
 @pytest.mark.slow

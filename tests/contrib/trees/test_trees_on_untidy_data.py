@@ -181,9 +181,10 @@ def test_the_partition_does_not_matter(go, y, options):
 
 
 @pytest.mark.parametrize("loss, y, reference", [
-    (nn.MSELoss(), 2000 + SIGNAL + NOISE, {}),
-    (nn.L1Loss(), 1e5 * (SIGNAL + NOISE), {"loss": "absolute_error"}),
-    (nn.HuberLoss(), SIGNAL + NOISE + 200 * ((U < 0.05) & ~TEST), {"loss": "absolute_error"}),
+    pytest.param(nn.MSELoss(), 2000 + SIGNAL + NOISE, {}, marks=pytest.mark.release),
+    pytest.param(nn.L1Loss(), 1e5 * (SIGNAL + NOISE), {"loss": "absolute_error"}, marks=pytest.mark.release),
+    pytest.param(nn.HuberLoss(), SIGNAL + NOISE + 200 * ((U < 0.05) & ~TEST), {"loss": "absolute_error"},
+                 marks=pytest.mark.release),
     (pinball, 1e-4 * (SIGNAL + NOISE), {"loss": "quantile", "quantile": 0.9}),
     (nn.PoissonNLLLoss(), RANDOM.poisson(np.exp(4 + Z)) * 1.0, {"loss": "poisson"})],
     ids=["offset", "l1", "huber", "quantile", "poisson"])
