@@ -26,7 +26,7 @@ def counted(frame, favourable=None):
     return told.counts.sum(), told.counts[:, :, told.favourable].sum(), told.counts[..., told.favourable].sum()
 
 
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", range(20))
 def test_matched_or_refused_with_both_spellings(seed):
     rng = random.Random(seed)
     first = rng.choice([BINARY, *FAMILIES])

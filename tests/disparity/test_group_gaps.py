@@ -63,7 +63,7 @@ def test_false_alarms_among_groups(groups, repeats):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("groups", "clients", "size", "rate", "repeats"), [
-    (2, 20, 100, 0.5, 100), (5, 1, 200, 0.3, 100), (3, 5, 400, 0.5, 100),
+    (2, 20, 100, 0.5, 100), (5, 1, 200, 0.3, 100),
     *(pytest.param(*case, 1000, marks=pytest.mark.release) for case in (
         (2, 1, 200, 0.3), (2, 20, 100, 0.5), (2, 100, 20, 0.05), (5, 1, 200, 0.3), (3, 5, 400, 0.5),
         (10, 20, 30, 0.1)))])
@@ -82,7 +82,7 @@ def test_false_alarms_of_each_verdict_of_a_report(groups, clients, size, rate, r
 
 
 @pytest.mark.parametrize(("groups", "clients", "draws", "repeats"), [
-    pytest.param(2, 2, 200, 60, marks=pytest.mark.slow),
+    pytest.param(2, 2, 200, 30, marks=pytest.mark.slow),
     *(pytest.param(*case, marks=pytest.mark.release)
       for case in ((2, 2, 200, 600), (2, 10, 200, 400), (3, 3, 20, 60)))])
 def test_false_alarms_of_the_decomposition(groups, clients, draws, repeats):

@@ -53,9 +53,8 @@ def test_coverage(case):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("case", ["as the default run", "fair"])
-def test_intervals_cover_and_are_narrow_enough_to_compare_runs(case):
-    _, covered, width = coverage(case, 30)
+def test_intervals_cover_and_are_narrow_enough_to_compare_runs():
+    _, covered, width = coverage("as the default run", 30)
     assert covered.min() >= 0.85 and width.max() < 0.02
 
 

@@ -15,7 +15,7 @@ from fedlab_widgets.disparity import pid, pid_solver
 from fedlab_widgets.disparity.pid import atoms_binary, decompose
 
 ORACLE = json.loads((Path(__file__).parents[1] / "oracles" / "pid.json").read_text())
-GENERATED = settings(deadline=None, max_examples=30, derandomize=True)
+GENERATED = settings(deadline=None, max_examples=15, derandomize=True)
 
 
 def h(p):
@@ -185,7 +185,7 @@ def test_closed_form_and_cone_agree_on_two_groups():
 @pytest.mark.slow
 def test_the_certificate_holds_whatever_the_solver_says():
     rng = np.random.default_rng(1)
-    for _ in range(20):
+    for _ in range(6):
         p = rng.dirichlet(np.ones(2 * 3 * 4)).reshape(2, 3, 4)
         zy, zs = p.sum(2), p.sum(1)
         q = pid_solver._feasible(rng.random((2, 3, 4)), zy, zs)

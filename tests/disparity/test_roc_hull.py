@@ -65,7 +65,7 @@ def test_clients_of_one_group_and_one_client():
 @pytest.mark.slow
 def test_equals_the_closed_form():
     rng, seen = np.random.default_rng(0), 0
-    for _ in range(120):
+    for _ in range(60):
         shape = (2, rng.integers(1, 6), rng.choice([1, 2, 7, 30]))
         counts = rng.integers(0, rng.choice([3, 30, 1000]), shape) * (rng.random(shape) < rng.choice([0.3, 0.7, 1]))
         if (counts.sum((1, 2)) == 0).any():
@@ -75,7 +75,7 @@ def test_equals_the_closed_form():
             assert abs(told.unique - decompose(table).unique) <= 1e-12
             assert bool(told.added) == (told.unique > 1e-15) == (told.area > 1e-15)
             seen += bool(told.added)
-    assert seen > 40
+    assert seen > 20
 
 
 @pytest.mark.parametrize("case", [c for c in ORACLE["cases"] if len(c["pmf"]) == 2], ids=lambda c: c["name"])

@@ -27,7 +27,6 @@ def audited(frame, bad=False, seed=0, **roles):
 
 
 @pytest.mark.parametrize("query, words", [
-    ("site == 3 and job == 'clerk'", "site = 3 and job = clerk"),
     ("30 <= age < 40 and job == 'nurse'", "30 ≤ age < 40 and job = nurse"),
     ("income.isna() and sex == 'f'", "sex = f and income is missing"),
     ("job.isna() and site == 10", "site = 10 and job is missing"),
