@@ -19,13 +19,15 @@ from fedlab_widgets.experiments.wishes.numbers import number
 pytestmark = pytest.mark.filterwarnings("ignore:Check the result of the request")
 
 
-def wishes(file, marks=()):
+def wishes(file):
+    """The cases of a file, by their IDs."""
     cases = tomllib.loads(Path(__file__).with_name(f"{file}.toml").read_text(encoding="utf-8"))["wishes"]
-    return [pytest.param(case, id=f"{file}-{i}", marks=marks) for i, case in enumerate(cases, 1)]
+    return {f"{file}-{i}": case for i, case in enumerate(cases, 1)}
 
 
-# The held-out set follows the same conventions in other words.
-WISHES = wishes("development") + wishes("unseen", marks=pytest.mark.release)
+WISHES = wishes("development") | wishes("unseen")
+# The held-out set follows the same conventions in other words. Only these reach rules that no other test does.
+IN_CI = [*wishes("development"), "unseen-2", "unseen-8", "unseen-11", "unseen-26", "unseen-57"]
 
 
 @pytest.fixture(autouse=True, scope="module")
@@ -35,8 +37,10 @@ def no_language_model():
         yield
 
 
-@pytest.mark.parametrize("case", WISHES)
-def test_a_wish_is_read_exactly_and_every_change_is_said(case):
+@pytest.mark.parametrize("name", [
+    *IN_CI, *(pytest.param(name, marks=pytest.mark.release) for name in WISHES if name not in IN_CI)])
+def test_a_wish_is_read_exactly_and_every_change_is_said(name):
+    case = WISHES[name]
     start = fl.recipe(case.get("start", "fedavg"))
     found = fl.wish(case["says"], start)
     assert dict(start.changed(**{c.path: c.after for c in found.changes})) == dict(found.experiment)
@@ -151,7 +155,7 @@ def test_bad_wishes(text, said):
 
 @pytest.mark.slow
 @settings(max_examples=12, deadline=None, derandomize=True)
-@given(st.lists(st.sampled_from(sorted({word for case in WISHES for word in case.values[0]["says"].split()}))
+@given(st.lists(st.sampled_from(sorted({word for case in WISHES.values() for word in case["says"].split()}))
                 | st.text(max_size=3), min_size=1, max_size=8), st.sampled_from(sorted(BOOK)))
 def test_any_words_end_in_settings_or_a_sentence(words, start):
     try:
