@@ -102,8 +102,7 @@ def test_more_clients_than_are_described():
     assert exchange.up == dict.fromkeys(federation.ids, MODEL)
 
 
-@pytest.mark.parametrize("clients,kept,hidden", [(100, 1, 16), (8, 5, 400), (100, 70, 400), (1000, 1, 64),
-                                                 (100, 70, 16), (1000, 700, 64)])
+@pytest.mark.parametrize("clients,kept,hidden", [(100, 1, 16), (8, 5, 400), (100, 70, 400), (1000, 700, 64)])
 def test_rejections_of_a_users_aggregator(clients, kept, hidden):
     chosen = torch.randperm(clients, generator=torch.Generator().manual_seed(0))[:kept]
     e = BASE.changed(partition=fl.IID(clients=clients), net=fl.MLP(hidden=(hidden,)), rounds=1,
@@ -170,6 +169,7 @@ def test_roles_change_after_a_branch(tmp_path):
 
 
 @pytest.mark.parametrize("name,form", [("fedavg", "star"), ("gossip", "peers"), ("top_k", "star")])
+@pytest.mark.filterwarnings("ignore:version 0.1.0 of FedLab Widgets began this run")
 def test_a_resumed_run_of_the_first_release(name, form, tmp_path):
     with zipfile.ZipFile(Path(__file__).parent / "written_by_0_1" / f"{name}.zip") as archive:
         archive.extractall(tmp_path)

@@ -20,7 +20,8 @@ def test_on_round_sees_metrics_model_and_updates_and_changes_nothing(tmp_path, s
         result.model[0].weight.data.zero_()
         return "not a request to stop"
 
-    run = fl.run(e, tmp_path / "watched", on_round=look)
+    with pytest.warns(UserWarning, match="0.weight of result.model was changed"):
+        run = fl.run(e, tmp_path / "watched", on_round=look)
     (_, before), (second, after) = seen
     assert (second.round, second.clients) == (2, [0, 1, 2]) and second.updates.keys() == after.keys()
     for name, updates in second.updates.items():

@@ -15,13 +15,14 @@ from ..engine import architectures
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("error::UserWarning")]
 CNN = "batch norm and dropout"
+MODELS = (CNN, "lstm", "dict in and out", "class weights")
 # Each run has a checkpoint after round 1 and a record up to round 2 when the process is killed.
 SCRIPT = f"""
 import os, sys, fedlab_widgets as fl
 from fedlab_widgets.runs.store import run_writer
 from architectures import *
 running = []
-for name in REPRESENTATIVES:
+for name in {MODELS!r}:
     e = experiment(name).changed(rounds=3, **(FUNCTIONS if name == {CNN!r} else {{}}))
     run_writer.CHECKPOINT_SECONDS = 0
     running.append(fl.steps(e, sys.argv[1] + "/" + name))
@@ -43,7 +44,7 @@ def killed(folders, tmp_path, monkeypatch):
     return lambda name: fl.open_run(shutil.copytree(folders / name, tmp_path / "run"))
 
 
-@pytest.mark.parametrize("name", architectures.REPRESENTATIVES)
+@pytest.mark.parametrize("name", MODELS)
 def test_resume_is_bit_identical(name, killed, tmp_path, same_bits, facts, refused):
     run, functions = killed(name), architectures.FUNCTIONS if name == CNN else {}
     assert run.status == "incomplete" and len(run.history) == 2 and run.experiment.rounds == 3 and run._repr_html_()

@@ -65,14 +65,23 @@ def test_short_names_state_the_choice(changes, expected):
     assert run_names([DIGITS.changed(**each) for each in changes]) == expected
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("language, most", [("en", 40), ("de", 20)])
-def test_short_names_are_distinct_and_fit(language, most):
-    every = [*(e for entry in featured() for e in experiments_of(entry)), *(r.experiment for r in BOOK.values())]
+def assert_distinct_and_short(experiments, language, most):
     with speaking(language):
-        for runs in (every, [e.changed(name="x" * 60) for e in every]):
+        for runs in (experiments, [e.changed(name="x" * 60) for e in experiments]):
             found = run_names(runs, most)
             assert len({*found}) == len(runs) and max(map(len, found)) <= most
+
+
+def test_short_names_are_distinct_and_fit():
+    recipes = "fedavg", "fedprox", "krum", "dp-fedavg", "dp-fedavg-adaptive", "private-gsd", "private-gsd-adaptive"
+    assert_distinct_and_short([*map(fl.recipe, recipes)], "de", 20)
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("language, most", [("en", 40), ("de", 20)])
+def test_short_names_of_all_scenarios_and_recipes_are_distinct_and_fit(language, most):
+    every = [*(e for entry in featured() for e in experiments_of(entry)), *(r.experiment for r in BOOK.values())]
+    assert_distinct_and_short(every, language, most)
 
 
 def test_different_runs_have_different_names():
