@@ -104,6 +104,7 @@ def test_a_sweep_records_epsilon_communication_and_signed_gaps(runs, tmp_path):
 
 # --- methods as an axis ---------------------------------------------------------------------------------------------
 
+@pytest.mark.filterwarnings("ignore:with these changes, the recipe")
 def test_a_cell_is_the_run_that_one_would_set_up_by_hand(tmp_path):
     base = experiment("a", partition=fl.Dirichlet(clients=3), **{"local.lr": 0.05})
     found = fl.sweep(base, {"method": ["fedavg", "SCAFFOLD"], "partition.alpha": [0.3]}, 1, tmp_path / "sweep")

@@ -63,6 +63,7 @@ def test_sampled_values_are_unbiased_add_up_and_are_covered():
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:.*test samples are also training samples")
 def test_a_coalition_is_fedavg_on_the_data_that_its_clients_always_have():
     x = torch.randn(60, 4, generator=torch.Generator().manual_seed(0))
     y, owner, model = (x[:, 0] > 0).long(), torch.arange(60) // 25, nn.Linear(4, 2)

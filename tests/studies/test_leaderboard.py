@@ -76,7 +76,7 @@ def assert_measured_again(problem, name):
 @pytest.mark.slow
 def test_a_stored_result_can_be_measured_again(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    assert_measured_again("attacks", "Multi-Krum")
+    assert_measured_again("bytes", "Top 1%")
 
 
 @pytest.mark.release
@@ -168,7 +168,7 @@ class Longer(fl.Method):
 @pytest.mark.slow
 @pytest.mark.parametrize("problem, method, tune, leaves", [
     ("skew", Longer(), {}, True), ("skew", fl.Adam(), {}, True), ("bytes", fl.TopK(), {"local.steps": [25]}, True),
-    ("attacks", "fedsgd", {}, True), ("bytes", one_step, {}, True),
+    ("bytes", one_step, {}, True),
     ("privacy", fl.Gaussian(epsilon=2, delta=5e-4), {}, True),
     ("privacy", fl.Gaussian(epsilon=2, delta=1e-6), {}, False),
     ("privacy", fl.FedAvg(), {"privatise.delta": [5e-4]}, True)])

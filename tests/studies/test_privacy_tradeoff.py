@@ -59,6 +59,7 @@ def test_the_summary_states_the_automatic_values_that_privacy_changed(tmp_path):
     assert f"0.1 → {rate}" in fl.privacy_tradeoff(small(), [0.1], seeds=1, out=tmp_path, workers=1).summary()
 
 
+@pytest.mark.filterwarnings("ignore:the privacy noise hides the counts")
 def test_a_wider_call_reuses_the_runs(found):
     written = {file: file.stat().st_mtime_ns for file in found.sweep.path.rglob("events*")}
     wider = fl.privacy_tradeoff(small(), [1, math.inf], seeds=1, out=found.sweep.path, workers=1)
@@ -74,6 +75,7 @@ def test_failed_runs_are_left_out_and_reported(found):
     assert [*rest.table().n] == [0, 2, 0, 2] and rest.groups().empty and "diverged" in rest._repr_html_()
 
 
+@pytest.mark.filterwarnings("ignore:with local.lr = 0.5, the run adds noise")
 def test_a_useless_model_and_a_gap_that_shrinks_with_privacy_each_get_a_caveat(tmp_path):
     def paragraphs(study, private_gap=0.1):
         data = study.sweep.data.assign(parity_gap=0.1)
