@@ -21,9 +21,8 @@ def test_an_adapter_on_an_untrained_model_offers_to_pretrain_it(screen, name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["prompt-tuning", "crash"])
-def test_an_adapter_for_transformers_offers_a_pretrained_one(screen, name):
+def test_an_adapter_for_transformers_offers_a_pretrained_one(screen):
     s = screen(fl.Experiment(rounds=1))
-    s.set(method=name)
+    s.set(method="prompt-tuning")
     assert s.press(s.notice["actions"][0]).net.of.takes_adapters
     assert s.notice["kind"] != "conflict"

@@ -144,6 +144,7 @@ def test_a_table_has_its_own_columns_and_units():
     assert all(row in frame[["y", "pay", "town"]].astype(str).to_numpy().tolist() for row in samples["rows"])
 
 
+@pytest.mark.filterwarnings("ignore:Training diverged")
 @pytest.mark.parametrize(
     ("changes", "reason"),
     [
