@@ -119,7 +119,7 @@ def test_datasets(name):
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore:.*padded")
+@pytest.mark.filterwarnings("ignore:.*padded", "ignore:.*class weights as public", "ignore:the loss compares the")
 @pytest.mark.parametrize("name", DATASETS)
 def test_an_update_depends_on_its_own_client_only(name):
     def second_update(added):
@@ -132,6 +132,7 @@ def test_an_update_depends_on_its_own_client_only(name):
     assert not all(torch.equal(one[name][0], other[name][0]) for name in one)
 
 
+@pytest.mark.filterwarnings("ignore:.*X contains values up to 500")
 def test_arrays_and_image_folders(tmp_path):
     def arrays(x, y):
         return fl.from_arrays(x, y, client=torch.arange(len(x)) % 2, test=TEST.tensors, validation=0)
@@ -236,6 +237,7 @@ DATA = TensorDataset(X, Y)
     [Subset(DATA, range(30)), Subset(DATA, range(29, 48))], [DATA, DATA],
     [Subset(DATA, [*range(20), 3]), Subset(DATA, range(20, 48))], [ConcatDataset([DATA, Subset(DATA, [5])])],
     [Subset(Subset(DATA, range(10, 48)), range(20)), DataLoader(DATA, sampler=range(11))]])
+@pytest.mark.filterwarnings("ignore:.*The clients differ in batch_size")
 def test_repeated_samples_are_refused(clients, changes, refused):
     e = fl.Experiment(task=fl.from_datasets(clients, test=TEST), net=fl.Logistic())
     ready(e, None, "cpu")
