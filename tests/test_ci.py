@@ -1,10 +1,12 @@
-"""The logic of `.ci/run` and `.ci/format`, with stubs in place of the programs that they call."""
+"""The logic of `.ci/run`, `.ci/release` and `.ci/format`, with stubs in place of the programs that they call."""
 
 import os
+import re
 import shlex
 import shutil
 import subprocess
 import sys
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -24,9 +26,10 @@ STEPS = [
     ".ci/format --check",
     ".venv/bin/mypy",
     ".venv/bin/pytest",
+    ".venv/bin/pytest -m browser and not release -n 0 tests/browser",
     ".venv/bin/mkdocs build --strict -f .ci/mkdocs.yml",
     ".ci/flower",
-    ".venv/bin/pytest -m slow and not release -n 3 --durations 20",
+    ".venv/bin/pytest -m slow and not release and not browser --durations 20",
 ]
 
 
@@ -36,7 +39,7 @@ def checkout(tmp_path, monkeypatch):
     monkeypatch.setenv("STUBS", str(tmp_path / "bin"))
     monkeypatch.setenv("PATH", str(tmp_path / "bin"), prepend=os.pathsep)
     on_path = [f"bin/{name}" for name in ("python", "apt-get", "chromium", "chromium-headless-shell", "caddy")]
-    for program in map(Path, [*on_path, ".venv/bin/pip", *(step.split()[0] for step in STEPS)]):
+    for program in map(Path, [*on_path, ".venv/bin/pip", ".ci/wine", *(step.split()[0] for step in STEPS)]):
         program.parent.mkdir(parents=True, exist_ok=True)
         program.write_text(STUB)
         program.chmod(0o755)
@@ -73,6 +76,38 @@ def test_every_step_runs_and_every_failure_is_listed_at_the_end(failing):
 def test_a_failed_installation_ends_the_run(failing):
     done, calls = run_script(".ci/run", failing=[failing])
     assert done.returncode and calls[-1] == failing
+
+
+def release_pieces():
+    """The arguments of each piece of the release tests, by its name."""
+    listing = run_script(".ci/release")[0].stdout.splitlines()
+    return {name: arguments for name, *arguments in map(str.split, listing)}
+
+
+def test_the_release_runs_the_named_pieces_and_continues_after_a_failure():
+    pieces = release_pieces()
+    commands = {name: " ".join([".venv/bin/pytest -m release --durations 10", *pieces[name]]) for name in pieces}
+    commands["windows"] = ".ci/wine"
+
+    done, calls = run_script(".ci/release", "all")
+    assert (done.returncode, calls) == (0, [*commands.values()])
+    done, calls = run_script(".ci/release", "browser", "gpu", failing=[commands["browser"]])
+    assert (done.returncode, calls) == (1, [commands["browser"], commands["gpu"]])
+    done, calls = run_script(".ci/release", "gpu", "browsers")
+    assert (done.returncode, calls) == (2, [])
+
+
+def test_every_file_with_release_tests_is_in_a_piece():
+    def files_in(places):
+        paths = [ROOT / place for place in places if place.startswith("tests/")]
+        return {file for path in paths for file in (path, *path.rglob("test_*.py")) if file.is_file()}
+
+    covered = set()
+    for arguments in release_pieces().values():
+        ignored = [place for option, place in pairwise(arguments) if option == "--ignore"]
+        covered |= files_in(arguments) - files_in(ignored)
+    marked = {file for file in files_in(["tests/"]) if re.search(r"mark\.release", file.read_text("utf-8"))}
+    assert marked - covered == set()
 
 
 def test_only_new_python_files_must_be_formatted():

@@ -1,6 +1,6 @@
 """The scenarios of featured parts and recipes.
 
-Their settings were chosen on seed 0. The slow tests confirm them on seeds that took no part in that choice.
+Their settings were chosen on seed 0. The release tests confirm them on seeds that took no part in that choice.
 """
 
 from contextlib import suppress
