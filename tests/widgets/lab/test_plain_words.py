@@ -35,12 +35,14 @@ def test_settings_get_their_labels_and_users_text_stays(message, expected):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("key", "value"), [
-    ("privatise", "gaussian"), pytest.param("privatise", "secure_sum", marks=pytest.mark.release),
-    pytest.param("aggregate", "krum", marks=pytest.mark.release)])
-def test_no_conflict_is_worded_as_code(screen, key, value):
+@pytest.mark.parametrize(("key", "value", "menus"), [
+    ("privatise", "gaussian", ["aggregate"]),
+    pytest.param("privatise", "gaussian", ["method", "aggregate", "fairness"], marks=pytest.mark.release),
+    pytest.param("privatise", "secure_sum", ["method", "aggregate", "fairness"], marks=pytest.mark.release),
+    pytest.param("aggregate", "krum", ["method", "fairness", "privatise"], marks=pytest.mark.release)])
+def test_no_conflict_is_worded_as_code(screen, key, value, menus):
     s, conflicts = screen(DIGITS), 0
-    for other in {"method", "aggregate", "fairness", "privatise"} - {key}:
+    for other in menus:
         for entry in s.lab.setup.featured[other]:
             s.lab.setup.choices.take(DIGITS)
             s.set(**{key: value, other: entry})
