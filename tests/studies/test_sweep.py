@@ -285,6 +285,7 @@ def test_pdflatex_prints_any_name_as_it_is(tmp_path):
     assert done.returncode == 0, done.stdout[-1000:]
 
 
+@pytest.mark.filterwarnings("ignore:.*continues as an earlier version stored it")
 def test_a_sweep_from_before_name_independent_splits_keeps_its_split(tmp_path):
     task = fl.from_arrays([[i / 40] for i in range(40)], [0, 1] * 20, name="named")
     e = fl.Experiment(task=task, partition=fl.IID(clients=2), rounds=1)

@@ -11,7 +11,7 @@ from fedlab_widgets.experiments.methods.recipes import is_method
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.studies.sweep import Grid
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:.*so its row is marked")]
 
 BASE = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.Dirichlet(clients=3, alpha=0.5), rounds=2,
                      local=fl.SGD(lr=0.3, epochs=2, batch=128), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
