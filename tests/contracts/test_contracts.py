@@ -49,8 +49,13 @@ REPRESENTATIVES = [
 
 
 def promises(slot):
-    """The cheap contracts on what a part states, such as a codec's size and an aggregator's sensitivity."""
-    return set() if slot in ("net", "task", "local") else {"wire", "terms"} & {*contracts_of(slot)}
+    """The contracts on what a part states that every commit checks for all parts of the slot.
+
+    These are a codec's size, and what privacy rests on: the noise, an aggregator's sensitivity and a sampler's rate.
+    """
+    if slot in ("privatise", "oracle", "aggregate", "sampler", "encode"):
+        return {"wire", "terms"} & {*contracts_of(slot)}
+    return set()
 
 
 @pytest.mark.parametrize("name, subject", [pytest.param(name, subject, id=f"{slot}-{name}")
@@ -59,6 +64,18 @@ def test_every_part_keeps_what_it_declares(keeps, name, subject):
     keeps(subject, DECLARED)
     if promised := promises(subject.slot):
         keeps(SHORT.get(name, subject), promised)
+
+
+# Beside the representatives: parts with an example of their own, or with a branch of their own in `terms`.
+OWN_TERMS = {"control_variate", "critical", "normalise_steps", "broadcast", "changes", "made_up_rows", "order",
+             "prompt_so_far", "survivors", "afl", "instant", "by_columns", "few_shot", "averaging_error", "imprint",
+             "adaptive_sampling", "append_token", "scores_by_rank", "attack_edges"}
+
+
+@pytest.mark.parametrize("subject", [pytest.param(SHORT.get(name, subject), id=f"{slot}-{name}")
+                                     for slot, name, subject in SUBJECTS if name in OWN_TERMS and slot != "local"])
+def test_some_parts_keep_their_terms(keeps, subject):
+    keeps(subject, {"terms"})
 
 
 def contracts_of_running(slot):

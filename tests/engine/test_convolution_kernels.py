@@ -63,7 +63,9 @@ def check(monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", MODELS)
+@pytest.mark.parametrize("name", [
+    "lenet", "dropout on odd features", "opacus", "grouped", pytest.param("channel dropout", marks=pytest.mark.release),
+    pytest.param("unpooled first", marks=pytest.mark.release), pytest.param("no bias", marks=pytest.mark.release)])
 def test_models(check, name):
     check(name, SGD)
     assert check(name, PRIVATE) == MODELS[name][1:]

@@ -20,10 +20,9 @@ SGD = partial(torch.optim.SGD, lr=LR, momentum=0.5, weight_decay=0.01)
 PATHS = {"named layers": "fused", "functional mlp": "vmap", "cnn": "one net at a time",
          "cnn with view": "plain", "dropout": "one net at a time"}
 RANDOM_IN_EVAL = ("variational",)
-# The package treats these like another architecture, or they are compared with plain PyTorch in the tests below,
-# in test_traced_models.py or in test_independent_loop.py.
-DUPLICATES = {"mlp", "batch norm 1d", "group norm", "instance norm", "weight norm", "training flag", "forward hook",
-              "data-dependent branch", "bidirectional gru", "attention", "tied weights", "regression"}
+# One architecture for each path, and for each kind of state, randomness, input and loss.
+DISTINCT = [*PATHS, "batch norm and dropout", "reassigned buffer", "numpy noise", "frozen backbone", "feature hook",
+            "lstm", "dict in and out", "multi-label"]
 
 
 def random_draws(e):
@@ -78,9 +77,7 @@ def assert_close(model, state):
             torch.testing.assert_close({key: value}, {key: state[key]}, atol=1e-5, rtol=0)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", [name for name in ARCHITECTURES if name not in DUPLICATES])
-def test_matches_plain_fedavg(name, tmp_path):
+def assert_matches_plain_fedavg(name, tmp_path):
     model = build(name)
     before, e = fingerprint(model), experiment(name).changed(net=model)
     run, (state, _) = fl.run(e, tmp_path / "run"), plain_fedavg(name, e)
@@ -90,6 +87,18 @@ def test_matches_plain_fedavg(name, tmp_path):
     if name not in RANDOM_IN_EVAL:
         loss = batch_loss(name, loaded(name, state).eval(), next(iter(DataLoader(datasets(name)[-1], 12)))).item()
         assert run.rows[-1]["loss"] == pytest.approx(loss / (12 if name == "multi-label" else 1), abs=1e-4)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", DISTINCT)
+def test_matches_plain_fedavg(name, tmp_path):
+    assert_matches_plain_fedavg(name, tmp_path)
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", [name for name in ARCHITECTURES if name not in DISTINCT])
+def test_other_architectures_match_plain_fedavg(name, tmp_path):
+    assert_matches_plain_fedavg(name, tmp_path)
 
 
 def test_each_epoch_has_exactly_the_clients_samples_in_a_new_order():

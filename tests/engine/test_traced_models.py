@@ -59,8 +59,23 @@ def assert_equals_plain(e, expected):
                                    rtol=0, atol=1e-11)
 
 
-@pytest.mark.parametrize("name", RELATIVES)
+# One model for each path and kind of layer, and for each reason to refuse a trace.
+DISTINCT = [
+    "mlp", "mlp, dropout", "mlp, dropout on inputs and before relu", "mlp, dropout after tanh", "mlp, gelu",
+    "mlp, dropout in eval mode", "mlp, hook", "mlp, branch in a try block", "mlp, branch on the batch size",
+    "mlp, branch on a coin", "mlp, weights changed in forward", "mlp, custom backward", "mlp, layer used twice",
+    "mlp, frozen layer", "lenet", "lenet, channel dropout", "lenet, average pools", "lenet, no dropout", "resnet",
+    "resnet, view in a rare branch", "lstm"]
+
+
+@pytest.mark.parametrize("name", DISTINCT)
 def test_sgd(name):
+    assert_equals_plain(experiment(name), RELATIVES[name][0])
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", [name for name in RELATIVES if name not in DISTINCT])
+def test_sgd_on_other_models(name):
     assert_equals_plain(experiment(name), RELATIVES[name][0])
 
 

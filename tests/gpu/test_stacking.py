@@ -126,13 +126,20 @@ WITH_STATE = {
     "Adam": {"local": fl.Adam(batch=4, eps=1e-3, weight_decay=0.1, correct=fl.Proximal())}}
 
 
-@pytest.mark.parametrize("name", MODELS)
+@pytest.mark.parametrize("name", [
+    "cumulative", "needs two samples", "functional", "assigns a buffer", "fused attention",
+    pytest.param("frozen", marks=pytest.mark.release), pytest.param("attention", marks=pytest.mark.release),
+    pytest.param("no affine or statistics", marks=pytest.mark.release),
+    pytest.param("weight dropout", marks=pytest.mark.release)])
 def test_models_equal_plain_pytorch(gpu, name):
     with gpu():
         assert_equals_plain(experiment(MODELS[name]), rounds=1 + (name == "cumulative"))
 
 
-@pytest.mark.parametrize("name", METHODS | WITH_STATE)
+@pytest.mark.parametrize("name", [
+    "epochs", "steps, FedProx, label flipping", "FedBN, kept momentum", "AdamW",
+    pytest.param("full batches", marks=pytest.mark.release), pytest.param("class weights", marks=pytest.mark.release),
+    pytest.param("SCAFFOLD", marks=pytest.mark.release), pytest.param("Adam", marks=pytest.mark.release)])
 def test_methods_equal_plain_pytorch(gpu, name):
     with gpu():
         assert_equals_plain(experiment(cnn, **(METHODS | WITH_STATE)[name]), rounds=1 + (name in WITH_STATE))

@@ -170,9 +170,10 @@ CASES = {
        for how in ({}, {"split_by_id": "id"}, {"split_by_time": "id"})},
     **{name: partial(check_shipped_table, cls) for name, cls in fl.catalogue("task").items()
        if "withhold" in cls.model_fields and not hasattr(cls, "download")},
-    **{name: partial(check_wrapper, cls) for name, cls in fl.catalogue("partition").items()
-       if "of" in cls.model_fields and cls.__module__.startswith("fedlab_widgets")},
+    **{cls.name: partial(check_wrapper, cls) for cls in (fl.Noisy, fl.HiddenLabels, fl.Pooled)},
     "copies": check_copies, "no groups": check_data_without_groups, "private clients": check_private_clients}
+WRAPPERS = [cls for cls in fl.catalogue("partition").values()
+            if "of" in cls.model_fields and cls.__module__.startswith("fedlab_widgets")]
 METHODS = [*NAMED, *(cls for cls in fl.catalogue("local").values() if issubclass(cls, fl.Method)
                      and cls.__module__.startswith("fedlab_widgets") and not cls.needs_columns)]
 
@@ -180,6 +181,12 @@ METHODS = [*NAMED, *(cls for cls in fl.catalogue("local").values() if issubclass
 @pytest.mark.parametrize("case", CASES)
 def test_the_setting_alone_decides_what_is_measured(case, tmp_path):
     CASES[case](tmp_path)
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("cls", WRAPPERS)
+def test_every_wrapper_keeps_the_partition_that_it_wraps(cls, tmp_path):
+    check_wrapper(cls, tmp_path)
 
 
 @pytest.mark.parametrize("cls", [fl.Centralised, fl.LocalOnly, fl.FedBN, fl.FedDF, fl.FedRep, fl.DomainAdversarial])
