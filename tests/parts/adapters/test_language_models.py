@@ -137,8 +137,12 @@ def test_exact_lora_resumes_and_is_saved_without_its_base(models, tmp_path):
     assert [metrics["perplexity"], theirs] == pytest.approx([run.history.perplexity.iloc[-1]] * 2, rel=1e-5)
 
 
-@pytest.mark.parametrize("kind, recipe", [("bert", "lora"), ("llama", "fedex-lora"), ("bert", "mos"),
-                                          ("bert", "prompt-tuning")])
+@pytest.mark.parametrize("kind, recipe", [
+    ("bert", "lora"),
+    ("llama", "fedex-lora"),
+    ("bert", "prompt-tuning"),
+    pytest.param("bert", "mos", marks=pytest.mark.release),
+])
 def test_a_classifier_learns_its_head_and_peft_loads_it(models, kind, recipe, tmp_path):
     from transformers import AutoModelForSequenceClassification
 

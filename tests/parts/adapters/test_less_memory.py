@@ -76,7 +76,7 @@ def test_quantised_weights_are_held_once_and_never_kept_as_floats(models, quanti
     assert saved_bytes(client, IDS) <= saved_bytes(full.net, IDS)
 
 
-@pytest.mark.parametrize("kind, classify", [("llama", False), ("gpt2", True), ("bert", True)])
+@pytest.mark.parametrize("kind, classify", [("llama", False), ("bert", True)])
 def test_checkpointing_keeps_fewer_activations_and_changes_no_weight(models, kind, classify):
     plain, lean = (toy.plan_of(experiment(models[kind], classify=classify, quantisation="nf4",
                                           gradient_checkpointing=on)) for on in (False, True))

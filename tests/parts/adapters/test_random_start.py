@@ -30,7 +30,11 @@ def test_an_untrained_base_gets_a_warning(name):
 
 
 @pytest.mark.filterwarnings("ignore:net = scaled_adapters has one source")
-@pytest.mark.parametrize("name", ["lora", "fedins", "scalearn"])
+@pytest.mark.parametrize("name", [
+    "lora",
+    pytest.param("fedins", marks=pytest.mark.release),
+    pytest.param("scalearn", marks=pytest.mark.release),
+])
 def test_a_warm_start_ends_the_warning_and_gives_a_useful_accuracy(name):
     e = chosen(DIGITS, name).changed(**{"net.of": "warm_start"})
     assert not warns_about_base(e)

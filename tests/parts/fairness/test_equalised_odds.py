@@ -58,7 +58,7 @@ def test_a_group_without_positives_gets_the_common_false_positive_rate():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("private, favourable", [(False, "1"), (True, "0")])
+@pytest.mark.parametrize("private, favourable", [(True, "0"), pytest.param(False, "1", marks=pytest.mark.release)])
 def test_it_equals_fairlearn_in_the_history_the_predictions_and_the_export(private, favourable, tmp_path):
     e, (x, y, group) = experiment(favourable=favourable), TEST
     run = fl.run(e.changed(fairness=ODDS, local=e.local.private(8) if private else e.local), tmp_path / "run")

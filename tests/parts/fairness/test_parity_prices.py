@@ -29,7 +29,16 @@ def test_dp_sgd_without_clipping_and_noise_changes_nothing(part):
 
 
 @pytest.mark.parametrize(
-    "name", ["kernel", "plain", "convolution", "untraced", "convolution, single logit", "no kernel", "pos_weight"]
+    "name",
+    [
+        "kernel",
+        "plain",
+        "convolution",
+        "untraced",
+        "no kernel",
+        pytest.param("convolution, single logit", marks=pytest.mark.release),
+        pytest.param("pos_weight", marks=pytest.mark.release),
+    ],
 )
 def test_the_sum_with_prices_its_sensitivity_and_its_noise(name):
     path, factors = PATHS[name], factors_of(PATHS[name])

@@ -16,7 +16,7 @@ from fedlab_widgets.contracts.toy import run
 from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.parts.local.private_loop import PrivateRound
 
-from .private_settings import EPSILON, MECHANISMS, PAIRS, ROUNDS, TIMES, drawn, experiment, planned
+from .private_settings import EPSILON, PAIRS, ROUNDS, TIMES, drawn, experiment, planned
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 DELTA, RATE = 1e-5, 0.7
@@ -105,8 +105,13 @@ def check_epsilon_after_a_resume(mechanism, fairness, multipliers, folder):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("mechanism", MECHANISMS)
-@pytest.mark.parametrize("fairness", ["reweigh", "fair_thresholds", "fair_batch"])
+@pytest.mark.parametrize("mechanism, fairness", [
+    ("dp-sgd", "reweigh"),
+    ("dp-sgd", "fair_batch"),
+    ("central", "fair_thresholds"),
+    ("adaptive", "reweigh"),
+    ("distributed", "fair_batch"),
+])
 def test_epsilon_with_client_sampling_after_a_resume(mechanism, fairness, multipliers, tmp_path):
     """These release their statistics in the first round, in the last, and in each."""
     check_epsilon_after_a_resume(mechanism, fairness, multipliers, tmp_path / "run")

@@ -34,10 +34,10 @@ def experiment(y=Y, **options):
     [
         ({"loss": WEIGHTED, "metrics": "recall"}, weighted_accuracy, {}),
         ({"loss": WEIGHTED, "favourable": 0}, weighted_accuracy, {}),
-        ({"metrics": "balanced_accuracy"}, metrics.balanced_accuracy_score, {}),
         ({"metrics": "f1", "favourable": 0, "positive": 1}, metrics.f1_score, {}),
-        ({"loss": WEIGHTED, "metrics": "f1"}, metrics.f1_score, {}),
         ({"loss": WEIGHTED}, weighted_accuracy, {"local": fl.PrivateSGD(epsilon=8)}),
+        ({"metrics": "balanced_accuracy"}, metrics.balanced_accuracy_score, {}),
+        pytest.param({"loss": WEIGHTED, "metrics": "f1"}, metrics.f1_score, {}, marks=pytest.mark.release),
     ],
 )
 def test_no_common_selection_rate_scores_much_better(options, score, changes, tmp_path):

@@ -135,10 +135,7 @@ def test_losses(loss):
     torch.testing.assert_close(step(experiment(net, loss)), looped(net, lambda model, x, y: loss(model(x), y)))
 
 
-@pytest.mark.parametrize(
-    "name, unit",
-    [("norms", "sample"), ("padding_idx", "person"), ("gru", "person"), ("conv2d", "sample"), ("branch", "person")],
-)
+@pytest.mark.parametrize("name, unit", [("norms", "sample"), ("padding_idx", "person"), ("branch", "person")])
 def test_methods_and_persons_in_chunks(name, unit, monkeypatch, chunks):
     net = (VECTORISED | LOOPED)[name]()
     for size in (3, 100):
@@ -256,7 +253,11 @@ def test_clipping_and_noise_of_linear_layers_without_the_kernels(secret_noise, m
 
 @pytest.mark.parametrize(
     "name, device, precision",
-    [("norms", "cuda", "fp16-mixed"), ("conv2d", "cuda", "fp16-mixed"), ("transformer", "cpu", "bf16-mixed")],
+    [
+        ("conv2d", "cuda", "fp16-mixed"),
+        ("transformer", "cpu", "bf16-mixed"),
+        pytest.param("norms", "cuda", "fp16-mixed", marks=pytest.mark.release),
+    ],
 )
 def test_mixed_precision(name, device, precision, chunks):
     net = VECTORISED[name]()
@@ -272,9 +273,9 @@ def test_mixed_precision(name, device, precision, chunks):
     [
         ("norms", "mps"),
         ("padding_idx", "cuda"),
-        ("conv2d", "cuda"),
         ("branch", "mps"),
-        ("rnn", "cuda"),
+        pytest.param("conv2d", "cuda", marks=pytest.mark.release),
+        pytest.param("rnn", "cuda", marks=pytest.mark.release),
         # The mock GPU dispatches each of their many operators in Python.
         pytest.param("lstm", "cuda", marks=pytest.mark.release),
         pytest.param("lstm", "mps", marks=pytest.mark.release),

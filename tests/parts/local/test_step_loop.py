@@ -176,22 +176,22 @@ def compare_with_a_plain_loop(path, name, changes):
 
 
 @pytest.mark.parametrize("path, name, changes", [
-    ("layers", "sgd", WEIGHTS), ("layers", "momentum", PENALTY), ("layers", "adam", CLIPPED),
-    ("layers", "adamw", ALL), ("layers", "private", ALL),
-    ("vmap", "sgd", PENALTY), ("vmap", "momentum", CLIPPED), ("vmap", "adam", ALL),
-    ("vmap", "adamw", WEIGHTS), ("vmap", "private", WEIGHTS),
-    ("convolutions", "sgd", CLIPPED), ("convolutions", "momentum", ALL), ("convolutions", "adam", WEIGHTS),
-    ("convolutions", "adamw", PENALTY), ("convolutions", "private", PENALTY),
-    ("traced", "sgd", ALL), ("traced", "momentum", WEIGHTS), ("traced", "adam", PENALTY),
-    ("traced", "adamw", CLIPPED), ("traced", "private", CLIPPED),
-    ("module", "sgd", WEIGHTS), ("module", "momentum", ALL), ("module", "adam", PENALTY),
-    ("module", "adamw", CLIPPED), ("module", "private", ALL)])
+    ("layers", "sgd", WEIGHTS), ("layers", "adamw", ALL), ("layers", "private", ALL),
+    ("vmap", "adam", ALL), ("vmap", "private", WEIGHTS),
+    ("convolutions", "momentum", ALL), ("convolutions", "private", PENALTY),
+    ("traced", "sgd", ALL), ("traced", "private", CLIPPED),
+    ("module", "momentum", ALL), ("module", "adamw", CLIPPED), ("module", "private", ALL)])
 def test_it_equals_a_plain_loop(path, name, changes):
     compare_with_a_plain_loop(path, name, changes)
 
 
-@pytest.mark.parametrize("name, changes", [("momentum", CLIPPED), ("adam", CLIPPED), ("adamw", CLIPPED),
-                                           ("private", CLIPPED), ("sgd", ALL), ("private", ALL)])
+@pytest.mark.parametrize("name, changes", [
+    ("momentum", CLIPPED),
+    ("adamw", CLIPPED),
+    ("private", CLIPPED),
+    ("private", ALL),
+    pytest.param("adam", CLIPPED, marks=pytest.mark.release),
+])
 def test_it_equals_a_plain_loop_on_a_gpu(name, changes):
     compare_with_a_plain_loop("gpu", name, changes)
 

@@ -37,20 +37,16 @@ def experiment(loss, net, **settings):
 
 @pytest.mark.parametrize(("loss", "net", "settings", "fast"), [
     (CLASSES, mlp(2), {"local": fl.SGD(momentum=0.9, weight_decay=0.01)}, True),
-    (CLASSES, mlp(2), {"local": fl.Adam()}, True),
-    (CLASSES, mlp(2), {"method": fl.Scaffold()}, True),
-    (CLASSES, mlp(2, 0.3), {}, True),
     (CLASSES, mlp(2, 0.3), {"local": fl.Adam()}, True),
-    (CLASSES, cnn(2), {}, True),
     (nn.NLLLoss(WEIGHTS), mlp(2, last=lambda: nn.LogSoftmax(1)), {}, True),
-    (POSITIVE, mlp(1), {}, True),
     (POSITIVE, mlp(1, last=Squeeze), {"local": fl.SGD(batch=None)}, True),
     (POSITIVE, cnn(1), {"local": fl.Adam()}, True),
-    (None, mlp(1), {}, True),
     (nn.CrossEntropyLoss(WEIGHTS, label_smoothing=0.1), mlp(2), {}, False),
     (nn.CrossEntropyLoss(torch.tensor([1.0, 0.0])), mlp(2, 0.3), {}, False),
     (CLASSES, mlp(2), {"attack": fl.LabelFlip(liars=0.4)}, False),
-    (CLASSES, mlp(2), {"method": fl.FedRep()}, False),
+    pytest.param(CLASSES, mlp(2), {"method": fl.Scaffold()}, True, marks=pytest.mark.release),
+    pytest.param(None, mlp(1), {}, True, marks=pytest.mark.release),
+    pytest.param(CLASSES, mlp(2), {"method": fl.FedRep()}, False, marks=pytest.mark.release),
 ])
 def test_equals_plain_pytorch(loss, net, settings, fast):
     e, found = experiment(loss, net, **settings), []

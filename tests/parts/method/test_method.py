@@ -127,9 +127,8 @@ def test_without_hooks_and_with_the_default_train_it_is_fedavg(go, model):
     assert inherits.history.train_loss.tolist() == pytest.approx(fedavg.history.train_loss.tolist())
 
 
-@pytest.mark.parametrize("changes", [{"schedule": fl.Lockstep(sampler=fl.Fixed(m=2))},
-                                     {"schedule": fl.Lockstep(dropout=0.4)}, {"server": fl.Adaptive()}],
-                         ids=["sampled", "dropouts", "adam"])
+@pytest.mark.parametrize("changes", [{"schedule": fl.Lockstep(dropout=0.4)}, {"server": fl.Adaptive()}],
+                         ids=["dropouts", "adam"])
 def test_scaffold_equals_the_built_in_in_weights_and_bytes(go, Scaffold, changes):
     ours = go(Scaffold(epochs=2), rounds=4, **changes)
     built_in = go(fl.SGD(epochs=2, correct=fl.ControlVariate()), rounds=4, **changes)

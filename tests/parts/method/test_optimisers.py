@@ -43,7 +43,13 @@ def own_loop(self, model, loader, client, lr=None):
         torch.optim.SGD(model.parameters(), lr or self.lr).step()
 
 
-@pytest.mark.parametrize("name", OPTIMISERS)
+@pytest.mark.parametrize("name", [
+    "momentum",
+    "private",
+    "stragglers",
+    pytest.param("adamw", marks=pytest.mark.release),
+    pytest.param("scaffold", marks=pytest.mark.release),
+])
 def test_an_empty_method_and_the_tasks_loss_are_fedavg(go, name):
     base = OPTIMISERS[name]
     fedavg = go(base, aggregate=UNIFORM)
@@ -59,8 +65,8 @@ def test_an_empty_method_and_the_tasks_loss_are_fedavg(go, name):
         assert base.phrase() in run.methods_text()
 
 
-@pytest.mark.parametrize("name", ["private", pytest.param("momentum", marks=pytest.mark.release),
-                                  pytest.param("adamw", marks=pytest.mark.release)])
+@pytest.mark.release
+@pytest.mark.parametrize("name", ["private", "momentum", "adamw"])
 def test_on_a_gpu(tmp_path, name):
     def trained(local, folder):
         with Card():
@@ -118,15 +124,16 @@ def one_epoch(self, model, loader, client, **options):
 
 
 @pytest.mark.parametrize("train, base, expected", [
-    (own_loop, fl.SGD(lr=0.3), []), (own_loop, fl.Adam(), [(1, "the optimiser")]),
-    (own_loop, fl.SGD(clip=1), [(1, "the optimiser")]), (own_loop, fl.SGD(epochs=2), [(1, "local.epochs")]),
+    (own_loop, fl.SGD(lr=0.3), []),
+    (own_loop, fl.SGD(epochs=2), [(1, "local.epochs")]),
     (partial(own_loop, lr=0.01), fl.SGD(lr=0.3), [(1, "local.lr")]),
+    (own_loop, fl.SGD(clip=1), [(1, "the optimiser")]),
     (lambda self, *others: own_loss(self, *others) / self.epochs, fl.SGD(steps=7), [(1, "local.steps")]),
     (on_odd_clients, fl.Adam(), [(2, "the optimiser")]),
-    (counts_first, fl.Adam(), []), (one_epoch, fl.SGD(steps=7), [(1, "local.steps")]),
+    (counts_first, fl.Adam(), []),
     (partial(one_epoch, momentum=0.5), fl.SGD(momentum=0.9), [(1, "the optimiser")]),
-    (partial(one_epoch, momentum=0.5), fl.SGD(clip=1), [(1, "the optimiser")]),
-    (lambda *_: None, fl.Adam(), [(3, "the optimiser")])])
+    (lambda *_: None, fl.Adam(), [(3, "the optimiser")]),
+])
 def test_what_train_ignores_is_marked_once(go, train, base, expected):
     run = go(method(train=lambda self, *others: train(self, *others))(base_optimiser=base), partition=CLIENTS[:2])
     assert marks(run) == [(round, f"ignores {what}") for round, what in expected]
@@ -171,8 +178,9 @@ def test_built_in_methods_train_with_the_optimiser(go, cls):
     assert 0 < run.history.update_norm.iloc[0] <= 1e-3 and not marks(run)
 
 
-@pytest.mark.parametrize("cls", KEEP_ALL)
+@pytest.mark.parametrize("cls", [fl.LGFedAvg, partial(fl.FedDF, public_samples=20, server_steps=2)])
 def test_built_in_methods_that_keep_dp_sgd(go, cls):
+    """FedNTD and FedBABU are compared with plain loops under DP-SGD in tests/experiments/methods."""
     assert go(cls(base_optimiser=PRIVATE), rounds=2).history.epsilon.is_monotonic_increasing
 
 

@@ -145,7 +145,14 @@ def lg_fedavg(w, data, state, training):
 
 
 @pytest.mark.slow
-@each_method
+@pytest.mark.parametrize("method", [
+    LG_FEDAVG,
+    FEDROD,
+    pytest.param(PER_FEDAVG, marks=pytest.mark.release),
+    pytest.param(PFEDME, marks=pytest.mark.release),
+    pytest.param(FEDBABU, marks=pytest.mark.release),
+    pytest.param(FEDALA, marks=pytest.mark.release),
+], ids=lambda method: method.name)
 def test_it_equals_a_plain_loop_and_counts_its_bytes(go, method):  # noqa: F811
     run = go(method, partition=BY_LABEL, schedule=SAMPLED, rounds=5, evaluate=fl.Evaluation(every=5, validation=0))
     epochs_of = partial(shuffled_epochs, world_of(run.experiment, torch.device("cpu")).shards)

@@ -61,7 +61,9 @@ def documented(name):
     return [*map(float, re.search(rf"^\| {name} \| [\d,]+ \|.*\| (\S+) \| (\S+) \| (\S+) \|$", manual, re.M).groups())]
 
 
-@each_table
+@pytest.mark.release
+@pytest.mark.parametrize("name", ["Heart disease", "Diabetes", "Breast cancer", "Wine", "Iris", "Digits", "Adult",
+                                  "Parkinsons", "Counties"])
 def test_trees_score_like_scikit_learn(name, tmp_path):
     frame, test, experiment = federated(name, "boosted-trees")
     history = fl.run(experiment.changed(rounds=40), out=tmp_path / "run", progress=False).history

@@ -150,9 +150,14 @@ def frozen():
 
 
 @pytest.mark.parametrize("net, cut, first, width", [
-    (fl.MLP(hidden=(12, 6)), 1, ("1.",), 12), (fl.CNN(channels=2), 2, ("0.", "3."), 16), (fl.LeNet(), "3", ("0.",), 96),
-    (Tutorial, 1, ("conv.", "norm."), 27), (Tutorial, "head", ("conv.", "norm.", "block."), 9),
-    (Residual, 2, ("first.", "inner."), 8), (frozen, 1, (), 8)])
+    (fl.MLP(hidden=(12, 6)), 1, ("1.",), 12),
+    (Tutorial, 1, ("conv.", "norm."), 27),
+    (Residual, 2, ("first.", "inner."), 8),
+    (frozen, 1, (), 8),
+    pytest.param(fl.CNN(channels=2), 2, ("0.", "3."), 16, marks=pytest.mark.release),
+    pytest.param(fl.LeNet(), "3", ("0.",), 96, marks=pytest.mark.release),
+    pytest.param(Tutorial, "head", ("conv.", "norm.", "block."), 9, marks=pytest.mark.release),
+])
 def test_splitfed_equals_a_plain_loop_and_counts_what_crosses(go, seen, net, cut, first, width):
     run = go(split(net, {"schedule.sampler": fl.Fixed(m=3)}, cut=cut, epochs=2))
     (x, y), [model] = digits(), seen["model"]

@@ -70,8 +70,8 @@ def scores(name, folder):
 @pytest.mark.filterwarnings("ignore::UserWarning")
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [
-    "heart", pytest.param("diabetes", marks=pytest.mark.release),
-    pytest.param("wine", marks=pytest.mark.release), pytest.param("iris", marks=pytest.mark.release),
+    "wine", pytest.param("diabetes", marks=pytest.mark.release),
+    pytest.param("heart", marks=pytest.mark.release), pytest.param("iris", marks=pytest.mark.release),
     pytest.param("breast_cancer", marks=pytest.mark.release), pytest.param("digits", marks=pytest.mark.release),
     pytest.param("adult", marks=pytest.mark.release), pytest.param("parkinsons", marks=pytest.mark.release),
     pytest.param("counties", marks=pytest.mark.release)])

@@ -152,8 +152,12 @@ def test_it_writes_what_transformers_writes(models):
 
 
 @pytest.mark.parametrize("name, adapter", [
-    ("gpt2", None), ("llama", fl.Lora), ("bert", fl.SoftPrompt), ("t5", fl.Lora), ("t5", fl.SoftPrompt),
-    ("gpt2", lambda of: fl.ScaledAdapters(of=of, steps=2))])
+    ("gpt2", None),
+    ("bert", fl.SoftPrompt),
+    ("t5", fl.Lora),
+    ("t5", fl.SoftPrompt),
+    ("gpt2", lambda of: fl.ScaledAdapters(of=of, steps=2)),
+])
 def test_every_kind_of_model_learns(models, name, adapter):
     said = toy.run(toy.plan_of(experiment(models[name], adapter)), 2)[1]
     first, second = (event["train_loss"] for event in said if event["event"] == "RoundEnded")

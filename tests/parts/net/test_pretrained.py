@@ -87,7 +87,14 @@ def plain(kind, files, folder):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "kind",
-    ["transform", "module", "images", "strings", "text module", pytest.param("tokens", marks=pytest.mark.release)],
+    [
+        "transform",
+        "strings",
+        "text module",
+        pytest.param("tokens", marks=pytest.mark.release),
+        pytest.param("module", marks=pytest.mark.release),
+        pytest.param("images", marks=pytest.mark.release),
+    ],
 )
 def test_weights_predictions_and_exports_equal_plain_pytorch(kind, files, tmp_path, passed):
     task, net, samples, backbone = plain(kind, files, tmp_path / "model")
