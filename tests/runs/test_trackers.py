@@ -9,7 +9,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.runs import trackers
 
 os.environ |= {"MLFLOW_DISABLE_TELEMETRY": "true", "DO_NOT_TRACK": "true"}
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:The ``noload`` loader strategy")]   # in MLflow
 E = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), net=fl.Logistic(), rounds=4,
                   evaluate=fl.Evaluation(every=2))
 

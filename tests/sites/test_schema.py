@@ -45,6 +45,7 @@ def test_a_file_that_does_not_fit_names_the_column(damage, words, files, direct,
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:too few sites accepted")
 def test_few_values_are_not_summarised_and_a_changed_file_must_join_again(files, direct, tmp_path, refused):
     table = pd.read_csv(files["va"])
     table.assign(chol=table.chol[:5]).to_csv("va.csv", index=False)

@@ -82,6 +82,7 @@ def test_the_edge_is_reported_and_a_wider_grid_reuses_the_trials(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:Fragile with local.lr")
 def test_candidates_may_diverge_or_raise(tmp_path):
     base = BASE.changed(**{"local.weight_decay": 10.0, "local.batch": 8})
     found = tuned(tmp_path / "some", ["fedavg", Fragile], [0.01, 100], base)
