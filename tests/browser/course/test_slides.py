@@ -7,6 +7,8 @@ import pytest
 from fedlab_widgets.course.questions import find
 from fedlab_widgets.course.slides import Slide, page
 
+pytestmark = [pytest.mark.browser, pytest.mark.slow]
+
 
 @pytest.fixture
 def slides(chromium, tmp_path):

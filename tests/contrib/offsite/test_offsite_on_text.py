@@ -77,7 +77,6 @@ def test_distilling_brings_the_emulator_nearer(models):
 
 
 @pytest.mark.parametrize("kind, lora", [("bert", False), ("gpt2", True)])
-@pytest.mark.filterwarnings("ignore:`torch.jit.script_method` is deprecated")
 def test_a_classifiers_head_is_tuned_with_the_ends(models, kind, lora):
     plan = plan_of(models[kind], lora, [int("cat" in text) for text in TEXTS], distil=1)
     state = toy.run(plan, 1)[0]

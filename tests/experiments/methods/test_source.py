@@ -83,7 +83,6 @@ def test_a_plain_version_equals_the_built_in(train, method, setting):
 @pytest.mark.parametrize("method", [
     fl.Scaffold(), *(pytest.param(method, marks=pytest.mark.release) for method in METHODS if method != fl.Scaffold())],
     ids=name_of)
-@pytest.mark.filterwarnings("ignore:`torch.jit.script_method` is deprecated")
 def test_a_plain_version_gives_the_same_result_on_a_gpu(train, method, tmp_path):
     repeat_on_gpu(train(plain(method)), tmp_path)
 

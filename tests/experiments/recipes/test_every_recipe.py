@@ -31,7 +31,7 @@ from ...runs.test_branch import same_state
 from ...runs.test_exported_model import check_accuracy
 from ...runs.test_save_page import content, full
 
-pytestmark = pytest.mark.filterwarnings("ignore::UserWarning", "ignore:`torch.jit.script_method` is deprecated")
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 
 # The headline of each recipe that test accuracy would misrepresent: (label, column of the history).
 HEADLINES = {name: headline for headline, names in {

@@ -16,7 +16,7 @@ from fedlab_widgets.parts.net.hugging_face import LanguageModel
 from tests.tiny_language import tiny_model, tiny_texts
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm"),
-              pytest.mark.filterwarnings("ignore:.*fan_in_fan_out", "ignore:`torch.jit.script_method` is deprecated")]
+              pytest.mark.filterwarnings("ignore:.*fan_in_fan_out")]
 TEXTS = tiny_texts(24)
 CLIENTS, TEST = [TEXTS[:4], TEXTS[4:11], TEXTS[11:16]], TEXTS[16:]
 LR, STEPS, ROUNDS = 0.02, 2, 2

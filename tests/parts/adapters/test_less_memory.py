@@ -15,7 +15,7 @@ from fedlab_widgets.parts.distribute.frozen_once import frozen_bytes
 from tests.tiny_language import tiny_model, tiny_texts
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not find_spec("bitsandbytes"), reason="needs bitsandbytes"),
-              pytest.mark.filterwarnings("ignore:.*fan_in_fan_out", "ignore:`torch.jit.script_method` is deprecated")]
+              pytest.mark.filterwarnings("ignore:.*fan_in_fan_out")]
 TEXTS, IDS = tiny_texts(16), torch.arange(2, 26).view(2, 12)
 BOTH = {"quantisation": "nf4", "gradient_checkpointing": True}
 

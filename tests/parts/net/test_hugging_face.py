@@ -15,8 +15,7 @@ from fedlab_widgets.parts.task.benchmarks import austen
 from fedlab_widgets.readers.shipped import read_austen
 from fedlab_widgets.readers.text import model_folder, tokenizer
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm"),
-              pytest.mark.filterwarnings("ignore:`torch.jit.script_method` is deprecated")]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not find_spec("peft"), reason="needs the extra llm")]
 CHAPTERS = 2   # of each novel: to cut all into tokens takes seconds
 
 
