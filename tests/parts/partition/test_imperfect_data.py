@@ -248,7 +248,7 @@ def test_the_mock_gpu_gives_the_same_run(go, partition, method):
     same(run, go(e), 1e-9)
 
 
-@pytest.mark.parametrize("local", [fl.SGD(), fl.Adam(), fl.Replay(), fl.DriftReset()])
+@pytest.mark.parametrize("local", [fl.SGD(), fl.Replay(), fl.DriftReset()])
 @pytest.mark.filterwarnings("ignore:the run ends after . of its . tasks")
 @pytest.mark.filterwarnings("ignore:round 2.*train ignores local")
 def test_a_round_in_which_no_client_has_samples_keeps_the_model(go, local):

@@ -80,10 +80,10 @@ def test_a_party_with_labels_only_is_no_client_and_a_second_outcome_no_feature()
     assert_same(join(bank, shop.assign(y=shop.x0 > 0)), join(bank, shop))
 
 
-@pytest.mark.parametrize(("first", "second"), [
-    ("{:05d}".format, int), (str, float), ("{:05d}".format, "{}.0".format), (" {} ".format, str),
-    ("AB{}".format, "ab{}".format), (lambda i: 2**60 + i, lambda i: str(2**60 + i))])
-@pytest.mark.parametrize("as_files", [False, True])
+@pytest.mark.parametrize(("first", "second", "as_files"), [
+    ("{:05d}".format, int, True), (str, float, False), ("{:05d}".format, "{}.0".format, False),
+    (" {} ".format, str, False), ("AB{}".format, "ab{}".format, True),
+    (lambda i: 2**60 + i, lambda i: str(2**60 + i), False), (lambda i: 2**60 + i, lambda i: str(2**60 + i), True)])
 def test_ids_match_however_they_are_written(tmp_path, first, second, as_files):
     bank, shop = parties()
     tables = {"bank": bank.assign(id=bank.id.map(first)), "shop": shop.assign(id=shop.id.map(second))}

@@ -23,6 +23,8 @@ ORACLE = json.loads((Path(__file__).parents[2] / "oracles" / "privacy.json").rea
 TOL = ORACLE["tolerances"]
 POISSON, RENYI, NOISE = TOL["epsilon_pld_rtol"], TOL["epsilon_rdp_rtol"], TOL["noise_multiplier_rtol"]
 CLOSED = TOL["closed_form_rtol"]
+EPSILONS, MULTIPLIERS = ORACLE["epsilon_table"], ORACLE["noise_multiplier_table"]
+TRUNCATED, FIXED_SIZE = ORACLE["truncated_poisson_table"], ORACLE["fixed_size_without_replacement_table"]
 QUICK = settings(deadline=None, max_examples=5, derandomize=True)
 SAMPLERS = [PoissonSampling(0.1), PoissonSampling(0.5, 6, 10), FixedSampling(10, 100), Everyone()]
 
@@ -43,7 +45,8 @@ def curve(ledger, total):
 # --- the oracle -----------------------------------------------------------------------------------------
 
 @pytest.mark.slow
-@pytest.mark.parametrize("row", ORACLE["epsilon_table"], ids=name)
+@pytest.mark.parametrize("row", [
+    *EPSILONS[:5], *(pytest.param(row, marks=pytest.mark.release) for row in EPSILONS[5:])], ids=name)
 def test_epsilon_table(row):
     ledger = Ledger(sampling_of(row), row["noise_multiplier"], row["delta"])
     epsilon = ledger.epsilon(row["rounds"])
@@ -62,7 +65,8 @@ def test_add_or_remove_rows(row):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("row", ORACLE["truncated_poisson_table"], ids=name)
+@pytest.mark.parametrize("row", [
+    *TRUNCATED[:1], *(pytest.param(row, marks=pytest.mark.release) for row in TRUNCATED[1:])], ids=name)
 def test_truncated_rows(row):
     q, cap, n = row["sampling_probability"], row["truncated_batch_size"], row["dataset_size"]
     ledger = Ledger(PoissonSampling(q, cap, n), row["noise_multiplier"], row["delta"])
@@ -73,7 +77,8 @@ def test_truncated_rows(row):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("row", ORACLE["fixed_size_without_replacement_table"], ids=name)
+@pytest.mark.parametrize("row", [
+    *FIXED_SIZE[:1], *(pytest.param(row, marks=pytest.mark.release) for row in FIXED_SIZE[1:])], ids=name)
 def test_fixed_size_rows_with_the_doubled_sensitivity(row):
     sampling, z = FixedSampling(row["cohort"], row["population"]), row["sigma_over_clip_norm"]
     ledger = Ledger(sampling, z, row["delta"])
@@ -91,7 +96,9 @@ def test_the_honest_number_of_the_card():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("row", ORACLE["noise_multiplier_table"], ids=name)
+@pytest.mark.parametrize("row", [
+    *MULTIPLIERS[:2], *(pytest.param(row, marks=pytest.mark.release) for row in MULTIPLIERS[2:4]),
+    *MULTIPLIERS[4:]], ids=name)
 def test_calibration_table(row):
     sampling, target, delta, rounds = (
         sampling_of(row), row["target_epsilon"], row["delta"], row["rounds"])
@@ -106,8 +113,9 @@ def test_calibration_table(row):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("sampling, target", [
-    (PoissonSampling(0.5), 1.0), (PoissonSampling(0.5, 6, 10), 1.0), (Everyone(), 1.0), (Everyone(), 20.0),
+    (PoissonSampling(0.5), 1.0), (Everyone(), 1.0), (Everyone(), 20.0),
     # Each of a dozen trial multipliers takes the accountant a second or more.
+    pytest.param(PoissonSampling(0.5, 6, 10), 1.0, marks=pytest.mark.release),
     pytest.param(FixedSampling(10, 100), 1.0, marks=pytest.mark.release),
     pytest.param(PoissonSampling(0.1), 20.0, marks=pytest.mark.release),
     pytest.param(PoissonSampling(0.1, 20, 100), 20.0, marks=pytest.mark.release)], ids=str)
@@ -207,8 +215,9 @@ def test_more_rounds_less_noise_and_less_delta_cost_more(sampling):
 # --- the live number ------------------------------------------------------------------------------------
 
 @pytest.mark.slow
-@pytest.mark.parametrize("sampling", SAMPLERS, ids=str)
-@pytest.mark.parametrize("total", [1, 40])
+@pytest.mark.parametrize("sampling, total", [
+    (PoissonSampling(0.1), 1), (PoissonSampling(0.5, 6, 10), 40), (FixedSampling(10, 100), 40), (Everyone(), 40),
+    pytest.param(PoissonSampling(0.1), 40, marks=pytest.mark.release)], ids=str)
 def test_the_live_number_rises_to_the_reported_one(sampling, total):
     ledger = Ledger(sampling, 2.0, 1e-3)
     line = curve(ledger, total)
@@ -218,7 +227,8 @@ def test_the_live_number_rises_to_the_reported_one(sampling, total):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("q, z, delta", [
-    (0.1, 1.0, 1e-5), (0.01, 1.1, 1e-5), (0.9, 20.0, 1e-3)])
+    (0.1, 1.0, 1e-5), pytest.param(0.01, 1.1, 1e-5, marks=pytest.mark.release),
+    pytest.param(0.9, 20.0, 1e-3, marks=pytest.mark.release)])
 def test_the_live_number_is_an_upper_bound_and_not_far_above(q, z, delta):
     ledger = Ledger(PoissonSampling(q), z, delta)
     for done in (1, 32, 33, 129, 513):     # the worst cases are one past a power of two

@@ -99,7 +99,22 @@ def factors_of(path):
     return torch.tensor(path.get("factors", BALANCING), dtype=torch.float64)
 
 
-@pytest.mark.parametrize("name", PATHS)
+@pytest.mark.parametrize(
+    "name",
+    [
+        "kernel",
+        "plain",
+        "convolution",
+        "untraced",
+        "closure",
+        "lazy",
+        "no kernel",
+        "pos_weight",
+        pytest.param("equal weights", marks=pytest.mark.release),
+        pytest.param("single logit", marks=pytest.mark.release),
+        pytest.param("convolution, single logit", marks=pytest.mark.release),
+    ],
+)
 def test_the_sum_its_sensitivity_and_its_noise(name):
     path, factors = PATHS[name], factors_of(PATHS[name])
     exact, sensitivity = noisy_sum(path), CLIP * factors.max().item()

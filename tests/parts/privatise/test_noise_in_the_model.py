@@ -16,6 +16,8 @@ LOCAL = {"sgd": fl.SGD(**STILL), "adamw": fl.AdamW(**STILL, weight_decay=0),
          "in turn": fl.Streaming(**STILL, weight_decay=0, fragments=2, overlap=0, mix=0, flush=False),
          "scaffold": fl.SGD(**STILL, correct=fl.ControlVariate()), "proximal": fl.SGD(**STILL, correct=fl.Proximal()),
          "feddyn": fl.SGD(**STILL, correct=fl.DynamicRegulariser())}
+NAMES = ["sgd", "in turn", "scaffold", "feddyn",
+         *(pytest.param(name, marks=pytest.mark.release) for name in ("adamw", "head then body", "proximal"))]
 
 
 @lru_cache
@@ -35,7 +37,7 @@ def deviation(local, privatise):
     return float(plan.world.sent.take(noisy.model - plain.model).std()) * CLIENTS / CLIP, " ".join(plan.notes)
 
 
-@pytest.mark.parametrize("name", LOCAL)
+@pytest.mark.parametrize("name", NAMES)
 def test_fresh_noise(name):
     """Four draws of deviation 1 make 2; where halves of the weights take turns, two make 1.41."""
     found, notes = deviation(LOCAL[name], fl.Gaussian)
@@ -44,7 +46,7 @@ def test_fresh_noise(name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", LOCAL)
+@pytest.mark.parametrize("name", NAMES)
 def test_correlated_noise(name):
     """As much as the picture "noise" shows for the sum of the rounds, or refused."""
     try:

@@ -90,7 +90,9 @@ def test_a_step_clips_each_persons_mean_gradient_and_adds_the_noise(path, weight
     torch.testing.assert_close(found, expected / PERSONS, rtol=1e-6, atol=1e-7)
 
 
-@pytest.mark.parametrize("fairness", ["parity_prices", "reweigh", "fair_batch"])
+@pytest.mark.parametrize(
+    "fairness", ["parity_prices", "reweigh", pytest.param("fair_batch", marks=pytest.mark.release)]
+)
 def test_mitigations_agree_on_all_paths_and_with_samples_that_are_persons(fairness):
     torch.manual_seed(0)
     loss = nn.CrossEntropyLoss(torch.tensor([0.6, 3.0]))
@@ -101,7 +103,7 @@ def test_mitigations_agree_on_all_paths_and_with_samples_that_are_persons(fairne
     torch.testing.assert_close(step(e)[1], step(e, fl.OneByOne(plain=True))[1])
 
 
-@pytest.mark.parametrize("unit", ["sample", "person"])
+@pytest.mark.parametrize("unit", ["person", pytest.param("sample", marks=pytest.mark.release)])
 def test_a_mock_gpu_agrees_with_the_cpu(unit):
     local = fl.Adam(steps=2, batch=5).private(noise_multiplier=0.5, unit=unit)
     e = experiment(clients=2, rounds=2, local=local, fairness=(fl.ParityPrices(), fl.FairThresholds(gap="odds")))

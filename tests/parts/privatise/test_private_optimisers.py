@@ -56,8 +56,17 @@ def trained(e, executor=None):
     return run(plan, e.rounds, executor=executor)[0].model
 
 
-@pytest.mark.parametrize("optimiser", OPTIMISERS, ids=repr)
-@pytest.mark.parametrize("path", ["stacked", "module", "closure"])
+@pytest.mark.parametrize(
+    "optimiser, path",
+    [
+        *((optimiser, "stacked") for optimiser in OPTIMISERS),
+        (OPTIMISERS[1], "module"),
+        (OPTIMISERS[4], "closure"),
+        *(pytest.param(OPTIMISERS[i], "module", marks=pytest.mark.release) for i in (0, 2, 3, 4)),
+        *(pytest.param(optimiser, "closure", marks=pytest.mark.release) for optimiser in OPTIMISERS[:4]),
+    ],
+    ids=str,
+)
 def test_without_clipping_and_noise_it_takes_the_steps_of_torch(optimiser, path):
     settings = {"stacked": {}, "module": {"net": Scaled}, "closure": {"method": closure()}}[path]
     private = optimiser.private(noise_multiplier=0, clip=1e6)
@@ -107,7 +116,11 @@ def sampled(sampler, **settings):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("sampler", [fl.InTurn(size=1), fl.Fixed(m=2), fl.Poisson(q=0.3), fl.BySize(m=1)], ids=repr)
+@pytest.mark.parametrize(
+    "sampler",
+    [fl.InTurn(size=1), fl.Poisson(q=0.3), fl.BySize(m=1), pytest.param(fl.Fixed(m=2), marks=pytest.mark.release)],
+    ids=repr,
+)
 def test_sampled_clients_spend_the_target_by_the_noise_and_the_steps_that_they_took(sampler, tmp_path):
     taken, finish = {}, PrivateRound.finish
 

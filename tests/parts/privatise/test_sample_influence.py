@@ -120,7 +120,12 @@ def test_datasets(name):
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*padded", "ignore:.*class weights as public", "ignore:the loss compares the")
-@pytest.mark.parametrize("name", DATASETS)
+@pytest.mark.parametrize("name", [
+    "default padding", "standardising collate_fn", "mixing DataLoader", "class weights",
+    pytest.param("padded dicts", marks=pytest.mark.release),
+    pytest.param("own padding", marks=pytest.mark.release),
+    pytest.param("loss over the batch", marks=pytest.mark.release),
+    pytest.param("model over the batch", marks=pytest.mark.release)])
 def test_an_update_depends_on_its_own_client_only(name):
     def second_update(added):
         task, net = of_datasets(name, added, dropped=int(added))
@@ -185,7 +190,13 @@ def small(name):
     return {"part": name} | {field: value for field, value in wanted.items() if field in fields}
 
 
-@pytest.mark.parametrize("name", PARTITIONS)
+# These leave the features alone, and the features are what differs between the neighbours.
+ASSIGNING = ["by_group", "dirichlet", "hidden_labels", "labels_per_client", "natural", "noisy_labels",
+             "permuted_labels", "pooled", "quantity", "shards"]
+
+
+@pytest.mark.parametrize("name", [*(name for name in PARTITIONS if name not in ASSIGNING),
+                                  *(pytest.param(name, marks=pytest.mark.release) for name in ASSIGNING)])
 def test_every_partition(name, refused):
     def private(task):
         return ready(fl.Experiment(task=task, net=fl.Logistic(), partition=small(name), local=NOISY), None, "cpu")

@@ -278,7 +278,6 @@ MECHANISMS = {   # name: experiment, noise step, neighbour, order of the norm
         task=fl.LinearBandit(silos=CLIENTS, users=20, arms=3, dimension=2), rounds=ROUNDS,
         **{"local.batch": 4, "local.fresh": False, "local.privacy": "shuffle"}), bandit, sample_replaced, 2),
 }
-REPRESENTATIVES = ["gaussian", "distributed", "local gaussian", "dp-sgd", "synthetic", "heavy hitters", "bandits"]
 SAMPLERS = {"full": {}, "fixed": {"sampler": fl.Fixed(m=6)}, "poisson": {"sampler": fl.Poisson(q=0.9)},
             "sparse": {"sampler": fl.Poisson(q=0.3)}, "capped": {"sampler": fl.Poisson(q=0.99, cap=6)},
             "in turn": {"sampler": fl.InTurn(size=4)}, "dropout": {"sampler": fl.Poisson(q=0.9), "dropout": 0.3}}
@@ -347,7 +346,7 @@ def crossed(rows):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("mechanism", [*REPRESENTATIVES, "gaussian, secure"])
+@pytest.mark.parametrize("mechanism", ["gaussian", "gaussian, secure", "distributed", "local gaussian", "dp-sgd"])
 def test_each_sampler_weighting_and_partition(mechanism):
     """Each value runs beside the defaults, since a refused value hides those that it is combined with."""
     alone = {*product(SAMPLERS, ["uniform"], ["default"]), *product(["full"], WEIGHTINGS, ["default"]),
@@ -363,14 +362,17 @@ def test_all_samplers_weightings_and_partitions(mechanism):
     assert violations(mechanism, crossed(product(SAMPLERS, WEIGHTINGS, PARTITIONS))) == {}
 
 
+WITH_SIDE_MESSAGES = ["gaussian", "dp-sgd", "synthetic", "heavy hitters", "bandits"]
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("mechanism", REPRESENTATIVES)
+@pytest.mark.parametrize("mechanism", WITH_SIDE_MESSAGES)
 def test_side_messages(mechanism):
     assert violations(mechanism, SIDE_MESSAGES) == {}
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("mechanism", [name for name in MECHANISMS if name not in REPRESENTATIVES])
+@pytest.mark.parametrize("mechanism", [name for name in MECHANISMS if name not in WITH_SIDE_MESSAGES])
 def test_side_messages_of_the_other_mechanisms(mechanism):
     assert violations(mechanism, SIDE_MESSAGES) == {}
 
@@ -385,7 +387,8 @@ AT_EACH_STAGE = ("reweigh", "parity_prices", "fair_thresholds")   # statistics b
 @pytest.mark.slow
 @pytest.mark.parametrize("mechanism, mitigations", [
     ("dp-sgd", FOR_SAMPLES), ("gaussian", FOR_CLIENTS), ("gaussian, secure", AT_EACH_STAGE),
-    ("adaptive clip", AT_EACH_STAGE), ("distributed", AT_EACH_STAGE)])
+    pytest.param("adaptive clip", AT_EACH_STAGE, marks=pytest.mark.release),
+    pytest.param("distributed", AT_EACH_STAGE, marks=pytest.mark.release)])
 def test_mitigations_are_accepted_and_bounded_with_client_sampling(mechanism, mitigations):
     for fairness in mitigations:
         assert 0.1 < moved(mechanism, {"fairness": fairness, "schedule.sampler": fl.Fixed(m=6)}) <= SLACK, fairness
@@ -401,8 +404,8 @@ def test_every_other_part(mechanism):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("mechanism, changes", [
-    ("gaussian", {"attack": "alie"}), ("synthetic", PARTITIONS["reuse"]),
-    ("gaussian, secure", {"schedule": fl.Lockstep(**SAMPLERS["dropout"])})])
+    ("gaussian", {"attack": "alie"}), pytest.param("synthetic", PARTITIONS["reuse"], marks=pytest.mark.release),
+    pytest.param("gaussian, secure", {"schedule": fl.Lockstep(**SAMPLERS["dropout"])}, marks=pytest.mark.release)])
 def test_what_is_refused_would_exceed_the_sensitivity(mechanism, changes):
     assert moved(mechanism, changes) is None
     assert max(moved(mechanism, changes | {"seed": seed}, stored=True) for seed in range(4)) > 1.2

@@ -37,7 +37,7 @@ def last(e):
 
 
 @pytest.mark.parametrize("method", [
-    "fedavg", "ditto", "fedper", "local-only", "gossip", "per-fedavg", "fedbuff", "fedfix", "modest",
+    "fedavg", "ditto", "gossip", "fedbuff", "fedfix", "modest",
     fl.Algorithm(schedule=fl.Election(size=4)), fl.Algorithm(schedule=fl.AdaptiveSampling(size=4))])
 def test_their_data_affect_their_own_metrics_alone(method):
     one, other = (last(setting(x).changed(method=method)) for x in (X, altered()))

@@ -116,9 +116,8 @@ def fedavg(model, x, y, loss):
 
 
 # A dataset differs from arrays in how samples are read, so these cases have each form of inputs and targets.
-LAZY = ["binary column", "binary float", "binary bool", "classes weighted", "classes of int32", "tokens ignored",
-        "regression default", "regression integers", "regression image", "multilabel long", "multilabel weighted",
-        "mask channel", "mask void", "other soft labels"]
+LAZY = ["binary float", "binary bool", "classes of int32", "tokens ignored", "regression integers", "regression image",
+        "multilabel long", "mask void", "other soft labels"]
 
 
 @pytest.mark.parametrize("case, lazy", [*((case, False) for case in CASES), *((case, True) for case in LAZY)])

@@ -87,7 +87,9 @@ def test_a_supervised_method_is_refused(reader):
         fl.run(fl.Experiment(task=READERS[reader][0](), rounds=1), progress=False)
 
 
-@pytest.mark.parametrize("reader", READERS)
+@pytest.mark.parametrize("reader", [
+    "frames", "test frame", "file", "test array", "tensors", "bare samples", "records", "images by client",
+    "images in splits", "parquet"])
 def test_k_means_finds_the_clusters(reader):
     make, samples = READERS[reader]
     task = make()

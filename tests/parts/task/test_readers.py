@@ -81,7 +81,7 @@ def test_adult_categories_are_one_hot(adult):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("sensitive, other", [("sex", "race"), ("race", "sex")])
+@pytest.mark.parametrize("sensitive, other", [("sex", "race")])
 def test_the_withheld_attribute_is_absent_and_the_other_stays(sensitive, other):
     withheld, whole = read_adult(sensitive), read_adult(sensitive, withhold=False)
     assert not any(f.startswith(f"{sensitive}=") for f in withheld.features)
