@@ -83,7 +83,7 @@ def test_the_bound_holds_on_quadratics_and_is_not_vacuous():
         assert 0.1 < torch.stack(ratios).max() <= 1
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_lessons_constants_describe_its_run(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("FEDLAB_ROUNDS", "10")

@@ -19,7 +19,7 @@ from .test_exercises_1_to_8 import starter_code
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("error:my data")]   # students would see a check's warnings
 NAMES = [name for path in sorted(Path(fl.__file__).with_name("course").glob("texts/*.toml"))
          for name, fields in tomllib.loads(path.read_text(encoding="utf-8")).items() if "check" in fields]
-# These checks train a model for every answer. `test_questions.py` runs their model solutions on every commit.
+# These checks train a model for every answer. `test_questions.py` runs their model solutions.
 TRAINING = {"implement-round", "implement-fedavg", "implement-baselines", "implement-scaffold", "implement-ditto",
             "my-fedavg", "my-scaffold", "my-top-k", "my-ditto"}
 HELPERS = ("one-round", "implement-krum", "implement-parity-penalty")   # which other solutions call

@@ -15,6 +15,7 @@ from fedlab_widgets.course.questions import TEXTS, find, names
 from .test_exercises_1_to_8 import PRELUDE
 
 LESSONS = sorted(TEXTS.glob("*.toml"))
+LONG = ("04_clients_that_differ", "12_false_alarms")   # their checks train or simulate for seconds
 NOTEBOOKS = Path(__file__).parents[3] / "notebooks"
 
 
@@ -38,7 +39,8 @@ def test_no_name_is_given_twice():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("lesson, language", [
-    *(pytest.param(lesson, "en", id=lesson.stem) for lesson in LESSONS),
+    *(pytest.param(lesson, "en", id=lesson.stem) for lesson in LESSONS if lesson.stem not in LONG),
+    *(pytest.param(TEXTS / f"{stem}.toml", "en", id=stem, marks=pytest.mark.release) for stem in LONG),
     *(pytest.param(TEXTS / path.name, path.parent.name, id=f"{path.stem}-{path.parent.name}")
       for path in sorted(TEXTS.glob("*/*.toml")))])
 def test_every_text_of_the_package_is_whole(lesson, language, tmp_path, monkeypatch):

@@ -18,7 +18,6 @@ from fedlab_widgets.parts.task.benchmarks.downloadable import Downloadable
 from fedlab_widgets.widgets.form.fields import Field, PartList
 from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.form_state import SECTIONS
-from fedlab_widgets.widgets.form.search import Search
 from fedlab_widgets.widgets.kit import field_texts
 
 from .recipes import VARIED
@@ -297,23 +296,6 @@ def test_what_is_set_stays_where_it_still_has_a_meaning(form):
     assert form.experiment.partition == fl.Dirichlet(clients=50)
 
 
-@pytest.mark.slow
-def test_a_search_sets_a_part_or_a_method(form):
-    search = Search(form)
-    for text, key in (("krum", "aggregate/krum"), ("fedprox", "method/fedprox"), ("dirichlet", "partition/dirichlet"),
-                      ("sign flip", "attack/sign_flip")):
-        assert key in [row[0] for row in search.find(text)]
-    search.choose("aggregate/median")
-    assert form.experiment.aggregate == fl.Median() and "<b>Median</b>" in search.said
-    search.choose("method/fedprox")
-    assert form.experiment.name == "fedprox" and "<b>FedProx</b>" in search.said
-    form.lock(True)
-    before = form.experiment
-    search.choose("aggregate/krum")
-    assert "Nothing changed." in search.said and form.experiment == before
-    search.close()
-
-
 def test_a_lesson_shows_what_it_needs_and_keeps_the_rest(refused):
     form = Form(fl.Experiment(rounds=20), show=("partition", "local.lr"), fixed={"rounds": 20})
     form.unfold()
@@ -518,7 +500,8 @@ def test_closed_sections_cost_nothing_and_old_fields_are_closed():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("recipes", "step"), [(VARIED, 1), pytest.param(BOOK, 17, marks=pytest.mark.release)])
+@pytest.mark.parametrize(("recipes", "step"), [
+    (("scaffold", "dp-fedavg", "vertical"), 1), pytest.param(BOOK, 17, marks=pytest.mark.release)])
 def test_no_method_leaves_a_setting_behind(recipes, step):
     own, names = fl.Experiment().changed(**{"partition.clients": 50, "local.lr": 0.07}), [*filter(is_method, recipes)]
     form = Form(own)

@@ -166,7 +166,7 @@ def test_a_list_says_what_is_in_it_already_and_what_the_choice_would_do():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["dp-fedavg"])
+@pytest.mark.parametrize("name", ["scaffold"])
 def test_whatever_is_off_is_one_choice_elsewhere_away(name):
     """Else disabling would shut a door: two choices of which each is off because of the other."""
     host, usual = host_of(fl.recipe(name)), fl.Experiment()

@@ -73,7 +73,8 @@ def test_the_examples_are_known_by_name():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("recipes", [VARIED, pytest.param(BOOK, marks=pytest.mark.release)], ids=["some", "all"])
+@pytest.mark.parametrize("recipes", [
+    ("scaffold", "dp-fedavg", "vertical"), pytest.param(BOOK, marks=pytest.mark.release)], ids=["some", "all"])
 def test_a_method_from_the_menu_has_no_chips(form, recipes):
     for name in filter(is_method, recipes):
         form.show(PLAIN)

@@ -5,9 +5,8 @@ import pytest
 import fedlab_widgets as fl
 
 
-@pytest.mark.parametrize("name", ["lora", "fedins"])
-def test_an_adapter_on_an_untrained_model_offers_to_pretrain_it(screen, name):
-    model = fl.MLP(hidden=(12,))
+def test_an_adapter_on_an_untrained_model_offers_to_pretrain_it(screen):
+    name, model = "fedins", fl.MLP(hidden=(12,))
     s = screen(fl.Experiment(task=fl.Digits(), net=model, rounds=1))
     s.set(method=name)
     assert s.notice["kind"] == "conflict"

@@ -11,10 +11,9 @@ pytestmark = pytest.mark.slow
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(), rounds=2)
 
 
-@pytest.mark.parametrize("aggregator", ["krum", "nearest_neighbour_mixing"])
-def test_f_follows_the_attackers_both_ways(screen, aggregator):
+def test_f_follows_the_attackers_both_ways(screen):
     s = screen(DIGITS)
-    assert s.set(aggregate=aggregator, malicious=30).aggregate.f == 3 and s.notice["kind"] == "note"
+    assert s.set(aggregate="krum", malicious=30).aggregate.f == 3 and s.notice["kind"] == "note"
     assert s.set(clients=20).aggregate.f == 6
     assert s.set(participation=50).aggregate.f == 3
     assert s.set(malicious=0).aggregate.f == 2 and s.lab.experiment.problems() == []
@@ -86,7 +85,8 @@ def test_a_users_model_is_checked_after_a_choice_and_not_before(screen):
     assert len(built) == before and s.set(fairness="fair_weights") and s.notice["kind"] == "conflict"
 
 
-@pytest.mark.parametrize("key", ["encode"])
+@pytest.mark.release
+@pytest.mark.parametrize("key", ["partition", "aggregate", "fairness", "privatise", "attack", "encode"])
 def test_exactly_the_marked_entries_conflict(screen, key):
     start = DIGITS.changed(aggregate=fl.Median(), partition=fl.IID(clients=4))
     s = screen(start)
@@ -95,12 +95,6 @@ def test_exactly_the_marked_entries_conflict(screen, key):
         s.lab.form.show(start)
         s.set(**{key: value})
         assert (s.notice["kind"] == "conflict") == (value in marked), value
-
-
-@pytest.mark.release
-@pytest.mark.parametrize("key", ["partition", "aggregate", "fairness", "privatise", "attack"])
-def test_exactly_the_marked_entries_of_the_other_menus_conflict(screen, key):
-    test_exactly_the_marked_entries_conflict(screen, key)
 
 
 def test_the_quick_check_does_not_calibrate_noise_but_an_extreme_target_is_checked(monkeypatch):

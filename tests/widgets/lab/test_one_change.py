@@ -42,7 +42,7 @@ def test_only_the_users_choices_count(before, after, names):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("key", ["method", "privatise"])
+@pytest.mark.parametrize("key", ["method"])
 def test_a_featured_choice_is_one_change_in_its_menus_words(screen, key):
     s = screen()
     labels = {value: label for value, label, _ in s.lab.setup.menus[key]}
@@ -57,7 +57,7 @@ def test_a_featured_choice_is_one_change_in_its_menus_words(screen, key):
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("key", ["partition", "aggregate", "fairness", "attack", "encode"])
+@pytest.mark.parametrize("key", ["partition", "aggregate", "fairness", "privatise", "attack", "encode"])
 def test_a_featured_choice_of_the_other_menus_is_one_change(screen, key):
     test_a_featured_choice_is_one_change_in_its_menus_words(screen, key)
 

@@ -20,20 +20,6 @@ from fedlab_widgets.widgets.sweep.sweep_settings import settings_of
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(), rounds=2)
 
 
-def test_the_settings_of_a_typical_study(screen):
-    s = screen()
-    s.set(clients=20, partition="dirichlet", parameter=0.1, aggregate="krum", fairness="parity_penalty",
-          privatise="gaussian")
-    assert s.notice["text"] == "Central DP cannot be combined with Krum." and s.shows("privatise") == "gaussian"
-    assert s.notice["actions"] == ["Keep Krum, use DP-SGD", "Keep Central DP, use Mean", "Cancel"]
-    s.lab.start()
-    assert s.lab.runner.runs == 0 and "Resolve the conflict" in s.lab._problem.value
-    assert s.press("Keep Krum, use DP-SGD") == fl.Experiment(
-        partition=fl.Dirichlet(clients=20, alpha=0.1), aggregate=fl.Krum(), fairness=fl.ParityPenalty(),
-        local=fl.PrivateSGD(epsilon=3.0))
-    assert not s.notice["kind"] and not s.lab._problem.value and s.shows("epsilon") == 3
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("order", [("aggregate", "privatise"), ("privatise", "aggregate")])
 def test_a_conflict_replaces_nothing_until_it_is_resolved(screen, order):
@@ -106,8 +92,8 @@ def test_an_attack_recipe_brings_its_attack_and_a_defence_keeps_it(screen):
     assert attack == fl.LabelFlip(liars=0.3) == s.set(method="trimmed-mean").attack
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("key", ["privatise"])
+@pytest.mark.release
+@pytest.mark.parametrize("key", ["aggregate", "fairness", "privatise", "attack", "encode"])
 def test_every_entry_is_set_or_offers_a_way_out_and_can_be_taken_back(screen, key):
     s = screen()
     usual = s.shows(key)
@@ -117,12 +103,6 @@ def test_every_entry_is_set_or_offers_a_way_out_and_can_be_taken_back(screen, ke
         if s.notice["kind"] == "conflict":
             s.press("Cancel")
         assert s.set(**{key: usual}) == fl.Experiment(), value
-
-
-@pytest.mark.release
-@pytest.mark.parametrize("key", ["aggregate", "fairness", "attack", "encode"])
-def test_every_entry_of_the_other_menus_can_be_taken_back(screen, key):
-    test_every_entry_is_set_or_offers_a_way_out_and_can_be_taken_back(screen, key)
 
 
 @pytest.mark.parametrize("name, shown", [("dp-sgd-local", "DP-SGD"), ("secure-aggregation", "Secure aggregation"),

@@ -7,7 +7,7 @@ import fedlab_widgets as fl
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet())
 
 
-@pytest.mark.slow
+@pytest.mark.release
 def test_the_moons_are_learnt_with_visible_settings(screen):
     s = screen(DIGITS)
     s.set(task="points")

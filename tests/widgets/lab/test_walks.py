@@ -45,7 +45,7 @@ def resolve(s, draw, walked):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [0, 1])
+@pytest.mark.parametrize("seed", [0])
 def test_a_walk_ends_in_a_run(screen, seed):
     s, draw, walked = screen(fl.Experiment(rounds=1)), random.Random(seed), []
     for _ in range(STEPS):
@@ -60,6 +60,6 @@ def test_a_walk_ends_in_a_run(screen, seed):
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("seed", range(2, 60))
+@pytest.mark.parametrize("seed", range(1, 60))
 def test_many_walks_end_in_a_run(screen, seed):
     test_a_walk_ends_in_a_run(screen, seed)
