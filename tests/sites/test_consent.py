@@ -20,8 +20,8 @@ pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.slow]
 # Several tests use full batches, whose epsilon has a formula and is quick.
 LOCAL = fl.Reweigh(scope="local")
 ODDS = fl.FairThresholds(gap="odds")
-MITIGATIONS = ["reweigh", "qffl", LOCAL, ODDS]
-OTHERS = sorted(ALLOWED["fairness"] - {"reweigh", "qffl", "prop_fair"})   # DP-SGD refuses the last
+MITIGATIONS = ["reweigh", LOCAL, ODDS]
+OTHERS = sorted(ALLOWED["fairness"] - {"reweigh", "prop_fair"})   # DP-SGD refuses the last
 
 
 def constant_noise(monkeypatch, value):

@@ -17,12 +17,12 @@ PLAIN = {"local": ["adam_w"], "local.correct": ["l1_penalty"], "personalise": ["
          "aggregate": sorted(ALLOWED["aggregate"] - {"by_branch", *TOLERATED})}
 # These differ in what a site stores or exchanges, so every commit runs them.
 PROTOCOLS = [{"method": fl.Scaffold(), "encode": fl.TopK(fraction=0.2)},
-             {"method": "scaffold", "schedule.sampler": fl.Poisson(q=0.4)},
-             {"method": "ditto", "schedule.dropout": 0.5}, {"method": "fedper", "schedule.clients": (0, 2)},
-             {"fairness": (fl.Reweigh(scope="global"), "qffl")}, {"evaluate.every": 2, "local.batch": None},
-             {"method": fl.FedLC(), "encode": "low_rank"}, {"method": "fedproto"},
+             {"method": "ditto", "schedule.dropout": 0.5}, {"method": fl.FedLC(), "encode": "low_rank"},
              {"method": "fedper", "fairness": fl.FairThresholds(scope="both")}]
 OTHERS = [*({"method": getattr(fl, name)()} for name in METHODS),
+          {"method": "scaffold", "schedule.sampler": fl.Poisson(q=0.4)},
+          {"method": "fedper", "schedule.clients": (0, 2)}, {"fairness": (fl.Reweigh(scope="global"), "qffl")},
+          {"evaluate.every": 2, "local.batch": None},
           *({"local": name, "local.epochs": 1} for name in LOCAL),
           *({path: name} for path, names in PLAIN.items() for name in names),
           *({"aggregate": {"part": name, "f": f}} for name, f in TOLERATED.items()),

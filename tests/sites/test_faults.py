@@ -58,7 +58,9 @@ FAIR = {"fairness": "fair_weights", "method": "fedavg"}
 
 
 @pytest.mark.parametrize(("fault", "changes"), [
-    ("silence", {}), ("garbage", FAIR), ("error", {}), ("unknown refusal", FAIR), ("wrong shape", {})])
+    ("silence", {}), ("garbage", FAIR), ("wrong shape", {}),
+    pytest.param("error", {}, marks=pytest.mark.release),
+    pytest.param("unknown refusal", FAIR, marks=pytest.mark.release)])
 def test_an_update_that_never_arrives_leaves_the_sites_state_as_it_was(fault, changes, direct, equals_simulation):
     sites, instead = direct(), FAULTS[fault]
     sites.fault = lambda site, ask: instead if (site, ask["round"], ask["steps"][-1]) == ("va", 1, "train") else None

@@ -56,7 +56,9 @@ def assert_exports_predict_alike(sites, real, simulated, files):
 
 
 @pytest.mark.parametrize("case", [
-    ("counts", "fedavg"), ("auc", "fedavg"), ("classes", "fedavg"), ("regression", "fedavg"), ("regression", "ditto"),
+    ("counts", "fedavg"), ("auc", "fedavg"), ("regression", "ditto"),
+    pytest.param(("classes", "fedavg"), marks=pytest.mark.release),
+    pytest.param(("regression", "fedavg"), marks=pytest.mark.release),
     pytest.param(("auc", "ditto"), marks=pytest.mark.release),
     pytest.param(("classes", "fedper"), marks=pytest.mark.release)], ids=str)
 def test_metrics_and_exports_equal_the_simulations(case, direct, schema, files, equals_simulation):
@@ -87,7 +89,8 @@ def test_metrics_change_without_joining_again_and_an_early_end_is_exported(direc
 
 
 @pytest.mark.parametrize(("model", "method", "buffers"), [
-    ("batch norm", fl.FedAvg(), 20), ("batch norm", fl.FedBN(), 0), ("sigmoid", fl.Scaffold(), 0)], ids=range(3))
+    ("batch norm", fl.FedAvg(), 20), ("batch norm", fl.FedBN(), 0),
+    pytest.param("sigmoid", fl.Scaffold(), 0, marks=pytest.mark.release)], ids=range(3))
 def test_a_users_model_trains_and_no_code_travels(model, method, buffers, direct, files, equals_simulation):
     sites = direct(models=[model_file(MODELS[model])], approve_all=False, exports=True).approve()
     real = sites.run(net=fl.ModelFile.of("net.py"), method=method)

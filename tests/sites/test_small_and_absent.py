@@ -63,7 +63,8 @@ def test_noisy_counts_are_spent_on_the_last_round_and_have_a_margin(direct, decl
     assert [entry.steps for entry in sites.sites["va"].ledger.entries() if entry.samples == "held out"] == [1]
 
 
-def test_the_margins_of_a_preview_match_its_errors(files, declared, tmp_path, monkeypatch, refused):
+@pytest.mark.release
+def test_the_margins_of_a_preview_match_its_errors(files, declared, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     evaluate = fl.Evaluation(start=2, readings="accuracy")
     local = fl.PrivateSGD(epochs=1, batch=None, epsilon=30)
@@ -71,7 +72,15 @@ def test_the_margins_of_a_preview_match_its_errors(files, declared, tmp_path, mo
     exact, noisy = (fl.run(e.changed(**{"task.noisy_counts": on}), progress=False).history[1:] for on in (False, True))
     errors = (noisy.accuracy - exact.accuracy) / (noisy.accuracy_noise_margin / 2)
     assert 0.5 < np.sqrt((errors**2).mean()) < 1.5
-    refused(lambda: fl.run(e.changed(partition=fl.IID(), **{"task.noisy_counts": True})), "noisy_counts", "partition")
+
+
+def test_a_preview_has_noisy_counts_only_with_the_partition_by_site(files, declared, tmp_path, monkeypatch, refused):
+    monkeypatch.chdir(tmp_path)
+    local = fl.PrivateSGD(epochs=1, batch=None, epsilon=30)
+    e = fl.Experiment(task=fl.Sites.simulated(files, declared), local=local, rounds=1)
+    e = e.changed(**{"task.noisy_counts": True})
+    assert fl.run(e, progress=False).history.accuracy_noise_margin.iloc[-1] > 0
+    refused(lambda: fl.run(e.changed(partition=fl.IID())), "noisy_counts", "partition")
 
 
 def test_noisy_counts_get_no_null_range_and_are_visible_in_the_lab(files, declared, tmp_path):
@@ -104,12 +113,15 @@ def test_a_users_server_parts_need_nothing_at_the_sites(direct, equals_simulatio
     assert "middle" in sites.screens["va"]
 
 
-def test_a_refusal_names_an_epsilon_that_fits(direct, declared):
+# Full batches have a formula for epsilon; with sampling, each calibration takes seconds.
+@pytest.mark.parametrize("batch", [None, pytest.param(fl.PrivateSGD().batch, marks=pytest.mark.release)])
+def test_a_refusal_names_an_epsilon_that_fits(batch, direct, declared):
     sites = direct(schema=declared, epsilon=4)
-    sites.run(local=fl.PrivateSGD(epochs=1))
-    header, _ = ask(sites, small(sites, local=fl.PrivateSGD(epochs=2)), steps=("consent",))
+    sites.run(local=fl.PrivateSGD(epochs=1, batch=batch))
+    header, _ = ask(sites, small(sites, local=fl.PrivateSGD(epochs=2, batch=batch)), steps=("consent",))
     assert header["refused"] == "budget"
-    assert 3.7 < sites.run(local=fl.PrivateSGD(epochs=2, epsilon=header["remaining"])).history.site_epsilon.max() <= 4
+    fitting = fl.PrivateSGD(epochs=2, batch=batch, epsilon=header["remaining"])
+    assert 3.7 < sites.run(local=fitting).history.site_epsilon.max() <= 4
 
 
 @pytest.mark.parametrize(

@@ -78,7 +78,9 @@ def test_nothing_leaves_without_approval_and_an_approval_runs_out(direct, monkey
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("method", ["fedavg", "fedproto", "fairfed", "qfedavg", "fedfb", "ifca", "ditto", "heterofl"])
+@pytest.mark.parametrize("method", [
+    "fedproto", "fairfed", "qfedavg", "ditto",
+    *(pytest.param(method, marks=pytest.mark.release) for method in ("fedavg", "fedfb", "ifca", "heterofl"))])
 def test_the_operator_saw_every_message_of_a_run(method, direct):
     sites = direct(approve_all=False).approve()
     report = sites.run(method={n.lower(): getattr(fl, n) for n in fl._METHODS}[method](), rounds=1).privacy_report()

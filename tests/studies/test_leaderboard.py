@@ -86,7 +86,8 @@ def test_every_stored_result_can_be_measured_again(problem, name, tmp_path, monk
     assert_measured_again(problem, name)
 
 
-@pytest.mark.parametrize("seeds, lead", [(3, 0.07), pytest.param(10, 0.02, marks=pytest.mark.release)])
+@pytest.mark.release
+@pytest.mark.parametrize("seeds, lead", [(3, 0.07), (10, 0.02)])
 def test_equal_methods_are_rarely_told_apart_and_a_real_lead_is_found(seeds, lead):
     def is_separated(baseline, entry):
         board = board_of("skew", baseline=[baseline], entry=[entry[:seeds]])
@@ -167,9 +168,9 @@ class Longer(fl.Method):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("problem, method, tune, leaves", [
-    ("skew", Longer(), {}, True), ("skew", fl.Adam(), {}, True), ("bytes", fl.TopK(), {"local.steps": [25]}, True),
-    ("bytes", one_step, {}, True),
-    ("privacy", fl.Gaussian(epsilon=2, delta=5e-4), {}, True),
+    ("skew", Longer(), {}, True), ("bytes", fl.TopK(), {"local.steps": [25]}, True),
+    pytest.param("skew", fl.Adam(), {}, True, marks=pytest.mark.release),
+    pytest.param("bytes", one_step, {}, True, marks=pytest.mark.release),
     ("privacy", fl.Gaussian(epsilon=2, delta=1e-6), {}, False),
     ("privacy", fl.FedAvg(), {"privatise.delta": [5e-4]}, True)])
 def test_an_entry_that_leaves_the_setting_has_no_rank(problem, method, tune, leaves, small):

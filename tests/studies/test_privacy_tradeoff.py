@@ -153,6 +153,7 @@ def test_a_group_is_named_only_beyond_noise():
     assert Change(dict(enumerate(none)), 25).margin > 0.05
 
 
+@pytest.mark.release
 def test_equal_losses_rarely_name_a_group():
     draws = np.random.default_rng(0).normal(-0.2, 0.02, size=(400, 4, 3))
     assert np.mean([bool(named(*groups)) for groups in draws]) < 0.07

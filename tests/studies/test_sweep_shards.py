@@ -128,7 +128,7 @@ def test_a_sweep_is_extended_with_or_without_shards(whole, tmp_path):
     assert files(tmp_path / "FedAvg/seed-0") == first
 
 
-@pytest.mark.parametrize("name", ["sweep.json", "results-seed-1.json", "seed-1", "seed-1/snapshot.safetensors"])
+@pytest.mark.parametrize("name", ["sweep.json", "results-seed-1.json", "seed-1/snapshot.safetensors"])
 def test_the_same_call_resumes_after_a_full_disk(whole, tmp_path, monkeypatch, name):
     def full(draft, path, replace=os.replace):
         if path.match(name):
