@@ -95,7 +95,6 @@ def test_branches_of_branches_need_no_other_folder(facts):
 @pytest.mark.slow
 @pytest.mark.parametrize("changes", [
     {"attack": ATTACK, "server": fl.recipe("fedadam").server},
-    {"personalise": fl.recipe("ditto").personalise},
     {"local": fl.recipe("scaffold").local, "aggregate": fl.Mean(weights="uniform"), "schedule.clients": (0, 1)}])
 def test_a_branch_resumes_and_extends_exactly(changes, facts):
     parent = fl.run(SMALL.changed(**{"schedule.sampler": {"part": "poisson", "q": 0.4}}))

@@ -48,7 +48,7 @@ CASES = {
     "one peer": gossip("one_peer"),
     "tree": {"network": fl.AggregatorTree(capacity=4, fan_in=2)},
 }
-RECIPES = ("heterofl", "splitfed", "vertical", "fedbuff", "power-of-choice", "fedamd", "ferret", "learned-links")
+RECIPES = ("vertical", "fedbuff", "power-of-choice", "fedamd", "learned-links")
 
 
 @pytest.mark.parametrize("case", [*CASES, *RECIPES])

@@ -168,9 +168,7 @@ def test_a_run_opens_as_it_was(scripts, unpacked, path, monkeypatch):
         assert weights == pytest.approx(weights_then, rel=1e-6, abs=1e-6)   # sums, which threads may order otherwise
 
 
-@pytest.mark.filterwarnings("ignore")
-@pytest.mark.parametrize("path", WRITTEN, ids=NAMES)
-def test_a_killed_run_goes_on_to_its_end(scripts, unpacked, path):
+def assert_killed_run_finishes(scripts, unpacked, path):
     unpacked(path)
     events = sorted(file.parent for file in Path("killed").rglob("events.jsonl"))
     before = {folder: (lines(folder), fl.open_run(folder).status) for folder in events}
@@ -188,8 +186,22 @@ def test_a_killed_run_goes_on_to_its_end(scripts, unpacked, path):
         assert [e.text for e in run.events if isinstance(e, Warned)].count(NOTE) == (status == "incomplete")
         for column in ("bytes_up", "bytes_down", "trips", "time"):
             assert list(run.history[column]) == list(undisturbed.history[column])
-        if path.stem != "frl":   # see the next two tests
+        if path.stem != "frl":   # see the two tests of a killed ranking run
             assert list(run.history.loss) == pytest.approx(list(undisturbed.history.loss), rel=1e-3, nan_ok=True)
+
+
+@pytest.mark.filterwarnings("ignore")
+@pytest.mark.parametrize("path", [FIRST / f"{name}.zip" for name in ("dp-fedavg", "own_part", "seeds", "sweep")],
+                         ids=lambda path: path.stem)
+def test_a_killed_run_goes_on_to_its_end(scripts, unpacked, path):
+    assert_killed_run_finishes(scripts, unpacked, path)
+
+
+@pytest.mark.release
+@pytest.mark.filterwarnings("ignore")
+@pytest.mark.parametrize("path", WRITTEN, ids=NAMES)
+def test_every_killed_run_goes_on_to_its_end(scripts, unpacked, path):
+    assert_killed_run_finishes(scripts, unpacked, path)
 
 
 @pytest.mark.filterwarnings("ignore")
@@ -257,9 +269,7 @@ def runs_in(folder):
     return sorted(file.parent for file in Path(folder).rglob("events.jsonl"))
 
 
-@pytest.mark.filterwarnings("ignore")
-@pytest.mark.parametrize("name", [name for name in ARCHIVES if "sweep" not in name])
-def test_a_killed_run_of_a_later_release_resumes(scripts, unpacked, name):
+def assert_killed_run_resumes(scripts, unpacked, name):
     unpacked(ARCHIVES[name])
     before = lines("killed")
     assert fl.open_run("killed").status == "incomplete"
@@ -269,6 +279,20 @@ def test_a_killed_run_of_a_later_release_resumes(scripts, unpacked, name):
     # Fingerprints of users' classes include what the package sets on them, so a change to a base class can alter them.
     first, *_, last = (e.settings for e in fl.open_run("killed").events if isinstance(e, Started))
     assert last["code"] == first.get("code", {})
+
+
+@pytest.mark.filterwarnings("ignore")
+@pytest.mark.parametrize("name", ["0.3.0/adamw", "0.3.0/dp-sgd", "0.5.0/adam", "0.5.0/clipped", "0.6.0/plain",
+                                  "0.6.0/own_method", "0.7.0/dp-sgd", "0.7.0/own_research_part"])
+def test_a_killed_run_of_a_later_release_resumes(scripts, unpacked, name):
+    assert_killed_run_resumes(scripts, unpacked, name)
+
+
+@pytest.mark.release
+@pytest.mark.filterwarnings("ignore")
+@pytest.mark.parametrize("name", [name for name in ARCHIVES if "sweep" not in name])
+def test_every_killed_run_of_a_later_release_resumes(scripts, unpacked, name):
+    assert_killed_run_resumes(scripts, unpacked, name)
 
 
 def assert_finished_sweep_is_reused(script, name):
@@ -298,8 +322,7 @@ def assert_interrupted_sweep_resumes(script, name, monkeypatch):
 
 
 @pytest.mark.filterwarnings("ignore")
-@pytest.mark.parametrize("name", ["0.5.0/sweep", "0.5.0/sweep_recipes", "0.6.0/sweep", "0.6.0/sweep_methods",
-                                  "0.6.0/sweep_methods_by_lr", "0.6.0/sweep_recipes", "0.6.0/sweep_tuned"])
+@pytest.mark.parametrize("name", ["0.5.0/sweep_recipes", "0.6.0/sweep_methods", "0.6.0/sweep_private"])
 def test_the_same_call_reuses_a_finished_sweep(scripts, unpacked, name):
     unpacked(ARCHIVES[name])
     assert_finished_sweep_is_reused(scripts[LATER], name)

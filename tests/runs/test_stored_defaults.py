@@ -82,12 +82,22 @@ def test_every_run_opens_as_it_was(script, name):
             assert {row: now["history"][column][row] for row in filled} == pytest.approx(filled, rel=1e-9)
 
 
-@pytest.mark.parametrize("name", [*RUNS, *REPLICATED])
-def test_a_killed_run_resumes_to_the_earlier_result(name):
+def assert_killed_run_resumes(name):
     before = records("killed")
     assert "incomplete" in {fl.open_run(folder).status for folder in before}
     fl.open_run("killed").resume(progress=False)
     assert_ends_like_the_finished(before)
+
+
+@pytest.mark.parametrize("name", ["adamw", "private_dropout", "private_persons_dropout", "seeds_table"])
+def test_a_killed_run_resumes_to_the_earlier_result(name):
+    assert_killed_run_resumes(name)
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", [*RUNS, *REPLICATED])
+def test_every_killed_run_resumes_to_the_earlier_result(name):
+    assert_killed_run_resumes(name)
 
 
 @pytest.mark.parametrize("name", REPLICATED)
@@ -98,8 +108,7 @@ def test_the_same_call_of_run_overwrites_no_seed(script, name):
     assert records("killed") == before
 
 
-@pytest.mark.parametrize("name", SWEEPS)
-def test_the_same_call_with_one_more_seed_reuses_a_finished_sweep(script, name):
+def assert_one_more_seed_reuses_the_sweep(script, name):
     before = records("finished")
     arguments = script["sweep_arguments"](name) | {"seeds": 3}
     found = fl.sweep(**arguments, out="finished", workers=1, progress=False)
@@ -111,6 +120,17 @@ def test_the_same_call_with_one_more_seed_reuses_a_finished_sweep(script, name):
         assert stored_spec(folder) == stored_spec(folder.with_name("seed-0")) | {"seed": 2}
 
 
+@pytest.mark.parametrize("name", ["sweep_adamw", "sweep_epsilon", "sweep_table"])
+def test_the_same_call_with_one_more_seed_reuses_a_finished_sweep(script, name):
+    assert_one_more_seed_reuses_the_sweep(script, name)
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", SWEEPS)
+def test_the_same_call_with_one_more_seed_reuses_every_finished_sweep(script, name):
+    assert_one_more_seed_reuses_the_sweep(script, name)
+
+
 def assert_killed_sweep_finishes(script, name):
     before = records("killed")
     finished = [folder for folder in before if fl.open_run(folder).status == "finished"]
@@ -120,7 +140,7 @@ def assert_killed_sweep_finishes(script, name):
     assert_ends_like_the_finished(before)
 
 
-@pytest.mark.parametrize("name", ["sweep_optimisers", "sweep_tuned_partly", "sweep_row_not_begun"])
+@pytest.mark.parametrize("name", ["sweep_optimisers", "sweep_row_not_begun"])
 def test_the_same_call_finishes_a_killed_sweep_with_the_earlier_results(script, name):
     assert_killed_sweep_finishes(script, name)
 

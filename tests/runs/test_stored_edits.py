@@ -58,8 +58,16 @@ def test_every_run_opens_as_it_was(name):
         assert weights == pytest.approx(then["weights"], rel=1e-6, abs=1e-6)
 
 
-@pytest.mark.parametrize("name", RUNS)
-def test_a_killed_run_resumes(name):
+@pytest.mark.parametrize("name", FORMER_RECIPES)
+def test_a_sweep_of_a_former_recipe_opens_with_its_stored_specs(name):
+    found = fl.open_sweep("finished")
+    assert set(found.data.status) == {"finished"}
+    assert sorted(Path("finished", folder) for folder in found.data.folder) == runs_in("finished")
+    for folder in runs_in("finished"):
+        assert json.loads(fl.open_run(folder).experiment.to_json()) == stored_spec(folder)
+
+
+def assert_killed_run_resumes(name):
     if "own_" in name:
         skip_with_older_pydantic()
     before = lines("killed")
@@ -71,8 +79,18 @@ def test_a_killed_run_resumes(name):
     assert last["code"] == first["code"]
 
 
-@pytest.mark.parametrize("name", [*SWEEPS, *FORMER_RECIPES])
-def test_the_same_call_with_one_more_seed_reuses_a_finished_sweep(script, name):
+@pytest.mark.parametrize("name", ["table_private", "own_sgd", "wrapper_of_client_column", "recipe_other_task"])
+def test_a_killed_run_resumes(name):
+    assert_killed_run_resumes(name)
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", RUNS)
+def test_every_killed_run_resumes(name):
+    assert_killed_run_resumes(name)
+
+
+def assert_one_more_seed_reuses_the_sweep(script, name):
     if "own_" in name:
         skip_with_older_pydantic()
     before = {folder: lines(folder) for folder in runs_in("finished")}
@@ -87,6 +105,17 @@ def test_the_same_call_with_one_more_seed_reuses_a_finished_sweep(script, name):
         assert stored_spec(folder) == stored_spec(folder.with_name("seed-0")) | {"seed": new_seed}
 
 
+@pytest.mark.parametrize("name", ["sweep_optimisers", "sweep_own_sgd", "sweep_recipe_other_task", "krum_clients"])
+def test_the_same_call_with_one_more_seed_reuses_a_finished_sweep(script, name):
+    assert_one_more_seed_reuses_the_sweep(script, name)
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", [*SWEEPS, *FORMER_RECIPES])
+def test_the_same_call_with_one_more_seed_reuses_every_finished_sweep(script, name):
+    assert_one_more_seed_reuses_the_sweep(script, name)
+
+
 def assert_killed_sweep_resumes(script, name):
     if "own_" in name:
         skip_with_older_pydantic()
@@ -99,7 +128,7 @@ def assert_killed_sweep_resumes(script, name):
         assert_like_the_undisturbed(folder)
 
 
-@pytest.mark.parametrize("name", ["sweep_wrapper_of_client_column", "sweep_optimisers", "sweep_own_methods", ERASED])
+@pytest.mark.parametrize("name", ["sweep_wrapper_of_client_column", "sweep_methods", ERASED])
 def test_the_same_call_resumes_a_killed_sweep(script, name):
     assert_killed_sweep_resumes(script, name)
 

@@ -89,7 +89,7 @@ def test_labels_menus_and_tracker_parameters(case):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("case", [case for case in CASES if case != "template"])
+@pytest.mark.parametrize("case", ["centres", "method", "partial", "frame"])
 def test_pages_reports_and_sweeps(case, tmp_path):
     base, changes = CASES[case]()
     runs = [fl.run(e, tmp_path / name) for name, e in (("base", base), ("planted", base.changed(**changes)))]

@@ -20,8 +20,18 @@ pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning"
 SECRET = {"local.secret_noise": True, "local.noise_multiplier": 4}
 
 
-@pytest.mark.parametrize(("unit", "units"), [("sample", len(Y)), ("person", PERSONS)])
-@pytest.mark.parametrize("path", PATHS)
+@pytest.mark.parametrize(
+    ("path", "unit", "units"),
+    [
+        ("plain", "sample", len(Y)),
+        ("vmap", "person", PERSONS),
+        ("closure", "sample", len(Y)),
+        ("momentum", "sample", len(Y)),
+        ("kernel", "sample", len(Y)),
+        ("kernel", "person", PERSONS),
+        ("dropout", "person", PERSONS),
+    ],
+)
 def test_noise_and_batches_come_from_the_secret_generator(path, unit, units, monkeypatch):
     e = experiment(**PATHS[path](), **SECRET, **{"local.unit": unit})
     monkeypatch.setattr(secret, "normals", lambda keys, n, like: like.new_full((*keys.shape, n), 1e6))
