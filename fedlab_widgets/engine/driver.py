@@ -33,7 +33,7 @@ class Driver:
     Args:
         plan: The run's plan. It is replaced when the data or the user's model change, or a fast path fails.
         state: The state to continue from. Each round replaces it.
-        executor: A settled executor. It is replaced by one with smaller chunks if memory is short.
+        executor: The result of `Executor.settled`. It is replaced by one with smaller chunks if memory is short.
         stop: Returns true when the user has asked to stop.
 
     Attributes:
@@ -55,7 +55,8 @@ class Driver:
         self.uploads: Uploads | None = None
         self.loaders = loader_workers(plan.world.shards.x, plan.experiment.task.batching.workers)
         self.seeded = HookSeeds(plan.experiment, plan.world.device)
-        self._watch = ModelWatch(self.plan, elsewhere=executor.crew is None)
+        on_other_machines = executor.crew is None  # only this machine's executors have a crew of worker processes
+        self._watch = ModelWatch(self.plan, elsewhere=on_other_machines)
         self._events: list[Event] = []
 
     @property
@@ -69,7 +70,7 @@ class Driver:
         yield from self.events()
 
     def train(self, observe: bool = False) -> Iterator[Warned]:
-        """Run the next round and replace `state`.
+        """Run the next round and replace `state`. As a generator, it runs only when it is iterated.
 
         Args:
             observe: Whether the user's callbacks see the run. The round's updates are then kept in `uploads`.
@@ -97,8 +98,9 @@ class Driver:
     @contextmanager
     def guard(self, plan: Plan) -> Iterator[Plan]:
         """A context for running the model. It gives `plan` without the fast paths that the model has outgrown."""
-        with self._watch.running(plan) as self.plan:
-            yield self.plan
+        with self._watch.running(plan) as valid_plan:
+            self.plan = valid_plan
+            yield valid_plan
 
     def _attempt(self, number: int, observe: bool) -> None:
         if self.stop():

@@ -37,7 +37,7 @@ def rounds(
     Args:
         plan: The experiment with its data and model.
         state: The initial state, or that of a checkpoint.
-        executor: A settled executor.
+        executor: An executor with its automatic choices made, by `Executor.settled`.
         stop: Returns true when the user has asked to stop.
         settings: The settings to record in `Started`.
         known: The events recorded so far, if the run is resumed.
@@ -53,11 +53,11 @@ def rounds(
 class _Loop:
     def __init__(self, driver: Driver, settings: dict[str, Any], known: Sequence[Event], observe: bool) -> None:
         experiment = driver.plan.experiment
-        completed = (event for event in known if getattr(event, "round", 0) <= driver.state.round)
+        earlier_events = (event for event in known if getattr(event, "round", 0) <= driver.state.round)
         self.experiment = experiment
         self.driver = driver
         self.observe = observe
-        self.monitor = Monitor(experiment.evaluate, completed, experiment)
+        self.monitor = Monitor(experiment.evaluate, earlier_events, experiment)
         self.events = RunEvents(driver, settings, known)
         self.evaluator = Evaluator(driver, self.monitor, known)
         self.background = BackgroundMetrics()
@@ -72,7 +72,8 @@ class _Loop:
             while driver.state.round < self.experiment.rounds and not self.monitor.verdict:
                 previous_round = driver.state.round
                 try:
-                    yield from _without_state(driver.train(self.observe))  # at once: a retry may end the process
+                    # A warning about memory is passed on before the retry, which the system may kill.
+                    yield from _without_state(driver.train(self.observe))
                     measurement = self.evaluator.measure()  # before the report, as it can still be cancelled
                 except Interrupted as interruption:
                     yield from self.stopped(previous_round, keeps_state=not isinstance(interruption, Abandoned))
@@ -96,6 +97,7 @@ class _Loop:
         phase_metrics, views = ({}, {}) if measurement is None else self.evaluator.phase_results(measurement)
         yield from _without_state(with_views(events, state.round, views))
 
+        # The last event is held back for the state. It is `RoundEnded`, `Evaluated` or `Completed`.
         last: Event = ended
         metrics: dict[str, float | None] = {}
         if measurement is not None:

@@ -53,7 +53,9 @@ def stream(
         ['Started', 'RoundEnded', 'Evaluated', 'Evaluated', 'Stopped']
     """
     refuse_unknown(stream, unknown)
-    plan, executor = ready(refreshed(cut(experiment)), executor, device)
+    experiment = cut(experiment)  # to fewer rounds, if the environment asks for a quick try
+    experiment = refreshed(experiment)  # with the present code of the user's functions and classes
+    plan, executor = ready(experiment, executor, device)
     return on_one_thread(_events(plan, executor, stop))
 
 
@@ -82,7 +84,7 @@ def record(
         folder: The run's folder, which is locked throughout.
         plan: The experiment with its data and model.
         state: The initial state, or that of the folder's checkpoint.
-        executor: A settled executor.
+        executor: The executor that `ready` returned with the plan.
         stop: Returns true when the user has asked to stop.
         known: The folder's events so far. Rounds that are computed again are compared with them: see `Replay`.
         observe: Whether to yield `Completed` after each round, for callbacks.
@@ -109,7 +111,7 @@ def record(
         steps = rounds(plan, state, executor, stop, run_settings, known, observe)
         steps = watch(steps, plan.experiment, (Completed,) if observe else (), known, warn)
         is_wanted = {Completed: observe, Checkpointed: checkpoints}
-        # Whatever ends the loop, the checkpoint stays as it is: a torn round may have written some clients' state.
+        # Whatever ends the loop, the checkpoint stays as it is: an unfinished round may have changed client state.
         try:
             with one_thread():
                 for step in steps:

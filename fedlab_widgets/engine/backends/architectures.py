@@ -34,7 +34,7 @@ class MixedSimulation(Simulation):
     def training(self, round: Round) -> Iterator[Iterable[Round]]:
         architectures = cast("MixedPlan", self.plan).each(round.state)
         self._groups = [architecture.round_in(round) for architecture, _ in architectures]
-        with self._executor.shrinking(len(round.cohort)):
+        with self._executor.shrinking(len(round.cohort)):  # no guard: each group trains with a plan of its own
             yield map(_consulted, self._groups)
 
     def train(self, group: Round) -> Iterator[ClientResults]:
@@ -44,7 +44,8 @@ class MixedSimulation(Simulation):
     @contextmanager
     def updating(self, round: Round) -> Iterator[Iterable[Round]]:
         groups = self._groups
-        peers = [replace(group, scratch=dict(group.scratch)) for group in groups]  # with the models before their step
+        # A method's server hook may read the other groups' models, as they were before this step.
+        peers = [replace(group, scratch=dict(group.scratch)) for group in groups]
         for group in groups:
             if group.aggregated is not None:
                 group.scratch["peers", ""] = {"rounds": peers}

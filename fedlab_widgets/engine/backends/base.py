@@ -42,8 +42,13 @@ class Backend(ABC):
 
     @contextmanager
     def training(self, round: Round) -> Iterator[Iterable[Round]]:
-        """A context for the steps from sending to aggregation. It gives the round of each group."""
-        with self._executor.shrinking(len(round.cohort)), self._guard(self.plan) as self.plan:
+        """A context for the steps from sending to aggregation. It gives the round of each group.
+
+        Raises:
+            TooBig: If memory ran out, and a retry with fewer clients per chunk may succeed.
+        """
+        with self._executor.shrinking(len(round.cohort)), self._guard(self.plan) as plan:
+            self.plan = plan
             yield [round]
 
     @abstractmethod
@@ -52,7 +57,10 @@ class Backend(ABC):
 
     @contextmanager
     def updating(self, round: Round) -> Iterator[Iterable[Round]]:
-        """A context for the server's steps. It gives the round of each group, and leaves their result in `round`."""
+        """A context for the server's steps. It gives the round of each group.
+
+        A backend with several groups commits them at the end, and merges their results into `round`.
+        """
         yield [round]
 
     @abstractmethod

@@ -33,7 +33,8 @@ class RealSites(Backend):
                 self._remote.updates(round)  # only its update shows that a site takes part; `train` reuses the replies
                 return round
             except Absent as absence:  # begin again, with those sites as dropouts
-                present = round.cohort.ids[absence.args[0]]
+                (has_replied,) = absence.args
+                present = round.cohort.ids[has_replied]
                 cohort = cohort[torch.isin(cohort.ids, present)]
 
     def train(self, group: Round) -> Iterator[ClientResults]:
