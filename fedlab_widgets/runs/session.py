@@ -54,7 +54,7 @@ def stream(
     """
     refuse_unknown(stream, unknown)
     experiment = cut(experiment)  # to fewer rounds, if the environment asks for a quick try
-    experiment = refreshed(experiment)  # with the present code of the user's functions and classes
+    experiment = refreshed(experiment)  # its fingerprints describe the user's objects as they are now
     plan, executor = ready(experiment, executor, device)
     return on_one_thread(_events(plan, executor, stop))
 
