@@ -63,6 +63,7 @@ def test_ci_runs_the_readmes_test_command_with_the_static_checks_first():
     assert {*calls[4:6]} == {".venv/bin/mypy", tests}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("failing", [[], *([step] for step in STEPS), STEPS])
 def test_every_step_runs_and_every_failure_is_listed_at_the_end(failing):
     done, calls = run_script(".ci/run", failing=failing)
@@ -84,6 +85,7 @@ def release_pieces():
     return {name: arguments for name, *arguments in map(str.split, listing)}
 
 
+@pytest.mark.slow
 def test_the_release_runs_the_named_pieces_and_continues_after_a_failure():
     pieces = release_pieces()
     commands = {name: " ".join([".venv/bin/pytest -m release --durations 10", *pieces[name]]) for name in pieces}

@@ -47,6 +47,7 @@ def commands():
     return {f"site {name}": command for name, command in found.pop("site").commands.items()} | found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("words", COMMANDS, ids=" ".join)
 def test_commands_are_understood(words):
     name = " ".join(words[1:3]) if words[1] == "site" else words[1]
@@ -74,6 +75,7 @@ def anchors(path):
     return headings | {*re.findall(r'<a id="([\w-]+)">', text)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("page", PAGES)
 def test_links_point_to_what_is_there(page):
     for link in re.findall(r"\]\(([^)\s]+)\)", PAGES[page]):

@@ -36,7 +36,10 @@ def refuse(self, address, *rest):
 old, socket.socket.connect = socket.socket.connect, refuse
 """
 needs_chromium = pytest.mark.skipif(CHROMIUM is None, reason="install Debian's package chromium")
-pytestmark = pytest.mark.skipif(not (CHECKOUT / "pyproject.toml").is_file(), reason="there is no checkout to build")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(not (CHECKOUT / "pyproject.toml").is_file(), reason="there is no checkout to build"),
+]
 
 
 @pytest.fixture(scope="module")

@@ -24,6 +24,7 @@ def test_every_result_names_its_recipes_and_how_it_was_measured():
         assert result.test or re.search(r"\btests/|`fedlab run", result.text), result.recipes
 
 
+@pytest.mark.slow
 def test_every_recipe_is_listed_and_prints_the_settings_that_rebuild_it():
     text = "".join((DOCS / page).read_text(encoding="utf-8") for page in (CATALOGUE, GALLERY))
     names = re.findall(r"^### `(.+)`$", text, re.M)

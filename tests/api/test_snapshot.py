@@ -29,6 +29,7 @@ def holds(line):
     return not old or compatible(old, parameters(getattr(owner, member)))
 
 
+@pytest.mark.slow
 def test_nothing_was_removed():
     assert len(LINES) > 1000 and sorted(line for line in LINES if not holds(line)) == []
 

@@ -182,6 +182,7 @@ def test_doctor(tmp_path):
     assert "WRONG" not in out
 
 
+@pytest.mark.slow
 def test_the_doctor_asks_for_no_jupyterlab_in_colab(monkeypatch):
     doctor = importlib.import_module("fedlab_widgets.cli.doctor")
 
@@ -274,6 +275,7 @@ def mistakes(tmp_path_factory):
     return place
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("line", MISTAKES)
 def test_a_mistake_is_one_sentence_and_status_2(mistakes, line):
     before = sorted(mistakes.rglob("*"))
@@ -407,6 +409,7 @@ LOANS = "customer;branch;sex;granted;repaid\n" + "\n".join(
     for s, (sex, good) in enumerate(zip(("woman", "man"), goods, strict=True)) for i in range(20))
 
 
+@pytest.mark.slow
 def test_audit_of_a_file(tmp_path):
     (tmp_path / "loans.csv").write_text(LOANS, encoding="cp1252")
     status, out, err = inside("audit", "loans.csv", "--prediction", "granted", cwd=tmp_path)

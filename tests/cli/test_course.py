@@ -61,6 +61,7 @@ def test_every_shipped_notebook_is_copied_and_trusted(whole_copy, monkeypatch):
     assert trusted(whole_copy) == {path.name for path in notebooks(course_source())}
 
 
+@pytest.mark.slow
 def test_a_users_notebooks_stay_and_are_not_trusted(small_course, tmp_path):
     folder = course_folder(tmp_path / "mine")
     write_notebook(folder / FIRST), write_notebook(folder / "other.ipynb")
@@ -89,6 +90,7 @@ def test_copies_that_jupyterlab_keeps_are_no_lessons(tmp_path):
     assert [path.name for path in notebooks(tmp_path)] == ["one.ipynb", "two.ipynb"]
 
 
+@pytest.mark.slow
 def test_links_of_the_copy_lead_to_its_files_and_it_has_no_teaching_notes(whole_copy):
     folder = whole_copy
     texts = {page: page.read_text(encoding="utf-8") for page in folder.rglob("*.md")}
@@ -102,6 +104,7 @@ def test_links_of_the_copy_lead_to_its_files_and_it_has_no_teaching_notes(whole_
     assert not (folder / "teachers").exists()
 
 
+@pytest.mark.slow
 def test_a_teacher_gets_solved_lessons_notes_and_answers(tmp_path, refused):
     folder = teacher_folder(tmp_path / "teacher")
     solved = json.loads((folder / "solved/01_one_model.ipynb").read_text(encoding="utf-8"))

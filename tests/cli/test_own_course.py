@@ -59,6 +59,7 @@ def run(folder):
     return points
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cells", [
     ["fl.ask(\n  texts='../texts',  # ours\n  question='share',\n)"],
     ["# fl.ask('none')\nα = 'fl.ask(\"none\")'; fl.ask('share', ..., texts='../texts')"],
@@ -76,6 +77,7 @@ def test_every_spelling_is_solved_and_graded(course, tmp_path, monkeypatch, cell
     assert run(out / "source/own") == {"share": 1}
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:No run and no answers")
 def test_from_the_command_line(course, tmp_path, monkeypatch):
     root, out = course(MIXED, "open('data.txt').close()"), tmp_path / "out"

@@ -88,6 +88,7 @@ def test_a_coding_question_shows_its_starter_code():
     assert [slide.task for slide in deck({"cells": cells}, asked_in)] == [""]
 
 
+@pytest.mark.slow
 def test_a_page_needs_no_other_file_and_hides_answers(lesson, monkeypatch):
     monkeypatch.setattr(DRAWINGS, lambda figures, inches: ["<svg/>" for _ in figures])
     written = page(deck(lesson, asked_in))
@@ -97,6 +98,7 @@ def test_a_page_needs_no_other_file_and_hides_answers(lesson, monkeypatch):
     assert "<li class=right>IID: points from everywhere</li>" in written
 
 
+@pytest.mark.slow
 def test_where_no_browser_draws_figures_the_page_does(lesson, monkeypatch):
     def none(figures, inches):
         raise fl.BadInput("there is no Chrome")

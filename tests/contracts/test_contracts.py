@@ -58,6 +58,7 @@ def promises(slot):
     return set()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name, subject", [pytest.param(name, subject, id=f"{slot}-{name}")
                                            for slot, name, subject in SUBJECTS])
 def test_every_part_keeps_what_it_declares(keeps, name, subject):
@@ -72,6 +73,7 @@ OWN_TERMS = {"control_variate", "critical", "normalise_steps", "broadcast", "cha
              "adaptive_sampling", "append_token", "scores_by_rank", "attack_edges"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("subject", [pytest.param(SHORT.get(name, subject), id=f"{slot}-{name}")
                                      for slot, name, subject in SUBJECTS if name in OWN_TERMS and slot != "local"])
 def test_some_parts_keep_their_terms(keeps, subject):

@@ -13,7 +13,7 @@ from fedlab_widgets.core.data.activation import activation_of
 from fedlab_widgets.core.random.rng import seeded
 from fedlab_widgets.runs.export import new_rows
 
-pytestmark = pytest.mark.filterwarnings("ignore:my data.*test samples are also training samples")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:my data.*test samples are also training samples")]
 
 with seeded(0):
     X, IMAGES = torch.randn(60, 4), torch.randn(24, 2, 4, 4)

@@ -66,6 +66,7 @@ class Watched(nn.Module):
         return self.linear(x.flatten(1))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("where", ["figures", "views"])
 def test_stop_cancels_a_long_evaluation_and_the_run_resumes_exactly(tmp_path, monkeypatch, same_bits, facts, where):
     """Per-client state has been written by then, so the round must not reach a checkpoint."""

@@ -26,6 +26,7 @@ def made(*modules):
     return net, layout, trace(net, layout, torch.zeros(1, 1, 10, 10).double())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", NETS)
 def test_gradient_is_that_of_autograd(name):
     torch.manual_seed(0)

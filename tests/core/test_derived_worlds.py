@@ -12,6 +12,8 @@ from fedlab_widgets.core.world import FAST_PATHS
 from fedlab_widgets.engine.build_world import world_of
 from fedlab_widgets.engine.plan import prepare
 
+pytestmark = pytest.mark.slow
+
 MODELS = {
     "stack": lambda: nn.Sequential(nn.Flatten(), nn.Linear(64, 10)),
     "conv_net": lambda: nn.Sequential(nn.Conv2d(1, 2, 3), nn.ReLU(), nn.Flatten(), nn.Linear(72, 10)),
@@ -43,7 +45,6 @@ def test_a_derived_world_has_the_gradient_of_its_own_model_and_loss(some, path):
         torch.testing.assert_close(tuple(derived.layout.views(found[0]).values()), expected)
 
 
-@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_a_distillation_loss_trains_alike_in_plain_pytorch(some, tmp_path):
     e = fl.recipe("fedmd").changed(task=some().task, partition=fl.IID(clients=3), rounds=2, precision="float64")

@@ -50,6 +50,7 @@ def test_the_same_sum_of_shared_directions(both):
     assert not pool.combine(torch.zeros(9)).any()
 
 
+@pytest.mark.slow
 def test_the_same_projections(both):
     sizes = (LONG + 3, 50, 2 * LONG)
     space = Space((Block("update", sum(sizes), shapes=tuple((n,) for n in sizes)),))

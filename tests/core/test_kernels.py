@@ -151,6 +151,7 @@ def test_what_was_compiled_is_kept_and_needs_no_compiler(monkeypatch, tmp_path):
     assert made("cc", tmp_path / "cannot/be/made") and made("false", tmp_path / "cannot/be/made")
 
 
+@pytest.mark.slow
 def test_a_run_goes_on_without_kernels_and_says_so(half, monkeypatch):
     monkeypatch.setenv("FEDLAB_COMPILE", "0")
     with pytest.warns(UserWarning, match="kernels of torch instead of in C"):

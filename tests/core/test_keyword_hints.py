@@ -111,6 +111,7 @@ def test_a_field_of_the_same_name_in_another_slot_is_not_offered():
     assert experiments(hint(fl.Lockstep, num_clients=3))["partition.clients"].partition.clients == 3
 
 
+@pytest.mark.slow
 def test_the_hints_of_readers_work(tmp_path):
     FRAME.to_csv(file := tmp_path / "table.csv", index=False)
     for reader, given in ((fl.from_frame, (FRAME, "out")), (fl.from_file, (file, "out")), (fl.from_arrays, (X, Y))):

@@ -127,6 +127,7 @@ def test_no_circle_of_imports_has_more_than_20_files():
     assert len(largest) <= 20, sorted(path.relative_to(ROOT).as_posix() for path in largest)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("folder", ["store", "report", "comparison", "export", "figures", "privacy"])
 def test_what_is_below_the_facade_does_not_import_it(folder):
     paths = (ROOT / "runs" / folder).rglob("*.py")

@@ -91,6 +91,7 @@ def test_the_head_is_found(case):
     assert head_names(make().eval(), X[:4], main_output) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["fedper", "fedrep"])
 @pytest.mark.parametrize("case", ["head registered first", "normalisation on both sides"])
 def test_exactly_the_head_differs_between_clients(name, case, tmp_path):

@@ -24,6 +24,7 @@ def known_keys(monkeypatch):
     monkeypatch.setattr(secret.os, "urandom", random.Random(0).randbytes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("dtype", [torch.float32, torch.float64])
 @pytest.mark.parametrize("n", [1, 2, 17, 7001, 2 * TILE, 2 * TILE + 3])
 def test_numpy_gives_the_numbers_of_the_definition_and_of_the_kernel(n, dtype):
@@ -35,6 +36,7 @@ def test_numpy_gives_the_numbers_of_the_definition_and_of_the_kernel(n, dtype):
     assert np.getbufsize() == buffer_size
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", DRAWS)
 def test_noise_is_normal_in_its_tails_too(known_keys, kind):
     noise = DRAWS[kind](200_001).flatten().numpy()

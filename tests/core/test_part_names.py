@@ -92,6 +92,7 @@ def test_a_run_of_the_built_in_part_keeps_it(tmp_path):
     assert type(fl.open_run(path).experiment.aggregate) is fl.Median
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("module, records_code", [("__main__", False), ("__main__", True), ("my_parts", True)])
 def test_an_earlier_run_of_the_users_class_keeps_it(tmp_path, refused, module, records_code):
     mine = namesake(fl.Median, module)
@@ -120,6 +121,7 @@ def test_an_earlier_spec_is_told_apart_by_its_fields():
         assert read() is fl.Krum
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["Cube", "Texts", "Arrays", "Interactions", "Digits"])
 def test_the_users_task_gets_none_of_the_built_in_ones_treatment(tmp_path, name):
     def load(self):

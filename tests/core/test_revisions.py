@@ -50,6 +50,7 @@ def bypasses(source):
     return [ast.unparse(node) for node in ast.walk(ast.parse(source)) if bypasses_table(node)]
 
 
+@pytest.mark.slow
 def test_no_code_outside_the_table_compares_revisions():
     mentions = {path: text for path, text in sources().items() if re.search(r"revision(?!s)|REVISION", text)}
     assert [(path.name, code) for path, text in mentions.items() for code in bypasses(text)] == []

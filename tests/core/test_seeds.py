@@ -79,6 +79,7 @@ def test_values_are_pinned():
     assert fingerprint() == EXPECTED
 
 
+@pytest.mark.slow
 @every_draw
 def test_a_draw_does_not_depend_on_the_batch(draw):
     for n in (1, 2, 3, 4, 5, 15, 16, 17, 33):   # around the widths of a counter block and a SIMD register
@@ -92,6 +93,7 @@ def test_a_draw_does_not_depend_on_the_batch(draw):
         assert torch.equal(draw(key[:6].reshape(2, 3), n), batch[:6].reshape(2, 3, n))
 
 
+@pytest.mark.slow
 @every_draw
 def test_a_draw_does_not_depend_on_the_chunking(draw, monkeypatch):
     key = some_keys(3)
@@ -101,6 +103,7 @@ def test_a_draw_does_not_depend_on_the_chunking(draw, monkeypatch):
         assert torch.equal(draw(key, 501), whole)
 
 
+@pytest.mark.slow
 @every_draw
 def test_a_draw_does_not_depend_on_the_threads(draw):
     threads, results = torch.get_num_threads(), []
@@ -111,6 +114,7 @@ def test_a_draw_does_not_depend_on_the_threads(draw):
     assert torch.equal(*results)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", sorted(DRAWS.keys() - {"permutations"}))  # fewer numbers: another order
 def test_a_shorter_draw_starts_a_longer_one(name):
     draw = DRAWS[name]

@@ -1,9 +1,11 @@
+import pytest
 import torch
 
 from fedlab_widgets.core.data.stratify import stratified
 from fedlab_widgets.core.random import seeds
 
 
+@pytest.mark.slow
 def test_small_clients_hold_out_their_only_rare_sample_as_often_as_any_other():
     owner, rare, total = torch.arange(50) // 5, torch.arange(50) % 5 == 0, torch.zeros(50)
     for key in seeds.keys(0, "test", 0, torch.arange(400)):

@@ -163,6 +163,7 @@ def test_wrong_ranges(more, words):
         audit(rows, **{**COLUMNS, **more})
 
 
+@pytest.mark.slow
 def test_figure():
     told = audit(frame(), **COLUMNS)
     figure = told.figure("hull")

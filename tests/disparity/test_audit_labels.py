@@ -26,6 +26,7 @@ def counted(frame, favourable=None):
     return told.counts.sum(), told.counts[:, :, told.favourable].sum(), told.counts[..., told.favourable].sum()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(20))
 def test_matched_or_refused_with_both_spellings(seed):
     rng = random.Random(seed)

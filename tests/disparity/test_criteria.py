@@ -28,6 +28,7 @@ def patients(north, south, n=500):
 MISSED, FAIR = ((0.53, 0.47), (0.87, 0.13)), ((0.8, 0.2), (0.8, 0.2))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("north", "south", "warns"), [
     (MISSED, MISSED, True), (MISSED, MISSED[::-1], True), (MISSED, FAIR, True), (FAIR, FAIR, False),
     (((0.8, 0.1), (0.8, 0.3)), ((0.8, 0.3), (0.8, 0.1)), True)])

@@ -63,6 +63,7 @@ def test_the_joints_are_those_of_the_reference(name):
     np.testing.assert_allclose(canonical(name).table, REFERENCE[SAME[name]]["pmf"], atol=1e-15)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_counts_and_frame_say_the_same(name, monkeypatch):
     monkeypatch.setattr("fedlab_widgets.disparity.pid.CONE_CELLS", 0)   # three groups get 20 draws

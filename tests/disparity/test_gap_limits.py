@@ -33,6 +33,7 @@ def by_program(people, gap, corrected):
     return cells[:, label == 0].sum() - found.fun
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 def test_it_is_the_optimum_of_the_linear_program(seed):
     draw = np.random.default_rng(seed)

@@ -34,6 +34,7 @@ def coin(h):
     return -(h * np.log2(h) + (1 - h) * np.log2(1 - h))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "point"), POINTS, ids=[f"{n}-{p['eps_g']}-{p['eps_l']}" for n, p in POINTS])
 def test_reference_optima(name, point):
     best = limits(people(name), point["eps_g"], point["eps_l"])
@@ -46,6 +47,7 @@ def test_reference_optima(name, point):
 
 # --- by hand ------------------------------------------------------------------------------------------------------
 
+@pytest.mark.slow
 def test_label_is_group_and_two_clients_alike():
     # Label = group, 30 people of group 0 and 70 of group 1 at clients that are alike. Equal rates r for both groups:
     # accuracy .3 (1 - r) + .7 r, at best .7 = the larger group's share. Without limits it is 1.
@@ -104,6 +106,7 @@ def test_one_client_against_brute_force():
 
 # --- properties ---------------------------------------------------------------------------------------------------
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("shape", "caps"), [
     ((3, 2, 4), (0.01, 0.02)), ((2, 2, 3), (0, 0.02)), ((2, 2, 40), (0.01, 0)), ((10, 2, 2), (0, 0)),
     ((2, 2, 1), (0, math.inf))])
@@ -121,6 +124,7 @@ def test_the_table_keeps_the_people_and_the_limits(shape, caps):
     assert 0 <= best.gap < 1e-5
 
 
+@pytest.mark.slow
 def test_monotone_and_concave():
     front = frontier(draw(1, (3, 2, 3)), np.linspace(0, 0.04, 5), np.linspace(0, 0.08, 5))
     assert front.gap < 1e-6
@@ -207,6 +211,7 @@ def model(rates, counts):
     return np.stack([counts * (1 - rates), counts * rates], 2).round().astype(int)
 
 
+@pytest.mark.slow
 def test_post_processing_by_hand():
     # 100 people in each of the four kinds. Group 0 has (fpr, tpr) = (.2, .8): right on .8. Group 1 has (.7, .3), worse
     # than chance: flipped, (.3, .7), right on .7. Together .75, where plain limits say 1. Both predict 1 for half of a
@@ -252,6 +257,7 @@ def test_rates_stay_in_the_parallelogram(each_client, caps):
 
 # --- input --------------------------------------------------------------------------------------------------------
 
+@pytest.mark.slow
 def test_an_audit_is_read_and_labels_beyond_two_are_one():
     counts = np.random.default_rng(0).integers(5, 40, (3, 2, 3, 3))   # [client, group, label, prediction]
     audit = Audit(counts, ("f", "m"), ("a", "b", "c"), 1, ("x", "y", "z"))

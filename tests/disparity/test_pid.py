@@ -103,6 +103,7 @@ def check_identities(info, counts, found, slack=1e-9):
     assert max(0, L - G) - slack <= syn <= min(L, joint - G) + slack
 
 
+@pytest.mark.slow
 @GENERATED
 @given(COUNTS)
 def test_identities_and_bounds(info, counts):
@@ -155,6 +156,7 @@ def test_a_client_cut_in_two_changes_nothing_but_masked(values, counts, at, shar
     np.testing.assert_allclose(values(decompose(cut)), values(decompose(p)), atol=1e-12)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shape", [(3, 2, 2), (3, 3, 4), (4, 2, 10), (5, 4, 3), (10, 2, 3)])
 @pytest.mark.parametrize("mean", [1, 30])
 def test_three_and_more_groups(info, values, shape, mean):

@@ -36,6 +36,7 @@ def test_by_hand():
     assert 0 <= unique[0] < 1e-7 and gap[0] < 1e-7
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("groups, clients, people, spread", [
     (3, 4, 500, 1), (3, 3, 20, 1), (4, 2, 1000, 0.3), (5, 20, 300, 0.2), (10, 20, 60, 1), (10, 8, 100_000, 5)])
 def test_a_batch_is_as_the_cone_one_by_one(groups, clients, people, spread):

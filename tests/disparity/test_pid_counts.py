@@ -39,6 +39,7 @@ def test_many_small_clients_look_masked_and_the_correction_undoes_it():
         )  # the band of the very table has it, bias and all
 
 
+@pytest.mark.slow
 def test_band_covers_fair_predictions_at_its_level():
     inside = 0
     for seed in range(60):
@@ -126,6 +127,7 @@ def test_one_client_shares_and_masks_nothing():
         assert found.corrected.redundant == found.corrected.masked == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("groups", [1, 2, 3])
 def test_nothing_to_tell(values, groups, monkeypatch):
     monkeypatch.setattr("fedlab_widgets.disparity.pid.CONE_CELLS", 0)   # three groups get 20 draws

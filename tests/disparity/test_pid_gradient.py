@@ -108,6 +108,7 @@ def test_unique_is_flat_where_no_prediction_lies_on_the_hull():
 # --- kinks, ties, holes -----------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(20))
 def test_at_a_kink_between_the_one_sided_derivatives(seed):
     # Yhat and S have the same posteriors: every bend of one lies on a bend of the other. Unique is 0 and can only grow.

@@ -91,6 +91,7 @@ def test_tables_with_labels_are_released_cell_by_cell_and_summed():
 # --- the account -----------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_epsilons_add_up_without_delta_and_shrink_with_it():
     plain, loose = TableLedger(0.1), TableLedger(0.1, delta=1e-5)
     assert [plain.epsilon(k) for k in (0, 1, 50)] == [0, 0.1, pytest.approx(5)]
@@ -139,6 +140,7 @@ def test_the_statement_says_what_was_spent_and_on_what():
 # --- what can be seen ---------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_real_part_survives_with_thousands_of_rows():
     unique = people(10, 300, lambda z, s: np.where(z == 1, 0.7, 0.4))
     masked = people(10, 300, lambda z, s: np.where(z ^ s % 2 == 1, 0.7, 0.4))

@@ -365,6 +365,7 @@ def test_what_was_spent_is_beside_the_parts_and_what_is_not_protected_beside_the
     assert "nan" not in image["aria-label"] and "after bias correction" not in image["aria-label"]
 
 
+@pytest.mark.slow
 def test_a_hundred_clients_with_nothing_in_them_have_no_colour():
     # 20 rows each, every rate a half: what is left is chance and noise, and no part is filled.
     rng = np.random.default_rng(2)

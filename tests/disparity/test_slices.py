@@ -26,6 +26,7 @@ def audited(frame, bad=False, seed=0, **roles):
                     **{"outcome": "truth"} | roles)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("query, words", [
     ("30 <= age < 40 and job == 'nurse'", "30 ≤ age < 40 and job = nurse"),
     ("income.isna() and sex == 'f'", "sex = f and income is missing"),
@@ -44,12 +45,14 @@ def test_a_planted_slice_is_first_and_in_the_users_words(query, words):
     assert found.to_frame().slice.tolist() == [words] and words in str(found)
 
 
+@pytest.mark.slow
 def test_a_threshold_is_found_as_closely_as_the_samples_allow():
     frame = people()   # each half has about five people of any one age at a site
     (found,) = audited(frame, frame.eval("site == 3 and age >= 60")).slices()
     assert str(found) in [f"age ≥ {age} and site = 3" for age in (59, 60, 61)]
 
 
+@pytest.mark.slow
 def test_two_slices_are_both_found_and_values_stay_text():
     frame = people()
     found = audited(frame, frame.eval("site == 3 and sex == 'f' or job == '<b>cook</b>' and age >= 70")).slices()
@@ -57,6 +60,7 @@ def test_two_slices_are_both_found_and_values_stay_text():
     assert "<b>" not in found._repr_html_() and "&lt;b&gt;cook" in found._repr_html_()
 
 
+@pytest.mark.slow
 def test_the_second_half_alone_confirms():
     frame = people()
     first_half = np.random.default_rng(0).permutation(len(frame)) < len(frame) // 2
@@ -64,6 +68,7 @@ def test_the_second_half_alone_confirms():
     assert not found and "site = 3" in map(str, found.unconfirmed) and "No slice is confirmed" in str(found)
 
 
+@pytest.mark.slow
 def test_columns_are_chosen_and_later_edits_of_the_frame_do_not_matter():
     frame = people(2000)
     frame["model"] = frame.truth ^ (frame.site == 3)

@@ -44,6 +44,7 @@ def test_both_renderers_know_every_mark():
     assert set(TRACES) == set(RENDER) - {c.Label, c.Arrow}   # annotations in plotly
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("text", ["<script>x</script>", '"><img src=x>', "<a href=x>y</a>", "$5 to $9", "%{x}", "&lt;"])
 def test_text_stays_text(text):
     html = svg(every_mark(text), text, scroll=True)
@@ -96,6 +97,7 @@ def test_a_logarithmic_axis_has_the_geometric_mean_in_its_middle(high, ticks):
     assert middle == pytest.approx((left + right) / 2, abs=0.1) and [at for at, _ in chart.x.marks()] == ticks
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("values", [[], [math.nan], [0.0], [0.5, 0.5], [-3.0], [1e-12, 2e-12], [1e30, math.inf],
                                     [-1e6, 1e-6], [1.0, 1.0 + 1e-15]])
 @pytest.mark.parametrize("percent", [False, True])

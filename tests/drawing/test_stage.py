@@ -42,6 +42,7 @@ def words(f, e):
     return [*parsed(Stage(f).marks(e)).itertext()]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("form", "count"), [
     *product(FORMS, [0, 1, 2, 7, 10, 11, 20, 30, 31, 100]), ("peers", 1000), ("star", 10**6), ("tree", 10**6)])
 def test_clients_are_apart_and_fragments_keep_their_places(form, count):

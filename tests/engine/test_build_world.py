@@ -93,6 +93,7 @@ def test_a_net_that_does_not_fit_is_refused_before_the_run(layers, sentence, tmp
         e.forecast()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("layers", GOOD.values(), ids=GOOD.keys())
 def test_what_looks_alike_and_fits_is_taken(layers):
     world = world_of(with_net(layers), torch.device("cpu"))

@@ -28,6 +28,7 @@ def rare(some, **fields):
                 evaluate=fl.Evaluation(every=100), schedule=fl.Lockstep(sampler=fl.Poisson(q=0.15)), **fields)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fields", [{}, {"aggregate": fl.Median()}, {"encode": fl.TopK()}, SCAFFOLD,
                                     {"attack": fl.SignFlip()}, {"server": fl.Adaptive()},
                                     {"distribute": fl.KeepLayers(layers=("1.*",))}], ids=str)
@@ -111,6 +112,7 @@ def test_an_exploding_run_ends_in_failed_and_keeps_its_rounds(some, played):
         json.loads(event.to_json(), parse_constant=lambda word: pytest.fail(f"{word} in an event"))
 
 
+@pytest.mark.slow
 def test_the_folder_of_an_exploded_run_keeps_its_rounds(some, tmp_path):
     with warnings.catch_warnings(record=True) as told:
         warnings.simplefilter("always")

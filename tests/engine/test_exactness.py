@@ -76,6 +76,7 @@ METHODS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name, precision, batch", [
     ("logistic", "float64", None), ("mlp", "float32", 16), ("odd-mlp", "float32", 16), ("cnn", "float32", None)])
 def test_the_chunk_changes_no_bit(some, outcome, name, precision, batch):
@@ -90,6 +91,7 @@ def test_the_chunk_changes_no_bit(some, outcome, name, precision, batch):
             assert said == events, f"chunk {chunk}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method, precision", [
     ("scaffold", "float32"), ("prox-topk-median", "float64"), ("attacks-adam", "float32"), ("flip-kept", "float64"),
     ("private", "float32")])

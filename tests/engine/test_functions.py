@@ -39,6 +39,7 @@ COMPOSITIONS = {
     "local dp": {"privatise": fl.LocalNoise()}, "personal layers": {"distribute": fl.KeepLayers(layers=["3.*"])}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", COMPOSITIONS.values(), ids=COMPOSITIONS)
 def test_functions_compose_like_the_built_in_parts(some, changes, tmp_path):
     e = some(local=fl.SGD(epochs=1), precision="float64", schedule=fl.Lockstep(), partition=fl.Dirichlet(clients=5))
@@ -53,6 +54,7 @@ def test_central_dp_refuses_a_rule_of_unknown_sensitivity(some, refused):
     refused(lambda: some(aggregate=mean, privatise=fl.Gaussian()), "no known bound")
 
 
+@pytest.mark.slow
 def test_client_state_and_metrics(tmp_path):
     def train(model, loader, client):
         assert model.training and isinstance(loader, DataLoader) and len(loader.dataset) == SIZES[client.id]
@@ -87,6 +89,7 @@ def test_a_run_neither_uses_nor_changes_the_callers_generators(tmp_path, same_bi
     assert same_bits(tmp_path / "1", tmp_path / "2")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("base, hooks, path, name", [
     (fl.Correct, ["batch"], "local.correct", "dropout"), (fl.Correct, ["grad", "affine"], "local.correct", "mlp"),
     (fl.Proximal, ["grad"], "local.correct", "mlp"), (fl.Fairness, ["penalty"], "fairness", "mlp"),
@@ -112,6 +115,7 @@ def test_moon_finds_the_last_layer_of_any_module(tmp_path):
                                fl.run(e.changed(net=layers), tmp_path / "b").model()[0].weight)
 
 
+@pytest.mark.slow
 def test_an_exception_names_the_client_the_round_and_the_users_line(tmp_path):
     def train(model, loader, client):
         return 1 / ((client.id, client.round) != (1, 2))
@@ -149,6 +153,7 @@ BAD = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes, words", BAD.values(), ids=BAD)
 def test_bad_input_is_one_clear_error(changes, words, refused, tmp_path):
     refused(lambda: fl.run(experiment("mlp").changed(**changes), tmp_path / "run"), words)

@@ -44,6 +44,7 @@ def evaluated(e, revision=REVISION):
     return from_json(evaluation.readings(e, evaluation.measure(plan, begin(plan)), 1).to_json())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "changes, source, count",
     [
@@ -75,6 +76,7 @@ def test_further_predictions_are_bounded(clients, source, count, monkeypatch):
     assert (event.gap_source, group_counts(event).sum()) == (source, count)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("metric", ["accuracy", "auc"])
 def test_gaps_do_not_depend_on_the_number_of_evaluation_clients(metric):
     e = setting(metrics=[metric])

@@ -81,6 +81,7 @@ def assert_measures_like_plain(plan):
     assert found.test_loss == pytest.approx(expected.test_loss, rel=1e-5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("net", "loss"),
     [
@@ -112,6 +113,7 @@ def test_plain_executors_earlier_runs_and_other_models_get_no_fast_path():
     assert ready(e, None, "cpu", revision=Change.INDEPENDENT_EVALUATION.previous_revision)[0].world.unoptimised
 
 
+@pytest.mark.slow
 def test_a_resumed_run_is_evaluated_as_before(tmp_path):
     e = experiment(cnn(), local=train).changed(rounds=2)
     whole = fl.run(e, tmp_path / "whole", progress=False)
@@ -119,6 +121,7 @@ def test_a_resumed_run_is_evaluated_as_before(tmp_path):
     assert list(stopped.resume(progress=False).history.loss) == list(whole.history.loss)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
 def test_evaluation_follows_a_forward_that_training_changes(tmp_path, monkeypatch):
     monkeypatch.setitem(globals(), "ACTIVATION", F.relu)
@@ -142,6 +145,7 @@ EDITS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("edit", EDITS)
 def test_a_personalised_module_uses_the_kernels_if_only_its_weights_differ(edit):
     class Edited(fl.Method):
@@ -155,6 +159,7 @@ def test_a_personalised_module_uses_the_kernels_if_only_its_weights_differ(edit)
     assert_measures_like_plain(plan)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("net", "size"),
     [

@@ -1,10 +1,13 @@
 """Counting predictions in joined batches changes no result."""
 
+import pytest
+
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated
 from fedlab_widgets.engine.metrics import scoring
 
 
+@pytest.mark.slow
 def test_the_size_of_joined_batches_changes_no_evaluation(monkeypatch):
     data = fl.Digits().load()
     task = fl.from_arrays(data.x, data.y, group=data.y % 2, metrics=["f1_macro", "accuracy"])

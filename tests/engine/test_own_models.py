@@ -138,6 +138,7 @@ def test_optimisers_match_torch(name, optimiser, tmp_path):
     assert_close(fl.run(e, tmp_path / "run").model(), plain_fedavg(name, e, **reference)[0])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("plain", [False, True])
 @pytest.mark.parametrize("method", ["scaffold", "fednova"])
 def test_scaffold_and_fednova_with_momentum(method, plain, tmp_path):
@@ -167,6 +168,7 @@ def test_scaffold_and_fednova_with_momentum(method, plain, tmp_path):
     torch.testing.assert_close(nn.utils.parameters_to_vector(run.model().parameters()), w, atol=1e-5, rtol=0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [
     {"local": fl.AdamW(steps=5, batch=BATCH, clip=0.3, keep=True)},
     {"local": fl.PrivateSGD(batch=4, noise_multiplier=1.0)},
@@ -263,6 +265,7 @@ def test_other_forms_of_a_module_train_every_tensor(net, tmp_path):
     assert not [key for key, value in states[0].items() if value.is_floating_point() and value.equal(states[1][key])]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("net, inputs, outputs, count", [
     (fl.LeNet(), (1, 28, 28), 10, 61_706), (fl.LeNet(), (3, 32, 32), 10, 62_006),
     (fl.ResNet18(), (3, 32, 32), 10, 11_173_962), (fl.ResNet18(), (3, 224, 224), 1000, 11_689_512),
@@ -290,6 +293,7 @@ def test_gradient_inversion_runs_on_the_plain_path(tmp_path):
     assert fl.run(e, tmp_path / "run").rows[0]["rebuilt_psnr"] > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("output", [None, 1])
 def test_outputs_that_look_alike_give_a_warning_unless_one_is_chosen(output):
     net = Model(lambda m, x: (m.first(x), m.second(x)), first=mlp(), second=mlp())
@@ -304,6 +308,7 @@ def test_a_model_that_squeezes_is_evaluated_on_a_single_sample(tmp_path):
     assert run.rows[0]["loss"] == pytest.approx(F.cross_entropy(run.model().f(x), y).item())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nested", [True, False])
 def test_an_optional_argument_takes_a_second_field_but_not_half_of_a_nested_one(nested):
     class Optional(nn.Linear):

@@ -60,6 +60,7 @@ def small_chunks(monkeypatch):
     monkeypatch.setattr(plans, "CHUNK_BYTES", 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method, kind", [
     ("ditto", "counted"), ("apfl", "counted"), ("fedper", "counted"), ("local-only", "counted"), ("gossip", "counted"),
     ("fine-tuning", "counted"), ("per-fedavg", "counted"), ("fedper", "scored")])
@@ -106,6 +107,7 @@ ENDS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ENDS)
 def test_the_test_set_is_scored_where_it_is_needed(name, tmp_path):
     changes, rounds = ENDS[name]
@@ -117,6 +119,7 @@ def test_the_test_set_is_scored_where_it_is_needed(name, tmp_path):
     assert run.history.mean_client.equals(always.history.mean_client)
 
 
+@pytest.mark.slow
 def test_a_stopped_run_is_scored_and_resumes_like_a_whole_one(tmp_path):
     e = setting(method="ditto", rounds=4)
     stopped = fl.run(e, tmp_path / "a", on_round=lambda result: result.round == 2)

@@ -35,6 +35,7 @@ def plan_of(e, revision=REVISION):
     return prepare(e, world_of(e, torch.device("cpu"), revision))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "changes",
     [

@@ -154,6 +154,7 @@ def test_clients_side_by_side_larger_than_memory(wide):
         ready(e, fl.Stacked(chunk=4), "cpu")
 
 
+@pytest.mark.slow
 def test_more_to_remember_than_the_disk_has():
     # c has 64 x 8192 + 8192 + 8192 x 10 + 10 = 614 410 numbers, what TopK left out twice as many (it sends c as well):
     # 3 x 614 410 x 8 bytes x 1 000 000 = 14.7 TB.

@@ -11,6 +11,7 @@ X = np.random.default_rng(0).normal(size=(100, 2)).astype("float32")
 Y = 1 / (1 + np.exp(X[:, 0]))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("head, size, asked, scaling, warned", [
     (nn.Identity, 1e5, None, "standardised", False), (nn.Sigmoid, 1, None, "as given", False),
     (nn.Softplus, 1, None, "as given", False), (nn.ReLU, 1e5, None, "divided", False),

@@ -68,6 +68,7 @@ DISTINCT = [
     "resnet, view in a rare branch", "lstm"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", DISTINCT)
 def test_sgd(name):
     assert_equals_plain(experiment(name), RELATIVES[name][0])
@@ -99,6 +100,7 @@ METHODS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name, method", [
     ("mlp, dropout", "bare"), ("mlp, dropout", "full batch"), ("mlp, dropout", "fedprox"), ("mlp, dropout", "adam"),
     ("mlp, dropout", "moon"), ("mlp, dropout", "ditto"), ("lenet", "bare"), ("lenet", "fedprox"), ("lenet", "clip"),
@@ -107,6 +109,7 @@ def test_other_methods(name, method):
     assert_equals_plain(experiment(name, **METHODS[method]), RELATIVES[name][0])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fairness", [[fl.Reweigh()], [fl.Reweigh(), fl.ParityPenalty()]], ids=["weights", "penalty"])
 def test_fairness(fairness):
     e = fl.Experiment(task=fl.TwoGaussians(rows=200), partition=fl.Quantity(clients=2), precision="float64",

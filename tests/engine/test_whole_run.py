@@ -84,6 +84,7 @@ def test_functions_of_the_batch(name):
     assert_equals_plain(experiment(lambda: Around(FEATURES[name]), local=fl.SGD(lr=0.1, batch=16, epochs=5)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("local", [fl.SGD(lr=0.3, epochs=1, batch=16),
                                    fl.PrivateSGD(epochs=1, batch=64, noise_multiplier=0)])
 @pytest.mark.parametrize("name", TOKENS)

@@ -75,6 +75,7 @@ def test_persons_count_in_the_place_of_samples():
     assert numbers(private(visits, unit="person")) == numbers(private(single)) != numbers(private(visits))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method", [fl.FedProx(), fl.FedLC(), fl.FedRep(), fl.IFCA()], ids=repr)
 def test_a_method_trains_with_the_values_of_its_setting(method):
     for local in (fl.SGD(), fl.SGD(weight_decay=0), fl.SGD(lr=0.3), fl.AdamW()):

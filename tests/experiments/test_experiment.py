@@ -37,6 +37,7 @@ SPECS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fields", SPECS.values(), ids=SPECS.keys())
 def test_json_and_python_give_the_same_experiment_back(fields):
     e = fl.Experiment(**fields)

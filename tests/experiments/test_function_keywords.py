@@ -59,6 +59,7 @@ def forget_functions():
     gc.collect()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rule", [scaled, Scaled(), Scaled().__call__, partial(scaled, scale=np.float64(3)),
                                   lambda updates, weights, *, scale=1.0: scale * weights @ updates])
 def test_a_keyword_reaches_any_callable(rule, tmp_path):

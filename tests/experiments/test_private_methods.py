@@ -20,6 +20,7 @@ def own():
     return DIGITS.changed(method=Same(mu=2))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "method, optimiser",
     [

@@ -19,7 +19,9 @@ SIZES = (5, 9, 14, 3, 20)
 RANDOM = np.random.default_rng(0)
 CLIENT = np.repeat(np.arange(len(SIZES)), SIZES)
 X, Y = RANDOM.normal(size=(len(CLIENT), 3)) + CLIENT[:, None] / 2, RANDOM.integers(2, size=len(CLIENT))
-BASE = fl.Experiment(task=fl.from_arrays(X, Y, client=CLIENT, test=(X, Y)), net=fl.MLP(hidden=(4,)), rounds=4,
+with pytest.warns(UserWarning, match="also training samples"):   # so that all samples train
+    TASK = fl.from_arrays(X, Y, client=CLIENT, test=(X, Y))
+BASE = fl.Experiment(task=TASK, net=fl.MLP(hidden=(4,)), rounds=4,
                      local=fl.SGD(epochs=1), precision="float64", evaluate=fl.Evaluation(validation=0))
 PATHS = pytest.mark.parametrize("net", [fl.MLP(hidden=(4,)), fl.Logistic(single_logit=True)], ids=["stacked", "plain"])
 
@@ -82,6 +84,7 @@ def test_the_held_out_share(task, validation, share):
     assert world.data.validation == share
 
 
+@pytest.mark.slow
 @PATHS
 @pytest.mark.parametrize("batch", [4, None])
 def test_momentum_is_kept_by_each_client(net, batch):
@@ -93,6 +96,7 @@ def test_momentum_is_kept_by_each_client(net, batch):
     close(ours, w)
 
 
+@pytest.mark.slow
 @PATHS
 def test_stragglers_send_partial_work(net):
     ours, cohorts, w, clients = loop(BASE.changed(net=net, local=fl.SGD(epochs=4, batch=8, stragglers=0.6)))

@@ -42,11 +42,13 @@ def test_private_names_are_found(code):
     assert private_names(code)
 
 
+@pytest.mark.slow
 @every_notebook
 def test_uses_public_names_only(path):
     assert private_names("\n".join(cell.source for cell in code_cells(path))) == []
 
 
+@pytest.mark.slow
 @every_notebook
 def test_saved_outputs_have_a_plot_and_no_warnings_or_paths(path):
     outputs = [output for cell in code_cells(path) for output in cell.outputs]

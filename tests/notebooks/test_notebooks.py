@@ -107,6 +107,7 @@ def test_every_other_notebook_runs(path, run_briefly):
     run_briefly(path)
 
 
+@pytest.mark.slow
 def test_an_error_in_a_cell_fails_and_the_kernel_takes_no_port(execute, tmp_path):
     code = "import ipykernel\nraise ValueError('transport ' + ipykernel.get_connection_info(unpack=True)['transport'])"
     nbformat.write(nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell(code)]), tmp_path / "broken.ipynb")
@@ -114,6 +115,7 @@ def test_an_error_in_a_cell_fails_and_the_kernel_takes_no_port(execute, tmp_path
         execute(tmp_path / "broken.ipynb", tmp_path)
 
 
+@pytest.mark.slow
 def test_a_cell_may_send_more_messages_than_a_socket_holds(execute, tmp_path):
     """A progress bar does so in a long cell."""
     code = "from IPython.display import clear_output\nfor _ in range(4000): clear_output()"
@@ -143,6 +145,7 @@ def test_older_lessons_find_what_they_import(path):
     exec("\n".join(lines), {})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", NOTEBOOKS, ids=lambda p: p.stem)
 def test_is_committed_clean(path):
     note = nbformat.read(path, as_version=4)
@@ -155,6 +158,7 @@ def test_is_committed_clean(path):
     assert {kind for output in outputs for kind in output.get("data", ())} <= STATIC
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", LESSONS, ids=lambda p: p.stem)
 def test_slides_typeset_all_the_maths_of_a_lesson(path):
     slides = "".join(slide.text for slide in deck(json.loads(path.read_text(encoding="utf-8")), asked_in))

@@ -10,6 +10,7 @@ import pytest
 from ..regenerate.labs import LABS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path, index", LABS, ids=[f"{path.stem}-{index}" for path, index in LABS])
 def test_a_lab_stores_its_stage(path, index):
     [output] = nbformat.read(path, as_version=4).cells[index].outputs

@@ -119,6 +119,7 @@ def test_only_automatic_epochs_follow_the_table():
     assert [e.local.epochs for e in kept] == [1] * len(kept)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("local", [None, fl.SGD(epochs=1)], ids=["default", "one epoch"])
 def test_exported_code_keeps_the_epochs(local):
     e, names = fl.Experiment(task=wine(), **{"local": local} if local else {}), {}
@@ -129,6 +130,7 @@ def test_exported_code_keeps_the_epochs(local):
 
 # --- the best model --------------------------------------------------------------------------------------------------
 
+@pytest.mark.slow
 @pytest.mark.parametrize("validation, saved_earlier, column", [
     (0.2, False, "mean_client"), (0.0, False, "accuracy"), (0.2, True, "accuracy")])
 def test_the_best_model_is_chosen_on_validation_samples_if_there_are_any(validation, saved_earlier, column, some,

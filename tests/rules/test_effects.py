@@ -19,6 +19,8 @@ from ..contracts.test_contracts import SHORT, SUBJECTS
 from .changed_model import check_changed_model
 from .fields import silent_fields
 
+pytestmark = pytest.mark.slow
+
 WITH_FIELDS = {f"{slot}-{name}": SHORT.get(name) or cls() for slot, name, cls in SUBJECTS
                if slot != "task" and isinstance(cls, type) and cls.model_fields}   # tasks may need a download
 

@@ -106,10 +106,12 @@ def check_fields(cls, fields):
         assert (trained(accepted[field]) - without(FIELDS[field][0])).abs().max() > 1e-6, field
 
 
+@pytest.mark.slow
 def test_each_field_of_the_optimiser_has_an_effect_under_fedavg():
     check_fields(fl.FedAvg, FIELDS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cls", [fl.FedLC, *REFUSED])
 def test_some_fields_of_the_optimiser_have_an_effect_or_a_reason_to_be_refused(cls):
     check_fields(cls, ("schedule", "momentum", "beta1"))
@@ -121,6 +123,7 @@ def test_each_field_of_the_optimiser_has_an_effect_or_a_reason_to_be_refused(cls
     check_fields(cls, FIELDS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("classes", [[fl.FedAvg, fl.FedProx, fl.Moon, fl.FedLC],
                                      pytest.param(METHODS, marks=pytest.mark.release)], ids=["some", "all"])
 def test_every_method_gets_the_whole_grid_of_its_own_settings(classes, tmp_path):
@@ -138,6 +141,7 @@ def swept(out, methods, **options):
     return fl.sweep(setting(), {"method": methods}, seeds=1, out=out, workers=1, progress=False, **options)
 
 
+@pytest.mark.slow
 def test_every_output_states_the_trials(tmp_path):
     found = swept(tmp_path, [fl.FedAvg(), fl.FedProx()], tune={"local.lr": [0.1], "method.mu": [1, 2, 3]}, tune_seeds=1)
     for each in (found, fl.open_sweep(tmp_path)):
@@ -145,6 +149,7 @@ def test_every_output_states_the_trials(tmp_path):
         assert all("FedAvg (1) and FedProx (3)" in text for text in (each.to_latex(), each.methods_text()))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("error, options", [
     (KeyError("a bug"), {}),
     (torch.OutOfMemoryError("out of memory"), {"tune": {"local.lr": [0.05]}, "tune_seeds": 1, "shard": (0, 1)})])

@@ -15,7 +15,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.data.metrics import ALIASES, FROM_COUNTS, FROM_SUMS, named
 from fedlab_widgets.runs.report.run_metrics import final_values
 
-pytestmark = pytest.mark.filterwarnings("ignore")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
 NAMES = sorted({*ALIASES, *FROM_COUNTS, *FROM_SUMS, *sk.get_scorer_names()})
 SCORERS = {named(name).key: sk.get_scorer(name) for name in sk.get_scorer_names()}
 FUNCTIONS = {"f1_score": (sk.f1_score, "f1"), "scorer": (sk.get_scorer("average_precision"), "average_precision"),

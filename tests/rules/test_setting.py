@@ -19,7 +19,7 @@ from fedlab_widgets.runs.report.headline_metric import headlines_of, personalise
 from fedlab_widgets.studies.sweep_marks import marks_of
 from fedlab_widgets.studies.sweep_methods import changed
 
-pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 
 RNG, N = np.random.default_rng(0), 200
 X = RNG.random((N, 4), dtype=np.float32)

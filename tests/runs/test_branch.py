@@ -50,6 +50,7 @@ def contents(folder):
     return {path.name: path.read_bytes() for path in folder.iterdir()}
 
 
+@pytest.mark.slow
 def test_a_branch_shares_the_first_rounds_and_leaves_its_parent_alone(whole):
     before = contents(whole.path)
     branch = whole.branch(round=3, attack=ATTACK)
@@ -159,6 +160,7 @@ FTRL = CENTRAL | {"privatise": fl.CorrelatedNoise(noise_multiplier=1.0),
                   "schedule.sampler": {"part": "in_turn", "size": 2}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("private", "changes"), [
     (CENTRAL, {"privatise.noise_multiplier": 2.0}), (CENTRAL, {"privatise": None}), (CENTRAL, POISSON),
     (CENTRAL, {"privatise.delta": 1e-3}), (CENTRAL, {"schedule.clients": (0, 1, 2)}),
@@ -182,6 +184,7 @@ def test_fewer_rounds_keep_the_noise_of_a_target_epsilon(private):
     assert parent.branch(2, rounds=3).history[columns].equals(parent.history[columns].head(3))
 
 
+@pytest.mark.slow
 def test_more_rounds_keep_the_noise_of_a_target_epsilon():
     parent = fl.run(SMALL.changed(rounds=3, **TARGET))
     with pytest.warns(UserWarning, match="spend more"):
@@ -216,6 +219,7 @@ def test_a_run_that_stopped_early_continues_with_other_settings():
     assert len(parent.rows) == 2 and len(parent.branch(**{"local.lr": 0.5}).rows) == 3
 
 
+@pytest.mark.slow
 def test_rounds_that_do_not_repeat_are_reported():
     calls = []
 

@@ -37,6 +37,7 @@ def accuracies(run, held, **how):
     return [(run.predict(table, client=name, **how).astype(int) == table.ill).mean() for name, table in held.items()]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "setting",
     [{}, {"method": fl.LocalOnly()}, {"method": fl.Centralised()}, {"fairness": [fl.FairThresholds(scope="local")]}],
@@ -51,6 +52,7 @@ def test_each_client_is_scored_with_the_model_that_it_uses(setting, tmp_path):
     assert np.allclose((own.target == own.prediction).groupby(own.client).mean(), run.clients.test_accuracy)
 
 
+@pytest.mark.slow
 def test_early_stopping_reports_the_selected_model(tmp_path):
     run = fl.run(experiment(rounds=20, local=fl.SGD(lr=20), evaluate={"patience": 2}), out=tmp_path / "run")
     assert run.selected_round < len(run.rows)
@@ -68,6 +70,7 @@ def test_early_stopping_reports_the_selected_model(tmp_path):
     assert np.array_equal(earlier.counts(), last) and not np.array_equal(last, selected)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("as_dataset", [False, True])
 def test_many_clients_with_many_classes_keep_their_names_and_accuracies(as_dataset, tmp_path):
     y = np.random.default_rng(0).integers(20, size=12_000)
@@ -87,6 +90,7 @@ def test_many_clients_with_many_classes_keep_their_names_and_accuracies(as_datas
     assert run._client_id(f"ward {unevaluated:04}") == unevaluated
 
 
+@pytest.mark.slow
 def test_clients_without_test_or_training_data(tmp_path):
     run = fl.run(experiment({"west": TEST["west"], "abroad": TEST["east"]}, "f1"), out=tmp_path / "run")
     expected = f1_score(TEST["west"].ill, run.predict(TEST["west"]).astype(int))

@@ -12,13 +12,14 @@ from safetensors.torch import load_file, save_file
 
 import fedlab_widgets as fl
 from fedlab_widgets import cli
+from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.core.events import Started, Warned
 from fedlab_widgets.runs import session
 from fedlab_widgets.runs.store import replay
 from fedlab_widgets.runs.store.placement import last_settings, moved, resized
 
-SPARSE = fl.recipe("scaffold").changed(task=fl.Digits(), partition=fl.IID(clients=16), net=fl.MLP(hidden=(8,)),
-                                       encode=fl.TopK(fraction=0.1), rounds=3, **{"evaluate.readings": []})
+SPARSE = former_recipe("scaffold").changed(task=fl.Digits(), partition=fl.IID(clients=16), net=fl.MLP(hidden=(8,)),
+                                           encode=fl.TopK(fraction=0.1), rounds=3, **{"evaluate.readings": []})
 
 
 def until(folder, rounds):
@@ -63,6 +64,7 @@ def test_other_workers_give_the_same_bits(both, run, workers, facts, same_bits):
     assert not [e for e in done.events if isinstance(e, Warned) and "went on" in e.text]
 
 
+@pytest.mark.slow
 def test_a_run_stays_where_it_was_moved(both, run, same_bits):
     with pytest.warns(UserWarning, match="from round 2 the run continued with chunk 8 instead of 2"):
         run.resume(chunk=8, stop=until(run.path, 2))

@@ -17,6 +17,7 @@ def run_on(task, path):
     return fl.open_run(fl.run(experiment, path / "run").path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("edges", "favourable"), [([0], 0), ([-1, 1], 2), ([0], 1)])
 def test_rates_equal_fairlearn(edges, favourable, tmp_path):
     metrics = pytest.importorskip("fairlearn.metrics")
@@ -45,6 +46,7 @@ def test_rate_among_no_samples_is_nan(tmp_path):
     assert run.groups.tpr.isna().to_dict() == {"a": True, "b": False}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("y", "columns"), [(SCORE, ["rmse", "samples"]), (np.digitize(SCORE, [-1, 1]), ["accuracy", "samples"])]
 )

@@ -38,6 +38,7 @@ def test_a_resume_waits_for_its_files(half, whole, hold, same_bits, name):
     assert fl.open_run(half).resume(progress=False).status == "finished" and not left and same_bits(half, whole.path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["events.jsonl", "snapshot.safetensors", "best.safetensors"])
 def test_what_a_run_must_write_gets_more_patience(six_rounds, tmp_path, hold, monkeypatch, name):
     monkeypatch.setattr(files, "PATIENCE", 0.0)

@@ -13,7 +13,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.core.events import Evaluated, RoundEnded
 
-pytestmark = pytest.mark.skipif(not hasattr(signal, "SIGKILL"), reason="Windows has no kill -9")
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not hasattr(signal, "SIGKILL"), reason="Windows has no kill -9")]
 
 SCAFFOLD = fl.recipe("scaffold").changed(**{
     "task": "digits", "partition": {"part": "dirichlet", "clients": 12, "alpha": 0.5}, "net.hidden": (16,),

@@ -18,6 +18,7 @@ PRIVATE = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", PRIVATE)
 def test_correct_private_run_is_quiet_and_reports_its_notes(changes, tmp_path):
     run = fl.open_run(fl.run(SETTING.changed(**changes), tmp_path / "run").path)
@@ -28,6 +29,7 @@ def test_correct_private_run_is_quiet_and_reports_its_notes(changes, tmp_path):
         assert escape(note) in run._repr_html_()
 
 
+@pytest.mark.slow
 def test_other_notes_stay_out_of_the_privacy_report(tmp_path):
     experiment = fl.Experiment(fairness=fl.FairThresholds(), local=fl.SGD(steps=5), rounds=1)
     run = fl.run(experiment, tmp_path / "run", seeds=2)

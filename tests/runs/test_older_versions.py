@@ -130,6 +130,7 @@ def assert_whole(run):
     assert len(read) == len(set(read)) and (run.experiment.rounds, "accuracy") in read
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:the last checkpoint is of round", "ignore:.*Without client= you get",
                             "ignore:with these changes, the recipe")
 @pytest.mark.parametrize("path", WRITTEN, ids=NAMES)
@@ -190,6 +191,7 @@ def assert_killed_run_finishes(scripts, unpacked, path):
             assert list(run.history.loss) == pytest.approx(list(undisturbed.history.loss), rel=1e-3, nan_ok=True)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
 @pytest.mark.parametrize("path", [FIRST / f"{name}.zip" for name in ("dp-fedavg", "own_part", "seeds", "sweep")],
                          ids=lambda path: path.stem)
@@ -204,6 +206,7 @@ def test_every_killed_run_goes_on_to_its_end(scripts, unpacked, path):
     assert_killed_run_finishes(scripts, unpacked, path)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
 def test_a_killed_ranking_run_ends_with_exactly_the_stored_model_in_float64(unpacked):
     """FRL's masks and ranks are discontinuous: in float32, another processor's rounding flips one and so moves the loss
@@ -214,6 +217,7 @@ def test_a_killed_ranking_run_ends_with_exactly_the_stored_model_in_float64(unpa
     assert torch.equal(resumed, fl.open_run("finished").tensor("model")) and not torch.equal(resumed, snapshot)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
 def test_a_killed_ranking_run_equals_this_processors_rounds_from_the_stored_tensors(unpacked):
     unpacked(FIRST / "frl.zip")
@@ -226,6 +230,7 @@ def test_a_killed_ranking_run_equals_this_processors_rounds_from_the_stored_tens
     assert torch.equal(resume("killed", progress=False).tensor("model"), expected.model)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
 @pytest.mark.parametrize("name", ARCHIVES)
 def test_a_run_of_a_later_release_opens_as_it_was(scripts, unpacked, name):
@@ -281,6 +286,7 @@ def assert_killed_run_resumes(scripts, unpacked, name):
     assert last["code"] == first.get("code", {})
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
 @pytest.mark.parametrize("name", ["0.3.0/adamw", "0.3.0/dp-sgd", "0.5.0/adam", "0.5.0/clipped", "0.6.0/plain",
                                   "0.6.0/own_method", "0.7.0/dp-sgd", "0.7.0/own_research_part"])
@@ -321,6 +327,7 @@ def assert_interrupted_sweep_resumes(script, name, monkeypatch):
             assert_like_the_undisturbed(folder)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
 @pytest.mark.parametrize("name", ["0.5.0/sweep_recipes", "0.6.0/sweep_methods", "0.6.0/sweep_private"])
 def test_the_same_call_reuses_a_finished_sweep(scripts, unpacked, name):
@@ -328,6 +335,7 @@ def test_the_same_call_reuses_a_finished_sweep(scripts, unpacked, name):
     assert_finished_sweep_is_reused(scripts[LATER], name)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
 @pytest.mark.parametrize("name", ["0.3.0/sweep", "0.5.0/sweep_methods_by_lr", "0.6.0/sweep_in_tuning",
                                   "0.6.0/sweep_private", "0.7.0/sweep_named"])
@@ -394,6 +402,7 @@ def test_readings_that_the_older_version_did_not_have_change_no_recorded_round(u
     assert list(run.history.loss.notna()) == [False, False, False, True, True]
 
 
+@pytest.mark.slow
 def test_parts_of_ones_own_come_back_from_the_source_that_the_folder_keeps(unpacked):
     unpacked(FIRST / "own_part.zip")
     for slot, name in (("task", "few_digits"), ("aggregate", "halved")):

@@ -109,6 +109,7 @@ def shown(work):
     return result, [str(each.message) for each in seen if "server.state" in str(each.message)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", CHANGING)
 def test_one_warning_after_the_first_round(kind, cell):
     events, texts = shown(lambda: [*fl.stream(cell(CHANGING[kind]))])
@@ -116,6 +117,7 @@ def test_one_warning_after_the_first_round(kind, cell):
     assert warning.round == 1 and "STATE" in warning.text and texts == [warning.text]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", CONSTANT)
 def test_no_false_alarm(kind, cell):
     assert not recorded(fl.stream(cell(CONSTANT[kind])))

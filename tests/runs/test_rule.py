@@ -45,21 +45,25 @@ def test_the_interval_over_seeds_is_scipys():
     assert (effect.low, effect.high) == pytest.approx(tuple(stats.ttest_rel(after, before).confidence_interval()))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds, correlation", [(2, 0), (10, 0.9)])
 def test_equal_methods_differ_in_at_most_one_comparison_of_twenty(seeds, correlation):
     assert share(seeded_effects(seeds, 0, correlation), "better", "worse") <= MAX_FALSE
 
 
+@pytest.mark.slow
 def test_real_effects_are_found_over_seeds():
     assert share(seeded_effects(10, 0.04, 0), "better") > 0.95
     assert share(seeded_effects(5, -0.02, 0.9), "worse") > 0.9
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("samples, deviation", [(60, 0), (10_000, 0.03)])
 def test_equal_single_runs_differ_in_at_most_one_comparison_of_twenty(samples, deviation):
     assert share(single_effects(samples, deviation), "better", "worse") <= MAX_FALSE
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rounds", [7, 5])
 def test_that_also_holds_for_short_noisy_runs(rounds):
     assert share(single_effects(10_000, 0.1, rounds=rounds), "better", "worse") <= MAX_FALSE
@@ -85,6 +89,7 @@ def test_the_rounds_before_a_branch_do_not_count_as_variation():
     assert of_single_runs(ACCURACY, parent, branch, (0.02, 0.02), comparisons=8).low > 0.5
 
 
+@pytest.mark.slow
 def test_real_effects_of_single_runs_are_found_even_if_they_come_in_the_last_round():
     throughout = share(single_effects(2000, 0.005, 0.05), "better")
     at_the_end = share(single_effects(2000, 0.005, 0.05 * (np.arange(30) == 29)), "better")
@@ -119,6 +124,7 @@ def test_seeds_that_agree_on_one_sample_show_no_effect():
     assert over_seeds(ACCURACY, before, after, samples=60_000).verdict == "better"
 
 
+@pytest.mark.slow
 def test_bytes_that_vary_with_the_sampled_clients_rarely_differ():
     totals = np.random.default_rng(0).poisson(5, (TRIALS, 2, 20)).cumsum(-1)
     upload = describe("upload_mb")

@@ -40,6 +40,7 @@ def test_out_of_several_seeds_must_be_new_too(six_rounds, tmp_path):
         fl.run(six_rounds.changed(rounds=1), out=tmp_path / "mine", seeds=2, progress=False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("make", [
     lambda digits: digits, lambda _: fl.Experiment(rounds=1, partition=fl.IID(clients=3), net=fl.MLP(hidden=(8,))),
     lambda digits: digits.changed(precision="float64", rounds=1)], ids=["digits", "adult", "float64"])
@@ -58,6 +59,7 @@ def test_the_kept_model_has_the_recorded_accuracy(six_rounds, tmp_path, make):
     assert (run.predict(data.test_x.numpy()) == predicted).all()
 
 
+@pytest.mark.slow
 def test_every_client_has_its_own_model(tmp_path):
     experiment = fl.recipe("local-only").changed(**{"task": "digits", "partition": {"part": "iid", "clients": 3},
                                                     "rounds": 2, "net.hidden": (8,)})
@@ -69,6 +71,7 @@ def test_every_client_has_its_own_model(tmp_path):
         run.model(3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("x", [np.zeros((2, 1, 8, 9)), np.zeros((1, 8, 8)), np.zeros(64), np.zeros((3, 64)), 1.0, [],
                                [["a"]], [[1.0], [1.0, 2.0]]])
 def test_predict_with_something_else(whole, x):
@@ -87,6 +90,7 @@ def test_predict_for_no_rows_and_before_a_snapshot(whole, half):
         fl.open_run(half).model()
 
 
+@pytest.mark.slow
 def test_clients_add_up_with_the_data(tmp_path):
     experiment = fl.Experiment(rounds=2, net=fl.Logistic(), schedule=fl.Lockstep(sampler=fl.Fixed(m=4)),
                                attack=fl.LabelFlip(liars=(2, 5)))

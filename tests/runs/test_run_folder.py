@@ -112,6 +112,7 @@ def test_a_damaged_snapshot(half, damage):
     assert (half / "events.jsonl").read_bytes() == record
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("other", [{"net.hidden": (8,)}, {"net": "logistic"}, {"partition.clients": 2},
                                    {"local.correct": ()}, {"precision": "float64"}])
 def test_the_snapshot_of_another_experiment(six_rounds, half, other):

@@ -125,6 +125,7 @@ def test_personalised_accuracy_leads_and_the_test_set_is_labelled():
     assert found[:3] == ("Personalised accuracy", "98.0%", "Accuracy on the global test set 46.6%")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("missing", [None, math.nan, math.inf])
 def test_a_metric_that_is_not_recorded_is_passed_over(missing):
     found = summaries(selected((1, 10), (3, 10)), e=fl.recipe("backdoor"), attack_success=missing)[0]

@@ -30,6 +30,7 @@ def said(run):
     return words(run, run.history[run.history.accuracy.notna()])[0]
 
 
+@pytest.mark.slow
 def test_of_one_client_that_keeps_all_to_itself_it_is_that_clients(runs):
     run = runs["one"]
     assert right(run) == pytest.approx(run.history.accuracy.iloc[-1]) == right(run, client=0) and right(run) > 0.8
@@ -51,6 +52,7 @@ def test_clients_that_may_not_train_are_scored_but_have_no_model_for_the_test_se
     assert last.accuracy == pytest.approx((right(run, client=1) + right(run, client=3)) / 2)
 
 
+@pytest.mark.slow
 def test_the_summary_names_clients_own_models_and_the_model_of_all(runs):
     run, last = runs["ditto"], runs["ditto"].history.iloc[-1]
     assert last.shared_accuracy == pytest.approx(right(run))

@@ -8,7 +8,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.spec.part import parts_in
 from fedlab_widgets.parts.task.site_parts import ALLOWED
 
-pytestmark = pytest.mark.filterwarnings("ignore")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
 METHODS = [name for name in fl._METHODS if name not in ("FedBuff", "FedBN", "Centralised")]
 TOLERATED = {"krum": 0, "bulyan": 0, "mean_around_median": 1, "nearest_neighbour_mixing": 1, "trimmed_mean": 1}
 LOCAL = "adam fedala fedbabu fedlc fedntd fedrod gce lg_fedavg per_fedavg pfedme".split()
@@ -44,7 +44,6 @@ def test_a_run_equals_the_simulation(changes, direct, equals_simulation):
     torch.testing.assert_close(load_file(own), dict(simulated.model("va").state_dict()))
 
 
-@pytest.mark.slow
 def test_the_cases_cover_the_list(direct):
     e = fl.Experiment(task=direct().task)
     used = {(part.slot, part.name) for changes in PROTOCOLS + OTHERS for part in parts_in(e.changed(**changes))}
@@ -52,7 +51,6 @@ def test_the_cases_cover_the_list(direct):
     assert {(slot, name) for slot, names in ALLOWED.items() for name in names} - used == elsewhere
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("method", "trips"), [("scaffold", 3), ("fairfed", 5)])
 def test_a_round_is_one_trip_and_a_fairness_query_another(method, trips, direct):
     sites = direct()

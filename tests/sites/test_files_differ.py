@@ -72,6 +72,7 @@ def in_other_units(files, tmp_path):
     return files | {"hungarian": tmp_path / "mmol.csv"}
 
 
+@pytest.mark.slow
 def test_another_unit_is_named_on_sites_and_in_simulations(direct, files, in_other_units, schema, declared):
     for make in (direct, lambda some: direct(some, declared), lambda some: fl.from_file(some, "disease"),
                  lambda some: fl.Sites.simulated(some, schema), lambda some: fl.Sites.simulated(some, declared)):

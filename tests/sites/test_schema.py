@@ -8,6 +8,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.readers.tables.declared_schema import SiteTable
 
 
+@pytest.mark.slow
 def test_scales_from_the_sites_moments_are_those_of_the_pooled_samples(files, schema, direct):
     whole = schema.model_copy(update={"test": 0.0})
     pooled = pd.concat(pd.read_csv(file, na_values="?") for file in files.values())
@@ -20,6 +21,7 @@ def test_scales_from_the_sites_moments_are_those_of_the_pooled_samples(files, sc
     np.testing.assert_allclose(found[np.lexsort(found.T)], expected[np.lexsort(expected.T)], atol=1e-6)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("write", [
     lambda t, f: t.to_csv(f, sep=";", decimal=",", index=False, encoding="utf-8-sig"),
     lambda t, f: t.to_csv(f, sep="\t", na_rep="NA", encoding="utf-16", lineterminator="\r\n"),
@@ -33,6 +35,7 @@ def test_the_form_of_a_file_does_not_matter(write, files, schema, tmp_path):
     assert other.summary() == plain.summary() and (other.features(()) == plain.features(())).all()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("damage", "words"), [
     (lambda t: t.drop(columns="chol"), ["'chol'"]), (lambda t: t.drop(columns="disease"), ["'disease'"]),
     (lambda t: t.replace({"cp": {2: 7}}), ["'cp'", "'7'"]), (lambda t: t.assign(age="old"), ["'age'", "'old'"]),

@@ -8,7 +8,7 @@ import torch
 
 import fedlab_widgets as fl
 
-pytestmark = pytest.mark.filterwarnings("ignore")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
 
 
 def test_what_sites_do_not_run_is_refused_before_anything_is_sent(direct, refused):
@@ -30,7 +30,6 @@ def test_what_sites_do_not_run_is_refused_before_anything_is_sent(direct, refuse
     assert len(sites.sent) == sent
 
 
-@pytest.mark.slow
 def test_a_run_folder_and_its_exports_need_no_site(direct, files, equals_simulation, refused, tmp_path):
     sites = direct()
     e = fl.Experiment(task=sites.task, rounds=3)
@@ -48,7 +47,6 @@ def test_a_run_folder_and_its_exports_need_no_site(direct, files, equals_simulat
     refused(lambda: personal.model("va"), "models/")
 
 
-@pytest.mark.slow
 def test_seeds_and_sweeps_run_one_after_another(direct, equals_simulation):
     sites = direct()
     e = fl.Experiment(task=sites.task, rounds=2)
@@ -57,7 +55,6 @@ def test_seeds_and_sweeps_run_one_after_another(direct, equals_simulation):
     assert sweep.data.status.tolist() == ["finished"] * 2
 
 
-@pytest.mark.slow
 def test_the_lab_trains_and_follows_the_connections(direct, equals_simulation):
     sites = direct()
     lab = fl.Lab(fl.Experiment(task=sites.task, rounds=2), executor=sites.executor(), name="sites")

@@ -39,6 +39,7 @@ def update(reply):
     return values[0]
 
 
+@pytest.mark.slow
 def test_only_listed_parts_in_json_and_safetensors_are_accepted(direct):
     sites = direct()
     e, unsupported = small(sites), ({"refused": "unsupported"}, {})
@@ -88,6 +89,7 @@ def test_the_operator_saw_every_message_of_a_run(method, direct):
     assert {"evaluation", "training loss", "sample counts", "feature statistics"} < {d.kind for d in report.disclosures}
 
 
+@pytest.mark.slow
 def test_local_statistics_and_error_details_stay(direct, monkeypatch):
     sites = direct()
     for scope, total in (("local", 0), ("global", 120)):

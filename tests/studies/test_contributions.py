@@ -145,6 +145,7 @@ def test_a_diverged_coalition_counts_as_the_initial_model():
     assert found.diverged == ((0,), (1,), (2,)) and found.coalitions[(1,)] == found.coalitions[()]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes, arguments, words", [
     ({"partition.clients": 13}, {"method": "exact"}, "limited to 12 clients.*8,191 coalitions; use method='sampled'"),
     ({"partition.clients": 300}, {}, "limited to 200 clients.*use method='leave-one-out'"),

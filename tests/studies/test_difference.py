@@ -68,6 +68,7 @@ def plain(train):
     return train()
 
 
+@pytest.mark.slow
 def test_thresholds_lead_with_their_gap_and_the_table_has_the_runs_values(plain, train):
     fair = train(fairness=fl.FairThresholds())
     found = fl.difference(plain, fair)
@@ -80,6 +81,7 @@ def test_thresholds_lead_with_their_gap_and_the_table_has_the_runs_values(plain,
     assert reverse.low.to_dict() == pytest.approx((-table.high).to_dict())
 
 
+@pytest.mark.slow
 def test_thresholds_change_the_model_only_after_the_last_round(plain, train):
     records = Record.of(plain), Record.of(train(fairness=fl.FairThresholds()))
     earlier, at_end = Pair(*records, round=9), Pair(*records)
@@ -103,6 +105,7 @@ def test_a_harmless_change_rarely_gets_a_verdict_and_a_real_one_always(train):
     assert sum(false) <= 1 and true == ["better"] * 5
 
 
+@pytest.mark.slow
 def test_seeds_are_paired_in_whatever_order_they_come(train):
     before, after = train({"seeds": 3}), train({"seeds": 4}, fairness=fl.FairThresholds())
     first, second = ([fl.open_run(run.path) for run in (each, *each.replicates)] for each in (before, after))
@@ -113,12 +116,14 @@ def test_seeds_are_paired_in_whatever_order_they_come(train):
         assert found.seeds == 3 and (effect.low, effect.high) == pytest.approx(interval)
 
 
+@pytest.mark.slow
 def test_a_sweep_over_seeds_gives_the_same_table_as_its_runs(train, tmp_path):
     swept = fl.sweep(setting(), seeds=2, out=tmp_path / "sweep", progress=False, workers=1)
     repeated, fair = train({"seeds": 2}), train({"seeds": 2}, fairness=fl.FairThresholds())
     pd.testing.assert_frame_equal(fl.difference(swept, fair).table(), fl.difference(repeated, fair).table())
 
 
+@pytest.mark.slow
 def test_different_models_that_tie_on_a_few_samples_are_not_called_equal(train):
     easy = task(test=TEST[(TEST.score - 0.7).abs() > 1.5][:30])
     first, second = (train({"seeds": 2}, task=easy, **{"local.lr": rate}) for rate in (0.2, 0.5))
@@ -147,6 +152,7 @@ def test_the_changed_part_states_the_leading_metric():
         assert aimed_metrics(changed, changed.changed(seed=1)) == []
 
 
+@pytest.mark.slow
 def test_a_backdoor_leads_with_its_success_and_personalisation_with_the_clients(plain, train):
     found = fl.difference(plain, train(attack=fl.Backdoor(liars=(0,))))
     assert found.leading == ("attack_success", "accuracy") and found.verdicts["attack_success"] is None
@@ -170,6 +176,7 @@ def test_early_stopping_compares_the_selected_model_and_the_cost_of_all_rounds(p
     assert effects["upload_mb"].after == pytest.approx(early.history.bytes_up.sum() / 1e6)
 
 
+@pytest.mark.slow
 def test_clients_are_compared_only_if_they_are_the_same(plain, train):
     cases = [
         ({"method": fl.Centralised()}, True),
@@ -200,6 +207,7 @@ def test_a_model_that_is_no_better_than_a_constant_earns_nothing_for_its_gap(pla
     assert found.verdicts["accuracy"] == "worse" and found.verdicts["parity_gap"] is None
 
 
+@pytest.mark.slow
 def test_only_the_same_test_samples_get_a_verdict(plain, train):
     same_labels = people(1000, 2).assign(approved=TEST.approved)
     cases = [
@@ -214,6 +222,7 @@ def test_only_the_same_test_samples_get_a_verdict(plain, train):
         assert any(found.verdicts.values()) == same == (not found.obstacle), change
 
 
+@pytest.mark.slow
 def test_a_run_without_signatures_is_matched_by_its_settings(plain, train):
     events = [replace(event, settings={}) if isinstance(event, Started) else event for event in plain.events]
     earlier = [Record(plain.experiment, events)]
@@ -221,6 +230,7 @@ def test_a_run_without_signatures_is_matched_by_its_settings(plain, train):
     assert not any(Contrast(earlier, [Record.of(train(task=task(test=people(1000, 2))))]).at().verdicts.values())
 
 
+@pytest.mark.slow
 def test_epsilons_are_compared_only_for_the_same_delta(plain, train):
     weak, other_delta = (train(local=fl.PrivateSGD(epsilon=8, steps=5, delta=delta)) for delta in (1e-5, 1e-4))
     effect = fl.difference(plain, weak).effects["epsilon"]
@@ -228,6 +238,7 @@ def test_epsilons_are_compared_only_for_the_same_delta(plain, train):
     assert fl.difference(weak, other_delta).verdicts["epsilon"] is None
 
 
+@pytest.mark.slow
 def test_regression_prefers_a_lower_error_and_a_failed_run_gets_no_verdict(train):
     prices = fl.from_frame(TRAINING.assign(price=3 * TRAINING.score + TRAINING.age), "price")
     slow, good, diverged = (train(task=prices, **{"local.lr": rate}) for rate in (0.002, 0.1, 100))
@@ -236,6 +247,7 @@ def test_regression_prefers_a_lower_error_and_a_failed_run_gets_no_verdict(train
     assert diverged.status == "failed" and not any(fl.difference(good, diverged).verdicts.values())
 
 
+@pytest.mark.slow
 def test_seeds_do_not_hide_that_equally_useful_features_suit_the_test_set_differently(train):
     rng = np.random.default_rng(0)
     table = pd.DataFrame(rng.normal(size=(1000, 3)), columns=["a", "b", "c"])
@@ -249,6 +261,7 @@ def missed(y_true, y_pred):
     return float((y_true != y_pred).mean())
 
 
+@pytest.mark.slow
 def test_own_metrics_and_losses_get_no_guessed_verdict(plain, train):
     own = fl.from_frame(
         TRAINING,
@@ -264,6 +277,7 @@ def test_own_metrics_and_losses_get_no_guessed_verdict(plain, train):
     assert fl.difference(plain, good).verdicts["loss"] is None
 
 
+@pytest.mark.slow
 def test_clients_own_validation_data_stay_the_same_for_another_seed(train):
     sites = {"east": TRAINING[:500], "west": TRAINING[500:1000]}
     own = fl.from_frame(sites, "approved", validation={"east": TEST[:100], "west": TEST[100:200]})
@@ -271,6 +285,7 @@ def test_clients_own_validation_data_stay_the_same_for_another_seed(train):
     assert fl.difference(*runs).verdicts["worst_client"] is not None
 
 
+@pytest.mark.slow
 def test_seeds_that_share_the_validation_samples_share_their_sampling_error(train):
     same_people = fl.from_frame(TRAINING, "approved", sensitive="sex", validation=TEST[:250], test=TEST[:250].copy())
     runs = [train({"seeds": 3}, task=same_people, **{"local.lr": rate}) for rate in (0.2, 0.3)]
@@ -279,6 +294,7 @@ def test_seeds_that_share_the_validation_samples_share_their_sampling_error(trai
     assert effects["accuracy"].margin < effects["parity_gap"].margin < effects["opportunity_gap"].margin
 
 
+@pytest.mark.slow
 def test_with_a_rare_outcome_balanced_accuracy_tells_which_model_is_constant(train):
     rare = [table.assign(approved=table.score + table.age > 3) for table in (TRAINING, TEST)]
     loss = torch.nn.CrossEntropyLoss(weight=torch.tensor([1.0, 50.0]))
@@ -305,6 +321,7 @@ def test_with_a_rare_outcome_balanced_accuracy_tells_which_model_is_constant(tra
     assert odds == opportunity > 2 * sampling_error(record, describe("parity_gap"), 10)
 
 
+@pytest.mark.slow
 def test_two_positives_do_not_decide_the_gap_in_recall(train):
     rare = people(60, 3).assign(sex="x", score=-3.0, approved=np.arange(60) < 2)
     tables = pd.concat([TRAINING, rare]), pd.concat([TEST, rare.assign(age=0.0)])

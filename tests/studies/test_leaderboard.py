@@ -47,6 +47,7 @@ def small(monkeypatch, tmp_path):
     monkeypatch.setitem(SETTINGS, "concept-shift", SETTINGS["concept-shift"].changed(rounds=2))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("problem", CHALLENGES)
 def test_the_stored_rows_have_the_current_settings(problem):
     results = stored_results()
@@ -144,6 +145,7 @@ def test_an_aggregator_that_returns_nan_fails_alone(small):
     assert None not in board.rows["sound"].values["accuracy"] and board.table().method.iloc[-1] == "broken"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method, tuned, leaves", [
     (fl.FedAvg(), {"local.lr": 0.3, "server.lr": 2}, False), (fl.FedProx(), {"method.mu": 1}, False),
     (fl.FineTune(), {}, False), (fl.FineTune(epochs=5), {}, True), (fl.FedRep(head_epochs=3), {}, True),
@@ -178,6 +180,7 @@ def test_an_entry_that_leaves_the_setting_has_no_rank(problem, method, tune, lea
     assert table["rank"].isna().tolist() == (table.marks != "").tolist() == (table.yours & leaves).tolist()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("base", [fl.Method, fl.FedProx])
 def test_only_the_last_rounds_are_scored_or_the_model_after_post_processing(base, tmp_path):
     class Finishing(base):
@@ -235,6 +238,7 @@ def test_a_trade_off_has_a_frontier_and_ties_need_both_metrics():
     assert table.epsilon.plain == math.inf and len(board.figure().data) == 5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("problem", CHALLENGES)
 def test_a_leaderboard_trains_nothing_and_has_every_row_in_each_form(problem, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

@@ -40,6 +40,7 @@ def test_every_combination_with_every_seed_is_a_run_of_its_own(found, tmp_path):
     assert "2 attack x 2 aggregate x 2 seeds" in repr(found)
 
 
+@pytest.mark.slow
 def test_the_methods_text_says_once_what_all_runs_share_and_names_the_rest(found):
     text = found.methods_text()
     shared, attacks, rules, _, references = text.split("\n\n")
@@ -51,6 +52,7 @@ def test_the_methods_text_says_once_what_all_runs_share_and_names_the_rest(found
     assert rules.count("With aggregate ") == 2 and text.count("We used the 8 × 8 digits") == 1
 
 
+@pytest.mark.slow
 def test_the_same_call_again_runs_nothing_and_what_is_missing_is_run(found):
     made = {p: p.stat().st_mtime_ns for p in found.path.rglob("events.jsonl")}
     gone = found.path / found.data.folder[3]
@@ -62,6 +64,7 @@ def test_the_same_call_again_runs_nothing_and_what_is_missing_is_run(found):
     assert kept == {p for p in made if gone not in p.parents} and len(kept) < len(made)
 
 
+@pytest.mark.slow
 def test_a_run_that_was_cut_off_goes_on(tmp_path):
     axes = {"aggregate": [fl.Mean()]}
     whole = sweep(BASE, axes, seeds=1, out=tmp_path / "whole")
@@ -210,6 +213,7 @@ def test_lines_run_over_a_log_axis_in_the_order_of_its_values():
     assert figure.layout.xaxis.title.text == "Rule (log scale)" and figure.layout.xaxis.tickvals == (1, -1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("axes, rows", [(("attack",), 2), (("attack", "rule", "third"), 4)])
 @pytest.mark.parametrize("kind", ["lines", "heatmap"])
 def test_any_number_of_axes_has_a_table_and_a_figure(axes, rows, kind):
@@ -285,6 +289,7 @@ def test_pdflatex_prints_any_name_as_it_is(tmp_path):
     assert done.returncode == 0, done.stdout[-1000:]
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*continues as an earlier version stored it")
 def test_a_sweep_from_before_name_independent_splits_keeps_its_split(tmp_path):
     task = fl.from_arrays([[i / 40] for i in range(40)], [0, 1] * 20, name="named")

@@ -2,12 +2,15 @@
 
 import json
 
+import pytest
+
 import fedlab_widgets as fl
 from fedlab_widgets.studies.sweep_automatic import automatic_notes
 
 PRIVATE = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=2), local=fl.SGD().private(clip=20), rounds=1)
 
 
+@pytest.mark.slow
 def test_tables_and_captions_have_the_rates_that_were_trained_with(tmp_path):
     axes = {"method": ["fedavg", "fedprox"], "local.epsilon": [0.5, 1]}
     found = fl.sweep(PRIVATE, axes, seeds=1, out=tmp_path, workers=1)
@@ -26,6 +29,7 @@ def test_tables_and_captions_have_the_rates_that_were_trained_with(tmp_path):
     assert fl.open_sweep(tmp_path).table().equals(found.table().drop(columns="local.lr (auto)"))
 
 
+@pytest.mark.slow
 def test_a_typed_rate_adds_nothing(tmp_path):
     found = fl.sweep(PRIVATE, {"local.lr": [0.01, 0.02]}, seeds=1, out=tmp_path, workers=1)
     assert [*found.table()] == ["local.lr", "mean", "std", "n", "failed"]

@@ -38,6 +38,7 @@ OWN_METHODS = {
     "schedule": {"schedule": fl.Election(size=2, spread=0)}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("own, name", [
     ("local", "fedavg"), ("correct", "mine"), ("built-in local", "fedadam"), ("server", "fedavg"),
     ("server step", "mine"), ("aggregate", "fedadam"), ("function", "fedavg"), ("encode", "mine"),
@@ -55,6 +56,7 @@ def test_a_training_function_is_replaced_and_named_in_a_warning(tmp_path):
     assert [cell.local for cell in grid.cells.values()] == [fl.SGD(lr=0.3)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("conditions", [
     DP, {"local": fl.Adam(lr=0.02)}, {"local": fl.PrivateSGD()}, {"encode": fl.SecureSum()}, {"attack": fl.SignFlip()},
     {"schedule": fl.Lockstep(sampler=fl.Fixed(m=2), dropout=0.1), "network": fl.AccessLines()}])
@@ -108,6 +110,7 @@ def personalised(tmp_path_factory):
     return fl.sweep(BASE, {"method": ["fedavg", "ditto"]}, seeds=1, out=tmp_path_factory.mktemp("runs"), progress=False)
 
 
+@pytest.mark.slow
 def test_personalised_methods_are_ranked_on_the_clients_own_data(personalised):
     own = personalised.data.mean_client.tolist()
     assert personalised.table()["mean"].tolist() == personalised.figure().data["mean"].tolist() == own
@@ -120,6 +123,7 @@ def test_personalised_methods_are_ranked_on_the_clients_own_data(personalised):
     assert shown == {f"{personalised.data.accuracy[0]:.1%}", f"Personalised {own[1]:.1%}"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("methods, changes, metric", [
     (["fedavg", "centralised"], {}, "accuracy"), (["fedavg", "local-only"], {}, "mean_client"),
     (["ditto"], {"attack": fl.Backdoor()}, "mean_client"), (["ditto"], {"evaluate.validation": 0}, "accuracy")])

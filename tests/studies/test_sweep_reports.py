@@ -30,6 +30,7 @@ def best_row(run):
     return row
 
 
+@pytest.mark.slow
 def test_tables_and_comparisons_report_the_selected_model_also_from_an_older_record(tmp_path):
     found = swept(tmp_path, base=EARLY)
     best = best_row(run := fl.open_run(tmp_path / found.data.folder[0]))
@@ -44,6 +45,7 @@ def test_tables_and_comparisons_report_the_selected_model_also_from_an_older_rec
     assert set(fl.compare([run], "accuracy").data.selected) == {best.accuracy}
 
 
+@pytest.mark.slow
 def test_tuning_ranks_the_selected_models(tmp_path):
     best = best_row(fl.run(EARLY.changed(seed=1000), tmp_path / "run", progress=False))
     found = swept(tmp_path / "sweep", base=EARLY, tune={"local.lr": [1.0]}, tune_seeds=1)
@@ -71,6 +73,7 @@ def test_a_stored_table_names_the_positive_class(tmp_path):
     assert "attack" in fl.open_sweep(tmp_path).to_latex(read="recall")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [{}, {"tune": {"local.lr": [0.3]}, "tune_seeds": 1}], ids=["plain", "tuned"])
 def test_a_narrower_call_hides_nothing_of_the_same_experiment(tmp_path, options):
     wide = swept(tmp_path, ["fedavg", "fedavgm"], seeds=2, **options)
@@ -82,6 +85,7 @@ def test_a_narrower_call_hides_nothing_of_the_same_experiment(tmp_path, options)
     assert fl.open_sweep(tmp_path).axes == {"method": ("FedAdam",)}
 
 
+@pytest.mark.slow
 def test_each_warning_is_shown_once(tmp_path):
     with pytest.warns() as caught:
         found = swept(tmp_path, [fl.FedAvg(), fl.FedProx(mu=0)], seeds=2)
@@ -90,6 +94,7 @@ def test_each_warning_is_shown_once(tmp_path):
     assert sum(text in str(each.message) for each in caught) == 1 and fl.open_sweep(tmp_path).warnings == found.warnings
 
 
+@pytest.mark.slow
 def test_the_panel_retries_a_failed_run(tmp_path):
     panel = fl.SweepPanel(BASE, {"method": [fl.FedLC()]}, seeds=1, out=tmp_path)
     with mock.patch.object(fl.FedLC, "train", side_effect=KeyError("a bug")):

@@ -62,6 +62,7 @@ def test_the_test_set_has_no_say(tmp_path):
     assert trials[0].equals(trials[1])
 
 
+@pytest.mark.slow
 def test_lower_is_better_for_an_error(tmp_path):
     x = np.random.default_rng(0).normal(size=(200, 2)).astype("float32")
     base = BASE.changed(task=fl.from_arrays(x, x[:, 0] * 2), partition=fl.IID(clients=2))
@@ -106,6 +107,7 @@ def test_one_seed_that_fails_rules_a_candidate_out(tmp_path):
     assert found.trials.folder[1].endswith("seed-1001") and math.isnan(found.trials.validation[1])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", [0, 1001, 2.0, True, "3"])
 def test_the_number_of_seeds_is_checked(tmp_path, seeds):
     with pytest.raises(fl.BadInput, match="tune_seeds"):

@@ -11,7 +11,7 @@ from fedlab_widgets.compat.sweep_versions import MIXED
 from fedlab_widgets.studies import sweep_grid
 from fedlab_widgets.studies.sweep_calls import EDITED
 
-pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 X = np.random.default_rng(0).normal(size=(120, 2)).astype("float32")
 ONE, TWO = {"method": ["fedavg"]}, {"method": ["fedavg", "fedadam"]}
 

@@ -46,6 +46,7 @@ def test_the_command_prints_one_object(capsys):
     assert _status(["bench", "W6"]) == 2 and "W1, W2, W3, W4, W5" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_private_and_plain_rounds_are_timed_in_turn(some):
     times = round_times([some(), some(local=fl.PrivateSGD(noise_multiplier=1.0))], 3)
     assert times.shape == (2, 2, 3) and (times[:, 0] > 0).all()
@@ -55,6 +56,7 @@ def test_made_rows_are_in_no_menu():
     assert "made" not in fl.catalogue()["task"] and len(WORKS) == 5
 
 
+@pytest.mark.slow
 def test_the_decomposition_is_timed_too():
     from fedlab_widgets.cli.bench.pid import closed_form
 

@@ -65,6 +65,7 @@ def test_a_dimension_that_would_misstate_epsilon_is_refused():
         plan(task=Clicks(dimension=5), privacy="vector sum")
 
 
+@pytest.mark.slow
 def test_two_users_of_one_feature_by_hand():
     """V = lambda = 1, b = 0, beta = 0.5, theta = 1. User 1 has arms 0.6 and -0.8: estimates 0, widths 0.6 and 0.8, so
     scores 0.3 and 0.4, and gets -0.8: regret 0.6 + 0.8. Its reward is -0.8 + 0.1 = -0.7. Then V = 1.64, b = 0.56 and
@@ -155,6 +156,7 @@ def test_what_is_known_is_the_sum_over_all_users_met():
     assert float(theta @ p.experiment.task.theta()) > 0.7   # it points the right way
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("privacy", ["silo", "shuffle", "vector sum"])
 def test_noise_has_the_deviation_that_is_told(privacy):
     """Of what 400 silos send in a round, against their true nodes: sigma on the diagonal and on the vector, and off
@@ -186,6 +188,7 @@ def test_a_vector_sum_by_hand():
     assert float((steps / (500 * 124) - 0.25).abs().max()) < 5 * (3 / 16 / 62000) ** 0.5
 
 
+@pytest.mark.slow
 def test_counting_one_silos_noise_leaves_a_matrix_that_is_no_sum_of_squares():
     """The published correction: lambda must outweigh the noise of all silos, sqrt(400) = 20 times that of one. After 7
     rounds 3 nodes are known, whose noise has deviation sqrt(1200) sigma in an entry, beyond 2 (sqrt(8.6) + sqrt(3)) =
@@ -199,6 +202,7 @@ def test_counting_one_silos_noise_leaves_a_matrix_that_is_no_sum_of_squares():
     assert any("Counting the noise of one silo (our" in note for note in p.notes)
 
 
+@pytest.mark.slow
 def test_bytes_are_a_triangle_and_a_vector_a_synchronisation_each_way():
     """d = 3: 6 + 3 numbers of 4 bytes in float32 (8 in float64), 4 silos, 8 rounds: 1152 bytes each way."""
     for precision, size in (("float32", 4), ("float64", 8)):

@@ -60,6 +60,7 @@ def assert_same(plan, state, expected):
     torch.testing.assert_close([*plan.world.layout.views(state.model).values()], expected, rtol=0, atol=1e-12)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("widths, shift, scale", [(WIDTHS, 0, True), (WIDTHS, 1, False), ((0.5, 0.25, 0.3), 3, True)])
 def test_heterofl_and_fedrolex_equal_a_plain_loop(widths, shift, scale):
     def loss(weights, x, y, units, width, _):
@@ -69,6 +70,7 @@ def test_heterofl_and_fedrolex_equal_a_plain_loop(widths, shift, scale):
     assert_same(plan, state, reference(plan, widths, loss, shift))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("distil", [False, True])
 def test_fjord_equals_a_plain_loop(distil):
     def loss(weights, x, y, units, width, generator):
@@ -82,6 +84,7 @@ def test_fjord_equals_a_plain_loop(distil):
     assert_same(plan, state, reference(plan, WIDTHS, loss))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", [fl.SubModels(shift=1, epochs=1),
                                   fl.OrderedDropout(distil=True, sampling="gradient_norm", epochs=1)])
 def test_full_width_equals_fedavg(part):
@@ -93,6 +96,7 @@ def test_full_width_equals_fedavg(part):
     assert [r["bytes_by_kind"] for r in rounds] == [r["bytes_by_kind"] for r in expected]
 
 
+@pytest.mark.slow
 def test_bytes_follow_the_sub_models():
     e = experiment(fl.SubModels(widths=WIDTHS, shift=1, epochs=1))
     parameters = [(5 + 1 + 2) * units + 2 for units in (8, 4, 2)]
@@ -103,6 +107,7 @@ def test_bytes_follow_the_sub_models():
     assert forecast.exact and forecast.bytes_up == forecast.bytes_down == 3 * 8 * sum(parameters)
 
 
+@pytest.mark.slow
 def test_an_attacker_cannot_write_outside_its_sub_model():
     plan, state, _ = trained(experiment(fl.SubModels(widths=(0.5,), epochs=1), attack=fl.GaussianNoise(liars=(0,))))
     before, after = (plan.world.layout.views(each.model)["1.weight"] for each in (begin(plan), state))
@@ -165,10 +170,12 @@ def test_a_users_class_resumes_and_gives_the_sub_model_that_was_evaluated(tmp_pa
         refused(lambda width=width: run.submodel(width), "width = ", "at most 1")
 
 
+@pytest.mark.slow
 def test_other_runs_have_no_sub_models(whole, refused):
     refused(lambda: whole.submodel(0.5), "local = sgd", "run.model()")
 
 
+@pytest.mark.slow
 def test_a_regression_reports_its_own_metric(refused):
     e = architectures.experiment("regression").changed(local=fl.OrderedDropout(), rounds=1)
     plan, state, _ = trained(e)
@@ -185,6 +192,7 @@ def test_settings_that_cannot_work_are_refused(refused, changes, words):
     refused(lambda: fl.recipe("heterofl").changed(**changes), words)
 
 
+@pytest.mark.slow
 def test_divergence_names_the_learning_rate():
     with pytest.raises(FloatingPointError, match=r"local.lr \(currently 100\)"):
         trained(experiment(fl.SubModels(lr=100, weight_decay=10, steps=20), precision="float32"))

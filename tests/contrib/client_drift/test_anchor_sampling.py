@@ -47,6 +47,7 @@ def test_three_rounds_by_hand(line):
         assert (events[-1].bytes_up, events[-1].bytes_down) == (16, 16 if state.round != 2 else 32)
 
 
+@pytest.mark.slow
 def test_an_anchor_and_a_miner_in_one_round(line):
     local = AnchorSampling(lr=0.1, steps=2, batch=None, anchors=0.5)
     plan = next(plan for plan in (line(seed=seed, local=local) for seed in range(99))
@@ -60,6 +61,7 @@ def test_an_anchor_and_a_miner_in_one_round(line):
     assert dict(said["values"]) == {"anchors": "0", "miners": "1"}
 
 
+@pytest.mark.slow
 def test_the_forecast_knows_who_downloads_the_mean_slope(played):
     e = fl.recipe("fedamd-sequential").changed(rounds=5)   # three rounds of anchors, two of miners
     ended = [event for event, _ in played(e, fl.Stacked())[1] if isinstance(event, RoundEnded)]
@@ -81,6 +83,7 @@ def test_with_clients_that_drop_out_it_comes_to_the_common_minimum(line, local):
     assert before == pytest.approx(5 / 7, abs=1e-6)
 
 
+@pytest.mark.slow
 def test_neighbours(some, played, refused):
     def e(local=None, **fields):
         return some(**{"local": local or AnchorSampling(), "aggregate": fl.Mean(weights="uniform")} | fields)

@@ -62,6 +62,7 @@ def test_agreement_is_that_of_all_pairs():
     assert agreement(x) == pytest.approx(torch.tanh(x[:, None] * x).sum(1), abs=1e-7)
 
 
+@pytest.mark.slow
 def test_neighbours(some, played, refused):
     def ended(**fields):
         return [e for e, _ in played(some(**fields), fl.Stacked())[1] if isinstance(e, RoundEnded)][-1]

@@ -72,6 +72,7 @@ def test_fixed_shares_are_kept():
     assert asked(shares, 3)[2] == [[3, 2, 1]] * 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("aim", ["worst", "sum", "shares"])
 def test_once_the_budget_is_spent_nobody_is_asked_and_the_model_stays(aim):
     e = SMALL.changed(**{"schedule.budget": 50, "schedule.costs": (1, 2, 4), "schedule.aim": aim, "rounds": 12})

@@ -53,6 +53,7 @@ def test_clients_hear_those_with_the_largest_scores_and_never_themselves():
     assert heard == [{1, 2}, {0, 2}, {4, 3}, {0, 1}, {3, 2}]
 
 
+@pytest.mark.slow
 def test_before_anything_is_learnt_all_are_heard_equally_often():
     part, key = fl.LearnedLinks(neighbours=2), torch.tensor(12345)
     heard = torch.stack([torch.bincount(part.edges(5, round, key)[0], minlength=5) for round in range(1, 201)])

@@ -108,6 +108,7 @@ def test_most_vanish_and_training_goes_on(some):
     assert [c.time for c in cohorts[:5]] == [1, 2, 3, 4, 9] and all(min(c.ids) >= 16 for c in cohorts[5:])
 
 
+@pytest.mark.slow
 def test_who_says_goodbye_is_asked_no_more_and_who_comes_late_is_found(some):
     """A silent client is asked until the window has passed: what is sent beside the models falls with a goodbye."""
     there = fl.ComeAndGo(period=None, late=0.3, join=4, early=0.3, leave=8)

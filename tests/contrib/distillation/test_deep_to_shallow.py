@@ -9,7 +9,7 @@ import torch.nn.functional as F
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
 
-pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 
 
 def setting():
@@ -28,7 +28,6 @@ def soft(student, teacher):
     return 4 * F.cross_entropy(student / 2, (teacher.detach() / 2).softmax(1))
 
 
-@pytest.mark.slow
 def test_both_directions_with_a_cut_for_each_client(tmp_path):
     e, results = setting().changed(method=fl.DeepToShallow(cuts=(2, 1), drop_every=1, temperature=2)), []
     run, world = fl.run(e, tmp_path / "run", progress=False, on_round=results.append), toy.plan_of(e).world

@@ -36,12 +36,14 @@ def test_a_run_hands_out_and_counts_each_clients_own_net(mixed, tmp_path, refuse
     refused(done.model, "no global model")
 
 
+@pytest.mark.slow
 def test_plain_sgd_trains_the_same_net_as_a_training_that_goes_kind_by_kind(mixed):
     plain, by_kind = (run(plan_of(mixed(local=local, attack=fl.LabelFlip(liars=(1, 2)))), 1)[0].own.touched
                       for local in (fl.SGD(), fl.FeatureDistillation(mu=0, rows=2)))
     torch.testing.assert_close(plain, by_kind)
 
 
+@pytest.mark.slow
 @BOTH
 def test_plain_pytorch_trains_the_same_models(mixed, local, tmp_path):
     e = mixed(net=[fl.CNN(channels=2, hidden=4), fl.MLP(hidden=(5,))], local=local)

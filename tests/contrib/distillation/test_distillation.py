@@ -42,6 +42,7 @@ def step(net, loss, lr):
     net.zero_grad()
 
 
+@pytest.mark.slow
 def test_two_rounds_of_fedmd_in_plain_pytorch(mixed):
     plan = plan_of(mixed(local=fl.AnswerDistillation(rows=20, batch=None, lr=0.1, temperature=2, epochs=1)))
     world, consensus = plan.world, None
@@ -56,6 +57,7 @@ def test_two_rounds_of_fedmd_in_plain_pytorch(mixed):
     torch.testing.assert_close(run(plan, 2)[0].memory["local"].shared["consensus"], consensus, atol=1e-12, rtol=0)
 
 
+@pytest.mark.slow
 def test_three_rounds_of_fedd2s_in_plain_pytorch(mixed):
     """The deeper net is cut after its second hidden layer in rounds 1 and 2, and after its first in round 3."""
     local = fl.FeatureDistillation(rows=6, width=4, batch=None, drop_every=2, mu=0.5, head_steps=1, head_lr=0.3,
@@ -84,6 +86,7 @@ def test_three_rounds_of_fedd2s_in_plain_pytorch(mixed):
                                atol=1e-12, rtol=0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("net", [fl.MLP(hidden=(3,)), [fl.MLP(hidden=(90, 40)), fl.MLP(hidden=(5,))]])
 @pytest.mark.parametrize(("local", "up", "down"), [
     (fl.AnswerDistillation(rows=20), 20 * 10, 20 * 10),
@@ -104,6 +107,7 @@ def test_common_rows_are_the_clients_and_not_those_of_a_warm_start(mixed):
     assert Preview.of(e).sizes.tolist() == world.shards.rows.tolist()
 
 
+@pytest.mark.slow
 def test_the_server_replies_to_what_arrived_and_only_to_who_came(mixed):
     e = mixed(local=fl.FeatureDistillation(rows=6, batch=None), schedule=fl.Lockstep(clients=(1, 2)))
     replies = run(plan_of(e.changed(encode=fl.TopK(fraction=0.001))), 1)[0].memory["local"].own["reply"]
@@ -111,6 +115,7 @@ def test_the_server_replies_to_what_arrived_and_only_to_who_came(mixed):
     assert len(replies.touched[0].view(6, 10).round(decimals=9).unique(dim=0)) <= 2   # five rows arrived as zeros
 
 
+@pytest.mark.slow
 def test_an_audit_of_privacy_finds_answers_without_noise(mixed, refused):
     e = mixed(partition=fl.IID(clients=200), rounds=1)
     assert fl.audit_privacy(e).epsilon_lower > 1

@@ -10,7 +10,7 @@ from torch.utils.data import TensorDataset
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import plan_of, run
 
-pytestmark = pytest.mark.filterwarnings("ignore")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
 SIZES = (8, 12, 16, 10, 14, 9)
 
 

@@ -12,7 +12,7 @@ from torch.nn.utils import parameters_to_vector, vector_to_parameters
 import fedlab_widgets as fl
 from fedlab_widgets.contracts import toy
 
-pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 X = torch.randn(124, 4, generator=torch.Generator().manual_seed(0), dtype=torch.float64)
 Y = X[:, :3].argmax(1)
 MEASURED = fl.Evaluation(readings=(fl.Accuracy(), fl.GroupEffect()))
@@ -25,7 +25,6 @@ def setting(y=Y, **changes):
                             "schedule": fl.Lockstep(clients=(1, 2))} | changes)
 
 
-@pytest.mark.slow
 def test_the_classifier_descends_and_the_features_ascend(tmp_path):
     e = setting(rounds=3).changed(method=fl.DomainAdversarial(mu=0.7, hidden=6))
     run = fl.run(e, tmp_path / "run", progress=False, on_round=lambda result: result.stop())
@@ -50,7 +49,6 @@ def test_the_classifier_descends_and_the_features_ascend(tmp_path):
     assert {*run.history.bytes_up} == {2 * 8 * len(ends[0])}
 
 
-@pytest.mark.slow
 def test_without_reversal_it_leaves_feature_matching_and_voting_unchanged():
     sgd = fl.SGD(epochs=1, batch=4, correct=(fl.MatchFeatures(),))
     models = [toy.run(toy.plan_of(setting(local=local, aggregate=fl.VotedLabels())), 2)[0].model
@@ -58,7 +56,6 @@ def test_without_reversal_it_leaves_feature_matching_and_voting_unchanged():
     torch.testing.assert_close(*models)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("y, aggregate", [(Y, fl.VotedLabels(lr=1)), (X[:, 0], fl.Mean())], ids=["votes", "error"])
 def test_group_effect_is_what_the_new_model_loses_against_the_clients(y, aggregate, tmp_path):
     e = setting(y, aggregate=aggregate, evaluate=MEASURED, local=fl.SGD(lr=0.2, epochs=30, batch=None))

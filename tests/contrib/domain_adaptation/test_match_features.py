@@ -42,6 +42,7 @@ def matching(some, **fields):
                    "local": fl.SGD(lr=0.05, batch=16, correct=(fl.MatchFeatures(),))} | fields)
 
 
+@pytest.mark.slow
 def test_clients_download_the_rows_and_without_strength_nothing_changes(some, played):
     def last(**fields):
         events = played(matching(some, **fields), fl.Stacked())[1]

@@ -40,12 +40,14 @@ def test_only_what_both_parties_find_rare_is_pruned():
     assert sent == exact(parties, **{"local.validation": 0})[2] + 14
 
 
+@pytest.mark.slow
 def test_pruned_prefixes_are_handed_on_and_k_candidates_always_remain():
     assert exact(({1: 500, 2: 500}, {1: 400, 2: 400}, {1: 300, 2: 300}))[0] == [16, 2, 2]
     assert exact(({1: 500}, {1: 300}))[0] == [16, 16]
     assert exact(({1: 500, 2: 500}, {1: 2, 2: 2}))[0] == [16, 16]   # too few users for a validation group
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{}, {"schedule.dropout": 0.3}, {"local.shared": 0}])
 def test_no_user_gives_two_different_reports(changes, monkeypatch):
     questions, ask = {}, fl.LeastVariance.ask
@@ -71,6 +73,7 @@ def test_chunks_do_not_matter_and_shared_levels_are_not_pruned():
                          for fraction in (0, 0.2)))
 
 
+@pytest.mark.slow
 def test_the_hand_over_is_in_the_privacy_report(tmp_path):
     entry = fl.run(SMALL, out=tmp_path / "run", progress=False).privacy_report()["rare prefixes"]
     assert (entry.seen_by, entry.covered) == ("other clients", "yes") and entry.bytes > 0

@@ -58,6 +58,7 @@ def test_variances_are_those_of_the_formulas():
         assert got.item() == pytest.approx(row["variance_count"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("oracle", [GRR(), OUE(), OLH(), LeastVariance(wide=OUE())])
 def test_reports_have_that_mean_and_that_variance(oracle):
     # 2000 parties of 100 users, of whom 20 hold value 3 and nobody value 5, of 12 in all. A sample variance of 2000
@@ -144,6 +145,7 @@ def tiny(parties, **changes):
 PARTIES = ({13: 200, 2: 120, 9: 10}, {6: 180, 2: 100, 9: 10})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shared", [0, 1, 2])
 def test_without_noise_the_most_frequent_items_are_found(shared):
     e = tiny(PARTIES, **{"local.shared": shared})
@@ -188,6 +190,7 @@ def test_every_user_reports_once():
     assert len(set(seen)) == len(seen) == int(world.shards.train.sum())
 
 
+@pytest.mark.slow
 def test_bytes_are_those_of_the_lists():
     few = {"task.users": (500, 400, 300, 200), "task.rare": 100}
     e = recipe("heavy-hitters").changed(**few)

@@ -75,6 +75,7 @@ def test_sixty_clients_take_half_the_time_and_few_bytes_between_nodes():
         assert 0 < between <= (e.network.nodes - 1) / 60 * to_one_server
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("spines", [1, 2, 3, 7, 16, 64])
 def test_splitting_few_flows_is_as_good_as_spraying_all(spines):
     for flows in range(65):
@@ -82,6 +83,7 @@ def test_splitting_few_flows_is_as_good_as_spraying_all(spines):
         assert split.sum() == pytest.approx(flows, abs=1e-12) and (split.max() - spray.max()).abs() < 1e-12
 
 
+@pytest.mark.slow
 def test_aggregators_of_the_last_round_are_still_warm(some):
     e = some(network=fl.AggregatorTree(nodes=3, capacity=8, fan_in=2, cold=50.0), partition=fl.IID(clients=24),
              schedule=fl.Lockstep(sampler=fl.Poisson(q=0.6)), rounds=8)

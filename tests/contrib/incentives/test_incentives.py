@@ -95,6 +95,7 @@ def test_only_public_names_are_used(source):
         *fl.__all__}
 
 
+@pytest.mark.slow
 def test_with_known_skills_each_client_has_the_optimal_contract():
     run = history(rounds=1, explore=0)
     local = run.experiment.local
@@ -113,6 +114,7 @@ def test_the_server_explores_commits_and_resumes():
     assert history(rounds=2).resume(rounds=5, progress=False).history[columns].equals(whole.history[columns])
 
 
+@pytest.mark.slow
 def test_the_model_learns_only_if_the_bonus_covers_the_effort():
     low, enough = (history(rounds=2, skill=(0.8,), cost=(0.07,), bonus=bonus).history for bonus in (0.099, 0.1))
     assert low.accuracy.iloc[-1] < 0.3 and enough.accuracy.iloc[-1] > 0.7

@@ -48,6 +48,7 @@ def lloyd(x, init=INIT, rounds=4):
     return KMeans(len(init), init=init, n_init=1, max_iter=rounds, tol=0).fit(x)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [
     {"partition": fl.Dirichlet(clients=4, alpha=0.1), "aggregate": fl.Mean()},
     {"partition": [range(1), range(1, 30), range(30, 300)]}], ids=["non-IID and weighted", "unequal"])
@@ -71,6 +72,7 @@ def test_an_empty_cluster_stays_or_is_reseeded(go):
     assert [*kept.history.empty_clusters] == [1, 1, 1, 1] and [*reseeded.history.empty_clusters] == [1, 0, 0, 0]
 
 
+@pytest.mark.slow
 def test_sampled_clients_equal_a_plain_loop(go):
     shards = np.array_split(np.arange(300), 4)
     run = go(partition=[*map(list, shards)], schedule=fl.Lockstep(sampler=fl.Fixed(m=2)))
@@ -95,6 +97,7 @@ def test_unlabelled_data_on_any_scale(go, scale, shift):
         fl.Experiment(task=fl.from_arrays(x))
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*no client participated")
 def test_neither_targets_nor_samples_reach_the_initial_centres(go):
     regression = go(task=fl.from_arrays(X, np.linspace(0, 900, 400), test=TEST, validation=0))
@@ -145,6 +148,7 @@ def test_on_a_gpu(go):
     np.testing.assert_allclose(centres(run), centres(go(net=fl.Centres())), atol=1e-12)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [
     {"net": "mlp"}, {"net": "tree_ensemble"}, {"local": "sgd"}, {"server": "adam"}, {"server.lr": 0.5},
     {"fairness": "parity_penalty"}, {"distribute": "keep_layers"}, {"personalise": "fine_tune"}, {"schedule": "buffer"},

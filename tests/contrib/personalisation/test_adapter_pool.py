@@ -37,6 +37,7 @@ def test_two_adapters_are_mixed_by_their_cosines():
     assert found.tolist() == pytest.approx([a * float(hidden.sum()), (1 - a) * float(hidden.sum())], rel=1e-5)
 
 
+@pytest.mark.slow
 def test_the_pool_begins_as_the_frozen_net_and_only_adapters_travel():
     net = fl.AdapterPool(of=fl.WarmStart(of=fl.MLP(hidden=(6,)), rows=40, steps=5), entries=3, chosen=2)
     plan = plan_of(fl.Experiment(task=images(), net=net, partition=fl.IID(clients=4), rounds=1))

@@ -194,6 +194,7 @@ def ran():
     return plan, *after(plan, 8)
 
 
+@pytest.mark.slow
 def test_pairs_find_each_other(ran):
     """In rounds 1 to 8 of 20 the partner is a collaborator more than twice as often as any other client."""
     _, _, said = ran
@@ -214,6 +215,7 @@ def test_what_it_shows_and_what_it_sends(ran):
     assert (said[-1].bytes_up, said[-1].bytes_down) == (10 * (4 * 4810 + 602), 10 * 4 * 4810)   # 4810 / 8 = 601.25
 
 
+@pytest.mark.slow
 def test_with_updates_cut_to_a_tenth(ran):
     """TopK cuts the update alone, the mask stays whole: 481 entries of 8 bytes and 602. After 8 rounds the mean client
     is at most 0.05 worse than without."""

@@ -164,6 +164,7 @@ def test_what_clients_send_are_the_places_of_their_scores():
     assert not torch.equal(trained.end, start)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("attack", [None, ReverseRanks(liars=0.2)], ids=["honest", "liars"])
 def test_scores_stay_the_same_numbers(attack):
     plan = plan_of(attack=attack)

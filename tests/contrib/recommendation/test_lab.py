@@ -1,5 +1,7 @@
 """Recommendation in the lab: choosing a table, a dataset and a method."""
 
+import pytest
+
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.data.own_data import YourFile
 
@@ -19,6 +21,7 @@ def test_the_file_panel_recognises_interactions_and_can_be_overruled(clicks, tas
     assert (panel.kind.value, panel.outcome.description, len(panel.choices.children)) == ("classification", "Target", 9)
 
 
+@pytest.mark.slow
 def test_the_method_follows_the_data_and_the_data_survive_a_change_of_method(task, tmp_path):
     lab = fl.Lab(out=tmp_path)
     try:

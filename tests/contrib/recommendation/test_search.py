@@ -28,6 +28,7 @@ def log(world, user, share):
     return list(zip(_queries(world, torch.full_like(items, user), items)[0].tolist(), items.tolist(), strict=True))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("growth, rounds, isolation", [(1, 3, 0), (4, 3, 0), (4, 6, 0.5), (8, 1, 1)])
 def test_peers_rank_by_the_entries_that_have_reached_them(growth, rounds, isolation):
     plan = planned(growth=growth, isolation=isolation)

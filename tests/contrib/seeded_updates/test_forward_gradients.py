@@ -118,6 +118,7 @@ def absent(**more):
                 schedule=Lockstep(sampler=ComeAndGo(period=3, late=0, early=0.34, leave=1)), **more)
 
 
+@pytest.mark.slow
 def test_catching_up_by_hand():
     """Round 1: nothing has been said. Round 2: 1 and 2 each hear two messages, 16 bytes in all. Round 3: each the
     other's alone, 8. Round 4: they 8, and number 0 all of 3 + 2 + 2 messages but its own, 24."""
@@ -132,6 +133,7 @@ def test_catching_up_by_hand():
     assert far.downloads(plan, state, lost) == 32 + 2 * 19_240   # who drops out is billed a model
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:Just One Byte was removed")
 def test_the_model_is_sent_where_it_is_shorter_or_was_never_known():
     """A model takes 4 x 4810 = 19,240 bytes. Whole updates are as long: of two missed messages one model is the

@@ -36,6 +36,7 @@ def experiment(frame, recipe="private-gsd", **changes):
         "net": fl.SyntheticTable(rows=100, bounds=BOUNDS, public_schema=True)} | changes)
 
 
+@pytest.mark.slow
 def test_values_are_valid_and_in_the_users_units(tmp_path):
     done = fl.run(experiment(people()), out=tmp_path / "run", progress=False)
     made = fl.open_run(done.path).synthetic()
@@ -47,6 +48,7 @@ def test_values_are_valid_and_in_the_users_units(tmp_path):
     assert set(made.town.dropna()) == {"a", "b"} and made.town.isna().any()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("column, value", [("income", 10**7), ("income", 0), ("children", 40), ("rate", 0.123),
                                            ("since", pd.Timestamp("1950-01-01"))])
 def test_one_sample_changes_no_bin_and_no_other_samples_code(column, value):
@@ -62,6 +64,7 @@ def test_one_sample_changes_no_bin_and_no_other_samples_code(column, value):
     assert levels[0] == levels[1] and torch.equal(codes[0][1:], codes[1][1:])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("net, message", [
     ({}, r"bounds=\{'income': \(low, high\), 'children'"), ({"bounds": BOUNDS}, r"SyntheticTable\(public_schema=True"),
     ({"bounds": {"income": (0, 9)}, "public_schema": True}, r"bounds=\{'children'"),
@@ -90,6 +93,7 @@ def test_adult_is_binned_in_its_own_units():
         assert (values.min().round(), values.max().round()) == (edges[0], edges[-1])
 
 
+@pytest.mark.slow
 def test_the_adaptive_mode_measures_the_worst_marginal_first():
     frame = people()
     frame["smoker"] = np.where(frame.ill == "yes", "yes", "no")

@@ -152,6 +152,7 @@ def test_adult_comes_back_with_its_names():
     assert set(frame.outcome) == {"<=50K", ">50K"} and "Private" in set(frame.workclass)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes, said", [
     ({"privatise.epsilon": 0.035}, r"supports (\d) marginals of 1,280 samples, but 3 are.* set net.marginals to \1"),
     ({"partition": fl.Dirichlet(clients=400, alpha=0.05, min_rows=0)}, "leaves client .* without samples"),

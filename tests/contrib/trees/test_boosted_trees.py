@@ -14,6 +14,8 @@ from fedlab_widgets.runs.report.summaries import convergence_summary
 
 from ...gpu.stand_in import Card
 
+pytestmark = pytest.mark.slow
+
 RANDOM = np.random.default_rng(0)
 X = RANDOM.normal(size=(700, 5)).astype(np.float32)
 SIGNAL = X[:, 0] * X[:, 1] + np.sin(2 * X[:, 2]) + X[:, 3] + 0.5 * RANDOM.normal(size=700)
@@ -79,7 +81,6 @@ def cohorts(run):
     return [event.cohort for event in run.events if isinstance(event, RoundEnded)]
 
 
-@pytest.mark.slow
 @each_kind
 def test_equals_a_plain_implementation_with_sampled_clients(go, kind):
     # The third tree is incomplete. The reference starts from zero, as a regression did in version 0.6.
@@ -106,7 +107,6 @@ def test_equals_scikit_learn_on_the_same_bins(go, kind):
     np.testing.assert_allclose(run.predict(X[:600]), reference.predict(bins), atol=1e-5)
 
 
-@pytest.mark.slow
 def test_a_returning_client_downloads_what_it_missed(go):
     run = go("three classes", **{"schedule.sampler": fl.Fixed(m=2)})
     new = [2, 4, 8 + 8] * 3   # values that each round adds to a tree: two per node, and at last the leaves
@@ -120,7 +120,6 @@ def test_a_returning_client_downloads_what_it_missed(go):
     assert [*with_dropouts.history.bytes_down] == [4 * 8 * values for values in (0, *new[:-1])]
 
 
-@pytest.mark.slow
 @pytest.mark.filterwarnings("error:.*one bin")
 def test_bins_are_fixed_or_from_declared_public_samples(go):
     scaled, public = X * [1, 0.001, 1, 20, 1], {"net.public_samples": 100, "partition": fl.IID(clients=3)}
@@ -131,7 +130,6 @@ def test_bins_are_fixed_or_from_declared_public_samples(go):
     assert "pretraining samples" in str(placed.privacy_report()) and placed.clients.train.sum() == 500
 
 
-@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_the_histograms_are_clipped_and_noised(go):
     go = partial(go, rounds=6, **LEARNT)
@@ -143,7 +141,6 @@ def test_the_histograms_are_clipped_and_noised(go):
     assert noisy.status == "finished" and 0.1 < abs(margins(noisy) - margins(clean)).max() < np.inf
 
 
-@pytest.mark.slow
 def test_extends_bit_for_bit_within_its_room_and_exports(go, tmp_path):
     sampled = {"schedule.sampler": fl.Fixed(m=2)} | LEARNT
     whole, half = go(**sampled), go(rounds=2, **sampled)   # while the bins still move

@@ -98,6 +98,7 @@ def test_it_is_the_program_that_takes_one_row_at_a_time():
     assert figures["running_accuracy"] == right / int(plan.world.shards.train.sum())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{}, {"aggregate": fl.Mean(weights="uniform", denominator="expected")},
                                      {"partition": fl.ByGroup(clients=7, skew=1.0)}])
 def test_sums_over_clients_are_those_over_all_rows(changes):
@@ -127,6 +128,7 @@ def test_clients_out_of_step_go_by_the_sums_that_they_were_last_sent():
     assert torch.isfinite(state.model).all() and state.memory["local"].shared["answers"][:, 0].min() > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes, words", [
     ({"net": fl.MLP()}, "net = mlp has none; set net to 'oblique_forest'"),
     ({"distribute": fl.OwnModels(), "aggregate": fl.Gossip()}, "their own models; remove it"),

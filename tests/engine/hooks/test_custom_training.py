@@ -41,6 +41,7 @@ def test_test_metric_of_the_global_model_is_its_accuracy():
     assert plan.test_metric(other) == pytest.approx(float(correct.double().mean()))
 
 
+@pytest.mark.slow
 def test_a_stage_replaces_the_averaged_running_statistics():
     @fl.part
     class Doubled(fl.Apply):

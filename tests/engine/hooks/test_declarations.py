@@ -70,6 +70,7 @@ PLACES = {   # a built-in class, and the fields of an experiment that holds a su
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("place", PLACES)
 def test_stages_run_once_with_their_state_and_messages_in_every_slot(place):
     base, fields = PLACES[place]
@@ -188,6 +189,7 @@ OFF = {
     "exclusion": {"aggregate": fl.Reputation(patience=0, beta=0.9), "attack": fl.SignFlip(liars=(0,)), "rounds": 3}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", [*EXACT, *OFF])
 def test_a_forecast_is_marked_unless_the_run_equals_it(case):
     e = experiment(**(EXACT | OFF)[case])

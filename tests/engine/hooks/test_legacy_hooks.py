@@ -69,6 +69,7 @@ CASES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("slot, part, fields", CASES.values(), ids=CASES)
 def test_older_hooks_give_the_results_of_the_stages(slot, part, fields):
     old = older(part, getattr(fl, slot.capitalize()))

@@ -347,6 +347,7 @@ def test_built_in_parts_still_have_the_flags_that_their_hooks_imply():
     assert not (fl.ParityPenalty.sends or fl.QFFL.weighs_rows or fl.SignFlip.poisons or fl.SharpnessAware.sees_rows)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("error:Field name")
 @pytest.mark.parametrize("name, value", [("correct", True), ("correct", ("a", "b")), ("batch", "all"),
                                          ("batch_size", 4)])

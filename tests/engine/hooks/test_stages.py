@@ -53,6 +53,7 @@ def server(*stages, messages=(), state=None):
 
 # --- private state --------------------------------------------------------------------------------------------------
 
+@pytest.mark.slow
 @pytest.mark.parametrize("key", ["public", "excluded", "reply", "clip", "server answers", "local"])
 def test_the_name_of_a_state_changes_nothing(key):
     class Remembering(fl.Mean):
@@ -100,6 +101,7 @@ def count(value, ctx):
     return value
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("point", [P.COHORT, P.SUM, P.AGGREGATE, P.MODEL, P.END])
 def test_state_is_written_on_clients_and_server_and_survives_a_checkpoint(point):
     part = server(fl.Stage(P.UPDATE, visit), fl.Stage(P.CONTRIBUTION, measure), fl.Stage(point, count), state=counting)
@@ -221,6 +223,7 @@ ADULT = {"task": fl.Adult(), "partition": fl.ByGroup()}
 PEERS = {"distribute": fl.OwnModels(), "aggregate": fl.Gossip(topology=fl.Ring())}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fields, kinds", [
     ({"encode": fl.SecureSum()}, {"keys and shares", "neighbours' keys and shares", "model"}),
     ({"local": fl.SGD(steps=1, correct=fl.ControlVariate()), "aggregate": fl.Mean(weights="uniform")},
@@ -256,6 +259,7 @@ def write(name, value):
     return lambda passed, ctx: ctx.state.__setitem__(name, value) or passed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stage, message", [
     (fl.Stage(P.UPDATE, lambda updates, ctx: None), "Staged at Point.UPDATE returned None for a tensor"),
     (fl.Stage(P.CONTRIBUTION, lambda updates, ctx: updates[0]), r"returned a tensor \[650\] for a tensor \[5, 650\]"),
@@ -308,6 +312,7 @@ def same(value, ctx):
     return value
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("point, order, central, local", [
     (P.COHORT, "DEFAULT", False, True), (P.START, "DEFAULT", True, True), (P.UPDATE, "DEFAULT", True, True),
     (P.UPDATE, "LAST", False, False), (P.SEND, "DEFAULT", False, False), (P.RECEIVE, "DEFAULT", False, True),

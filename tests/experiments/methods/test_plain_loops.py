@@ -222,6 +222,7 @@ def test_every_named_method_has_a_plain_loop():
     assert {name for names in IN_CI.values() for name in names.split()} == METHODS.keys()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", METHODS)
 def test_a_method_equals_its_plain_loop_and_differs_from_fedavg(name):
     expected = check(name, [])[1]

@@ -39,6 +39,7 @@ def shrinking(parent):
     return Shrinking
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("parent, arguments, rates", [
     (fl.FedAvg, {"aggregate": fl.Median()}, [0.1, 0.075, 0.05]), (fl.FedProx, {"mu": 0.7}, [0.1, 0.075, 0.05]),
     (fl.Scaffold, {}, [0.1, 0.075, 0.05]), (fl.FedAdam, {"lr": 0.03}, [0.03] * 3)])

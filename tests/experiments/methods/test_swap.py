@@ -72,6 +72,7 @@ def test_a_named_method_is_its_recipes(cls):
     assert cls in (fl.LocalOnly, fl.Centralised) or re.search(r"Source: .*\d{4}", cls.__doc__, re.S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cls", NAMED)
 def test_every_argument_reaches_a_part_and_is_read_back(cls):
     for name in cls.model_fields.keys() - fl.Algorithm.model_fields.keys():
@@ -120,6 +121,7 @@ def test_the_order_of_swaps_does_not_matter(stride):
         assert first.changed(method=method) == second
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method, name", [
     (fl.FedProx(mu=1), "fedprox"), (fl.FedLC(tau=2), "fedlc"), (Ours(), "Ours"), ("Multi-Krum", "multi-krum"),
     (fl.Ditto(aggregate="median"), "Ditto Median")])
@@ -128,6 +130,7 @@ def test_a_default_name_follows_the_method_and_a_chosen_one_stays(method, name):
     assert fl.Experiment(name="fedavg", method=method).name == "fedavg" and BASE.changed(method=method).name == "trial"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("setting, method, path", [
     ({"local.clip": 1.0}, train, "local.clip"), ({"local.steps": 3}, train, "local.steps"),
     ({"local": fl.Adam()}, train, "local"), ({"local": fl.PrivateSGD()}, train, "local"),
@@ -205,6 +208,7 @@ def test_invalid_arguments_are_refused_by_name(refused):
     refused(lambda: BASE.changed(**{"method.mu": 1}), "mu")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method", [fl.FedProx(mu=0.3), fl.FedPer(aggregate=fl.Median()), fl.FedNTD(), Ours(mu=2)])
 @pytest.mark.parametrize("title", ["defaults", "Adam", "clipping and sampling"])
 def test_exported_code_names_the_method(method, title):

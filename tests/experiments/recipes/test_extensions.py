@@ -157,6 +157,7 @@ def test_they_train_a_module_with_batch_norm_and_dropout(name):
     assert first == again and first[-1] < first[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name, changes, message", [
     ("fedexp", {"encode": fl.SecureSum()}, "extrapolation reads individual updates"),
     ("fedexp", {"privatise": fl.Gaussian(), "aggregate": fl.Mean(weights="uniform", denominator="expected")}, "bypass"),

@@ -50,6 +50,7 @@ TERMS = {
 }
 
 
+@pytest.mark.slow
 def test_a_standard_term_finds_the_right_thing_first():
     for term, keys in TERMS.items():
         found = [hit.key for hit in search(term, 4)]

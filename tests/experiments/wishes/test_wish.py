@@ -37,6 +37,7 @@ def no_language_model():
         yield
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [
     *IN_CI, *(pytest.param(name, marks=pytest.mark.release) for name in WISHES if name not in IN_CI)])
 def test_a_wish_is_read_exactly_and_every_change_is_said(name):
@@ -68,6 +69,7 @@ def test_a_method_does_not_take_the_privacy_away():
     assert fl.wish("fedrep", private).experiment == private   # it waits for a confirmation
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("text", "means"), {
     "clients 0, 2 and 7 are dishonest": {"attack": fl.SignFlip(liars=(0, 2, 7))},
     "sign flipping attack with scale 10 by three clients": {"attack": fl.SignFlip(liars=0.3, scale=10)},

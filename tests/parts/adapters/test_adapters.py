@@ -89,6 +89,7 @@ def test_a_prompt_is_read_as_text_before_the_text():
 
 
 # A block has the layers 4 -> 4, 8, 4, 16 and 16 -> 4, the head 4 -> 7: 11 layers with 68 inputs and 79 outputs.
+@pytest.mark.slow
 @pytest.mark.parametrize("net, weights", [
     (fl.Lora(of=SMALL, rank=2), 2 * (68 + 79)), (fl.Lora(of=SMALL, rank=2, freeze_a=True), 2 * 79),
     (fl.Bottleneck(of=SMALL, width=2), (2 * 79 + 11) * 2 + 79), (fl.SoftPrompt(of=SMALL, length=3), 3 * 4),
@@ -107,6 +108,7 @@ def test_the_adapter_alone_learns_and_is_sent(net, weights):
         assert name.startswith("adapter.") and not torch.equal(tensor, plan.world.net.get_parameter(name)), name
 
 
+@pytest.mark.slow
 def test_the_live_loss_is_that_of_the_test_rows():
     plan = plan_of(fl.Lora(of=SMALL))
     state, data = toy.run(plan, 1)[0], plan.world.data
@@ -121,6 +123,7 @@ def test_averaging_error_by_hand():
     assert float(averaging_error([(a, b)], torch.tensor([3.0, 1.0]))) == pytest.approx(1 / 3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("frozen", [False, True])
 def test_averaging_is_exact_only_with_a_frozen(frozen):
     plan = plan_of(fl.Lora(of=SMALL, freeze_a=frozen), probe="averaging_error")
@@ -128,6 +131,7 @@ def test_averaging_is_exact_only_with_a_frozen(frozen):
     assert error == 0 if frozen else error > 0.01
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("net, changes, said", [
     (SMALL, {}, "no matrices"), (fl.Lora(of=SMALL), {"distribute": "keep_layers"}, "stay local"),
     (fl.Lora(of=SMALL), {"local": fl.SeededSteps(directions=8, steps=2)}, "sends no updates"),
@@ -137,6 +141,7 @@ def test_an_error_that_cannot_be_known_is_not_shown(net, changes, said):
     assert said in " ".join(plan.notes) and not fl.AveragingError().figures(plan, toy.run(plan, 1)[0])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("net, said", [
     (fl.Lora(of=SMALL, layers=("q_proj",)), "'q_proj' matches no linear layer; choose from blocks.0.query"),
     (fl.SoftPrompt(of=fl.MLP()), "mlp is not a transformer"),

@@ -24,11 +24,13 @@ def warns_about_base(e):
     return any("net.of" in fl.Problem.of(warning).paths for warning in e.net.remarks(plan_of(e)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ADAPTERS)
 def test_an_untrained_base_gets_a_warning(name):
     assert warns_about_base(chosen(DIGITS, name))
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:net = scaled_adapters has one source")
 @pytest.mark.parametrize("name", [
     "lora",
@@ -55,6 +57,7 @@ class Augmented(torch.utils.data.Dataset):
         return torch.eye(4)[i % 4] + 0.1 * noise, i % 4
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*split off from randomly augmented data")
 def test_a_warm_start_on_a_lazy_dataset_learns_and_repeats():
     e = chosen(DIGITS.changed(task=fl.from_datasets(Augmented()), net=fl.WarmStart()), "lora")

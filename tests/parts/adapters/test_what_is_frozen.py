@@ -66,6 +66,7 @@ class InEvalMode(nn.BatchNorm1d):
         return super().train(False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("privacy", [DP_SGD, CLIENT_DP, CLIENT_DP | {"local": train}])
 def test_private_training_equals_that_with_batch_norm_in_eval_mode(privacy):
     model = Model()
@@ -87,6 +88,7 @@ def test_statistics_change_in_ordinary_training_and_under_fedbn():
     assert plan_of(setting(Model(), method=fl.FedBN(), **CLIENT_DP)).local_buffers.width == 6
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*all clients use one mixture")
 @pytest.mark.parametrize("adapter", [fl.Lora, fl.ExactLora, fl.Bottleneck, fl.MixtureOfShards, fl.MultiHeadRouting])
 def test_under_an_adapter_only_the_head_changes(adapter):
@@ -108,6 +110,7 @@ class Blocks(Model):
         return self.top(x)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:net = scaled_adapters has one source")
 @pytest.mark.filterwarnings("ignore:net.kept = 1 drops no block")
 @pytest.mark.filterwarnings("ignore:the communication cost excludes the emulator")

@@ -30,6 +30,7 @@ def events_of(update, **parts):
                                         rounds=3, **parts)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pairwise", [1.0, 1000.0])
 @pytest.mark.parametrize("count", [2, 3, 30])
 def test_flag_returns_the_mean_of_close_updates_if_it_keeps_all_directions(count, pairwise):
@@ -46,6 +47,7 @@ def test_flag_takes_an_update_whose_norm_underflows_for_zero(pairwise):
     assert torch.equal(flag(tiny, pairwise=pairwise), flag(zero, pairwise=pairwise))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bad", [math.inf, math.nan])
 @pytest.mark.parametrize("parts", [{"aggregate": fl.Flag()}, {"aggregate": fl.Flag(pairwise=1000)},
                                    {"attack": fl.Mimic(liars=(0,))}], ids=["flag", "pairwise", "mimic"])
@@ -65,6 +67,7 @@ def test_fools_gold_returns_zero_for_identical_updates():
     assert [event.update_norm for event in events if isinstance(event, RoundEnded)][0] == 0
 
 
+@pytest.mark.slow
 def test_property_inference_outlasts_gradients_that_overflow():
     events = events_of(lambda i, noise: noise * (1e30 if i == 3 else 1), probe=[fl.PropertyInference()])
     assert isinstance(events[-1], (Stopped, Failed))

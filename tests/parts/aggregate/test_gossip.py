@@ -251,6 +251,7 @@ def test_quantised_links_cost_a_quarter_and_learn_as_well(corrected):
     assert (forecast.bytes_up, forecast.bytes_down, forecast.exact) == (60 * up, 0, True)
 
 
+@pytest.mark.slow
 def test_what_is_shown():
     views = at("gossip-variance-corrected", 1)[3]
     graph = views["topology"]

@@ -266,6 +266,7 @@ FAR = [a.TrimmedMean(f=2), a.Krum(f=2), a.Krum(f=2, select=3), a.GeometricMedian
        a.NearestNeighbourMixing(f=2, then=a.TrimmedMean(f=2))]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rule", FAR, ids=lambda r: repr(r)[:40])
 @pytest.mark.parametrize("lie", [1e9, math.inf, -math.inf, math.nan])
 def test_two_lies_of_any_size_do_not_carry_the_result_away(rule, lie):
@@ -287,6 +288,7 @@ def refusal(line, rows=SIX, **fields):
     return str(error.value)
 
 
+@pytest.mark.slow
 def test_too_few_rows_are_refused_before_the_run(line):
     said = refusal(line, aggregate=a.Krum(f=2))
     assert "krum with f = 2 requires at least 7" in said and "expects only 6" in said and "set f to 1" in said

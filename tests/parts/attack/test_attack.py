@@ -38,6 +38,7 @@ def test_a_round_with_a_liar(line):
     assert model(line(attack=fl.SignFlip(liars=()))) == model(line()) == pytest.approx(0.125, abs=1e-15)
 
 
+@pytest.mark.slow
 def test_a_share_of_liars_is_rounded_and_drawn_by_seed(line):
     plans = [line(TEN, attack=fl.SignFlip(liars=0.3), seed=seed) for seed in range(5)]
     assert all(len(p.liars) == 3 and p.liars.tolist() == sorted(set(p.liars.tolist())) for p in plans)

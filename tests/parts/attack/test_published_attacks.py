@@ -158,6 +158,7 @@ def test_a_free_rider_sends_nothing_or_a_row_of_some_length():
     assert busy.norm(dim=1).tolist() == pytest.approx([0.3, 0.3]) and not torch.equal(busy[0], busy[1])
 
 
+@pytest.mark.slow
 def test_a_round_with_colluders(line):
     # Updates 0.05 and 0.2 (see conftest); client 1 lies. -2 * 0.05 = -0.1: mean -0.025. ALIE and Mimic have one honest
     # row to go by, and send 0.05: mean 0.05. A free rider sends 0: mean 0.025.
@@ -226,6 +227,7 @@ def digits(tmp_path_factory):
     return fl.run(e, out=tmp_path_factory.mktemp("backdoor") / "run", progress=False)
 
 
+@pytest.mark.slow
 def test_the_attack_success_rate_is_of_the_recorded_model(digits):
     told = attack_success(digits)
     data = digits.experiment.task.load()
@@ -251,6 +253,7 @@ def test_the_interval_by_hand():
 
 # --- bad input ------------------------------------------------------------------------------------------------------
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part, said", [
     (a.ALIE(liars=1.0), "all 2 clients are malicious; reduce attack.liars"),
     (a.MinSum(liars=(0, 1)), "min_sum needs honest updates"),

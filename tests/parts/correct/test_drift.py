@@ -167,6 +167,7 @@ def test_moon_remembers_the_end_of_the_last_round_and_begins_as_fedavg():
     assert float((after(plans[0], 2)[0].model - after(plans[1], 2)[0].model).abs().max()) > 1e-5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("net", [fl.MLP(hidden=(9,)), fl.CNN(channels=2, hidden=6)], ids=["mlp", "cnn"])
 def test_moon_side_by_side_and_one_by_one(net):
     """The contracts look at it on a net of one layer, where there is nothing to contrast."""
@@ -243,6 +244,7 @@ def plain(world, cohorts, method, lr=0.2, alpha=0.3, beta=0.9, batch=16):
         yield w
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method", ["feddyn", "fednova", "fedavgm"])
 def test_three_rounds_against_a_plain_loop(method):
     correct = {"feddyn": (DynamicRegulariser(alpha=0.3),), "fednova": (NormaliseSteps(),), "fedavgm": ()}[method]

@@ -246,6 +246,7 @@ def test_what_is_no_number_is_seen_to_be_none(codec):
     assert masked or not sent(codec, rows, space(110, (10, 10), (10,)), mine)[2].isfinite().all()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["qsgd", "signsgd-ef", "powersgd", "random-mask", "drive", "fedpaq"])
 def test_recipes_train(name, tmp_path):
     recipe = fl.Experiment(**dict(fl.recipe(name))).changed(task=fl.Digits(), partition=fl.IID(clients=10), rounds=2)

@@ -135,6 +135,7 @@ def test_epsilon_and_delta_out_of_range(bad):
         fl.Decomposition(**bad)
 
 
+@pytest.mark.slow
 def test_a_run_that_was_stopped_and_resumed_spends_what_one_run_does(tmp_path):
     """Five rounds, read after 2, 4 and the last: three releases at 0.5 each, whatever happened between."""
     e = fl.Experiment(name="noisy", task=fl.TwoGaussians(rows=400), net=fl.Logistic(), partition=fl.IID(clients=4),

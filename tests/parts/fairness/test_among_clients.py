@@ -180,6 +180,7 @@ ALL = {"q-fedavg": {"fairness": fl.QFFL()}, "afl": {"fairness": fl.AFL()}, "term
        "propfair": {"fairness": fl.PropFair()}, "fedmgda": {"aggregate": fl.FedMGDA()}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ALL)
 def test_it_goes_with_top_k_fedprox_and_clients_that_drop_out(name):
     others = {"encode": fl.TopK(fraction=0.5), "schedule": fl.Lockstep(dropout=0.3),

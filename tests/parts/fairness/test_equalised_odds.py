@@ -118,6 +118,7 @@ def test_the_choices_describe_the_selected_model(tmp_path):
     assert run.threshold_choices().accuracy["none"] == (held.predictions == held.targets).mean()
 
 
+@pytest.mark.slow
 def test_noise_on_a_rare_label_does_not_make_predictions_constant():
     part, world = fl.FairThresholds(), cpu_world(experiment(600, metrics=["balanced_accuracy"]))
     counts = torch.zeros(1, 3, 2, 20, dtype=torch.float64)

@@ -39,6 +39,7 @@ def test_among_those_who_deserve_it():
     assert told[0, 0] == pytest.approx(0.25) and 0.25 <= told[0, 1] <= 0.75
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("gap", ["parity", "opportunity"])
 def test_no_other_thresholds_close_the_gap_and_are_right_more_often(gap):
     """An independent search: all pairs of 41 thresholds, on people drawn one by one."""

@@ -20,6 +20,7 @@ def people():
     return group, (draw.random(2000) < score).astype(int), score
 
 
+@pytest.mark.slow
 def test_gaps_are_those_of_fairlearn(people):
     group, label, score = people
     said = (score > 0.45).astype(int)

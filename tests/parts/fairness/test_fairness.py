@@ -161,6 +161,7 @@ def soft_parts(world, w):
     return {name: float(bits[0]) for name, bits in atoms_any(p / p.sum())[0].items()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("weights", ["samples", "uniform"])
 @pytest.mark.parametrize("knob", ["unique", "redundant", "masked"])
 def test_steering_adds_the_gradient_of_the_part(knob, weights):

@@ -20,6 +20,7 @@ pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 PRICES = torch.tensor([[1.0, -1.0], [-0.3, 0.6]], dtype=torch.float64)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", [fl.ParityPrices(), fl.FairBatch(), fl.FairBatch(signal="rate")], ids=repr)
 def test_dp_sgd_without_clipping_and_noise_changes_nothing(part):
     e = experiment(local=fl.SGD(lr=0.05, steps=2, batch=None), fairness=part)
@@ -28,6 +29,7 @@ def test_dp_sgd_without_clipping_and_noise_changes_nothing(part):
     assert (expected - trained(e.changed(fairness=()))).abs().max() > 1e-4
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     [
@@ -78,6 +80,7 @@ def test_under_dp_sgd_the_batch_penalty_runs_as_prices_with_a_mark(tmp_path):
     assert marks == [[VARIANT], []]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["kernel", "pos_weight", "convolution"])
 def test_with_class_weights_a_batch_gives_the_statistics_of_single_samples(name):
     together = noisy_sum(PATHS[name], fairness=fl.FairBatch())
@@ -85,6 +88,7 @@ def test_with_class_weights_a_batch_gives_the_statistics_of_single_samples(name)
     torch.testing.assert_close(together, alone)
 
 
+@pytest.mark.slow
 def test_the_kernel_prices_several_classes_and_groups():
     task = fl.from_arrays(X, X[:, :3].argmax(1), X[:, 1:].argmax(1), validation=0)
     local = fl.PrivateSGD(steps=3, batch=8, clip=3, noise_multiplier=0.1)

@@ -51,6 +51,7 @@ def sums_of(statistic, world):
     return sample_sums(statistic, world, start, torch.arange(world.clients))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mechanism, covered", [("", "no"), ("dp-sgd", "yes"), ("central", "partly"),
                                                 ("distributed", "yes")])
 def test_a_users_mitigation_runs_with_and_without_privacy(mechanism, covered, tmp_path):
@@ -80,6 +81,7 @@ def test_a_statistic_of_the_last_round_is_not_released_again(tmp_path):
         done.resume(rounds=ROUNDS + 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fairness", ["reweigh", "fair_thresholds"])
 def test_groups_that_noise_hides_are_reported_once(fairness, tmp_path):
     for noise, warnings in ((0.0, 0), (300.0, 1)):
@@ -146,6 +148,7 @@ def test_a_subclass_does_not_inherit_the_declaration_of_what_it_replaces():
     assert not experiment("dp-sgd", ()).problems(fairness=OtherStep())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mechanism, fairness, changes", [
     ("central", "steer", {}), ("central", "term", {}), ("central", fl.FairThresholds(scope="both"), {}),
     ("", "reweigh", {"privatise": "local_noise"}), ("central", "reweigh", {"privatise": "correlated_noise"}),
@@ -159,6 +162,7 @@ def test_what_no_accountant_covers_is_refused(mechanism, fairness, changes):
         planned(without.changed(fairness=fairness))
 
 
+@pytest.mark.slow
 def test_dp_sgd_accepts_every_aggregator_that_a_mitigation_does():
     def accepted(e, aggregate):
         try:
@@ -172,6 +176,7 @@ def test_dp_sgd_accepts_every_aggregator_that_a_mitigation_does():
         assert [accepted(private, each) for each in aggregators] == [accepted(plain, each) for each in aggregators]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mechanism, fairness", [*PAIRS, ("", "fair_batch"), ("", "fair_thresholds")])
 def test_the_forecast_counts_the_bytes_that_are_sent(mechanism, fairness):
     plan, sent = planned(experiment(mechanism, fairness, **({} if mechanism else {"encode": "secure_sum"}))), Counter()
@@ -181,6 +186,7 @@ def test_the_forecast_counts_the_bytes_that_are_sent(mechanism, fairness):
     assert sent == {kind: size for kind, size in expected_bytes(plan, begin(plan))[0].items() if size}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fairness", ["reweigh", "fair_thresholds", "fair_batch"])
 def test_masks_hide_the_statistics_and_change_no_result(fairness):
     e = experiment("", fairness, encode="secure_sum")
@@ -191,6 +197,7 @@ def test_masks_hide_the_statistics_and_change_no_result(fairness):
     torch.testing.assert_close(masked.memory["fairness"].shared, clear.memory["fairness"].shared, atol=1e-6, rtol=0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mechanism, fairness", [pair for pair in PAIRS if pair[0] in ("dp-sgd", "central")])
 def test_a_tiny_budget_or_an_empty_group_gives_finite_values_and_the_same_warnings(mechanism, fairness):
     noise = {"local.noise_multiplier" if mechanism == "dp-sgd" else "privatise.noise_multiplier": 300.0}
@@ -202,6 +209,7 @@ def test_a_tiny_budget_or_an_empty_group_gives_finite_values_and_the_same_warnin
     assert all(values.isfinite().all() for values in (state.model, *state.memory["fairness"].shared.values()))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("executor", [fl.Stacked(), fl.OneByOne(plain=True)])
 @pytest.mark.parametrize("fairness", [("reweigh",), ("reweigh", "parity_penalty")])
 def test_a_step_equals_plain_pytorch(executor, fairness):

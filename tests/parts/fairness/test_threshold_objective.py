@@ -29,6 +29,7 @@ def experiment(y=Y, **options):
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "options, score, changes",
     [

@@ -67,6 +67,7 @@ def warnings_of(e):
     return [note for note in ready(e, None, "cpu")[0].notes if isinstance(note, Problem) and "local" in note.paths]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("place", ["task", "method"])
 @pytest.mark.parametrize("name", COUPLED | SEPARATE)
 def test_each_loss_gets_its_warning(name, place):
@@ -74,6 +75,7 @@ def test_each_loss_gets_its_warning(name, place):
     assert warnings_of(experiment((COUPLED | SEPARATE)[name], place)) == expected.get(name, [])
 
 
+@pytest.mark.slow
 def test_only_class_weights_that_precede_clipping_get_a_warning():
     weight = torch.tensor([1.0, 9.0])
     binary = nn.BCEWithLogitsLoss(pos_weight=weight[1])
@@ -83,6 +85,7 @@ def test_only_class_weights_that_precede_clipping_get_a_warning():
         assert not warnings_of(experiment(loss))
 
 
+@pytest.mark.slow
 def test_a_term_that_needs_a_rare_class_is_found_on_every_seed():
     x = torch.randn(1000, 8, generator=torch.Generator().manual_seed(0))
     task = fl.from_arrays(x, (torch.arange(1000) < 10).long(), loss=cox)
@@ -103,6 +106,7 @@ def test_the_suggested_fix_gets_none():
     assert not warnings_of(central.changed(task=e.task, net=e.net, partition=e.partition))
 
 
+@pytest.mark.slow
 def test_the_run_warns_and_still_trains(tmp_path):
     e = experiment(decorrelated, "method")
     [expected] = warnings_of(e)

@@ -89,6 +89,7 @@ CASES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes, functions", CASES.values(), ids=CASES)
 def test_training_equals_plain_pytorch(called, changes, functions):
     changes = {"local.steps": 2} | changes   # plain PyTorch takes a backward pass for each sample
@@ -98,6 +99,7 @@ def test_training_equals_plain_pytorch(called, changes, functions):
     assert called == functions
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", ["fedprox", "poisoned", "weights and penalty"])
 def test_chunks_and_windows_change_no_bit(monkeypatch, case):
     changes = CASES[case][0] | {"precision": "float32"}
@@ -120,6 +122,7 @@ def test_own_noise_weights_and_an_empty_client_with_and_without_the_kernel(calle
         assert each.end[1].equal(rounds[0].start[1])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("table", [None, TABLE], ids=["unweighted", "weighted"])
 @pytest.mark.parametrize("scale", [1, 1e6])
 def test_one_sample_moves_the_sum_by_its_weight_times_the_clipping_norm(called, table, scale):

@@ -108,6 +108,7 @@ def focal(logits, y):
     return (losses * (1 - (-losses).exp()).square()).mean()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", VECTORISED | LOOPED)
 def test_models(name, chunks):
     net = (VECTORISED | LOOPED)[name]()
@@ -118,6 +119,7 @@ def test_models(name, chunks):
         assert sum(chunks) >= len(Y) if name in VECTORISED else not chunks
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "loss",
     [
@@ -135,6 +137,7 @@ def test_losses(loss):
     torch.testing.assert_close(step(experiment(net, loss)), looped(net, lambda model, x, y: loss(model(x), y)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name, unit", [("norms", "sample"), ("padding_idx", "person"), ("branch", "person")])
 def test_methods_and_persons_in_chunks(name, unit, monkeypatch, chunks):
     net = (VECTORISED | LOOPED)[name]()
@@ -146,6 +149,7 @@ def test_methods_and_persons_in_chunks(name, unit, monkeypatch, chunks):
         assert bool(chunks) == (name in VECTORISED)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_lazy", [False, True])
 @pytest.mark.parametrize("y, outputs", [(Y, 2), (100 * X[:, 0], 1)], ids=["classification", "regression"])
 def test_no_sample_changes_the_initial_model(is_lazy, y, outputs):
@@ -165,6 +169,7 @@ def test_a_write_to_a_frozen_weight_is_refused(changes):
         ready(experiment(net, x=TOKENS, **changes), None, "cpu")
 
 
+@pytest.mark.slow
 def test_a_dataset_is_vectorised_without_padding(chunks):
     def collate(samples):
         sequences, labels = zip(*samples, strict=True)
@@ -190,6 +195,7 @@ def test_a_loss_that_records_its_values_gets_ordinary_tensors():
     assert torch.stack(recorded).isfinite().all()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "activation, loss",
     [(nn.ReLU, nn.CrossEntropyLoss(torch.tensor([0.5, 2.0]))), (nn.GELU, None)],
@@ -220,6 +226,7 @@ def test_other_random_layers_do_not_depend_on_the_chunk():
     assert torch.equal(step(e, fl.Stacked(chunk=1)), step(e, fl.Stacked(chunk=2)))
 
 
+@pytest.mark.slow
 def test_earlier_runs_keep_the_masks_of_a_loop(chunks):
     e = experiment(mlp(nn.ReLU(), nn.Dropout(0.5)))
     revision = Change.SAMPLE_GRADIENTS.previous_revision
@@ -227,6 +234,7 @@ def test_earlier_runs_keep_the_masks_of_a_loop(chunks):
     assert not chunks
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{}, {"method": Unchanged()}], ids=["task", "method"])
 def test_sensitivity_and_noise(changes):
     net = VECTORISED["batch statistic"]()
@@ -238,6 +246,7 @@ def test_sensitivity_and_noise(changes):
     assert noise.std() == pytest.approx(3 * CLIP * 2**0.5, rel=0.04)  # of two clients
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("secret_noise", [False, True])
 def test_clipping_and_noise_of_linear_layers_without_the_kernels(secret_noise, monkeypatch):
     monkeypatch.setenv("FEDLAB_COMPILE", "0")
@@ -251,6 +260,7 @@ def test_clipping_and_noise_of_linear_layers_without_the_kernels(secret_noise, m
     assert noise.std() == pytest.approx(3 * CLIP * 2**0.5, rel=0.04)  # of two clients
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name, device, precision",
     [
@@ -268,6 +278,7 @@ def test_mixed_precision(name, device, precision, chunks):
     assert chunks
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name, device",
     [
@@ -293,6 +304,7 @@ def test_a_mock_gpu(name, device, chunks):
         assert bool(chunks) == (name in VECTORISED)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{}, {"method": Penalised()}], ids=["task", "method"])
 def test_chunks_are_bounded_by_their_gradients(changes, monkeypatch, chunks):
     net = Text(nn.Sequential(nn.Linear(4, 300), nn.Linear(300, 300)), 300)
@@ -301,6 +313,7 @@ def test_chunks_are_bounded_by_their_gradients(changes, monkeypatch, chunks):
     assert 1 < max(chunks) < 5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("unit", ["sample", "person"])
 @pytest.mark.parametrize("name", ["gelu", "branch"])
 @pytest.mark.parametrize("value", [1e300, torch.inf, torch.nan])
@@ -318,6 +331,7 @@ def test_no_overflow_escapes_clipping_at_a_site(name, unit, value, monkeypatch):
     assert (total(x) - total(x[:-1])).norm() <= CLIP + 1e-9
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{}, {"method": Unchanged()}, {"unit": "person"}], ids=["task", "method", "person"])
 def test_a_resumed_run_is_bit_identical(changes, tmp_path):
     settings = {"precision": "float32", "local.batch": 3, "local.noise_multiplier": 1.0}

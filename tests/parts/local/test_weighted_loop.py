@@ -35,6 +35,7 @@ def experiment(loss, net, **settings):
     return fl.Experiment(task=task, net=net, precision="float64", rounds=2, **settings)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("loss", "net", "settings", "fast"), [
     (CLASSES, mlp(2), {"local": fl.SGD(momentum=0.9, weight_decay=0.01)}, True),
     (CLASSES, mlp(2, 0.3), {"local": fl.Adam()}, True),

@@ -36,6 +36,7 @@ def trained(experiment):
     return fl.run(experiment, workers=1).tensor("model")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("method", "parent"), [(Blending, fl.FedAvg), (BlendingProx, fl.FedProx)])
 def test_hook_equals_function_after_an_edit_json_and_resume(method, parent):
     rule = fl.AggregationFunction.of(blend, share=0.9)
@@ -50,6 +51,7 @@ def test_hook_equals_function_after_an_edit_json_and_resume(method, parent):
     assert experiment.changed(method=fl.FedAvg()).aggregate == fl.Mean()
 
 
+@pytest.mark.slow
 def test_hook_is_swept():
     found = fl.sweep(SETTING, {"method": [Blending(), fl.FedAvg(aggregate=blend), fl.FedAvg()]}, seeds=1, workers=1)
     hook, function, mean = found.data.loss
@@ -100,6 +102,7 @@ def log_total(method, server):
     server.log(total=method.aggregate([1, 2], None))
 
 
+@pytest.mark.slow
 def test_helpers_and_settings_of_that_name_keep_their_results():
     class WithHelper(fl.Method):
         def aggregate(self, updates, weights):

@@ -110,6 +110,7 @@ def Highest():
 # --- the hooks ------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("model", [net(norm=True), fl.MLP()], ids=["batch norm", "built-in"])
 def test_without_hooks_and_with_the_default_train_it_is_fedavg(go, model):
     class Empty(fl.Method):
@@ -127,6 +128,7 @@ def test_without_hooks_and_with_the_default_train_it_is_fedavg(go, model):
     assert inherits.history.train_loss.tolist() == pytest.approx(fedavg.history.train_loss.tolist())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{"schedule": fl.Lockstep(dropout=0.4)}, {"server": fl.Adaptive()}],
                          ids=["dropouts", "adam"])
 def test_scaffold_equals_the_built_in_in_weights_and_bytes(go, Scaffold, changes):
@@ -152,6 +154,7 @@ def test_it_resumes_bit_for_bit_and_runs_in_any_executor(go, Scaffold, Highest):
         same(whole, go(method, fl.OneByOne(workers=1, plain=True), rounds=3))
 
 
+@pytest.mark.slow
 def test_chosen_clients_train_and_asked_ones_download(go, Highest):
     run, (x, y), model = go(Highest(batch=None), rounds=1), digits(), net()
     losses = torch.stack([cross_entropy(model(x[own]), y[own]) for own in CLIENTS])
@@ -164,6 +167,7 @@ def test_chosen_clients_train_and_asked_ones_download(go, Highest):
                           "down": {"model": 2 * SIZE, "server message: model": 2 * SIZE}}
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*no client participated")
 @pytest.mark.parametrize("asks, warnings", [(True, 0), (False, 3)])
 def test_a_round_in_which_clients_only_answer_is_not_empty(go, asks, warnings):
@@ -176,6 +180,7 @@ def test_a_round_in_which_clients_only_answer_is_not_empty(go, asks, warnings):
     assert len(warned(go(Count()))) == warnings
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("trains", [False, True])
 def test_client_state_is_shared_by_ask_train_and_ask_again(go, trains):
     def visit(model, loader, client):
@@ -202,6 +207,7 @@ def test_client_state_is_shared_by_ask_train_and_ask_again(go, trains):
     assert kinds(run)["down"] == {"model": 3 * SIZE, "server message: where": 6}
 
 
+@pytest.mark.slow
 def test_each_client_gets_its_own_copy_of_its_own_messages(go):
     class Mail(fl.Method):
         def before(self, server):
@@ -224,6 +230,7 @@ def test_each_client_gets_its_own_copy_of_its_own_messages(go):
                                          "server message: nested": 40, "server message: only": 8}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [
     {"net": net(norm=True)}, {"encode": fl.TopK(fraction=0.1)}, {"attack": fl.SignFlip(liars=(1,))},
     {"privatise": fl.LocalNoise(noise_multiplier=1.0)}], ids=["batch norm", "top-k", "attack", "local DP"])
@@ -238,6 +245,7 @@ def test_replies_hold_the_models_that_were_aggregated(go, changes):
     same(go(Again(), rounds=2, **changes), go(fl.SGD(), rounds=2, **changes), 1e-10)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*Halves.train ignores")
 def test_the_server_may_change_the_model_before_and_after(go):
     class Halves(fl.Method):
@@ -256,6 +264,7 @@ def test_the_server_may_change_the_model_before_and_after(go):
     torch.testing.assert_close(run.model().head.weight, net().head.weight / 8)
 
 
+@pytest.mark.slow
 def test_public_samples_are_copied_from_the_clients(go):
     class Public(fl.Method):
         public_samples: int = 30
@@ -593,6 +602,7 @@ FAULTS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", FAULTS)
 def test_bad_input_names_the_value_and_the_round_and_keeps_earlier_rounds(tmp_path, fault):
     hook, body, changes, *words = FAULTS[fault]
@@ -608,6 +618,7 @@ def test_messages_that_attacks_and_masks_miss_are_named(go, Scaffold):
         assert sum("messages change" in text for text in warned(go(Scaffold(), **changes))) == 1
 
 
+@pytest.mark.slow
 def test_what_cannot_work_is_refused_before_the_run(refused, Highest, Scaffold):
     class Personal(fl.Method):
         sends_messages = reads_replies = True
@@ -635,6 +646,7 @@ def test_the_base_class_is_no_method():
         fl.Experiment(local=fl.Method())
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*Measures.train ignores")
 def test_total_lr_is_the_distance_that_a_constant_unit_gradient_moves_a_weight(go):
     class Measures(fl.Method):

@@ -272,6 +272,7 @@ def test_a_tied_weight_belongs_to_the_head(go, method, values):  # noqa: F811
     assert kinds(go(method, net=Tied().double(), rounds=1))["up"] == {"update": len(CLIENTS) * 8 * values}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method, frozen", [("FedBABU", "body"), ("FedRoD", "head"), ("FedALA", "head"),
                                             ("LGFedAvg", "head")])
 def test_a_model_without_the_layers_to_train_is_refused_before_the_run(method, frozen):

@@ -16,6 +16,7 @@ def in_temporary_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("base", [fl.Method, fl.FedProx])
 @pytest.mark.parametrize("local", [fl.SGD(steps=2), fl.PrivateSGD(steps=2, batch=8, noise_multiplier=1.0)])
 def test_default_equals_the_returned_task_loss(base, local):
@@ -32,6 +33,7 @@ def test_default_equals_the_returned_task_loss(base, local):
     assert short.reported["train_loss"] == explicit.reported["train_loss"] > 0
 
 
+@pytest.mark.slow
 def test_default_applies_in_every_hook():
     class Everywhere(fl.Method):
         explicit: bool = False
@@ -54,6 +56,7 @@ def test_default_applies_in_every_hook():
     assert short.history[["loss", "asked_loss"]].equals(explicit.history[["loss", "asked_loss"]])
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*SeveralCalls.train ignores")
 @pytest.mark.parametrize(("returned", "expected"), [({"other": 1}, 4), (7, 7), (None, 4)])
 def test_recorded_loss_is_the_mean_over_steps_on_the_model(returned, expected):

@@ -177,6 +177,7 @@ def test_a_modules_tensor_is_flattened_unless_it_has_masked_tokens():
     assert pooled(outputs[:, 0], mask).tolist() == [[0, 1], [4, 5]]
 
 
+@pytest.mark.slow
 def test_the_cache_follows_weights_preprocessing_and_data(files, passed):
     def computed(e):
         restart()
@@ -198,6 +199,7 @@ def test_the_cache_follows_weights_preprocessing_and_data(files, passed):
     assert experiment() == before and 0 < computed(experiment()) < 30
 
 
+@pytest.mark.slow
 def test_an_interrupted_pass_and_a_damaged_block_are_completed(files, tmp_path, passed, refused):
     e, content = experiment(), files[0].read_bytes()
     files[0].write_bytes(files[1].read_bytes())
@@ -222,6 +224,7 @@ def test_concurrent_passes_compute_each_block_once(files, passed):
     assert sum(passed) == 40 and all(first[name].equal(last[name]) for name in first)
 
 
+@pytest.mark.slow
 def test_only_data_that_may_be_kept_reach_the_disk(files, tmp_path):
     x, y, net = torch.rand(20, 3, 6, 6), torch.arange(20) % 2, fl.Pretrained(tiny_module())
     secret = experiment(fl.from_folder("photos", keep_rows=False))
@@ -234,6 +237,7 @@ def test_only_data_that_may_be_kept_reach_the_disk(files, tmp_path):
     assert fl.clear_features() > 20 * 16 * 4 and not [*(tmp_path / "cache" / "features").iterdir()]
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*split off from randomly augmented data")
 def test_whatever_needs_the_inputs_is_refused(files, refused):
     class Flipped(torch.utils.data.TensorDataset):
@@ -251,6 +255,7 @@ def test_whatever_needs_the_inputs_is_refused(files, refused):
     refused(lambda: fl.run(experiment(augmented, fl.Pretrained(tiny_module()))), "augmentation")
 
 
+@pytest.mark.slow
 def test_each_set_gets_its_own_originals_and_the_tables_values(files, tmp_path, refused):
     tested, validated = (tiny_photos(tmp_path / name, 6, seed) for seed, name in enumerate("tv", 1))
     every = [*files, *validated, *tested]
@@ -266,6 +271,7 @@ def test_each_set_gets_its_own_originals_and_the_tables_values(files, tmp_path, 
     refused(lambda: fl.from_folder("photos", group="tone", table=table[1:]), "tone", files[0].name)
 
 
+@pytest.mark.slow
 def test_any_model_predicts_images_as_it_was_trained(files, refused):
     e = experiment(net=fl.Logistic())
     run, data = fl.run(e, progress=False), e.task.load()
@@ -310,6 +316,7 @@ def test_the_code_of_an_own_backbone_keeps_its_transform(files):
     assert cell["experiment"] == e
 
 
+@pytest.mark.slow
 def test_regression_is_stable_even_on_nearly_equal_features():
     x = 5 + torch.linspace(0, 1, 800).view(200, 4)
     run = fl.run(fl.Experiment(task=fl.from_arrays(x, x[:, 0]), net=fl.Pretrained(nn.Identity())), progress=False)

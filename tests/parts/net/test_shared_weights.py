@@ -37,11 +37,13 @@ def test_the_load_is_even_and_the_same_for_any_first_weights():
     assert torch.equal(net.factors, other.factors) and not torch.equal(net.shared, other.shared)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("of", [PLAIN, fl.WarmStart(of=PLAIN, rows=20, steps=2), fl.Lora(of=PLAIN)])
 def test_ratio_one_learns_as_the_plain_net(of):
     torch.testing.assert_close(trained(fl.SharedWeights(of=of, ratio=1))[0], trained(of)[0])
 
 
+@pytest.mark.slow
 def test_bytes_and_that_the_deviation_changes_nothing():
     (one, ended), (other, _) = (trained(fl.SharedWeights(of=PLAIN, deviation=size)) for size in (0.01, 1))
     torch.testing.assert_close(one, other)

@@ -18,6 +18,7 @@ def held(task, partition):
     return [set(x.flatten().tolist()) for x in shards.x.split(shards.rows.tolist())]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lists", [
     [range(10), range(25, 35)], {1: set(range(25, 35)), 0: np.arange(10.0)},
     {"a": torch.arange(10), "b": [*range(25, 35)]}, np.array([range(10), range(25, 35)])])

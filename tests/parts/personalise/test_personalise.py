@@ -72,11 +72,13 @@ def test_apfl_by_hand(line):
     assert float(state.model[0]) == pytest.approx(0.125, abs=1e-15)
 
 
+@pytest.mark.slow
 def test_apfl_with_nothing_of_the_model_of_all_is_training_alone(line):
     alone, mixed = line(personalise=fl.OwnModel(mu=0.0)), line(personalise=fl.Mixture(alpha=1.0))
     assert used(alone, after(alone, 3)[0]) == pytest.approx(used(mixed, after(mixed, 3)[0]), abs=1e-15)
 
 
+@pytest.mark.slow
 def test_own_models_learn_by_a_training_that_remembers(line):
     """The first step of AdamW is as long as its step size: 0.1 from 0, towards 0.2 and towards 2. With new moments the
     second round's step is as long again. With kept ones, it is the second step of `torch.optim.Adam`."""
@@ -265,6 +267,7 @@ def test_models_and_clients_of_a_run_are_their_own(ditto):
     assert not torch.equal(weights[0], weights[1]) and not torch.equal(weights[1], weights[2])
 
 
+@pytest.mark.slow
 def test_what_is_trained_together_is_as_in_fedavg(ditto, fedavg):
     assert torch.equal(ditto.model()[1].weight, fedavg.model()[1].weight)
     assert list(ditto.clients.shared_accuracy) == list(fedavg.clients.accuracy)
@@ -310,6 +313,7 @@ def test_the_gains_are_rows_of_the_clients(ditto, fedavg):
     assert beside[0] == f"{table.rows[0]:+d} of {table.n[0]}" and len(beside) == len(table)
 
 
+@pytest.mark.slow
 def test_where_there_is_nothing_to_hold_them_against(ditto, fedavg, tmp_path):
     with pytest.raises(fl.BadInput, match="no personalised models"):
         gains(fedavg)

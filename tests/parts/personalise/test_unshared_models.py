@@ -26,6 +26,7 @@ def weights(model):
     return torch.nn.utils.parameters_to_vector(model.parameters())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("changes", "from_global"), [
     ({"personalise": fl.FineTune()}, True), ({"method": OneMoreEpoch()}, True),
     ({"personalise": fl.OwnModel()}, False), ({"personalise": fl.Mixture(alpha=1)}, False)])
@@ -48,6 +49,7 @@ def test_the_settings_are_kept_and_earlier_runs_keep_their_noise():
         assert unshared_training(local, replace(world, revision=6)) is local
 
 
+@pytest.mark.slow
 def test_only_the_global_model_is_exported_with_an_epsilon(tmp_path):
     run = fl.run(PRIVATE.changed(personalise=fl.FineTune()), out=tmp_path / "run")
     for client in (None, 0):

@@ -58,6 +58,7 @@ def test_epsilon_table(row):
         assert epsilon == pytest.approx(row["epsilon_analytic_gaussian"], rel=CLOSED)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("row", ORACLE["neighboring_relation_table"]["rows"], ids=name)
 def test_add_or_remove_rows(row):
     ledger = Ledger(sampling_of(row), row["noise_multiplier"], row["delta"])

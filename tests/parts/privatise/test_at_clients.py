@@ -77,6 +77,7 @@ def test_the_account_of_a_client_is_that_of_replacing_its_row():
     assert beyond(pure.epsilon(n)) == pytest.approx(1e-6, rel=1e-6) and pure.epsilon(n) < n * e
 
 
+@pytest.mark.slow
 def test_a_target_is_met_closely_and_unreachable_ones_are_refused():
     for mechanism in ("gaussian", "laplace"):
         z = local_multiplier_for(mechanism, 8.0, 1e-5, 20)
@@ -184,6 +185,7 @@ def explicit(world, w, x, y):
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("net", [fl.MLP(), fl.Logistic(), fl.CNN()], ids=["mlp", "logistic", "cnn"])
 def test_clipping_by_lengths_alone_is_clipping_each_gradient(net):
     world = digits(net)

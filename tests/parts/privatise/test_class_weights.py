@@ -99,6 +99,7 @@ def factors_of(path):
     return torch.tensor(path.get("factors", BALANCING), dtype=torch.float64)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     [
@@ -133,6 +134,7 @@ def test_a_flipped_label_gets_the_weight_of_its_new_class():
     torch.testing.assert_close(found, factors_of({})[1 - Y] @ clipped(sample_gradients({}, 1 - Y)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["kernel", "plain"])
 def test_the_weights_of_a_mitigation_multiply_them_and_the_noise(name):
     cells = 2 * (torch.arange(len(Y)) % 2) + Y
@@ -144,6 +146,7 @@ def test_the_weights_of_a_mitigation_multiply_them_and_the_noise(name):
     assert noise.std().item() == pytest.approx(0.01 * CLIP * max(BALANCING) * table.max().item(), rel=0.1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method, scope", [(fl.FedProx(), "global"), (fl.LocalOnly(), "local")])
 def test_unequal_clients_with_a_mitigation_train_as_in_plain_pytorch(method, scope):
     task = fl.from_arrays(X, Y, X[:, 1] > 0, client=torch.arange(len(Y)) > 12, validation=0, loss=CROSS_ENTROPY)

@@ -161,6 +161,7 @@ def test_selection_is_the_exponential_mechanism_with_independent_releases():
     assert selection_frequencies(stream, 0.25, 2) == pytest.approx(torch.outer(second, first).flatten(), abs=0.004)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("interval", [1, 2, 4])
 @pytest.mark.parametrize("rho", [0.1, 0.4])
 def test_selection_spends_its_rho_on_the_worst_neighbours_and_no_more(rho, interval):

@@ -8,16 +8,18 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
+from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.contracts.toy import plan_of, run
 from fedlab_widgets.core.accounting.accountant import Everyone, FixedSampling, PoissonSampling
 from fedlab_widgets.core.random import seeds
 from fedlab_widgets.parts.privatise.quantisation import conditionally_rounded, rotated, rounded_norm_bound
 
 KEYS = seeds.keys(0, "test", 0, torch.arange(2000))
-SUM = fl.recipe("distributed-dp").changed(task="digits", partition=fl.IID(clients=20), rounds=1, local=fl.SGD(steps=2),
-                                          **{"privatise.noise_multiplier": 1.0})
+SUM = former_recipe("distributed-dp").changed(task="digits", partition=fl.IID(clients=20), rounds=1,
+                                              local=fl.SGD(steps=2), **{"privatise.noise_multiplier": 1.0})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [1, 7, 64, 1001])
 def test_the_rotation_is_orthogonal_and_flat(width):
     matrix = rotated(torch.eye(width), KEYS[0])
@@ -45,6 +47,7 @@ def test_an_unclipped_update_is_rounded_once():
     assert torch.equal(conditionally_rounded(torch.full((1, 4), 100.0), 1.0, KEYS[:1]), torch.full((1, 4), 100.0))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{}, {"aggregate.weights": "capped"},
                                      {"local": fl.Streaming(steps=2, fragments=2, overlap=0), "rounds": 1}])
 def test_without_noise_it_is_the_clipped_mean(changes):
@@ -53,6 +56,7 @@ def test_without_noise_it_is_the_clipped_mean(changes):
     assert torch.allclose(*(run(plan_of(each), e.rounds)[0].model for each in (e, plain)), atol=2e-6)
 
 
+@pytest.mark.slow
 def test_the_result_does_not_depend_on_the_chunk_size():
     one, other = (run(plan_of(SUM), 1, executor=fl.Stacked(chunk=n))[0].model for n in (3, 20))
     assert torch.equal(one, other)
@@ -81,6 +85,7 @@ def test_a_sum_that_could_wrap_around_is_refused(changes):
         plan_of(SUM.changed(**changes))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", [fl.DiscreteGaussian(delta=0.5), fl.LocalNoise(delta=0.5)])
 def test_a_large_delta_is_pointed_out(part):
     assert any("is not below 1 / 20 clients" in note for note in plan_of(SUM.changed(privatise=part)).notes)

@@ -9,6 +9,8 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import plan_of, run
 
+pytestmark = pytest.mark.slow
+
 ROUNDS, CLIP, CLIENTS = 4, 1e-3, 3
 STILL = {"lr": 1e-12, "steps": 1}   # steps of no length: what is in the model is its start and the noise
 LOCAL = {"sgd": fl.SGD(**STILL), "adamw": fl.AdamW(**STILL, weight_decay=0),
@@ -45,7 +47,6 @@ def test_fresh_noise(name):
     assert found == pytest.approx(due, rel=0.05) or found > due and "noisier" in notes
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
 def test_correlated_noise(name):
     """As much as the picture "noise" shows for the sum of the rounds, or refused."""

@@ -56,6 +56,7 @@ def trained(e, executor=None):
     return run(plan, e.rounds, executor=executor)[0].model
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "optimiser, path",
     [
@@ -75,6 +76,7 @@ def test_without_clipping_and_noise_it_takes_the_steps_of_torch(optimiser, path)
     torch.testing.assert_close(trained(experiment(local=private).changed(**settings)), expected)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "plain", [fl.SGD(momentum=0.9, weight_decay=0.1), fl.Adam(lr=1e-3), fl.AdamW(lr=1e-3)], ids=repr
 )
@@ -89,6 +91,7 @@ def test_every_rule_gets_the_same_clipped_and_noisy_gradient(plain, path):
     torch.testing.assert_close(noisy_sum(path, local=private) / len(Y), start - weights.detach())
 
 
+@pytest.mark.slow
 def test_a_client_that_has_finished_adds_nothing_to_its_momentum():
     e = experiment(local=fl.SGD(epochs=1, batch=4, momentum=0.9, keep_momentum=True).private(noise_multiplier=1))
     torch.testing.assert_close(trained(e), trained(e, fl.OneByOne(plain=True)))
@@ -153,6 +156,7 @@ def test_statistics_share_that_target_and_an_extension_keeps_the_noise(tmp_path)
     assert after.noise_multiplier.equals(before.noise_multiplier) and (after.epsilon > 3.3).all()
 
 
+@pytest.mark.slow
 def test_earlier_runs_and_a_users_sampler_plan_for_all_rounds():
     class Unrepeatable(fl.Fixed):
         pass
@@ -219,6 +223,7 @@ def test_the_lab_names_what_changes_beside_privacy(optimiser, others):
     assert relation(plain, private).keys == relation(private, plain).keys == ("privatise", *others)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rate", [0.001, 0.1, 0.99])
 @pytest.mark.parametrize(("multiplier", "width"), [(0.03, 0.5), (0.6, 0.01), (20, 0.0002)])
 def test_the_quick_distribution_of_a_step_is_the_librarys(rate, multiplier, width):

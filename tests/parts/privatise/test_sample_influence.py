@@ -137,6 +137,7 @@ def test_an_update_depends_on_its_own_client_only(name):
     assert not all(torch.equal(one[name][0], other[name][0]) for name in one)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*X contains values up to 500")
 def test_arrays_and_image_folders(tmp_path):
     def arrays(x, y):
@@ -157,6 +158,7 @@ def test_arrays_and_image_folders(tmp_path):
     assert 0 < moved(before, after, fl.Logistic(), partition=fl.IID(clients=2)) <= SLACK
 
 
+@pytest.mark.slow
 def test_pooled_statistics_of_a_table_are_stated_as_public():
     frame = pd.DataFrame({"dose": X[:, 1], "ill": Y})
     e = fl.Experiment(task=fl.from_frame(frame, "ill"), partition=fl.IID(clients=2), local=NOISY)
@@ -195,6 +197,7 @@ ASSIGNING = ["by_group", "dirichlet", "hidden_labels", "labels_per_client", "nat
              "permuted_labels", "pooled", "quantity", "shards"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [*(name for name in PARTITIONS if name not in ASSIGNING),
                                   *(pytest.param(name, marks=pytest.mark.release) for name in ASSIGNING)])
 def test_every_partition(name, refused):
@@ -224,6 +227,7 @@ class MedianCentred(fl.Partition):
         return type(data)(**vars(data) | {"x": data.x - data.x.median(0).values})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("partition, lazy", [
     (fl.ScaledByClient(of=fl.IID(clients=2)), False), (fl.Rotated(of=fl.ScaledByClient(of=fl.IID(clients=2))), False),
     (fl.Distorted(of=fl.IID(clients=2), pixel_range="training"), False),
@@ -242,6 +246,7 @@ def test_partitions_that_mix_samples_are_refused(partition, lazy, refused):
 DATA = TensorDataset(X, Y)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{"local": NOISY}, {"local": fl.BagSGD(epsilon=1.0)},
                                      {"evaluate.readings": fl.Decomposition(epsilon=1.0)}])
 @pytest.mark.parametrize("clients", [
@@ -276,6 +281,7 @@ class Wrapped(nn.Module):
         return self.inner(outputs, y)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("loss, smoothing", [
     (nn.CrossEntropyLoss(WEIGHTS, label_smoothing=0.2), 0.2),
     (nn.CrossEntropyLoss(WEIGHTS, reduction="sum"), 0), (Wrapped(), 0), (partial(F.cross_entropy, weight=WEIGHTS), 0),
@@ -318,6 +324,7 @@ def test_texts(model, kind):
     assert fl.privacy_guarantees(fl.Experiment(task=other, net=net, local=NOISY))[0].unit == "sample"
 
 
+@pytest.mark.slow
 def test_the_unit_of_a_long_text_is_a_window(model):
     from transformers import AutoTokenizer
 
@@ -330,6 +337,7 @@ def test_the_unit_of_a_long_text_is_a_window(model):
     assert re.findall(r"\d+", guarantee.relation) == [str(windows)] and guarantee.relation in str(fl.privacy_report(e))
 
 
+@pytest.mark.slow
 def test_other_units():
     ring = fl.from_graph([(i, (i + 1) % 12) for i in range(12)], np.eye(12), np.arange(12) % 2, np.arange(12) // 6)
     units = [fl.privacy_guarantees(fl.Experiment(task=task, partition=fl.Natural(), local=NOISY))[0].unit
@@ -365,6 +373,7 @@ def test_an_affected_run_warns_and_resumes_as_it_began(name, wrong, tmp_path, mo
     assert not today.privacy_report().warnings
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("make, warns", [
     (lambda: {"task": fl.from_datasets([DATA, DATA], test=TEST)}, True),
     (lambda: {"task": fl.from_arrays(X, Y), "partition": fl.ScaledByClient(of=fl.IID(clients=2))}, True),

@@ -334,6 +334,7 @@ def violations(mechanism, combinations):
     return {changes: size for changes, size in found.items() if isinstance(size, str) or (size or 0) > SLACK}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 def test_the_neighbours_reach_the_mechanism(mechanism):
     assert 0.2 < moved(mechanism, {}) <= SLACK

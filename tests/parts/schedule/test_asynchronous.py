@@ -93,6 +93,7 @@ def test_unbiased_steps_on_paper(line):
     assert [w for _, w in told(plan, 2)[1]] == pytest.approx([1 / 15, 89 / 450], abs=1e-12)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("schedule, rounds", [
     (FixedTick(every=0.5), 40), (FixedTick(every=0.2, slow=0.2), 1000), (Buffer(size=1), 300), (Buffer(size=3), 100),
     (Buffer(size=5, slow=0.1), 60)])
@@ -122,6 +123,7 @@ def test_frequencies_of_single_reports_are_the_closed_form(line):
     assert torch.allclose(often, 1 / units / (1 / units).sum(), atol=11 / 4000)   # each is at most one report behind
 
 
+@pytest.mark.slow
 def test_what_is_played_through_is_what_comes(line):
     schedule = Buffer(size=3, slow=0.2, staleness=0.5)
     plan = apart(line, TEN, schedule=schedule, rounds=25)
@@ -146,6 +148,7 @@ def test_the_discount_on_stale_work(line):
     assert plan.expected == pytest.approx(2**-0.5 / 2 + 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("schedule", [FixedTick(every=1.0, spread=0.0), FixedTick(every=1.0), Buffer(size=10)])
 def test_waiting_for_all_is_being_in_step(line, schedule):
     """A tick as long as the slowest takes, or a buffer of all: the rounds of Lockstep, bit for bit."""

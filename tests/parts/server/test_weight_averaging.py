@@ -4,6 +4,7 @@ import torch
 import fedlab_widgets as fl
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("last", [2, 5])
 def test_weight_averaging_ends_with_the_mean_of_the_last_models(last, tmp_path):
     e = fl.Experiment(task=fl.Digits(), rounds=3)

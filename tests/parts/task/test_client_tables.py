@@ -59,6 +59,7 @@ def saved(folder, **texts):
 ROWS = "".join(f"{i},{i % 2}\n" for i in range(10))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("files, clients", [
     (["processed.va.data", "processed.cleveland.data"], ("cleveland", "va")),
     (["north/data.csv", "south/data.csv"], ("north", "south")), (["10.csv", "9.tsv"], ("9", "10"))])

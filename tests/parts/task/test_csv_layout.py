@@ -25,6 +25,7 @@ def cells(frame):
     return [list(frame.columns), *frame.astype(str).to_numpy().tolist()]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(60))
 def test_a_row_with_a_cell_too_many_or_too_few_is_reported_by_its_line(seed):
     rng = random.Random(seed)

@@ -45,6 +45,7 @@ def train(folder, task, **fields):
     return fl.run(fl.Experiment(task=task, **fields), out=folder / "run", progress=False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("item", [
     lambda i: (X[i], int(Y[i])), lambda i: (X[i].numpy(), Y[i:i + 1].float()), lambda i: (X[i], X[i, :2], Y[i]),
     lambda i: ((X[i], X[i]), Y[i]), lambda i: {"img": X[i], "label": Y[i]},
@@ -89,6 +90,7 @@ def test_augmentation_is_redrawn_and_reproducible(tmp_path):
     assert train(tmp_path / "a", task()).history.loss.equals(train(tmp_path / "b", task()).history.loss)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limit", [0, 1000])
 def test_edits_are_noticed(limit, monkeypatch):
     monkeypatch.setattr(dataset_contents, "SMALL_SAMPLES", limit)
@@ -180,6 +182,7 @@ def test_large_targets_are_standardised(tmp_path):
     assert np.allclose(run.predict(X), 3e5 + 1e5 * X[:, 0], atol=5000) and run.history.r2[1] > 0.99
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["noisy", "rotated", "distorted", "domains", "permuted_labels", "by_feature",
                                   "clustered", "dirichlet", "shards", "quantity"])
 def test_partitions_treat_lazy_data_like_tensors(name):

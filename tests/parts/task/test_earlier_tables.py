@@ -12,7 +12,7 @@ from fedlab_widgets.compat import earlier_tables
 from fedlab_widgets.parts.task import arrays
 from fedlab_widgets.parts.task.frame import from_table
 
-pytestmark = pytest.mark.filterwarnings("ignore")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
 ROLES = {"sensitive": "sex", "client": "site", "name": "people"}
 
 
@@ -75,7 +75,6 @@ def test_the_rows_of_a_stored_run_come_back(case, tmp_path):
     assert arrays.has_rows(stored) and arrays.same_data(task, stored.sha256) and not arrays.same_data(task, "0" * 64)
 
 
-@pytest.mark.slow
 def test_a_run_and_a_sweep_continue_on_their_rows(tmp_path):
     choices = {"outcome": "ill", "sensitive": "sex", "client": "site"}
     old = from_table(lambda: earlier_tables.of_file(SOURCES["merged codes"]), None, choices, "people", False)

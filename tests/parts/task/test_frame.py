@@ -211,6 +211,7 @@ def frame():
                          "hired": np.where(age > 40, "yes", "no")})
 
 
+@pytest.mark.slow
 def test_a_run_folder_holds_rows_only_when_asked(tmp_path, frame):
     how = {"outcome": "hired", "sensitive": "sex", "client": "site"}
     without, kept = fl.from_frame(frame, **how), fl.from_frame(frame, **how, keep_rows=True)
@@ -221,6 +222,7 @@ def test_a_run_folder_holds_rows_only_when_asked(tmp_path, frame):
     assert not list((tmp_path / "False").glob("*.safetensors.part"))
 
 
+@pytest.mark.slow
 def test_a_run_without_its_rows_still_shows_and_says_how_to_go_on(tmp_path, frame, monkeypatch):
     from fedlab_widgets.engine.build_world import _rows as loaded
     from fedlab_widgets.engine.build_world import forget_worlds

@@ -103,6 +103,7 @@ FORMS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("argument", ARGUMENTS)
 @pytest.mark.parametrize("form", FORMS)
 def test_given_samples_keep_their_client(form, argument):
@@ -111,6 +112,7 @@ def test_given_samples_keep_their_client(form, argument):
     assert cpu_world(fl.Experiment(task=task, net=fl.Logistic())).shards.train.tolist() == [20, 20, 20]
 
 
+@pytest.mark.slow
 def test_splits_that_are_found_by_name_keep_their_client():
     keyed = {f"{name}_train": frame for name, frame in TRAIN.items()}
     keyed |= {f"{name}_test": frame for name, frame in HELD.items()}
@@ -150,6 +152,7 @@ def test_texts_keep_their_client(tmp_path):
     assert counts("a", "test") == counts({"train": train, "test": held}, "test") == SIZES
 
 
+@pytest.mark.slow
 def test_lists_are_matched_by_position_only_to_numbered_clients():
     held = [table(rows, rows) for rows in (5, 6, 7)]
     assert sizes(fl.from_frame([*TRAIN.values()], "y", test=held), "test") == [5, 6, 7]
@@ -157,6 +160,7 @@ def test_lists_are_matched_by_position_only_to_numbered_clients():
     assert sizes(fl.from_frame(TRAIN, "y", test=held), "test") is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("argument", ARGUMENTS)
 def test_a_misspelt_client_is_named_and_can_be_corrected(argument):
     with pytest.warns(UserWarning, match="wset"):
@@ -169,6 +173,7 @@ def test_the_fingerprint_ignores_the_clients_of_test_samples():
     assert fl.from_frame(TRAIN, "y", test=HELD) == fl.from_frame(TRAIN, "y", test=pd.concat(HELD.values()))
 
 
+@pytest.mark.slow
 def test_other_partitions():
     frame = stacked(TRAIN, HELD)
     listed = [np.flatnonzero(frame.site == name) for name in TRAIN]

@@ -32,6 +32,7 @@ def named(task, role):
     return [names[role][i] for i in rows_of(task)[role]]
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
 @pytest.mark.parametrize("seed", range(0, 3 * len(FAMILIES), 3))   # each family once in each role
 def test_values_keep_their_spelling(seed, tmp_path):
@@ -98,6 +99,7 @@ def test_a_word_among_numeric_classes_is_reported_and_a_placeholder_is_missing()
         assert fl.from_frame(table(y=["0", "1", "NA"] * 8), "y").labels == ("0", "1")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_an_ordered_category_keeps_its_order(seed):
     rng = random.Random(seed)

@@ -59,6 +59,7 @@ def dataset(seed, shape):
     return rng.integers(0, 256, (16, *shape), dtype=np.uint8), np.arange(16) % 2, np.arange(16) >= 12
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(24))
 def test_test_images_are_never_trained_on(tmp_path, seed):
     x, y, test = dataset(seed, (4, 4))
@@ -72,6 +73,7 @@ def test_test_images_are_never_trained_on(tmp_path, seed):
     assert samples(fl.from_folder(tmp_path)) == expected(x, labels, test, clients if "client" in layout else None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("places, labels, clients, tested, said", [
     (["train/cat", "train/dog", "test/unknown"], ("cat", "dog"), (), 2, "'unknown' is not a class"),
     (["train/cat", "train/dog", "val/cat", "test/images"], ("cat", "dog"), (), 6, "'images' is not a class"),
@@ -181,6 +183,7 @@ def leaf(path, users, encoding="utf-8"):
     put(path, json.dumps({"users": list(users), "user_data": users}).encode(encoding))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed, top", [(0, "."), (1, "data"), (2, "leaf/data/femnist/data")])
 def test_leaf_folders_as_preprocessing_leaves_them(tmp_path, monkeypatch, seed, top):
     x, y, test = dataset(seed, (1, 28, 28))
@@ -211,6 +214,7 @@ def test_leaf_shakespeare_and_synthetic(tmp_path, refused, monkeypatch):
     refused(lambda: fl.from_folder(tmp_path / "vectors"), "of memory")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bits, suffix", [(8, "png"), (10, "tif"), (12, "png"), (14, "png"), (16, "tif")])
 def test_sixteen_bit_files_keep_their_contrast(tmp_path, bits, suffix):
     x, y, test = dataset(bits, (4, 4))
@@ -224,6 +228,7 @@ def test_sixteen_bit_files_keep_their_contrast(tmp_path, bits, suffix):
         ((x.astype(np.uint16) << bits - 8) >> 8).astype(np.uint8), y, test)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("suffix", ["png", "tif", "jpg", "webp"])
 @pytest.mark.parametrize("orientation", [1, 3, 6, 8])
 def test_small_images_keep_their_upright_shape(tmp_path, orientation, suffix):

@@ -12,7 +12,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.parts.task.arrays import same_data
 from fedlab_widgets.readers.tables import frame_columns
 
-pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 FEATURES = ["income", "rooms"]
 
 
@@ -24,7 +24,6 @@ def houses(size, seed):
     return frame.assign(price=frame.income + frame.rooms / 20 + rng.normal(0, 0.5, size))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("net", [fl.Logistic(), pytest.param(fl.MLP(), marks=pytest.mark.release)])
 def test_it_comes_close_to_least_squares(net, tmp_path):
     train, test = houses(6000, 0), houses(3000, 1)

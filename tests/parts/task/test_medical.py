@@ -7,6 +7,7 @@ import torch
 import fedlab_widgets as fl
 
 
+@pytest.mark.slow
 def test_heart_disease_has_flambys_740_records_in_four_hospitals(tmp_path):
     data = fl.HeartDisease().load()
     assert data.client_names == ("Cleveland", "Hungary", "Switzerland", "Long Beach VA")
@@ -27,6 +28,7 @@ def test_parkinsons_is_a_regression_by_patient(score, first):
     assert data.test_x[:, data.features.index("test_time")].mean() > 1, "the latest recordings"
 
 
+@pytest.mark.slow
 def test_parkinsons_is_predicted_in_updrs_points(tmp_path):
     task = fl.Parkinsons()
     data = task.load()

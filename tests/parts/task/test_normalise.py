@@ -9,6 +9,7 @@ import fedlab_widgets as fl
 from fedlab_widgets.readers import shipped
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pixels", ["standardised", "unit"])
 def test_mnist(pixels):
     task = fl.Mnist(pixels=pixels)

@@ -42,6 +42,7 @@ def _in_a_new_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", READERS)
 def test_each_client_gets_its_own_and_the_others_are_split_as_without_them(name):
     task, without = READERS[name](EVERY), READERS[name](KNOWN)
@@ -55,6 +56,7 @@ def test_each_client_gets_its_own_and_the_others_are_split_as_without_them(name)
     assert one.shards.never_labelled.train.sum() == 30
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["arrays", "blank cells", "tensors"])
 @pytest.mark.parametrize("by, values", [("split_by_id", ROWS // 4), ("split_by_time", ROWS % 40 // 4)])
 def test_held_out_patients_and_times_stay_unseen(name, by, values):
@@ -66,6 +68,7 @@ def test_held_out_patients_and_times_stay_unseen(name, by, values):
     assert len(found) == len(blocks) < 24 and sorted(found.tolist()) == sorted(expected.tolist())
 
 
+@pytest.mark.slow
 def test_they_join_hidden_labels_and_follow_index_lists_and_feature_skew():
     task = READERS["arrays"](EVERY, test=0, validation=0)
     assert len(received(task, partition=fl.HiddenLabels(labelled=0.5, allow_supervised=True))[0]) == 10 + 15

@@ -117,6 +117,7 @@ def xls(rows):
 
 # --- workbooks ------------------------------------------------------------------------------------------------------
 
+@pytest.mark.slow
 @pytest.mark.parametrize("raw", [xlsx(A=PEOPLE), ods(PEOPLE), xls(PEOPLE), gzip.compress(CSV),
                                  folder_of({"people.csv": CSV}), folder_of({"people.xlsx": xlsx(A=PEOPLE)})],
                          ids="xlsx ods xls gz zip xlsx.zip".split())

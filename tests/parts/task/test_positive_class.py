@@ -17,6 +17,7 @@ READERS = {
                                                classes=NAMES.tolist(), **how)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("read", READERS.values(), ids=READERS)
 def test_the_positive_class_reaches_the_data_and_changes_no_sample(read):
     plain, named = read(), read(positive="attack")

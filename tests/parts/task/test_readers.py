@@ -36,6 +36,7 @@ def copied(tmp_path, monkeypatch):
     return tmp_path / "data" / "adult" / "adult.test.gz"
 
 
+@pytest.mark.slow
 def test_adult_counts_are_the_published_ones(adult):
     counts = [[int(((adult.groups["sex"] == s) & (adult.y == y)).sum()) for y in (0, 1)] for s in (0, 1)]
     assert adult.group_values["sex"] == ("Female", "Male") and adult.labels == ("<=50K", ">50K")

@@ -44,6 +44,7 @@ def numbers(x, y):
     return load_batch(x, y, torch.arange(len(y)))[0].flatten()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", WAYS)
 def test_origin_and_overlap(way):
     part = WAYS[way]
@@ -56,6 +57,7 @@ def test_origin_and_overlap(way):
     assert torch.equal(data.origin[:, None] == data.origin, seen[:, None] == seen)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", WAYS)
 def test_a_drawn_test_set_is_not_trained_on_through_a_repetition(way):
     part = WAYS[way]

@@ -27,10 +27,12 @@ def source(request, tmp_path):
     return lambda **options: getattr(fl, f"from_{request.param}")(*arguments, **options), test
 
 
+@pytest.mark.slow
 def test_name_does_not_affect_the_split(source):
     assert torch.equal(*(source[0](name=name).load().test_x for name in ("baseline", "ours")))
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*test samples are also training samples")
 def test_given_test_set_and_no_validation(source, tmp_path):
     make, test = source

@@ -47,6 +47,7 @@ CASES = {"categories": categories, "sparse": sparse_matrix, "bytes": small_integ
          "parquet": file_of(lambda rng: pd.DataFrame({"y": np.zeros(rng.integers(3, 5) * 10**6, "i1")}).to_parquet())}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed, case", list(enumerate(CASES)))
 def test_refused_before_allocation(seed, case, tmp_path, monkeypatch):
     load = CASES[case](np.random.default_rng(seed), tmp_path)

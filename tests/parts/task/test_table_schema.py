@@ -134,6 +134,7 @@ def test_a_row_has_the_same_features_in_training_and_in_the_saved_model(seed, da
         np.testing.assert_array_equal(features(reader, frame.to_csv().encode(), schema), x, str(form))
 
 
+@pytest.mark.slow
 def test_a_model_of_a_frame_reads_the_file_that_the_frame_came_from(reader):
     raw = people(0).to_csv(index=False).replace("True", "TRUE").encode()
     x, schema = trained(pd.read_csv(io.BytesIO(raw)))   # pandas takes the town NA for a missing value
@@ -151,6 +152,7 @@ def test_parquet_files_and_test_files_follow_the_schema(reader, tmp_path):
     np.testing.assert_array_equal(features(reader, frame.to_parquet(), schema), x[:len(frame)])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("column, value, said", [
     ("age", "old", "column 'age' contains 'old' in row 3, where the training data have numbers"),
     ("seen", "31/31/2020", "column 'seen' contains '31/31/2020' in row 3, where the training data have dates"),

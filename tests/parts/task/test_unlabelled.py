@@ -60,6 +60,7 @@ def read(request, tmp_path):
     return reader
 
 
+@pytest.mark.slow
 def test_the_mark_gets_a_warning_and_can_be_left_out_or_confirmed(read):
     assert read(Y) == ([-1, 0, 1, 2], 48, 1)
     assert read(Y, unlabelled=False) == ([-1, 0, 1, 2], 48, 0)
@@ -67,6 +68,7 @@ def test_the_mark_gets_a_warning_and_can_be_left_out_or_confirmed(read):
     assert read(Y, unlabelled=0) == ([-1, 1, 2], 36, 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("classes, warned", [([-1, 1], 0), ([-1, 0], 0), ([-2, -1, 0, 1], 0), ([-1, 0, 1], 1),
                                              ([-100, 0, 1], 1)])
 def test_negative_labels_stay_classes(read, classes, warned):
@@ -89,6 +91,7 @@ def test_a_separate_test_set_loses_them_too():
     assert "unlabelled=-1" in task.made_by
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("spelling", ["−1", "(1)", "1-", "-1.0"])
 def test_other_spellings_in_a_file(tmp_path, spelling):
     y = np.where(KNOWN, Y.astype(str), spelling)

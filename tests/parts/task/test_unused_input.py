@@ -12,6 +12,7 @@ from fedlab_widgets.readers.tables.read_table import read_table
 ROWS = [[i, "ab"[i % 2], i / 4] for i in range(12)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("newline", ["\n", "\r\n", "\r"])
 @pytest.mark.parametrize("header", [[], [["x", "y", "z"]]])
 @pytest.mark.parametrize("between, ends", [

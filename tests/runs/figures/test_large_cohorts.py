@@ -12,6 +12,7 @@ PRIVATE = {"privatise": fl.Gaussian(noise_multiplier=1.0),
            "schedule": fl.Lockstep(sampler=fl.Poisson(q=1))}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{}, {"net": fl.MLP(hidden=(200,))}, {"aggregate": fl.Median()}, PRIVATE,
                                      {"partition": fl.Reuse(clients=70, of=fl.IID(clients=1)), "local.batch": None}],
                          ids=["mean", "sketched", "median", "private", "equal updates"])

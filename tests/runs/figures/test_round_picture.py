@@ -72,6 +72,7 @@ def own_median(updates, weights):
     return updates.median(0).values
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rule, kept, attack", [(fl.Krum(), 1, FLIP), (fl.Krum(), 1, "alie"),
                                                 (fl.Krum(select=4), 4, "alie"), (shortest, 1, "inner_product")])
 def test_a_selection_leaves_the_others_hollow(rule, kept, attack, tmp_path):
@@ -162,6 +163,7 @@ def test_arrows_neither_flip_nor_spin(changes):
         assert (before * after).sum(1).mean() > 0.75
 
 
+@pytest.mark.slow
 def test_the_path_is_a_sketch_of_the_models(tmp_path):
     """A model with fewer weights than the sketch has numbers loses nothing."""
     e = fl.Experiment(task=fl.Points(), net=fl.Logistic(), partition=fl.ByFeature(clients=4), rounds=5)

@@ -238,6 +238,7 @@ def test_without_chrome_the_way_out_is_named(run, tmp_path, refused, monkeypatch
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("true"), reason="no program here that ends at once")
 def test_a_browser_that_does_not_start_is_said(run, tmp_path, refused, monkeypatch):
     monkeypatch.setattr("choreographer.browsers.chromium.Chromium.find_browser", lambda **_: shutil.which("true"))

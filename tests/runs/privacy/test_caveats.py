@@ -66,6 +66,7 @@ def leaky(kind, first=1):
             "loss": lambda: {"task": fl.from_arrays(X, Y, loss=loss)}}[kind]()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["method", "function", "aggregator", "model", "loss"])
 def test_a_side_channel_qualifies_the_guarantee_of_every_run(kind, tmp_path):
     e = BASE.changed(**leaky(kind))
@@ -136,6 +137,7 @@ def test_shared_noise_follows_from_the_whole_lineage(private, tmp_path):
     assert kinds(root) == kinds(root.branch(2, out=tmp_path / "copy")) == ()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes, expected", [
     (lambda: {"task": fl.from_frame(FRAME, "y")}, (FITTED,)),
     (lambda: {"task": fl.from_frame(FRAME, "y"), **DP_SGD}, (FITTED,)),
@@ -173,6 +175,7 @@ def regression(reader, last=TARGET[99]):
     return BASE.changed(task=task, partition=fl.IID(clients=1), rounds=1, **DP_SGD)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reader", ["arrays", "two targets", "frame", "datasets"])
 def test_one_target_moves_the_sum_by_two_clipping_norms_at_most(reader, tmp_path):
     a, b = (fl.run(regression(reader, last), tmp_path / str(last)) for last in (0, 1e6))

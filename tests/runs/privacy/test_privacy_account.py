@@ -11,6 +11,8 @@ from fedlab_widgets.core.accounting.local_ledger import LocalLedger
 from fedlab_widgets.parts.privatise.correlated_ledger import RunLedger
 from fedlab_widgets.runs.privacy.privacy_account import joint_epsilon
 
+pytestmark = pytest.mark.slow
+
 
 def gaussian(z, times):
     """Of so many releases, each with noise z."""

@@ -7,12 +7,14 @@ import pandas as pd
 import pytest
 
 import fedlab_widgets as fl
+from fedlab_widgets.compat.moved_recipes import former_recipe
 from fedlab_widgets.compat.privacy_corrections import correction
 from fedlab_widgets.core.events import Started
 from fedlab_widgets.runs.privacy.privacy_guarantees import privacy_guarantees
 
-DISTRIBUTED = fl.recipe("distributed-dp").changed(task="digits", net="logistic", partition=fl.IID(clients=20), rounds=5,
-                                                  local=fl.SGD(steps=1), **{"privatise.noise_multiplier": 2.0})
+DISTRIBUTED = former_recipe("distributed-dp").changed(
+    task="digits", net="logistic", partition=fl.IID(clients=20), rounds=5, local=fl.SGD(steps=1),
+    **{"privatise.noise_multiplier": 2.0})
 CENTRAL = DISTRIBUTED.changed(privatise=fl.Gaussian(clip=0.5, noise_multiplier=1.0))
 FRAME = pd.DataFrame({"income": range(40), "ill": ["yes", "no"] * 20})
 
@@ -23,6 +25,7 @@ def recorded(e, **settings):
                                   {"noise_multiplier": 2.0, "delta": 1e-5} | settings)])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("e, reason", [
     (DISTRIBUTED.changed(**{"schedule.sampler": fl.Fixed(m=19)}), "doubles the sensitivity"),
     (DISTRIBUTED.changed(**{"schedule.sampler": fl.Poisson(q=0.5, cap=9)}), "doubles the sensitivity"),
@@ -48,6 +51,7 @@ def test_unaffected_settings(e):
     assert not recorded(e)
 
 
+@pytest.mark.slow
 def test_reopening_warns_and_gives_the_epsilon_that_holds(tmp_path):
     fixed = DISTRIBUTED.changed(**{"schedule.sampler": fl.Fixed(m=19)})
     path = fl.run(fixed, out=tmp_path / "run", progress=False).path

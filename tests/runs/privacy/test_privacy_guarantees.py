@@ -48,6 +48,7 @@ def test_a_saved_spec_keeps_its_delta():
     assert privacy_guarantees(fl.Experiment.from_json(saved))[0].delta == pytest.approx(6**-1.1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [
     {"privatise": fl.Gaussian(epsilon=3.0)}, {"privatise": fl.LocalNoise(noise_multiplier=1.0)},
     {"privatise": fl.Gaussian(noise_multiplier=0)}, {"local": fl.PrivateSGD(steps=2, batch=500, noise_multiplier=1.0)},

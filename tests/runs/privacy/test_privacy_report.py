@@ -96,6 +96,7 @@ def test_who_sees_the_update_and_whether_epsilon_covers_it(fields, seen_by, cove
     assert (update.seen_by, update.covered) == (seen_by, covered)
 
 
+@pytest.mark.slow
 def test_the_report_of_a_run_accounts_for_every_byte_that_clients_sent(tmp_path):
     e = fl.Experiment(**BASE, encode=fl.SecureSum(), fairness=(fl.FairBatch(), fl.FairThresholds(epsilon=1)))
     run = fl.run(e, out=tmp_path / "run", progress=False)

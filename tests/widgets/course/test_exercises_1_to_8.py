@@ -10,6 +10,8 @@ import torch
 
 from fedlab_widgets.course.questions import find
 
+pytestmark = pytest.mark.slow
+
 NOTEBOOKS = Path(__file__).parents[3] / "notebooks"
 # What earlier copies of the lessons define for their exercises, and a learner with only built-in classes.
 PRELUDE = """

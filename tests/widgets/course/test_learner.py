@@ -106,12 +106,14 @@ def test_reports_say_when_a_class_does_not_do_what_the_settings_state(learner, n
     assert sum(mark in note for note in fl.difference(fl.run(setting), run).notes) == 1
 
 
+@pytest.mark.slow
 def test_a_notebooks_class_of_the_same_name_does_not_outdate_the_saved_one(learner, monkeypatch):
     learner.add(written("Mean"))
     monkeypatch.setattr("__main__.MyMean", written("Mean", MEAN, "updates.mean(0)"), raising=False)
     assert outdated(learner.Mean) == []
 
 
+@pytest.mark.slow
 def test_what_other_cells_define_is_saved_too(learner):
     cell = "from torch import mul as times\nONE = 1\nupdates = object()"
     learner.add(written("Mean", MEAN, "times(weighted_mean(weights, updates), ONE)", cell))
@@ -119,6 +121,7 @@ def test_what_other_cells_define_is_saved_too(learner):
     assert not Path("answers.json").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("result", ["updates.sum(0)", "...", f"one * {MEAN}"], ids=["wrong", "unwritten", "unsaveable"])
 def test_a_refused_class_leaves_the_saved_one(learner, capsys, result):
     learner.add(written("Mean"))

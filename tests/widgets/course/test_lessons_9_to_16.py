@@ -52,6 +52,7 @@ def written(question, code):
     return space[question.wanted]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name, part, mistake", MISTAKES)
 def test_a_mistake_fails_the_comparison(name, part, mistake):
     question = find(name)

@@ -32,6 +32,7 @@ def unfolded(text):
     return re.sub(r"<details>.*?</details>", "", text, flags=re.S)
 
 
+@pytest.mark.slow
 @every_lesson
 def test_stored_questions_are_those_of_the_bank(path, monkeypatch):
     monkeypatch.setenv("FEDLAB_LANGUAGE", "de" if path.parent.name == "de" else "en")
@@ -48,6 +49,7 @@ def test_the_text_of_a_question_does_not_depend_on_its_answer(texts):
     assert re.findall(r"^> - (.+)$", question.markdown(), re.M) == [*question.choices]
 
 
+@pytest.mark.slow
 @every_lesson
 def test_a_diagram_and_a_figure_are_stored_and_nothing_stray(path):
     code = [cell for cell in cells(path) if cell["cell_type"] == "code" and not asked_in(cell["source"])]
@@ -61,6 +63,7 @@ def test_a_diagram_and_a_figure_are_stored_and_nothing_stray(path):
         assert not re.search(r"<(svg|style|script)|/tmp/|runs/", "".join(stored(cell, "text/html")))
 
 
+@pytest.mark.slow
 @every_lesson
 def test_the_experiment_that_settles_a_guess_is_not_stored(path):
     code = [cell for cell in cells(path) if cell["cell_type"] == "code"]
@@ -69,6 +72,7 @@ def test_the_experiment_that_settles_a_guess_is_not_stored(path):
         assert not guess or asked_in(following["source"]) or not following["outputs"], cell["source"]
 
 
+@pytest.mark.slow
 @every_lesson
 def test_the_text_under_a_question_does_not_state_its_answer(path):
     given = []

@@ -8,6 +8,8 @@ from fedlab_widgets.widgets.audit.audit_tab import AuditTab
 from fedlab_widgets.widgets.data.own_data import YourFile
 from fedlab_widgets.widgets.kit.controls import NOTHING
 
+pytestmark = pytest.mark.slow
+
 ROWS = "".join(f"{30 + i % 7},{i % 3 % 2},{i % 2}\n" for i in range(20)).encode()
 
 

@@ -7,6 +7,8 @@ import pytest
 
 import fedlab_widgets as fl
 
+pytestmark = pytest.mark.slow
+
 CSV = "site,age,sex,outcome\n" + "".join(f"{'ABC'[i % 3]},{20 + i % 53},{'FM'[i % 2]},{int(i % 53 > 25)}\n"
                                          for i in range(240))
 
@@ -35,7 +37,6 @@ def test_the_code_reads_the_files_where_they_are(read):
     assert "sha256" not in e.to_python() and "#" not in e.to_python() and made_by(e.to_python()) == e
 
 
-@pytest.mark.slow
 def test_an_edited_task_is_read_in_a_new_process_too(warm_python):
     e = fl.Experiment(task=fl.from_file("more/a.csv", outcome="outcome"), partition=fl.IID(clients=2), rounds=1)
     e = e.changed(**{"task.validation": 0.4})
@@ -52,7 +53,6 @@ def test_a_spec_cannot_put_code_of_its_own_there(call):
     assert made_by(e.to_python()) == e
 
 
-@pytest.mark.slow
 def test_an_upload_takes_the_boards_place_and_is_saved_only_on_request(tmp_path):
     lab = fl.Lab(out=tmp_path / "runs", name=str(tmp_path))
     lab.setup.handle({"op": "set", "key": "task", "value": "your file"})

@@ -6,6 +6,8 @@ import fedlab_widgets as fl
 from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.main_choices import MainChoices
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(params=["fedavg", "fedntd"])  # the second holds its optimiser
 def form(request):

@@ -106,6 +106,7 @@ def test_a_part_of_ones_own_stands_among_others_or_where_its_tag_says():
     assert [name for _, name in pairs][-2:] == ["new", "mine"]
 
 
+@pytest.mark.slow
 def test_a_visit_finds_what_is_off_and_why_and_a_change_discards_it():
     form = Form(fl.recipe("dp-fedavg"))
     leaf = form.field("aggregate")
@@ -140,6 +141,7 @@ def test_what_a_recipe_knows_how_to_make_fit_can_be_chosen():
     assert form.experiment.privatise.name == "gaussian" and form.problem == ""
 
 
+@pytest.mark.slow
 def test_what_fits_with_a_change_that_waits_is_free():
     def mark(form, name):
         return ChoiceCheck(form.host, "aggregate")({name: name})[name]

@@ -43,6 +43,7 @@ def own():
                          partition=[range(8), range(8, 15)], local=train, aggregate=rule)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", VARIED)
 def test_the_lab_requests_and_sweeps_agree_on_an_entry(name):
     setting = fl.Experiment(task=fl.Digits(), partition=fl.Dirichlet(), local=fl.SGD(lr=0.03))
@@ -88,6 +89,7 @@ def test_privacy_goes_with_the_entry_that_brought_it_unless_it_was_edited():
     form.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", VARIED)
 def test_no_method_discards_own_data_or_model(own, name):
     for start in ("fedavg", "my name"):

@@ -10,6 +10,8 @@ from fedlab_widgets.runs.report.summaries import disparity_summary
 from fedlab_widgets.widgets.form.quick_starts import STARTS
 from fedlab_widgets.widgets.runs.baselines import baseline_of
 
+pytestmark = pytest.mark.slow
+
 BY = {quick.experiment.name: quick.experiment for quick in STARTS}
 SEEDS = (0, 1, 2)
 

@@ -4,6 +4,8 @@ import pytest
 
 import fedlab_widgets as fl
 
+pytestmark = pytest.mark.slow
+
 
 def test_an_adapter_on_an_untrained_model_offers_to_pretrain_it(screen):
     name, model = "fedins", fl.MLP(hidden=(12,))
@@ -19,7 +21,6 @@ def test_an_adapter_on_an_untrained_model_offers_to_pretrain_it(screen):
     assert s.notice["kind"] != "conflict"
 
 
-@pytest.mark.slow
 def test_an_adapter_for_transformers_offers_a_pretrained_one(screen):
     s = screen(fl.Experiment(rounds=1))
     s.set(method="prompt-tuning")

@@ -80,6 +80,7 @@ def test_a_request_sets_the_centralised_baseline_and_undo_takes_it_back(lab):
     assert all(row["bytes_up"] == row["bytes_down"] == 0 and row["accuracy"] > 0.5 for row in rows) and len(rows) == 3
 
 
+@pytest.mark.slow
 def test_stopping_a_baseline_starts_nothing_else(lab):
     lab.form.show(ATTACKED.changed(rounds=5000))
     lab.bar.compare.value = "no attack"

@@ -229,6 +229,7 @@ def test_the_snapshot_is_renewed_seldom_while_running(monkeypatch):
     assert saved[-1] == now[0]
 
 
+@pytest.mark.slow
 def test_threads_lose_nothing():
     board, page, _ = begun(4)
     board.flush()

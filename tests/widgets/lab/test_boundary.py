@@ -36,6 +36,7 @@ def test_it_is_hidden_while_a_run_has_nothing_to_show():
     assert panel.flush() and panel.layout.display == "none" and panel.plane.chosen is None
 
 
+@pytest.mark.slow
 def test_the_panel_of_a_run(tmp_path):
     e = fl.Experiment(task=fl.Points(rows=100), partition=fl.IID(clients=2), rounds=2)
     run = fl.run(e, out=tmp_path / "run", progress=False)

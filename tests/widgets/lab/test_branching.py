@@ -9,6 +9,8 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.runs.runner import Phase
 
+pytestmark = pytest.mark.slow
+
 SMALL = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=5), net=fl.MLP(hidden=(8,)), rounds=6)
 
 
@@ -44,7 +46,6 @@ def rewind(lab, round):
     lab._branching.follow()
 
 
-@pytest.mark.slow
 def test_a_click_on_a_client_while_paused_branches_the_run(shown):
     lab = shown.lab
     for round in (1, 2):
@@ -62,7 +63,6 @@ def test_a_click_on_a_client_while_paused_branches_the_run(shown):
     assert branch.history.accuracy.equals(expected.history.accuracy)
 
 
-@pytest.mark.slow
 def test_the_form_follows_the_slider_until_it_is_edited(shown):
     lab = shown.lab
     branch = fl.run(SMALL, lab.out / "a").branch(3, out=lab.out / "b", aggregate=fl.Median())
@@ -83,7 +83,6 @@ def test_the_form_follows_the_slider_until_it_is_edited(shown):
     assert lab.board.runs()[1].relation.distance == 1, "the branch has these settings, but not from the start"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{"net.hidden": (4,)}, {"distribute": fl.KeepLayers(layers=("1.*",))}])
 def test_a_change_that_cannot_continue_offers_a_fresh_start(shown, changes):
     lab = shown.lab
@@ -107,7 +106,6 @@ def test_resume_discards_edits_and_step_continues_a_stopped_run(shown):
     assert run.path == first.path and run.status == "finished" and lab.experiment == SMALL
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("slider", "kept"), [(None, False), (1, True)])
 def test_resume_keeps_only_the_edits_of_a_rewound_run_however_soon_it_ends(shown, slider, kept):
     lab = shown.lab
@@ -124,7 +122,6 @@ def test_resume_keeps_only_the_edits_of_a_rewound_run_however_soon_it_ends(shown
     assert lab._branching.offered == slider
 
 
-@pytest.mark.slow
 def test_a_pause_inside_a_training_function_leaves_the_form_usable(shown):
     lab = shown.lab
 

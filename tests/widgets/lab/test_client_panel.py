@@ -56,6 +56,7 @@ def slow_baselines(monkeypatch):
     monkeypatch.setattr(client_baselines, "UNASKED_SECONDS", -1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("e", [DIGITS, HEART.changed(task=fl.Parkinsons())])
 def test_scores_are_those_of_independent_baselines(e, train, tmp_path, monkeypatch):
     run = train(e)
@@ -72,6 +73,7 @@ def test_scores_are_those_of_independent_baselines(e, train, tmp_path, monkeypat
     assert Page(run).ask(2)["join"]["scores"] == scores  # from the stored runs
 
 
+@pytest.mark.slow
 def test_long_baselines_wait_for_a_click_and_few_samples_decide_nothing(train, slow_baselines):
     page = Page(train(HEART.changed(**{"schedule.clients": (0, 1, 3)})))
     assert page.ask(2)["join"]["button"].startswith("Train the baselines (about ")
@@ -80,6 +82,7 @@ def test_long_baselines_wait_for_a_click_and_few_samples_decide_nothing(train, s
     assert "It was excluded" in join["note"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{}, {"method": fl.FedPer()}, {"fairness": fl.FairThresholds()}])
 def test_mistakes_agree_with_the_reported_score(changes, train, slow_baselines):
     run = train(HEART.changed(**changes))
@@ -91,6 +94,7 @@ def test_mistakes_agree_with_the_reported_score(changes, train, slow_baselines):
     assert all(25 < int(row[age]) < 80 for row in sections["samples"]["rows"])
 
 
+@pytest.mark.slow
 def test_shown_images_have_the_plain_predictions_of_a_users_model(train):
     x = torch.rand(200, 3, 4, 4, generator=torch.Generator().manual_seed(0)).round()
     task = fl.from_datasets(torch.utils.data.TensorDataset(x, torch.arange(200) % 3))
@@ -109,6 +113,7 @@ def test_shown_images_have_the_plain_predictions_of_a_users_model(train):
     assert len(sections["join"]["scores"]) == 3
 
 
+@pytest.mark.slow
 def test_texts_stay_text_and_enter_nothing_that_is_saved(tmp_path, monkeypatch):
     import ipywidgets
 
@@ -144,6 +149,7 @@ def test_a_table_has_its_own_columns_and_units():
     assert all(row in frame[["y", "pay", "town"]].astype(str).to_numpy().tolist() for row in samples["rows"])
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:Training diverged")
 @pytest.mark.parametrize(
     ("changes", "reason"),
@@ -159,6 +165,7 @@ def test_a_sentence_says_why_there_are_no_scores(changes, reason, train, slow_ba
     assert any(reason in page.ask(client)["join"]["note"] for client in (0, 1))
 
 
+@pytest.mark.slow
 def test_a_client_should_not_join_a_poisoned_federation(train):
     join = Page(train(DIGITS.changed(attack=fl.SignFlip(liars=(0, 2, 3))))).ask()["join"]
     assert join["verdict"] == "worse"

@@ -313,6 +313,7 @@ def test_a_tick_that_would_name_a_crowd_is_refused_with_the_way_out():
     assert w.send("part", 3, False) == "" and len(w.e.schedule.clients) == NAMED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("change", "said"), [({}, True), ({"attack.scale": 10}, False), *(
     ({"aggregate": rule}, False) for rule in ("median", "majority_sign", "norm_clipping"))])
 def test_a_lie_too_weak_to_show_is_said(change, said):

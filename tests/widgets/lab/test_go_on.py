@@ -28,6 +28,7 @@ def test_go_on_with_other_workers_draws_every_round_once(half, whole, same_bits)
         lab.retire()
 
 
+@pytest.mark.slow
 def test_a_refused_place_can_be_changed_and_the_run_opens_with_one_start(half):
     runner = Runner()
     runner.show(fl.open_run(half))

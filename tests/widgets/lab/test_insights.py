@@ -53,6 +53,7 @@ def test_a_run_without_groups_has_slices_too(lab):
     assert lab.groups.slices.table.value == run.slices()._repr_html_()
 
 
+@pytest.mark.slow
 def test_an_audit_searches_the_columns_that_have_no_role():
     tab = AuditTab()
     tab.chooser.show(pd.DataFrame({"repaid": [0, 1] * 150, "prediction": [0, 1] * 120 + [1, 0] * 30,

@@ -105,6 +105,7 @@ def test_nothing_starts_while_a_field_shows_something_else(lab):
     assert len(asyncio.run(lab.wait(60)).history) == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("partition, why", [(fl.ByGroup(clients=50_000), "exceeds the 32561 training samples"),
                                             (fl.Natural(), "needs data that define their clients")])
 def test_a_partition_that_cannot_be_is_said_in_place_of_the_picture(lab, partition, why):
@@ -199,6 +200,7 @@ def test_models_are_drawn_where_rows_are_points(lab):
     until(lambda: "fl-has-side" not in lab.screen._dom_classes and lab.border.layout.display == "none")
 
 
+@pytest.mark.slow
 def test_details_of_a_bug_are_folded_away(lab, monkeypatch):
     def broken(*_):
         raise KeyError("no such file")
@@ -275,6 +277,7 @@ def test_a_cell_run_again_attaches_to_the_run_at_work(lab):
         again.retire()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("quick", STARTS, ids=lambda q: q.title)
 def test_one_click_starts_are_valid(quick):
     assert quick.point and quick.experiment.forecast().seconds < 20

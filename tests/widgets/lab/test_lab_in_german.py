@@ -10,6 +10,8 @@ from fedlab_widgets.widgets.lab.lab import Lab
 from fedlab_widgets.widgets.lab.run_bar import ALWAYS, BUTTONS
 from fedlab_widgets.widgets.runs.runner import Phase
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def lab(tmp_path, monkeypatch):
@@ -35,7 +37,6 @@ def left_out(monkeypatch):
     return missed
 
 
-@pytest.mark.slow
 def test_nothing_on_the_face_is_left_out(left_out, lab, tmp_path):
     lab.runner.start(lab.experiment, tmp_path / "run")   # not at the pace that a class can watch
     asyncio.run(lab.wait(60))

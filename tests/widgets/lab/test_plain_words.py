@@ -51,6 +51,7 @@ def test_no_conflict_is_worded_as_code(screen, key, value, menus):
     assert conflicts > 3
 
 
+@pytest.mark.slow
 def test_reset_restores_the_initial_settings_and_can_be_undone(screen):
     s = screen(DIGITS, fixed={"rounds": 1})
     assert not s.lab.setup.state["edited"]
@@ -61,6 +62,7 @@ def test_reset_restores_the_initial_settings_and_can_be_undone(screen):
     assert s.press("Undo") == edited
 
 
+@pytest.mark.slow
 def test_a_lesson_has_the_controls_of_its_settings_and_no_others(screen):
     s = screen(DIGITS, show=("aggregate", "local.lr", "partition"), fixed={"partition.clients": 10})
     assert s.lab.setup.cells == [["aggregate", "local.lr", "partition"]] and not s.chips
@@ -75,6 +77,7 @@ def test_a_lesson_has_the_controls_of_its_settings_and_no_others(screen):
         screen(DIGITS, show=("aggregator",))
 
 
+@pytest.mark.slow
 def test_a_lesson_has_menus_for_parts_and_options_within_parts(screen):
     s = screen(DIGITS.changed(method="gossip"), show=("aggregate.topology", "precision"))
     for key in ("aggregate.topology", "precision"):

@@ -20,6 +20,7 @@ def panel(tmp_path):
     return RemedyView(lambda: E, lambda runner, e: runner.start(e, tmp_path / "without"))
 
 
+@pytest.mark.slow
 def test_a_click_trains_without_the_remedy_and_draws_the_arrow(panel, tmp_path):
     run = fl.run(E, out=tmp_path / "with", progress=False)
     panel.hear(run.events[0])

@@ -62,6 +62,7 @@ def side(record):
     return Side(record, ClientResults(record.experiment, record.start))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("effects", "leading", "expected"),
     [

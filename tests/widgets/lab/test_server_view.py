@@ -42,6 +42,7 @@ def test_pictures_stand_beside_each_other_with_how_alike_they_are(panel):
     assert [tick.value for tick in panel.ticks] == [False] * 4
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", range(len(DEFENCES)), ids=[d.name for d in DEFENCES])
 def test_a_tick_starts_a_run_with_the_defence_and_takes_it_back(panel, number):
     heard(panel, panel.experiment)

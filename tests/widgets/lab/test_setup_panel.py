@@ -30,6 +30,7 @@ def test_a_conflict_replaces_nothing_until_it_is_resolved(screen, order):
     assert s.press("Cancel") == first and not s.lab.form.problem and s.shows(order[1]) != values[order[1]]
 
 
+@pytest.mark.slow
 def test_typing_epsilon_suits_the_clients_and_keeps_the_method(screen):
     s = screen(start := DIGITS.changed(local=fl.SGD(lr=0.3, steps=2), method=fl.FedProx()))
     assert s.lab.setup.menus["privatise"][1][0] == "private_sgd"
@@ -42,6 +43,7 @@ def test_typing_epsilon_suits_the_clients_and_keeps_the_method(screen):
     assert (e.privatise, e.local.protected_unit, e.aggregate.name) == (None, "sample", "trimmed_mean")
 
 
+@pytest.mark.slow
 def test_dp_sgd_waits_for_a_method_that_can_train_with_it(screen):
     s = screen(DIGITS)
     assert s.set(method="fedrep") == s.set(privatise="private_sgd")
@@ -50,6 +52,7 @@ def test_dp_sgd_waits_for_a_method_that_can_train_with_it(screen):
     assert s.set(privatise="private_sgd", method="fedavg") == DIGITS.changed(local=fl.PrivateSGD())
 
 
+@pytest.mark.slow
 def test_more_clients_are_offered_after_a_conflict(screen):
     s = screen()
     s.set(aggregate="median", privatise="gaussian")
@@ -105,6 +108,7 @@ def test_every_entry_is_set_or_offers_a_way_out_and_can_be_taken_back(screen, ke
         assert s.set(**{key: usual}) == fl.Experiment(), value
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name, shown", [("dp-sgd-local", "DP-SGD"), ("secure-aggregation", "Secure aggregation"),
                                          ("heavy-hitters", "Local DP"), ("bag-labels", "Label DP"),
                                          ("private-bandits", "Distributed DP"), ("fedavg", "None")])
@@ -125,6 +129,7 @@ def test_the_number_of_clients_and_epsilon_survive_other_choices(screen):
     assert s.set(participation=100).schedule == fl.Lockstep()
 
 
+@pytest.mark.slow
 def test_an_invalid_number_is_reported_and_changes_nothing(screen):
     s = screen(DIGITS)
     for key, value, message in [   # neighbours differ in their message, so that an old one cannot pass
@@ -135,6 +140,7 @@ def test_an_invalid_number_is_reported_and_changes_nothing(screen):
         assert s.notice["kind"] == "error" and message in s.notice["text"]
 
 
+@pytest.mark.slow
 def test_a_preview_that_an_edit_overtakes_is_not_drawn(screen, monkeypatch):
     s = screen(DIGITS)
     compute, edits = Preview.of, {get_ident(): lambda: s.set(partition="dirichlet", parameter=0.1)}
@@ -185,6 +191,7 @@ def test_a_click_changes_no_other_client(screen):
         assert s.roles == before | {client: role}
 
 
+@pytest.mark.slow
 def test_what_a_choice_also_changed_can_be_undone(screen):
     s = screen()
     before = s.set(aggregate="median")
@@ -192,6 +199,7 @@ def test_what_a_choice_also_changed_can_be_undone(screen):
     assert "Aggregator → Mean" in s.notice["text"] and s.press("Undo") == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["fedprox", "fedntd"])
 def test_dp_sgd_comes_and_goes_beneath_the_method(screen, name):
     s = screen(fl.Experiment(task=fl.Digits(), partition=fl.IID()))
@@ -201,12 +209,14 @@ def test_dp_sgd_comes_and_goes_beneath_the_method(screen, name):
     assert s.shows("privatise") == "private_sgd" and s.set(privatise="") == before
 
 
+@pytest.mark.slow
 def test_a_way_out_that_gives_up_dp_sgd_says_so(screen):
     s = screen(fl.Experiment(task=fl.Digits(), partition=fl.IID(), local=fl.PrivateSGD()))
     assert s.set(method="fedlc").is_private and s.notice["kind"] == "conflict"
     assert "DP-SGD" in s.notice["actions"][0] and not s.press(s.notice["actions"][0]).is_private
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("local, method", [(fl.SGD(momentum=0.5), "pfedme"),
                                            (fl.PrivateSGD(), "fedrep")])
 def test_a_method_that_cannot_keep_the_optimiser_waits_with_a_way_out(screen, local, method):
@@ -215,6 +225,7 @@ def test_a_method_that_cannot_keep_the_optimiser_waits_with_a_way_out(screen, lo
     assert s.press(s.notice["actions"][0]) == setting.changed(local=fl.SGD(), method=method)
 
 
+@pytest.mark.slow
 def test_fixed_and_locked_settings_cannot_be_changed(screen):
     s = screen(DIGITS, fixed={"rounds": 3, "partition": fl.IID(clients=4)})
     assert s.set(rounds=9, clients=8, partition="dirichlet") == DIGITS.changed(rounds=3, partition=fl.IID(clients=4))
@@ -252,6 +263,7 @@ def test_any_two_choices_leave_the_screen_true(screen):
         assert a == b or second[a].value == first or first in ("", "mean") or "Also changed" in s.notice["text"], (x, y)
 
 
+@pytest.mark.slow
 def test_epochs_return_to_auto_and_epsilon_keeps_adam(screen):
     s = screen(fl.Experiment(local=fl.Adam(epochs=3, batch=64)))
     assert s.set(epsilon=2).local == fl.Experiment(local=fl.Adam(epochs=3, batch=64).private(epsilon=2)).local

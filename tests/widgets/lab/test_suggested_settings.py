@@ -18,6 +18,7 @@ def test_the_moons_are_learnt_with_visible_settings(screen):
     assert min(client["held_out"] for client in run.events[0].clients) >= 10
 
 
+@pytest.mark.slow
 def test_they_leave_with_the_dataset_also_after_undo(screen):
     s = screen(DIGITS)
     assert s.set(task="points").local.lr == 0.5
@@ -26,6 +27,7 @@ def test_they_leave_with_the_dataset_also_after_undo(screen):
     assert s.set(task="digits") == DIGITS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lr", [0.03, 0.5])
 def test_a_value_that_was_set_before_stays(screen, lr):
     s = screen(DIGITS.changed(local=fl.SGD(lr=lr)))
@@ -33,6 +35,7 @@ def test_a_value_that_was_set_before_stays(screen, lr):
     assert s.set(task="digits").local.lr == lr
 
 
+@pytest.mark.slow
 def test_a_value_that_was_set_afterwards_stays(screen):
     s = screen(DIGITS)
     s.set(task="points")
@@ -40,6 +43,7 @@ def test_a_value_that_was_set_afterwards_stays(screen):
     assert s.set(task="digits").local.lr == 0.2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("optimiser", [fl.SGD(), fl.SGD().private(epsilon=3)], ids=["plain", "private"])
 def test_they_go_beneath_a_method(screen, optimiser):
     class Unchanged(fl.Method):
@@ -51,6 +55,7 @@ def test_they_go_beneath_a_method(screen, optimiser):
     assert s.set(task="digits") == start
 
 
+@pytest.mark.slow
 def test_the_next_dataset_brings_its_own(screen):
     s = screen(DIGITS)
     s.set(task="points")

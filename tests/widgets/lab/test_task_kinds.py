@@ -96,6 +96,7 @@ def test_every_view_shows_the_metric_of_other_kinds_of_task(lab, tmp_path, case)
     test_every_view_shows_the_primary_metric(lab, tmp_path, case)
 
 
+@pytest.mark.slow
 def test_the_worst_client_and_group_have_the_highest_error(lab):
     run = run_in(lab, experiment("regression"))
     worst = run.clients.rmse.idxmax()
@@ -138,6 +139,7 @@ def test_sweeps_and_tuning_minimise_an_error(tmp_path):
     assert tuned.best.held_out == min(trial.held_out for trial in tuned.trials) and "%" not in repr(tuned)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("analysis, case, message", [
     (fl.tune, "no validation", "validation = 0"), (fl.membership, "no validation", "validation = 0"),
     (fl.membership, "regression", "classification task"), (fl.membership, "lazy", "in memory"),

@@ -37,6 +37,7 @@ def logs(folder):
     return {path: path.stat().st_mtime_ns for path in folder.glob("vary-*/*/seed-*/events*")}
 
 
+@pytest.mark.slow
 def test_curves_equal_single_runs_and_their_code_draws_them_without_training(screen, tmp_path):
     s = screen(DIGITS)
     s.lab.vary("malicious", [0, 40], seeds=2)
@@ -172,6 +173,7 @@ def test_no_run_is_lost_to_later_ones_or_to_a_restart(screen, tmp_path):
     again.retire()
 
 
+@pytest.mark.slow
 def test_the_skew_slider_starts_where_clients_are_alike(screen):
     task = fl.from_arrays([[i / 300] for i in range(300)], [0, 1] * 150, group=[0, 1, 2] * 100)
     s = screen(fl.Experiment(task=task, partition=fl.ByGroup(clients=3)))
@@ -213,12 +215,14 @@ def test_the_curve_of_earlier_code_keeps_its_points(screen):
     assert cell["figure"].data["mean"][:4].dropna().tolist() == [accuracy, *second]
 
 
+@pytest.mark.slow
 def test_the_chosen_entry_keeps_its_values(screen):
     e = DIGITS.changed(partition=fl.Dirichlet(clients=5, alpha=3), method=fl.FedProx(mu=0.3))
     choices = DraftChoices(screen(e).lab.setup.choices)
     assert choices.outcome("partition", "dirichlet") == choices.outcome("method", "fedprox") == e
 
 
+@pytest.mark.slow
 def test_a_share_must_be_whole_clients_of_each_curve(screen, refused):
     s = screen(DIGITS)
     axis = Axis.of(s.lab.setup, "malicious").with_values([20, 40])

@@ -9,6 +9,8 @@ import pytest
 
 import fedlab_widgets as fl
 
+pytestmark = pytest.mark.slow
+
 TINY = fl.Experiment(task=fl.Points(rows=100), partition=fl.IID(clients=2), net=fl.Logistic(), rounds=1,
                      local=fl.SGD(lr=1e-5, epochs=1, batch=8))
 
@@ -38,7 +40,6 @@ def test_a_refused_wish_changes_nothing(lab, text, said, monkeypatch):
     assert lab.experiment == TINY and said in lab.wish_line.said
 
 
-@pytest.mark.slow
 def test_the_best_settings_wait_for_their_button(lab):
     lab.pages.chosen = "Tuning"
     page = lab.pages.made["Tuning"]

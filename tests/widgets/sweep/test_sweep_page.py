@@ -16,12 +16,14 @@ def cells(e, path, text=None):
     return {name: changed(prepared(e, [path]), {path: value}) for name, value in values.items()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", SUGGESTED)
 def test_the_suggested_values_are_different_experiments(path):
     e = fl.Experiment(local=fl.PrivateSGD()) if path == "local.epsilon" else fl.Experiment()
     assert len(set(cells(e, path).values())) == 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["scaffold", "dp-fedavg", "backdoor", "fairfed", "gossip", "lora"])
 def test_every_setting_of_a_recipe_is_an_axis_that_begins_with_its_value(name):
     e = fl.recipe(name)
@@ -60,6 +62,7 @@ def test_typed_values():
     assert cells(BASE, "privatise.epsilon", "2")["2"].privatise.epsilon == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path, text, said", [
     ("rounds", "1, two", "&#x27;two&#x27; is not a number"), ("rounds", " , ", "Rounds has no values"),
     ("rounds", "1.5", "rounds = 1.5"), ("aggregate", "medain", "did you mean Median?"),
