@@ -27,7 +27,6 @@ from ..disparity.predictions import Predictions
 from ..engine.execution.executors import Executor
 from ..engine.plan import begin
 from ..experiments.experiment import Experiment
-from .export.final_model import final_model
 from .preparation import ready, reopened
 from .quick_try import cut, cut_branch
 from .replicates import run_seeds
@@ -359,6 +358,7 @@ class Run(StoredRun):
         Raises:
             BadInput: If x does not match the training data, or a required client or group is missing or unknown.
         """
+        from .export.final_model import final_model
         from .export.held_out import held_out
         from .export.predict import predict
 
@@ -402,6 +402,7 @@ class Run(StoredRun):
             BadInput: As `model` does, if the folder exists, or if `torch.export` cannot trace the model.
             DiskProblem: If the folder cannot be written.
         """
+        from .export.final_model import final_model
         from .export.save_model import save_model
 
         with cpu_only(self.events):
