@@ -111,10 +111,6 @@ class Run(StoredRun):
         Raises:
             BadInput: If the task has no groups or no favourable label, or the counts were not recorded.
         """
-        return self._predictions
-
-    @cached_property
-    def _predictions(self) -> Predictions:
         from .report.predictions import of_run
 
         return of_run(self)

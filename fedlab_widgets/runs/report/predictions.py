@@ -28,8 +28,10 @@ if TYPE_CHECKING:
 
 
 def of_run(run: StoredRun) -> Predictions:
-    """What `Run.predictions` returns."""
-    return of_events(run.experiment, run._table_events, str(run.path))
+    """The run's predictions. They are kept with the run, so that its reports and figures share one decomposition."""
+    if run._predictions is None:
+        run._predictions = of_events(run.experiment, run._table_events, str(run.path))
+    return run._predictions
 
 
 def of_events(experiment: Experiment, events: Sequence[Event], name: str = "the run") -> Predictions:

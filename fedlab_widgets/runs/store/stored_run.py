@@ -55,6 +55,8 @@ from .trained_model import trained_model
 if TYPE_CHECKING:
     import pandas as pd
 
+    from ...disparity.predictions import Predictions
+
 
 @with_plain_signature
 class StoredRun:
@@ -64,6 +66,8 @@ class StoredRun:
         path: The run folder.
         replicates: Runs of the same experiment with further seeds.
     """
+
+    _predictions: Predictions | None = None  # once `report.predictions.of_run` has read them
 
     def __init__(self, path: str | Path, replicates: tuple | list = ()):
         self._folder = RunFolder.open(path)

@@ -75,6 +75,7 @@ def locking(model, loader, client, lr=0.1):
     assert not LOCK.locked()
 
 
+@pytest.mark.filterwarnings("ignore:Ours has its own optimiser")
 def test_the_user_s_functions_are_exported_by_name_and_doubts_are_shown(tmp_path):
     axes = {"method": {"Ours": functools.partial(locking, lr=0.2)}, "aggregate": [fl.Median]}
     panel = fl.SweepPanel(BASE, axes, 1, tmp_path / "sweep")
