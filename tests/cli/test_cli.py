@@ -12,12 +12,15 @@ import subprocess
 import sys
 import warnings
 from pathlib import Path
+from types import SimpleNamespace
 
+import pandas as pd
 import pytest
 import torch
 
 import fedlab_widgets as fl
 from fedlab_widgets import cli
+from fedlab_widgets.cli import tables
 from fedlab_widgets.core.errors import BadInput
 
 SCRIPT = shutil.which("fedlab", path=str(Path(sys.executable).parent))
@@ -424,3 +427,11 @@ def test_audit_of_a_file(tmp_path):
     assert status == 0 and "assigned at random to 5 simulated clients" in err
     status, out, err = inside(*words, "--client", "bank", cwd=tmp_path)
     assert status == 2 and "'bank' is not a column of loans.csv" in err
+
+
+@pytest.mark.parametrize(("sign", "worst", "best"), [(1, 0, 2), (-1, 2, 0)])
+def test_the_worst_and_the_best_client_follow_the_direction_of_the_metric(sign, worst, best):
+    clients = pd.DataFrame({"score": [0.1, 0.2, 0.3], "held_out": [5, 5, 5]})
+    metric = SimpleNamespace(name="score", sign=sign)
+    assert f"client {worst}," in tables._who(clients, metric, min)
+    assert f"client {best}," in tables._who(clients, metric, max)
