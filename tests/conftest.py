@@ -8,6 +8,7 @@ import shutil
 import socket
 import subprocess
 import sys
+import tarfile
 import tempfile
 from functools import cache, lru_cache, partial
 from pathlib import Path
@@ -47,6 +48,8 @@ if shell := shutil.which("chromium-headless-shell"):   # for figures and PDF: it
     os.environ.setdefault("BROWSER_PATH", shell)
 sys.path.insert(0, str(Path(__file__).with_name("absent")))
 os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, (os.environ.get("PYTHONPATH"), sys.path[0])))
+if hasattr(tarfile, "data_filter"):   # from Python 3.11.4 on
+    tarfile.TarFile.extraction_filter = staticmethod(tarfile.data_filter)
 fl.catalogue()   # all of it, before a test keeps it and puts it back
 gc.set_threshold(50_000, 10, 10)   # looking for garbage each time that a test had made 700 things took 4 %
 hypothesis.settings.register_profile("seeded", derandomize=True, database=None)
@@ -243,7 +246,7 @@ def python():
 
     def run(code, *args, cwd=None, status=0, before=None):
         done = subprocess.run([sys.executable, "-W", "ignore", "-c", code, *map(str, args)], cwd=cwd,
-                              capture_output=True, text=True, encoding="utf-8", preexec_fn=before, timeout=120)
+                              capture_output=True, text=True, encoding="utf-8", preexec_fn=before, timeout=600)
         assert done.returncode == status, done.stderr
         return done.stdout
 

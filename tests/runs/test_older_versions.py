@@ -58,7 +58,7 @@ def unpacked(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("COLUMNS", "120")   # of the terminal that `fedlab show` printed to
 
-    return lambda path: shutil.unpack_archive(path, tmp_path, **{} if path.suffix == ".zip" else {"filter": "data"})
+    return lambda path: shutil.unpack_archive(path, tmp_path)
 
 
 def lines(folder):

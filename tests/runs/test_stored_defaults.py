@@ -46,7 +46,7 @@ def experiment(name, script, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("FEDLAB_CACHE", str(tmp_path / "cache"))
     monkeypatch.setattr(user_objects, "_LISTED", {})
-    shutil.unpack_archive(ARCHIVES[name], tmp_path, filter="data")
+    shutil.unpack_archive(ARCHIVES[name], tmp_path)
     makers = script["RUNS"] | script["REPLICATED"]
     makers |= {family: make for family, (make, _) in (script["SWEEPS"] | script["LABS"]).items()}
     return makers[name]()

@@ -36,7 +36,7 @@ def script():
 @pytest.fixture(autouse=True)
 def unpacked(name, script, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    shutil.unpack_archive(ARCHIVES[name], tmp_path, filter="data")
+    shutil.unpack_archive(ARCHIVES[name], tmp_path)
     return script["table"](), script["table_with_clients"]()  # run folders do not keep the rows of a frame
 
 

@@ -124,7 +124,7 @@ def stored_pilot(tmp_path, monkeypatch):
     """The folders of commit 517e38d0 in the working directory, with new keys for the sites."""
     monkeypatch.chdir(tmp_path)
     with tarfile.open(Path(__file__).with_name("written_by_0_7") / "pilot.tar.gz") as archive:
-        archive.extractall(filter="data")
+        archive.extractall()
     for name in ("cleveland", "hungarian", "va"):
         private, public = node_keys()
         for file, text in ((f"{name}/key", private), (f"{name}/{name}.pub", public), (f"study/{name}.pub", public)):
