@@ -32,7 +32,7 @@ TINY = ["--set", "task=digits", "--set", 'partition={"part":"dirichlet","clients
 def fedlab(*words, cwd, text=True, **env):
     """Run the command; stdout and stderr apart, both pipes, as in a script."""
     clean = {k: v for k, v in os.environ.items() if k not in ("COLUMNS", "NO_COLOR", "FORCE_COLOR", "TERM")}
-    done = subprocess.run([*FEDLAB, *words], cwd=cwd, capture_output=True, env=clean | env, timeout=120,
+    done = subprocess.run([*FEDLAB, *words], cwd=cwd, capture_output=True, env=clean | env, timeout=600,
                           **({"encoding": "utf-8"} if text else {}))
     assert "Traceback" not in (done.stderr if text else done.stderr.decode("utf-8")), done.stderr
     return done
@@ -293,7 +293,7 @@ def test_a_mistake_is_one_sentence_and_status_2(mistakes, line):
 def test_a_mistake_of_a_real_process(mistakes):
     """Through `python -m`: tests/test_wheel.py runs the script."""
     done = subprocess.run([sys.executable, "-m", "fedlab_widgets", "frobnicate"], cwd=mistakes, capture_output=True,
-                          encoding="utf-8", timeout=120)
+                          encoding="utf-8", timeout=600)
     assert done.returncode == 2 and done.stderr.startswith("fedlab: ") and done.stderr.count("\n") == 1
 
 

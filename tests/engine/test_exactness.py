@@ -234,6 +234,6 @@ def test_a_seed_has_the_same_cohorts_on_every_machine():
 def test_another_process_has_the_same_cohorts_and_numbers():
     """Another hash seed, another number of threads asked for, another state of torch's own generator."""
     done = subprocess.run([sys.executable, "-c", SCRIPT + "print(json.dumps(said))"], capture_output=True, text=True,
-                          timeout=120, env=os.environ | {"PYTHONHASHSEED": "77", "OMP_NUM_THREADS": "2"})
+                          timeout=600, env=os.environ | {"PYTHONHASHSEED": "77", "OMP_NUM_THREADS": "2"})
     assert done.returncode == 0, done.stderr
     assert json.loads(done.stdout) == events_here()

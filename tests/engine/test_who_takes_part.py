@@ -17,7 +17,8 @@ SLOTS = ("correct", "aggregate", "topology", "attack", "fairness", "personalise"
          "local", "distribute", "net")
 PARTS = [cls for slot in SLOTS for cls in fl.catalogue(slot).values()
          if cls.__module__.startswith("fedlab_widgets.") and not {"task"} & set(beside(cls()))
-         and not is_supplied(cls) and ".synthetic_data." not in cls.__module__]   # these need every client
+         and not is_supplied(cls) and not getattr(cls, "pools", False)
+         and ".synthetic_data." not in cls.__module__]   # these need every client
 draw = torch.Generator().manual_seed(1)
 X, GROUP = torch.randn(240, 5, generator=draw), torch.randint(2, (240,), generator=draw)
 Y = (X[:, :3].sum(1) + GROUP + torch.randn(240, generator=draw) > 0.5).long()

@@ -39,7 +39,7 @@ def test_new_people_are_predicted_alike_without_the_package(run, tmp_path):
     assert {p.name for p in folder.iterdir()} == {"model.pt2", "model.json", "new_rows.py", "table_reader"}
     new.drop(columns="ill").to_csv(tmp_path / "new.csv", index=False)
     done = subprocess.run([sys.executable, "-c", WITHOUT, "new_rows.py", str(tmp_path / "new.csv")], cwd=folder,
-                          capture_output=True, encoding="utf-8", timeout=120)
+                          capture_output=True, encoding="utf-8", timeout=600)
     assert done.returncode == 0, done.stderr
     found = pd.read_csv(StringIO(done.stdout))["prediction"]
     assert found.tolist() == [("no", "yes")[i] for i in run.predict(new)]

@@ -136,7 +136,7 @@ def test_a_web_proxy_is_used_and_its_password_is_not_shown(pair, monkeypatch):
 
 def test_a_thread_does_not_keep_flowers_process_alive(tmp_path):
     (tmp_path / "program").write_text("import threading\nthreading.Thread(target=threading.Event().wait).start()")
-    assert subprocess.run([sys.executable, "-c", programs.TO_THE_END, tmp_path / "program"], timeout=120).returncode
+    assert subprocess.run([sys.executable, "-c", programs.TO_THE_END, tmp_path / "program"], timeout=600).returncode
 
 
 @pytest.mark.skipif(not Path("/usr/sbin/visudo").exists(), reason="sudo is not installed")

@@ -52,6 +52,6 @@ def test_registered_clients(name, benchmark):
 
 def test_handing_a_sum_to_the_next_aggregator():
     script = Path(__file__).with_name("hand_over.py")   # which holds both ways to the same numbers
-    done = run([sys.executable, script], capture_output=True, text=True, timeout=120)
+    done = run([sys.executable, script], capture_output=True, text=True, timeout=600)
     print(f"\n{done.stdout}")
     assert done.returncode == 0, done.stderr

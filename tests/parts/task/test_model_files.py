@@ -163,7 +163,6 @@ def test_pickled_weights_are_neither_downloaded_nor_loaded(hub, folder, names, i
     assert not fetched() & {*names}
 
 
-@pytest.mark.filterwarnings("ignore:`torch.jit.script_method` is deprecated")
 def test_a_pickled_adapter_beside_the_weights_is_not_loaded(folder):
     from peft import LoraConfig, get_peft_model
 

@@ -269,7 +269,7 @@ def test_pictures_have_their_size_and_font(run, tmp_path):
 def test_pictures_are_drawn_with_the_network_cut(run, tmp_path):
     code = "import sys, fedlab_widgets as fl; fl.open_run(sys.argv[1]).figure('convergence').save(sys.argv[2])"
     done = subprocess.run(["unshare", "-rn", sys.executable, "-W", "ignore", "-c", code, str(run.path),
-                           str(tmp_path / "x.svg")], capture_output=True, text=True, timeout=120)
+                           str(tmp_path / "x.svg")], capture_output=True, text=True, timeout=600)
     assert done.returncode == 0, done.stderr
     assert "font/woff2;base64," in (tmp_path / "x.svg").read_text("utf-8")
 

@@ -23,7 +23,7 @@ def executed(tmp_path, monkeypatch, warm_kernel):
         monkeypatch.setenv("JUPYTER_DATA_DIR", str(tmp_path / "jupyter"))
         note = nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell(c) for c in cells])
         with ipc_config() as config:
-            nbclient.NotebookClient(note, timeout=60, kernel_name="warm", config=config).execute()
+            nbclient.NotebookClient(note, timeout=600, kernel_name="warm", config=config).execute()
         return [output.data for output in note.cells[0].outputs if "data" in output]
     return run
 

@@ -23,7 +23,6 @@ def test_the_upload_is_compared_with_sending_the_model_on_every_trip(model, sent
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore:`torch.jit.script_method` is deprecated")   # on importing transformers
 def test_the_lab_shows_perplexity_bytes_and_samples(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     model = tiny_model(tmp_path / "model")
