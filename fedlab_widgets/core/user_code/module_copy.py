@@ -84,8 +84,11 @@ def own_copy(module: nn.Module) -> nn.Module:
 
 
 def settings_when_copied(copy: nn.Module) -> dict[str, Any]:
-    """The settings that a copy's original had. The copy's own differ if its `train` or `__deepcopy__` changes any."""
-    return _ORIGINAL_SETTINGS.get(copy) or settings_of(copy)
+    """The settings that a copy's original had, or none if another process made the copy.
+
+    The copy's own are no substitute: they differ if it was frozen, or if its `train` or `__deepcopy__` changes any.
+    """
+    return _ORIGINAL_SETTINGS.get(copy, {})
 
 
 def _parameter(value: Tensor, like: Tensor) -> nn.Parameter:

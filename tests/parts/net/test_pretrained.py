@@ -21,6 +21,8 @@ from fedlab_widgets.runs.store.stale import same_settings
 from tests.tiny_language import tiny_model, tiny_texts
 from tests.tiny_photos import TRANSFORMER, VIT, corner, tiny_image_model, tiny_module, tiny_photos, tiny_vit
 
+UNPATCHED_BLOCK = cache.BLOCK
+
 
 @pytest.fixture(autouse=True)
 def passed(tmp_path, monkeypatch):
@@ -302,9 +304,11 @@ assert "transformers" not in sys.modules"""
 
 
 @pytest.mark.slow
-def test_worker_processes_get_the_features(files, passed):
+@pytest.mark.filterwarnings("error::UserWarning")  # such as that the runs did not go to workers
+def test_worker_processes_get_the_features(files, passed, monkeypatch):
+    monkeypatch.setattr(cache, "BLOCK", UNPATCHED_BLOCK)  # the workers must divide the samples in the same way
     e = experiment(fl.from_folder("photos", size=4, keep_rows=False))
-    here, there = (fl.sweep(e, {"aggregate": ["mean", "median"]}, seeds=1, out=f"s{n}", workers=n) for n in (1, 2))
+    here, there = (fl.sweep(e, {"local.lr": [0.05, 0.1]}, seeds=1, out=f"s{n}", workers=n) for n in (1, 2))
     assert here.data.loss.tolist() == there.data.loss.tolist() and sum(passed) == 40
     assert same_settings(experiment(), e)  # or a sweep of an earlier version could not go on
 
