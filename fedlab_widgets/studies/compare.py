@@ -59,7 +59,7 @@ def compare(runs: Mapping[str, Run] | Iterable[Run], metric: str | None = None, 
 
     Example:
         >>> import fedlab_widgets as fl, tempfile
-        >>> quick, out = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=2), rounds=1), tempfile.mkdtemp()
+        >>> quick, out = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), rounds=1), tempfile.mkdtemp()
         >>> runs = [fl.run(quick.changed(aggregate=rule), f"{out}/{rule}") for rule in ("mean", "median")]
         >>> compare(runs, "loss").data["run"].tolist()
         ['mean', 'median']

@@ -270,7 +270,7 @@ def list_runs(folder: str | Path = "runs") -> pd.DataFrame:
 
     Example:
         >>> import fedlab_widgets as fl, tempfile
-        >>> quick, place = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=2), rounds=1), tempfile.mkdtemp()
+        >>> quick, place = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), rounds=1), tempfile.mkdtemp()
         >>> for i, rule in enumerate([fl.Mean(), fl.Median()]):
         ...     _ = fl.run(quick.changed(aggregate=rule), out=f"{place}/{i}", progress=False)
         >>> sorted(list_runs(place).name)
