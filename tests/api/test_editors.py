@@ -33,6 +33,8 @@ def test_pyright_accepts_the_manual_and_knows_every_name(tmp_path):
             code = "# pyright: reportMissingImports=false\n" + code
         if code.count("def flat(") > 1:   # each algorithm is a cell of its own, and repeats this helper
             code = "# pyright: reportRedeclaration=false\n" + code
+            # Hooks are called by position, and these give their arguments the standard names.
+            code = "# pyright: reportIncompatibleMethodOverride=false\n" + code
         (tmp_path / f"{page.stem}-page.py").write_text(code, encoding="utf-8")
     (tmp_path / "names.py").write_text("import fedlab_widgets as fl\n" + "".join(
         f"reveal_type(fl.{name})\n" for name in fl.__all__))

@@ -32,5 +32,6 @@ class MyGaussian(fl.Privatise):
         delta = self.delta or clients**-1.1
         multiplier = self.noise_multiplier
         if multiplier is None:
+            assert self.epsilon is not None  # one of the two is given
             multiplier = noise_multiplier_for(sampling, self.epsilon, delta, rounds)
         return fl.Ledger(sampling, multiplier, delta)
