@@ -31,7 +31,7 @@ def journey(page, seeds):
         page.set("Dataset", dataset)
         train(page)
         page.client(client)
-        page.page.locator(f'.flb-client[data-shows="{client}"] .flb-client-scores').wait_for()
+        page.page.locator(f'.flb-client[data-shows="{client}"] .flb-client-results').wait_for()
 
     page.takes(0)
     slider = page.page.locator(".flb-vary-foot input")

@@ -127,6 +127,12 @@ def client_scores(record: Record, round: int) -> dict[int, tuple[float, float]]:
     }
 
 
+def error_on_test_set(record: Record, value: float) -> float:
+    """The standard error of any model's primary metric on the run's test set, from its value."""
+    samples = record.start.test_rows / design_effect(record.start)
+    return _score_error(record, record.metric.name, value, samples, _class_sizes(record))
+
+
 def _score_error(record: Record, name: str, value: float, samples: float, class_sizes: Sequence[int]) -> float:
     if name == "accuracy":
         return binomial_error(value, samples)

@@ -25,6 +25,8 @@ from ..form.partition_preview import Preview
 from ..runs.baselines import without_federation
 from ..runs.phase import AT_WORK, Phase
 from ..runs.runner import TICK, Runner
+from .common_test_set import scores_on_test_set
+from .join_results import Outcome
 
 UNASKED_SECONDS = 20.0  # longer training waits for a click
 FORWARD_SHARE = 1 / 3  # of the time of a training step
@@ -56,11 +58,11 @@ class ClientBaselines:
     def __init__(self, where: Callable[[], dict[str, Any]], changed: Callable[[], None]) -> None:
         self._where = where
         self._changed = changed
-        self._records: dict[str, Record] = {}
+        self._outcomes: dict[str, Outcome] = {}
         self._training: Training | None = None
 
-    def of(self, run: Run) -> list[Record] | Training:
-        """The local-only and the centralised record, or else their training, which starts if it is short.
+    def of(self, run: Run) -> list[Outcome] | Training:
+        """The local-only and the centralised outcome, or else their training, which starts if it is short.
 
         Raises BadInput, with a sentence for the user, if the run has no such baselines.
         """
@@ -68,10 +70,10 @@ class ClientBaselines:
         baselines = without_federation(e)
         if not baselines:
             raise BadInput(translate("These settings have no local-only and centralised baselines to compare with."))
-        records = [self._known(baseline, run.path.parent) for baseline in baselines]
-        missing = [baseline for baseline, record in zip(baselines, records, strict=True) if not record]
+        outcomes = [self._known(baseline, run.path.parent) for baseline in baselines]
+        missing = [baseline for baseline, outcome in zip(baselines, outcomes, strict=True) if not outcome]
         if not missing:
-            return [record for record in records if record]
+            return [outcome for outcome in outcomes if outcome]
         if refreshed(e) != e:
             raise BadInput(translate("Your code has changed since “{name}” was trained.", name=e.name))
         if self._training is None:
@@ -100,26 +102,26 @@ class ClientBaselines:
             self._training.stop.set()
             self._training = None
 
-    def _known(self, e: Experiment, folder: Path) -> Record | None:
+    def _known(self, e: Experiment, folder: Path) -> Outcome | None:
         key = _key(e.to_json())
-        record = self._records.pop(key, None) or _stored(key, folder)
-        if record:
-            self._records[key] = record  # now the most recently used
-        for old in list(self._records)[:-KEPT]:
-            del self._records[old]
-        return record
+        outcome = self._outcomes.pop(key, None) or _stored(key, folder)
+        if outcome:
+            self._outcomes[key] = outcome  # now the most recently used
+        for old in list(self._outcomes)[:-KEPT]:
+            del self._outcomes[old]
+        return outcome
 
     def _train(self, training: Training) -> None:
         try:
-            while training.experiments and (record := self._trained(training.experiments[0], training.stop)):
-                self._records[_key(training.experiments.pop(0).to_json())] = record
+            while training.experiments and (outcome := self._trained(training.experiments[0], training.stop)):
+                self._outcomes[_key(training.experiments.pop(0).to_json())] = outcome
         except (BadInput, OSError) as error:
             training.problem = str(error)
         finally:
             training.is_busy = False
             self._changed()
 
-    def _trained(self, e: Experiment, stop: threading.Event) -> Record | None:
+    def _trained(self, e: Experiment, stop: threading.Event) -> Outcome | None:
         runner = Runner()
         with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
             runner.start(e, Path(folder) / "baseline", **self._where())
@@ -127,9 +129,9 @@ class ClientBaselines:
                 if stop.is_set() or ending():
                     runner.stop()
                 runner.join(TICK)
-        if runner.phase is Phase.FAILED:
-            raise BadInput(runner.problem)
-        return Record(e, runner.events) if runner.phase is Phase.DONE else None
+            if runner.phase is Phase.FAILED:
+                raise BadInput(runner.problem)
+            return _outcome(runner.run) if runner.phase is Phase.DONE and runner.run else None
 
 
 def client_count(e: Experiment) -> int:
@@ -141,7 +143,11 @@ def _key(spec: str | bytes) -> str:
     return json.dumps(json.loads(spec) | {"name": ""}, sort_keys=True)
 
 
-def _stored(key: str, folder: Path) -> Record | None:
+def _outcome(run: Run) -> Outcome:
+    return Outcome(Record.of(run), scores_on_test_set(run))
+
+
+def _stored(key: str, folder: Path) -> Outcome | None:
     """A finished run with these settings. A branch is none, since it began with others."""
     for spec in folder.glob(f"*/{SPEC}"):
         with suppress(BadInput, OSError, ValueError, TypeError):
@@ -149,7 +155,7 @@ def _stored(key: str, folder: Path) -> Record | None:
                 continue
             run = Run(spec.parent)
             if run.status == "finished" and not run.branch_points:
-                return Record.of(run)
+                return _outcome(run)
     return None
 
 

@@ -1,4 +1,4 @@
-"""Whether a client should join: its score alone, federated and centralised, on the same validation samples."""
+"""The section "Should it join?" of a client's panel: the answer, the scores behind it, and their conditions."""
 
 from __future__ import annotations
 
@@ -8,45 +8,54 @@ from typing import Any
 
 from ...core.errors import BadInput
 from ...core.language import numerals, translate, translate_label
-from ...disparity.group_gaps import Rate, wilson
 from ...experiments.experiment import Experiment
 from ...experiments.methods.recipes import has_centralised_decay
-from ...runs.comparison.pair import Pair
 from ...runs.comparison.record import Record
-from ...runs.comparison.rule import Effect, quantile
-from ...runs.comparison.sampling_error import client_scores, is_fraction
+from ...runs.comparison.rule import Verdict
 from ...runs.report.summaries import FEW_SAMPLES
 from ...runs.report.wider_intervals import design_effect
 from ...runs.run import Run
 from .client_baselines import ClientBaselines, Training, client_count
+from .common_test_set import scores_on_test_set
+from .join_results import JoinResult, Outcome, Outcomes, Score, on_everyones_data, on_own_data
 
 
 def score_section(run: Run, client: int, baselines: ClientBaselines) -> dict[str, Any]:
-    """The section of the client's panel with the three scores, or with the reason why there are none."""
+    """The section with the client's scores, or with the reason why there are none."""
     section = {"key": "join", "title": translate("Should it join?")}
     try:
         record = Record.of(run)
         if reason := _obstacle(run.experiment, record, client):
             return section | {"note": reason}
         found = baselines.of(run)
+        if isinstance(found, Training):
+            return section | _progress(found)
+        federated = Outcome(record, scores_on_test_set(run, only=client))
     except BadInput as error:
         return section | {"note": str(error)}
-    if isinstance(found, Training):
-        return section | _progress(found)
+
     alone, centralised = found
-    effect = Pair(alone, record).client_effects().get(client)
-    if effect is None or client not in Pair(centralised, record).client_effects():
-        return section | {"note": translate("The baselines have no score on the same validation samples.")}
-    samples = next(each["held_out"] for each in record.start.clients if each["client"] == client)
-    rows = {translate("Alone"): alone, translate("Federated"): record, translate("Centralised"): centralised}
-    notes = [*_conditions(run.experiment, record, client, samples)]
-    if centralised.experiment and has_centralised_decay(centralised.experiment):
-        notes.append(translate("The centralised learning rate decays."))
+    outcomes = Outcomes(alone, federated, centralised)
+    own = on_own_data(outcomes, client)
+    everyones = on_everyones_data(outcomes, client)
+    results = []
+    if own:
+        title = translate("On its own data ({n:,} validation samples)", n=own.samples)
+        results.append(_result(title, own, record))
+    if everyones:
+        title = translate("On everyone's ({n:,} test samples)", n=everyones.samples)
+        results.append(_result(title, everyones, record))
+    if not results:
+        return section | {"note": translate("The baselines have no score on the same samples.")}
+
+    verdict, answer = _decision(own, everyones)
+    notes = [] if own else [translate("It has no score on its own data; it may have too few validation samples.")]
+    notes += _conditions(run.experiment, outcomes, client)
     return section | {
-        "verdict": effect.verdict,
-        "answer": _answer(effect, samples / design_effect(record.start)),
-        "scores": [_score(name, each, client, samples) for name, each in rows.items()],
-        "note": " ".join([*notes, *_on_test_set(alone, record)]),
+        "verdict": verdict,
+        "answer": answer or results[-1]["answer"],  # the test set has more samples
+        "results": results,
+        "note": " ".join(notes),
     }
 
 
@@ -66,8 +75,8 @@ def _obstacle(e: Experiment, record: Record, client: int) -> str:
     if all(each["client"] != client for each in record.start.clients):
         text = "Only {some:,} clients were scored. Under All settings, set Evaluation clients to {n:,} and start again."
         return translate(text, some=len(record.start.clients), n=client_count(e))
-    if not record.headlines[-1].predicts or client not in client_scores(record, record.reported_round):
-        return translate("The run has no score for this client; it may have too few validation samples.")
+    if not record.headlines[-1].predicts:
+        return translate("The run has no score for this client.")
     return ""
 
 
@@ -82,60 +91,67 @@ def _progress(training: Training) -> dict[str, Any]:
     return {"note": note, "button": translate("Train the baselines (about {time})", time=time)}
 
 
-def _answer(effect: Effect, samples: float) -> str:
+def _decision(own: JoinResult | None, everyones: JoinResult | None) -> tuple[Verdict, str]:
+    """The verdict from both results, and its sentence. That is empty if neither has a direction."""
+    on_own, on_everyones = (result.effect.verdict if result else None for result in (own, everyones))
+    match on_own, on_everyones:
+        case "better", "better":
+            return "better", translate("Yes: it gains on its own data and on everyone's.")
+        case "worse", "worse":
+            return "worse", translate("No: it loses on its own data and on everyone's.")
+        case "better", "worse":
+            return "undecided", translate("It depends: it gains on its own data, but loses on everyone's.")
+        case "worse", "better":
+            return "undecided", translate("It depends: it gains on everyone's data, but loses on its own.")
+        case "better", _:
+            return "better", translate("Yes: it gains on its own data.")
+        case _, "better":
+            return "better", translate("Yes: it gains on everyone's data.")
+        case "worse", _:
+            return "worse", translate("Not for its own data, on which it does better alone.")
+        case _, "worse":
+            return "worse", translate("Not for everyone's data, on which it does better alone.")
+    return "undecided", ""
+
+
+def _result(title: str, result: JoinResult, record: Record) -> dict[str, Any]:
+    names = translate("Alone"), translate("Federated"), translate("Centralised")
+    return {
+        "title": title,
+        "verdict": result.effect.verdict,
+        "answer": _answer(result, record),
+        "scores": [_row(name, score, record) for name, score in zip(names, result.scores, strict=True)],
+    }
+
+
+def _answer(result: JoinResult, record: Record) -> str:
+    effect = result.effect
     size = numerals(effect.metric.format(abs(effect.difference)))
     if effect.metric.unit:
         size = translate("{size} points", size=size)
     if effect.verdict == "better":
-        return translate("Yes: it does better than alone, by {size}.", size=size)
+        return translate("Better than alone, by {size}.", size=size)
     if effect.verdict == "worse":
-        return translate("No: it does better alone, by {size}.", size=size)
+        return translate("Worse than alone, by {size}.", size=size)
     if effect.verdict == "equal":
         return translate("It does equally well alone.")
-    if samples < FEW_SAMPLES:
+    if result.samples / design_effect(record.start) < FEW_SAMPLES:
         return translate("Too few samples to tell.")
     if not effect.exceeds_tolerance:
         return translate("Unclear: on these samples, it does about as well alone.")
     return translate("Unclear: a difference of {size} could be chance.", size=size)
 
 
-def _score(name: str, record: Record, client: int, samples: int) -> dict[str, Any]:
-    metric = record.metric
-    value, error = client_scores(record, record.reported_round)[client]
-    margin = quantile(math.inf) * error
-    low, high = value - margin, value + margin
-    if metric.is_class_accuracy and design_effect(record.start) == 1:  # the interval that the stage shows
-        low, high = wilson(Rate("", samples, round(value * samples)))
-    elif value >= 0 and is_fraction(record, metric.name, value):
-        low, high = max(low, 0), min(high, 1)
-    elif value >= 0 and not metric.higher_is_better:
-        low = max(low, 0)
-    return {
-        "name": name,
-        "value": value,
-        "low": low,
-        "high": high,
-        "text": numerals(metric.format(value)),
-        "interval": numerals(translate("{low} to {high}", low=metric.format(low), high=metric.format(high))),
-    }
+def _row(name: str, score: Score, record: Record) -> dict[str, Any]:
+    text, low, high = map(record.metric.format, score)
+    interval = translate("{low} to {high}", low=low, high=high)
+    return score._asdict() | {"name": name, "text": numerals(text), "interval": numerals(interval)}
 
 
-def _on_test_set(alone: Record, federated: Record) -> Iterator[str]:
-    """A client's own samples hide how badly its own model would do on cases that it has never seen."""
-    metric = federated.metric
-    values = [record.value(metric.name, record.reported_round) for record in (alone, federated)]
-    if all(map(math.isfinite, values)):
-        a, b = (numerals(metric.format(value)) for value in values)
-        yield translate("On the common test set, clients average {a} alone and {b} federated.", a=a, b=b)
-
-
-def _conditions(e: Experiment, record: Record, client: int, samples: int) -> Iterator[str]:
-    yield translate(
-        "{metric} on its {n:,} validation samples, with 95% CI; round {round}, one seed.",
-        metric=translate_label(record.metric.title),
-        n=samples,
-        round=record.reported_round,
-    )
+def _conditions(e: Experiment, outcomes: Outcomes, client: int) -> Iterator[str]:
+    record = outcomes.federated.record
+    title = translate_label(record.metric.title)
+    yield translate("{metric} with 95% CI; round {round}, one seed.", metric=title, round=record.reported_round)
     if not record.metric.higher_is_better:
         yield translate("Lower is better.")
     if design_effect(record.start) > 1:
@@ -147,3 +163,6 @@ def _conditions(e: Experiment, record: Record, client: int, samples: int) -> Ite
     if client not in e.participation(client_count(e)).eligible:
         yield translate("It was excluded, so only the baselines trained on its samples.")
     yield translate("The baselines keep the model and rounds, without attack, privacy or mitigation.")
+    centralised = outcomes.centralised.record.experiment
+    if centralised and has_centralised_decay(centralised):
+        yield translate("The centralised learning rate decays.")

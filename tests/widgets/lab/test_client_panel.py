@@ -14,6 +14,8 @@ import fedlab_widgets as fl
 from fedlab_widgets.parts.task.site_tables import SiteTables
 from fedlab_widgets.widgets.lab import client_baselines
 from fedlab_widgets.widgets.lab.client_panel import ClientPanel
+from fedlab_widgets.widgets.lab.client_scores import _decision
+from fedlab_widgets.widgets.lab.common_test_set import scores_on_test_set
 
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.Shards(clients=4), rounds=2)
 HEART = fl.Experiment(task=fl.HeartDisease(), partition=fl.Natural(), rounds=2)
@@ -64,13 +66,41 @@ def test_scores_are_those_of_independent_baselines(e, train, tmp_path, monkeypat
     page.ask()
     assert [path.name for path in tmp_path.iterdir()] == ["run"]
     monkeypatch.setattr(client_baselines, "UNASKED_SECONDS", -1)  # from here on, nothing trains
-    scores = page.ask(2)["join"]["scores"]
+    results = page.ask(2)["join"]["results"]
     pooled = e.changed(method=fl.Centralised(), **{"local.schedule": "exponential", "local.lr_decay": 0.9})
     runs = train(e.changed(method=fl.LocalOnly()), "alone"), run, train(pooled, "pooled")
-    for score, own in zip(scores, runs, strict=True):
-        assert score["value"] == pytest.approx(own.clients[run.metric][2])
+    on_own, on_everyones = ([score["value"] for score in result["scores"]] for result in results)
+    assert on_own == pytest.approx([own.clients[run.metric][2] for own in runs])
+    assert on_everyones[1:] == pytest.approx([own.history[run.metric].iloc[-1] for own in runs[1:]])
+    for score in (score for result in results for score in result["scores"]):
         assert score["low"] - 1e-9 <= score["value"] <= score["high"] + 1e-9
-    assert Page(run).ask(2)["join"]["scores"] == scores  # from the stored runs
+    assert Page(run).ask(2)["join"]["results"] == results  # from the stored runs
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("method", [fl.LocalOnly(), fl.FedPer(), fl.FedAvg()], ids=lambda method: type(method).__name__)
+def test_scores_on_everyones_data_are_those_of_plain_pytorch(method, train):
+    run = train(DIGITS.changed(method=method))
+    data = DIGITS.task.load()
+    expected = {}
+    for client in range(4):
+        predictions = run.model(client=client)(data.test_x).argmax(1)
+        expected[client] = (predictions == data.test_y).float().mean().item()
+    assert scores_on_test_set(run) == pytest.approx(expected)
+    assert scores_on_test_set(run, only=2) == pytest.approx({2: expected[2]})
+
+
+@pytest.mark.slow
+def test_a_client_with_few_classes_gains_on_everyones_data_only(train):
+    join = Page(train(DIGITS.changed(rounds=20))).ask()["join"]
+    own, everyones = (result["verdict"] for result in join["results"])
+    assert (own, everyones, join["verdict"]) == ("undecided", "better", "better")
+
+
+def test_a_gain_and_a_loss_give_no_verdict():
+    gain, loss = (SimpleNamespace(effect=SimpleNamespace(verdict=verdict)) for verdict in ("better", "worse"))
+    assert _decision(gain, loss)[0] == _decision(loss, gain)[0] == "undecided"
+    assert _decision(loss, None)[0] == _decision(None, loss)[0] == "worse"
 
 
 @pytest.mark.slow
@@ -78,7 +108,7 @@ def test_long_baselines_wait_for_a_click_and_few_samples_decide_nothing(train, s
     page = Page(train(HEART.changed(**{"schedule.clients": (0, 1, 3)})))
     assert page.ask(2)["join"]["button"].startswith("Train the baselines (about ")
     join = page.ask(op="client_baselines")["join"]
-    assert join["answer"] == "Too few samples to tell."
+    assert join["results"][0]["answer"] == "Too few samples to tell."
     assert "It was excluded" in join["note"]
 
 
@@ -110,7 +140,7 @@ def test_shown_images_have_the_plain_predictions_of_a_users_model(train):
     assert shown[..., 2:, 2:].eq(1).all()
     assert sections["trigger"]["box"] == [0.5, 0, 0, 0.5]
     assert "attacker" in sections["samples"]["about"]
-    assert len(sections["join"]["scores"]) == 3
+    assert [len(result["scores"]) for result in sections["join"]["results"]] == [3, 3]
 
 
 @pytest.mark.slow
@@ -169,4 +199,4 @@ def test_a_sentence_says_why_there_are_no_scores(changes, reason, train, slow_ba
 def test_a_client_should_not_join_a_poisoned_federation(train):
     join = Page(train(DIGITS.changed(attack=fl.SignFlip(liars=(0, 2, 3))))).ask()["join"]
     assert join["verdict"] == "worse"
-    assert join["answer"].startswith("No: it does better alone")
+    assert [result["verdict"] for result in join["results"]] == ["worse", "worse"]

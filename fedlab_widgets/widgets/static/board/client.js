@@ -1,17 +1,21 @@
 // What the kernel says of the open client (lab/client_panel.py): its scores, samples and mistakes.
 // All text becomes text nodes, and nothing is written to the model, whose state a notebook may save.
 
-function clientScores(scores) {
-  const least = Math.min(...scores.map(({ low }) => low)), most = Math.max(...scores.map(({ high }) => high));
+// The results on its own data and on everyone's, side by side and on one scale.
+function clientResults(results) {
+  const all = results.flatMap(({ scores }) => scores);
+  const least = Math.min(...all.map(({ low }) => low)), most = Math.max(...all.map(({ high }) => high));
   const place = (value) => 100 * (value - least) / (most - least || 1);
   const row = ({ name, value, low, high, text, interval }) => {
     const whisker = tag("i"), dot = tag("b");
     Object.assign(whisker.style, { left: `${place(low)}%`, right: `${100 - place(high)}%` });
     dot.style.left = `${place(value)}%`;
-    return tag("tr", {}, tag("th", { scope: "row" }, name), tag("td", {}, text),
-      tag("td", { class: "flb-client-range" }, tag("span", {}, whisker, dot)), tag("td", {}, interval));
+    const range = tag("span", { role: "img", "aria-label": interval, title: interval }, whisker, dot);
+    return tag("tr", {}, tag("th", { scope: "row" }, name), tag("td", {}, text), tag("td", { class: "flb-client-range" }, range));
   };
-  return tag("table", { class: "flb-client-scores" }, tag("tbody", {}, ...scores.map(row)));
+  const result = ({ title, verdict, answer, scores }) => tag("div", { "data-verdict": verdict },
+    tag("table", { class: "flb-client-scores" }, tag("caption", {}, title), tag("tbody", {}, ...scores.map(row))), tag("b", {}, answer));
+  return tag("div", { class: "flb-client-results" }, ...results.map(result));
 }
 
 function clientImages({ images, box }) {
@@ -43,10 +47,10 @@ function makeClient(model) {
     try { model.send(message); } catch { /* without a kernel, the stage's facts stand alone */ }
   }
   function section(content) {
-    const { key, title, about, answer, verdict = null, scores, images, rows, note, button } = content;
+    const { key, title, about, answer, verdict = null, results, images, rows, note, button } = content;
     const parts = [
       title && tag("header", {}, tag("h4", {}, title), answer ? tag("b", {}, answer) : tag("span", {}, about ?? "")),
-      scores && clientScores(scores), images && clientImages(content), rows && clientRows(content),
+      results && clientResults(results), images && clientImages(content), rows && clientRows(content),
       note && tag("p", {}, note),
       button && action(button, () => send({ op: "client_baselines" }), { "data-key": "baselines" })];
     return tag("section", { "data-section": key, "data-verdict": verdict }, ...parts.filter(Boolean));

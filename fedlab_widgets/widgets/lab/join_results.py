@@ -1,0 +1,116 @@
+"""What a client gains by joining the federation, on its own data and on everyone's."""
+
+from __future__ import annotations
+
+import math
+from typing import NamedTuple
+
+from ...disparity.group_gaps import Rate, wilson
+from ...runs.comparison.pair import Pair
+from ...runs.comparison.record import Record
+from ...runs.comparison.rule import Effect, of_single_runs, quantile, with_sign_test
+from ...runs.comparison.same_samples import same_features
+from ...runs.comparison.sampling_error import client_scores, error_on_test_set, is_fraction
+from ...runs.report.run_metrics import describe
+from ...runs.report.wider_intervals import design_effect
+
+
+class Outcome(NamedTuple):
+    """A finished run, with the primary metric of its clients' models on the common test set, by client ID."""
+
+    record: Record
+    on_test_set: dict[int, float]
+
+
+class Outcomes(NamedTuple):
+    """The three ways in which a client's model can be trained."""
+
+    alone: Outcome
+    federated: Outcome
+    centralised: Outcome
+
+
+class Score(NamedTuple):
+    """A value of the primary metric, with its 95% confidence interval."""
+
+    value: float
+    low: float
+    high: float
+
+
+class JoinResult(NamedTuple):
+    """A client's results on one set of samples.
+
+    Attributes:
+        scores: In the order of `Outcomes`.
+        effect: The change from training alone to federated training.
+        samples: The number of samples.
+    """
+
+    scores: list[Score]
+    effect: Effect
+    samples: int
+
+
+def on_own_data(outcomes: Outcomes, client: int) -> JoinResult | None:
+    """The results on the client's validation samples; None unless all three runs scored the same ones."""
+    alone, federated, centralised = (outcome.record for outcome in outcomes)
+    effect = Pair(alone, federated).client_effects().get(client)
+    if effect is None or client not in Pair(centralised, federated).client_effects():
+        return None
+    samples = next(each["held_out"] for each in federated.start.clients if each["client"] == client)
+    scores = []
+    for record, _ in outcomes:
+        value, error = client_scores(record, record.reported_round)[client]
+        scores.append(_score(record, value, error, samples))
+    return JoinResult(scores, effect, samples)
+
+
+def on_everyones_data(outcomes: Outcomes, client: int) -> JoinResult | None:
+    """The results on the common test set; None unless all three runs have the same one."""
+    federated = outcomes.federated.record
+    if any(client not in outcome.on_test_set or Pair(outcome.record, federated).test_mismatch for outcome in outcomes):
+        return None
+    samples = federated.start.test_rows
+    scores = []
+    for record, on_test_set in outcomes:
+        value = on_test_set[client]
+        scores.append(_score(record, value, error_on_test_set(record, value), samples))
+    return JoinResult(scores, _effect_on_test_set(outcomes, client), samples)
+
+
+def _effect_on_test_set(outcomes: Outcomes, client: int) -> Effect:
+    """As in `Pair.client_effects`, the clients share one error rate."""
+    record = outcomes.federated.record
+    alone = outcomes.alone.on_test_set[client]
+    federated = outcomes.federated.on_test_set[client]
+    clients = len(record.start.clients)
+
+    # A global model's earlier evaluations show how much it varies between rounds. A client's own model has none.
+    curve = record.curve(record.metric.name)
+    series = [value for round, value in curve.items() if round <= record.reported_round]
+    if series[-1:] != [federated]:
+        series = [federated]
+
+    effect = of_single_runs(
+        describe(record.metric.name, record.metric),
+        before=[alone] * len(series),
+        after=series,
+        errors=(error_on_test_set(record, alone), error_on_test_set(record, federated)),
+        correlated=same_features(outcomes.alone.record, record),
+        comparisons=clients,
+    )
+    return with_sign_test(effect, record.start.test_rows, clients) if record.metric.is_class_accuracy else effect
+
+
+def _score(record: Record, value: float, error: float, samples: int) -> Score:
+    metric = record.metric
+    margin = quantile(math.inf) * error
+    low, high = value - margin, value + margin
+    if metric.is_class_accuracy and design_effect(record.start) == 1:  # the interval that the stage shows
+        low, high = wilson(Rate("", samples, round(value * samples)))
+    elif value >= 0 and is_fraction(record, metric.name, value):
+        low, high = max(low, 0), min(high, 1)
+    elif value >= 0 and not metric.higher_is_better:
+        low = max(low, 0)
+    return Score(value, low, high)
