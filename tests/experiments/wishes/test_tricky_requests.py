@@ -62,8 +62,8 @@ def outcome(start, text, means):
     return "asked" if found.choices else "skipped"
 
 
-# Read as one combined method, with a warning.
-KNOWN = {"try fedprox and try scaffold"}
+KNOWN = {"try fedprox and try scaffold",   # read as one combined method, with a warning
+         "pretrain on digits"}   # read as a pretrained backbone, which the listed changes show
 
 
 def ask(text, start="plain"):
