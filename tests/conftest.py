@@ -302,18 +302,24 @@ def warm_kernel(tmp_path_factory):
         process.kill()
 
 
-@pytest.fixture(scope="module")
-def ray_home():
-    """A folder for a Ray cluster of a test."""
+@pytest.fixture(scope="session")
+def ray_folder():
+    """One for all clusters of a process: Ray keeps its first token in memory, and each cluster reads it from here."""
     # Ray 2.61 also notes the address in its usual place, and does not make that folder.
     (Path(tempfile.gettempdir()) / "ray").mkdir(exist_ok=True)
-    home = tempfile.mkdtemp(prefix="ray", dir="/tmp")   # short: sockets have names of at most 107 letters
+    folder = tempfile.mkdtemp(prefix="ray", dir="/tmp")   # short: sockets have names of at most 107 letters
     # Without this file in the home folder, Ray's head asks the clouds' metadata addresses where it is running.
-    Path(home, "ray_bootstrap_config.yaml").write_text("{}")
+    Path(folder, "ray_bootstrap_config.yaml").write_text("{}")
+    yield folder
+    shutil.rmtree(folder, ignore_errors=True)
+
+
+@pytest.fixture(scope="module")
+def ray_home(ray_folder):
+    """A folder for a Ray cluster of a test, which is also the home folder."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("HOME", home)
-        yield home
-    shutil.rmtree(home, ignore_errors=True)
+        patch.setenv("HOME", ray_folder)
+        yield ray_folder
 
 
 # --- rounds without a folder ----------------------------------------------------------------------------------------
