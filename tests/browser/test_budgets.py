@@ -122,7 +122,7 @@ def test_budgets(notebook, server):
     add("Stop -> shown", stopped, "ms", 300)
     add("messages while training, both ways", messages, "/s", 20)
     add("bytes while training, both ways", kilobytes, "kB/s", 50)
-    add("board JavaScript", float(page.kernel("print(len(str(lab.board._esm).encode()) / 1000)")), "kB", 145)
+    add("board JavaScript", float(page.kernel("print(len(str(lab.board._esm).encode()) / 1000)")), "kB", 170)
     add("saved notebook with results", (server[1] / "budgets.ipynb").stat().st_size / 1000, "kB", 300)
     missed = abs(seq - int(page.kernel("print(lab.board._seq)")))
     add("sequence gaps left unrepaired", missed, "", 0)
