@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 
 HEAD = 1 << 16   # bytes at the start of a file that tell what it is
 PARQUET = b"PAR1"
-LIBSVM = re.compile(rb"(\s*+(#.*+|[-+.\d]++)\s*?\n)*+\s*[-+\d][-+.,\deE]*[ \t]+(qid|\d+):[-+.\deE]+\s")   # its start
+# The group is atomic: a possessive quantifier on a group matches wrongly before Python 3.11.5.
+LIBSVM = re.compile(rb"(?>(\s*+(#.*+|[-+.\d]++)\s*?\n)*)\s*[-+\d][-+.,\deE]*[ \t]+(qid|\d+):[-+.\deE]+\s")   # its start
 
 
 class Content(NamedTuple):
