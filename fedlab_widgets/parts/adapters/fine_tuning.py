@@ -42,7 +42,7 @@ class FineTuning(Net):
         return self.head is None and runs_user_code(self.of) and not self.of.pretrained
 
     @model_serializer(mode="wrap")
-    def _with_name(self, inner: Any) -> dict[str, Any]:
+    def _with_name(self, inner: Any) -> dict:  # pydantic 2.10 resolves this type in the module of each subclass
         return super()._with_name(inner) | ({"head": None} if self._finds_head else {})
 
     @model_validator(mode="after")
