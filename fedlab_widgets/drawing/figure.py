@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from html import escape, unescape
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import pandas as pd
 import plotly.graph_objects as go
@@ -18,6 +19,9 @@ from ..core.errors import BadInput
 from ..core.files import put_in_place, write_new
 from .spreadsheet import ENCODING, csv_text
 from .svg import svg
+
+if TYPE_CHECKING:
+    from ipywidgets import Widget
 
 STATIC = Path(__file__).parent / "static"
 FONT = STATIC / "open_sans" / "open-sans-latin-400-normal.woff2"   # OFL, its licence is beside it
@@ -53,6 +57,16 @@ class Figure:
         table = self.data.to_html(max_rows=30, index=False)
         drawn = "".join(svg(chart, self.name) for chart in getattr(self.figure, "_charts", ()))
         return f"{drawn}<details><summary>Data</summary>{table}</details>" if drawn else table
+
+    def widget(self) -> Widget:
+        """The figure as a widget, which can go into a box of ipywidgets. It lacks later edits of `figure`.
+
+        Returns:
+            An `ipywidgets.HTML`. Example: `ipywidgets.VBox([slider, run.figure("convergence").widget()])`.
+        """
+        from ipywidgets import HTML  # scripts do without it
+
+        return HTML(self._svg(), layout={"flex": "1 1 24rem", "min_width": "0"})
 
     def save(self, path: str | Path, width: str | float = "column") -> Path:
         """Save the figure, and its data as a CSV file beside it. Existing files are replaced.

@@ -14,7 +14,7 @@ CLOSE_LABS = """from fedlab_widgets.widgets.lab.open_labs import _OPEN
 while _OPEN:
     closing, _ = _OPEN.popitem()
     if closing.busy:
-        closing.runner.halt()
+        closing._state.trainer.halt()
     closing.retire()"""
 
 

@@ -2,7 +2,9 @@
 
 import re
 import time
+from pathlib import Path
 
+FED_BOARD = (Path(__file__).parents[1] / "widgets/lab/fed_board.py").read_text("utf-8")   # the code, for a kernel
 POLLING = 50   # milliseconds; by default Playwright makes the browser draw every frame while it waits
 CONNECTED = """() => { const w = window.jupyterapp && window.jupyterapp.shell.currentWidget;
     const s = w && w.sessionContext && w.sessionContext.session;
@@ -76,7 +78,7 @@ POSITION = """(stage, id) => { const { x, y } = stage.targets.find(t => t.id ===
     return { x: at.x - box.x, y: at.y - box.y }; }"""
 # anywidget throws this for a module that loads slowly, which static/slow_page.js repairs.
 LATE = "[anywidget] Failed to initialize model"
-TABS = {"Runs": "Compare", "Sweep": "Compare", "Tuning": "Compare", "Audit": "Fairness", "Last run": "Fairness"}
+TABS = {"Runs": "Compare", "Audit": "Fairness", "Selected run": "Fairness"}
 
 
 class Page:
@@ -249,7 +251,7 @@ class Page:
         """Open one of the pages beneath the plots, through its tab if it shares one."""
         rows = self.page.locator(".fl-pages > .widget-toggle-buttons")
         rows.first.get_by_role("button", name=TABS.get(title, title), exact=True).click()
-        if title in TABS:
+        if TABS.get(title) == "Fairness":
             rows.nth(1).get_by_role("button", name=title, exact=True).click()
 
     def choose(self, option: str) -> None:
@@ -270,6 +272,12 @@ class Page:
             control.fill(str(value))
             control.press("Enter")
         self.page.locator(".fls[aria-busy=false]").wait_for(timeout=120_000)
+
+    def other_runs(self, group: str, entry: str) -> None:
+        """Choose an entry of the menu beside the selected run, such as ("Compare with", "FedAvg")."""
+        menu = self.page.locator(".flb-earlier").first
+        option = menu.locator(f'optgroup[label="{group}"] option').filter(has_text=re.compile(f"^{re.escape(entry)}$"))
+        menu.select_option(option.get_attribute("value"))
 
     def example(self, title: str) -> None:
         """Pick an example, and wait until it has been trained after its baseline."""

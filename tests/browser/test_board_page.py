@@ -7,14 +7,13 @@ import pytest
 
 from fedlab_widgets.widgets.kit.explain import STATIC
 
-from .page import POLLING, RUN
+from .page import FED_BOARD, POLLING, RUN
 
 pytestmark = [pytest.mark.browser, pytest.mark.slow]
 
-CELL = '''
+CELL = FED_BOARD + '''
 import math, threading, time
-from fedlab_widgets.widgets.lab.board import Board
-board = Board()
+board = FedBoard()
 CLIENTS = [dict(client=i, held_out=827 - 90 * i, groups=[500 - 70 * i, 327 - 20 * i], liar=False) for i in range(8)]
 
 def begin(title, rounds=30, groups=("Male", "Female"), clients=CLIENTS, **more):

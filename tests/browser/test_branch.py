@@ -23,7 +23,7 @@ def test_step_then_branch_while_paused_and_after_a_rewind(notebook):
     for round in (1, 2, 3):
         page.button("Step").click()
         page.wait_for(f"b.dataset.state === 'paused' && +b.dataset.n === {round}")
-    page.until_in_kernel("not lab.form.host.locked")
+    page.until_in_kernel("not lab.form.settings.is_locked")
     assert not page.button("Branch.*").is_visible()
     page.set("Attack", "Sign flipping")
     page.button("Branch from round 3").wait_for()
@@ -49,7 +49,7 @@ def test_other_clients_need_a_fresh_start(notebook):
     page = opened(notebook, "fresh")
     page.button("Step").click()
     page.wait_for("b.dataset.state === 'paused'")
-    page.until_in_kernel("not lab.form.host.locked")
+    page.until_in_kernel("not lab.form.settings.is_locked")
     page.set("Clients", 4)
     page.button("Start a new run").wait_for()
     assert not page.button("Branch.*").is_visible()

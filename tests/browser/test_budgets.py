@@ -106,7 +106,7 @@ def test_budgets(notebook, server):
     pressed = page.page.evaluate(PRESS, "Pause")
     paused = state(page, "paused") - pressed
     page.page.evaluate(PRESS, "Resume")
-    page.kernel("lab.runner.seconds_a_round = 0")
+    page.kernel("lab._state.selected_run.runner.seconds_a_round = 0")
     state(page, "done")
     page.until_in_kernel(IDLE)
     page.wait_for(f"b.dataset.seq == {page.kernel('print(lab.board._seq)')}")
@@ -187,7 +187,7 @@ def test_dragging_the_partition(notebook, settings):
 
 
 TIMED = """import time
-from fedlab_widgets.widgets.runs.runner import Runner
+from fedlab_widgets.widgets.state.runner import Runner
 def timed(runner):
     began = time.perf_counter()
     runner.start(lab.experiment)

@@ -61,5 +61,5 @@ def test_every_scenario_runs_from_its_button(lab, key, name):
         lab.kernel("await lab.wait(300)")
         number = lab.kernel("print(lab.board.runs()[0].number)")
         lab.wait_for(f"b.dataset.run == {number} && b.dataset.state === 'done'", 60)
-        assert lab.kernel("print(lab.run.status, lab._training.reference is not None)").split() == ["finished", "True"]
+        assert lab.kernel("print(lab.run.status, bool(lab._state.selection.baseline))").split() == ["finished", "True"]
         assert lab.page.locator(".fedlab-point p").count() == 1 and not lab.broken, value

@@ -8,7 +8,7 @@ pytestmark = [pytest.mark.browser, pytest.mark.slow]
 CELL = """import fedlab_widgets as fl
 from fedlab_widgets.widgets.lab.client_table import ClientTable
 from fedlab_widgets.widgets.form.form import Form
-from fedlab_widgets.widgets.form.partition_preview import Preview
+from fedlab_widgets.widgets.state.settings.partition_preview import Preview
 form = Form(fl.Experiment())
 table = ClientTable(form.submit)
 def follow(_=None, **how):

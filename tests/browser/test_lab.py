@@ -18,7 +18,7 @@ def test_another_cell_answers_during_a_run_pause_holds_and_stop_ends(cell):
     page = opened(cell, rounds=10_000)
     page.button("Start").click()
     page.until_in_kernel("lab.busy")
-    page.kernel("lab.runner.seconds_a_round = 0.5")
+    page.kernel("lab._state.selected_run.runner.seconds_a_round = 0.5")
     page.wait_for("+b.dataset.n >= 2")
     page.button("Pause").click()
     page.wait_for("b.dataset.state === 'paused'")

@@ -47,7 +47,7 @@ def test_a_page_loaded_again_after_saving_shows_the_run_and_goes_on(lab):
     later = time.monotonic() - loaded
     print(f"page loaded in {loaded - began:.1f} s, the board back {later:.1f} s later at round {back}")
     page.wait_for(f"+b.dataset.n > {back}")
-    page.kernel("lab.runner.seconds_a_round = 0")
+    page.kernel("lab._state.selected_run.runner.seconds_a_round = 0")
     whole(page)
     print(f"gaps repaired after the reload: {page.data()['gaps']}")
     assert page.kernel(FOLDERS.format(name="saved")).strip() == "1"
@@ -71,7 +71,7 @@ def test_a_page_loaded_again_unsaved_gets_the_same_run_back_by_its_cell(lab):
     assert page.page.locator("[data-n]").count() == 0, "the notebook was not saved, so its outputs are gone"
     page.run_all()
     page.wait_for("+b.dataset.n >= 6 && b.dataset.state === 'running'")
-    page.kernel("lab.runner.seconds_a_round = 0")
+    page.kernel("lab._state.selected_run.runner.seconds_a_round = 0")
     whole(page)
     assert page.kernel(FOLDERS.format(name="unsaved")).strip() == "1", "a second run was started"
 

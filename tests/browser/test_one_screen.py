@@ -97,7 +97,7 @@ def test_a_study_is_set_up_and_watched_without_scrolling_or_a_drawer(page):
     assert re.search(r"ε = [\d.]+ spent, δ = 1e-5 per sample", find("[data-card=communication]").inner_text())
     page.button("Stop").click()
     page.wait_for("b.dataset.state === 'stopped'")
-    page.kernel("""assert lab.runner.experiment == fl.Experiment(
+    page.kernel("""assert lab._state.selected_run.runner.experiment == fl.Experiment(
         partition=fl.Dirichlet(clients=20, alpha=0.1), aggregate=fl.Krum(), fairness=fl.ParityPenalty(),
         local=fl.PrivateSGD(epsilon=3.0), rounds=100)""")
 

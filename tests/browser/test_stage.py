@@ -4,14 +4,15 @@ import json
 
 import pytest
 
+from .page import FED_BOARD
+
 expect = pytest.importorskip("playwright.sync_api").expect
 expect.set_options(timeout=120_000)
 pytestmark = [pytest.mark.browser, pytest.mark.slow]
 SMALL = "fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), partition=fl.Dirichlet(clients=5), rounds=6)"
 MARKUP = '<img src=x onerror="window.ran=1">&amp;'
 # After round r, a run's accuracy is 50% + r * slope.
-BOARD = """from fedlab_widgets.widgets.lab.board import Board
-board = Board()
+BOARD = FED_BOARD + """board = FedBoard()
 def record(name, slope, rounds):
     board.begin(name, [], rounds, 0.5, ["all"])
     board.say("running", "", 0.0)
@@ -82,7 +83,7 @@ def test_the_partition_slider_changes_the_stage_before_training(page):
     expect(find(".flb-scene")).not_to_have_text(before)   # while the button is still down
     page.page.mouse.up()
     page.until_in_kernel("lab.experiment.partition.alpha == 100 and lab.run is None")
-    sizes = page.kernel("from fedlab_widgets.widgets.form.partition_preview import Preview\n"
+    sizes = page.kernel("from fedlab_widgets.widgets.state.settings.partition_preview import Preview\n"
                         "print(Preview.of(lab.experiment).sizes.tolist())")
     for client, size in enumerate(json.loads(sizes)):
         page.client(client)

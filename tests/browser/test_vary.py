@@ -4,8 +4,8 @@ import pytest
 
 pytestmark = [pytest.mark.browser, pytest.mark.release]
 CELL = """import fedlab_widgets as fl
-import fedlab_widgets.widgets.lab.lab
-fedlab_widgets.widgets.lab.lab.SEEDS = 1
+import fedlab_widgets.widgets.state.curves.actions
+fedlab_widgets.widgets.state.curves.actions.SEEDS = 1
 lab = fl.Lab(fl.Experiment(rounds=3), out="journey")
 lab"""
 PICTURE = """() => window.jupyterapp.shell.currentWidget.content.model.cells.get(0).outputs.toJSON()
@@ -44,7 +44,7 @@ def journey(page, seeds):
     yield from vary("Malicious", 6)
     yield from add_curve("Aggregator", "Median")
     yield "attackers", None
-    plot = page.page.locator(".flb-vary-plot .u-over").last
+    plot = page.page.locator(".flb-plot[data-plot=curves]:not([hidden]) .u-over").last
     box = plot.bounding_box()
     plot.click(position={"x": box["width"] * 2.5 / 6, "y": box["height"] / 11})  # the bytes at 20%
     page.wait_for("b.dataset.vary === 'false' && b.dataset.state === 'done'")
@@ -72,13 +72,13 @@ def train(page):
 def test_curves_clients_and_a_restart(notebook):
     page = notebook("journey", [CELL], width=1366, height=768)
     page.page.locator(".fls[aria-busy=false]").wait_for()
-    plots, middle = page.page.locator(".flb-vary-plot"), {}
+    plots, middle = page.page.locator(".flb-plot[data-plot=curves]:not([hidden])"), {}
     for name in filter(None, (name for name, _ in journey(page, seeds=1))):
         top, board = (page.page.locator(part).bounding_box() for part in (".fedlab-lab", ".flb"))
         assert board["y"] + board["height"] - top["y"] <= 650, name
         if plots.count():
             middle[name] = plots.nth(1).get_attribute("data-metric")
-            accuracy = page.kernel("print(f'{lab.variation.run.history.accuracy.iloc[-1]:.1%}')").strip()
+            accuracy = page.kernel("print(f'{lab.run.history.accuracy.iloc[-1]:.1%}')").strip()
             if name != "skew":  # there, the kernel may not have heard of the slider yet
                 plots.first.get_by_text(accuracy).first.wait_for()
         if name == "aggregators":

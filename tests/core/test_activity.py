@@ -10,7 +10,7 @@ from torch import nn
 import fedlab_widgets as fl
 from fedlab_widgets.core.activity import Activity, Loop, delegating, track, watching
 from fedlab_widgets.widgets.lab.board_feed import _within_round
-from fedlab_widgets.widgets.runs import runner as running
+from fedlab_widgets.widgets.state import runner as running
 
 
 def test_unwatched_loops_are_left_alone():

@@ -12,7 +12,7 @@ from fedlab_widgets.core.data.client_data import Data
 from fedlab_widgets.core.spec.part import _CATALOGUE, parts_in
 from fedlab_widgets.experiments.labels import part_label
 from fedlab_widgets.experiments.recipes import BOOK
-from fedlab_widgets.widgets.form.menu_choices import choices
+from fedlab_widgets.widgets.state.settings.menu_entries import choices
 
 pytestmark = pytest.mark.filterwarnings("error::UserWarning")
 

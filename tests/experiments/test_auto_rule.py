@@ -13,8 +13,8 @@ from fedlab_widgets.compat.former_optimiser import with_former_optimiser
 from fedlab_widgets.core.data.public_sizes import Sizes
 from fedlab_widgets.core.spec.part import built_in_name
 from fedlab_widgets.runs.report.run_names import run_names
-from fedlab_widgets.widgets.form.setting_chips import without
-from fedlab_widgets.widgets.lab.run_changes import relation
+from fedlab_widgets.widgets.state.run_changes import relation
+from fedlab_widgets.widgets.state.settings.setting_chips import without
 
 
 def samples(count, *shape, seed=0):

@@ -19,8 +19,8 @@ from fedlab_widgets.core.user_code import user_objects
 from fedlab_widgets.experiments.paths import differences, value_at
 from fedlab_widgets.runs.report.differences import differing, settings
 from fedlab_widgets.studies.tune import candidates
-from fedlab_widgets.widgets.lab import run_changes
-from fedlab_widgets.widgets.sweep.sweep_settings import settings_of
+from fedlab_widgets.widgets.state import run_changes
+from fedlab_widgets.widgets.state.settings.numbers import is_whole, numbers_of
 
 BASE = fl.Experiment(task="digits", partition=fl.IID(clients=2), net="logistic", rounds=1)
 
@@ -156,7 +156,7 @@ def test_python_code_and_differences():
     assert differing([settings(json.loads(each.to_json())) for each in (e, other)]) == [
         "local.smoothing", "aggregate.scale"]
     assert "0.5" in run_changes.relation(e, other).text
-    assert settings_of(other)["local.lr"].kinds == (float,)
+    assert {"local.lr", "aggregate.scale"} <= {*numbers_of(other)} and not is_whole(other, "local.lr")
 
 
 @pytest.mark.slow

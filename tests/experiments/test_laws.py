@@ -22,7 +22,7 @@ from fedlab_widgets.experiments.methods.swap import separate, setting_difference
 from fedlab_widgets.experiments.paths import within
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.studies import sweep_methods
-from fedlab_widgets.widgets.form.form_state import FormState
+from fedlab_widgets.widgets.state.settings.settings import Settings
 
 pytestmark = pytest.mark.slow
 
@@ -250,10 +250,8 @@ def test_the_name_decides_nothing_in_a_sweep():
 
 @on_walks
 def test_sweeps_and_the_lab_edit_alike(stride):
-    form = FormState(lambda: None)
     for e, changes, new, _ in steps(stride)[::3]:
-        form.experiment = e
-        assert form.tried(changes)[0] == new, (e, changes)
+        assert not (lab := Settings(e)).submit(changes) and lab.experiment == new, (e, changes)
         assert sweep_methods.changed(e, changes).changed(name=new.name) == new, (e, changes)
 
 

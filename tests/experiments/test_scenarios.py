@@ -17,7 +17,7 @@ from fedlab_widgets.experiments.recipes import BOOK, Recipe
 from fedlab_widgets.experiments.scenarios import experiments_of, featured, scenario_of
 from fedlab_widgets.runs.comparison.rule import over_seeds
 from fedlab_widgets.runs.report.run_metrics import describe
-from fedlab_widgets.widgets.form.main_controls import controls
+from fedlab_widgets.widgets.state.settings.main_controls import controls
 
 SEEDS = range(1, 6)
 # Scenarios that were revised after they had been run on other seeds.

@@ -7,7 +7,7 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.user_code.cpu_only import cpu_only
-from fedlab_widgets.widgets.form.verdict import verdict_of
+from fedlab_widgets.widgets.state.settings.verdict import verdict_of
 
 pytestmark = pytest.mark.slow
 X = torch.randn(400, 6, generator=torch.Generator().manual_seed(0))

@@ -11,8 +11,6 @@ from nbformat import NotebookNode
 
 from fedlab_widgets.course.folder import notebooks
 from fedlab_widgets.widgets.lab.lab import Lab
-from fedlab_widgets.widgets.lab.run_chips import visible_runs
-from fedlab_widgets.widgets.lab.saved_picture import still
 
 from .environment import COURSE, isolated, language_of
 
@@ -50,9 +48,10 @@ def store_lab(path: Path, index: int) -> None:
     note = nbformat.read(path, as_version=4)
     lab = lab_of(note.cells[:index + 1])
     lab.bar.speed.value = 0.0
-    lab.start()
+    if not lab._state.is_live:
+        lab.start()
     asyncio.run(lab.wait(600))
-    note.cells[index].outputs = [nbformat.v4.new_output("display_data", still(visible_runs(lab.board)))]
+    note.cells[index].outputs = [nbformat.v4.new_output("display_data", lab._saved.picture())]
     lab.retire()
     nbformat.write(note, path)
 

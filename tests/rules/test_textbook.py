@@ -7,7 +7,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated, Failed
-from fedlab_widgets.widgets.runs.baselines import baseline_of
+from fedlab_widgets.widgets.state.baselines import baseline_of
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 STARTS = {"adult": fl.Experiment(), "digits": fl.Experiment(task=fl.Digits())}

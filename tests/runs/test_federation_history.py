@@ -12,7 +12,7 @@ from fedlab_widgets.core.events import RoundEnded, from_json
 from fedlab_widgets.core.federation_format import pack, unpack
 from fedlab_widgets.runs.report.federation_history import FederationHistory
 from fedlab_widgets.runs.store.replay import once
-from fedlab_widgets.widgets.form.partition_preview import Preview
+from fedlab_widgets.widgets.state.settings.partition_preview import Preview
 
 pytestmark = pytest.mark.slow
 

@@ -5,7 +5,6 @@ import hashlib
 import json
 import runpy
 import shutil
-import time
 from pathlib import Path
 
 import pytest
@@ -14,7 +13,7 @@ import torch
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.part import _CATALOGUE
 from fedlab_widgets.core.user_code import user_objects
-from fedlab_widgets.widgets.lab import earlier_session
+from fedlab_widgets.widgets.state import session as lab_session
 
 from .test_older_versions import lines, reported_runs, runs_in, skip_with_older_pydantic
 from .test_stored_edits import stored_spec
@@ -158,7 +157,7 @@ def lab(name, experiment, tmp_path, monkeypatch):
     key = hashlib.sha256(ascii(identity).encode()).hexdigest()[:16]
     Path("labs").mkdir()
     shutil.copy("session.json", f"labs/{key}.json")
-    monkeypatch.setattr(earlier_session, "user_state_path", lambda *_, **__: tmp_path)
+    monkeypatch.setattr(lab_session, "user_state_path", lambda *_, **__: tmp_path)
     lab = fl.Lab(experiment, "runs", name=name)
     yield lab
     lab.retire()
@@ -168,14 +167,11 @@ def lab(name, experiment, tmp_path, monkeypatch):
 def test_a_lab_restores_its_settings_run_and_curve_without_training(lab):
     before = records("runs")
     session = json.loads(Path("session.json").read_text("utf-8"))
-    assert lab._session.offer
+    assert lab.board.controls["restore"]
     lab.board._handle_custom_msg({"op": "restore"}, [])
-    deadline = time.monotonic() + 60
-    while lab.variation is None and time.monotonic() < deadline:
-        time.sleep(0.02)
     asyncio.run(lab.wait(60))
     (curve,) = lab.sweeps.values()
     assert list(curve.data.status) == ["finished", "finished"]
     assert json.loads(lab.experiment.to_json()) == json.loads(session["settings"])
-    assert lab.run.path == Path("runs", session["selected"]).resolve()
+    assert lab._state.history.recent[0].path == Path("runs", session["selected"]).resolve()
     assert records("runs") == before

@@ -13,9 +13,10 @@ from fedlab_widgets.readers.tables.site_split import id_hashes
 from fedlab_widgets.runs.report.shortfalls import absences
 from fedlab_widgets.sites import roster, tasks
 from fedlab_widgets.sites.reporter import web_proxy
-from fedlab_widgets.widgets.form import setting_chips
-from fedlab_widgets.widgets.form.form import Form
-from fedlab_widgets.widgets.form.main_choices import MainChoices
+from fedlab_widgets.widgets.state.settings import setting_chips
+from fedlab_widgets.widgets.state.settings.conflicts import Conflicts
+from fedlab_widgets.widgets.state.settings.first_screen import choose
+from fedlab_widgets.widgets.state.settings.settings import Settings
 
 from .test_worker import ask, small
 
@@ -90,9 +91,8 @@ def test_noisy_counts_get_no_null_range_and_are_visible_in_the_lab(files, declar
     assert not any(atom.known for atom in run.predictions().reading.atoms)
     assert run.history.filter(like="unique_hi").isna().all(axis=None)
     assert setting_chips.without(noisy, "task.noisy_counts") == exact
-    choices = MainChoices(Form(noisy))
-    choices.set("privatise", "")
-    ways = [way for _, way in choices.conflict().ways_out]
+    choose(settings := Settings(noisy), "privatise", "")
+    ways = [way for _, way in Conflicts(settings).find().ways_out]
     assert any(not way.is_private and way.task == exact.task for way in ways)
 
 

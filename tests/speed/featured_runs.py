@@ -24,9 +24,9 @@ def choices() -> Iterator[tuple[str, fl.Experiment]]:
     lab.setup.handle({"op": "load"})
     for key in MENUS:
         for value in filter(None, lab.setup.featured[key]):
-            lab.setup.choices.take(usual)
+            lab.form.show(usual)
             lab.setup.handle({"op": "set", "key": key, "value": value})
-            if lab.setup.shows_conflict:
+            if lab._state.has_conflict:
                 lab.setup.handle({"op": "act", "label": lab.setup.state["notice"]["actions"][0]})
             if lab.experiment.task == usual.task and lab.experiment != usual:
                 yield f"{key} {value}", lab.experiment

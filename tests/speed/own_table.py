@@ -17,7 +17,7 @@ from pyarrow import csv
 import fedlab_widgets as fl
 from fedlab_widgets.cli.bench.measure import _peak
 from fedlab_widgets.widgets.data.own_data import YourFile
-from fedlab_widgets.widgets.kit.controls import NOTHING
+from fedlab_widgets.widgets.kit.field_types import NOTHING
 
 BLOCK = 500_000   # rows drawn at a time, so that drawing them takes less memory than reading them
 

@@ -7,8 +7,8 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets import cli
-from fedlab_widgets.widgets.form.partition_preview import Preview
 from fedlab_widgets.widgets.lab.client_table import ClientTable
+from fedlab_widgets.widgets.state.settings.partition_preview import Preview
 
 pytestmark = pytest.mark.slow
 

@@ -8,8 +8,8 @@ import fedlab_widgets as fl
 from fedlab_widgets.studies.sweep import Grid
 from fedlab_widgets.studies.sweep_methods import changed
 from fedlab_widgets.studies.tune import Trial, Tuning
-from fedlab_widgets.widgets.runs.baselines import baseline_of
 from fedlab_widgets.widgets.runs.runs_table import RunsTable
+from fedlab_widgets.widgets.state.baselines import baseline_of
 
 BASE = fl.Experiment(task=fl.Digits(), net=fl.MLP(hidden=(8,)), partition=fl.Dirichlet(clients=3, alpha=0.1), rounds=1,
                      local=fl.SGD(lr=0.3, batch=16), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))

@@ -23,8 +23,8 @@ from ..data.file_chooser import FileChooser, Status, choice, chosen, offer
 from ..disparity.slice_finder import SliceFinder
 from ..disparity.what_if import WhatIf
 from ..kit.closing import close_all
-from ..kit.controls import NOTHING
 from ..kit.explain import explained
+from ..kit.field_types import NOTHING
 from ..kit.style import Names
 from .group_picker import Groups
 from .save_audit import Summary, pictures

@@ -17,8 +17,8 @@ from ...readers.tables.client_tables import Source, Sources
 from ...readers.tables.read_table import load_table
 from ...readers.tables.table import Table
 from ...readers.tables.unpack_table import ENDINGS
-from ..kit.controls import NOTHING
 from ..kit.explain import explained
+from ..kit.field_types import NOTHING
 from ..kit.ipywidgets_7 import uploaded
 from . import data_html
 from .data_texts import NO_HEADER, WORDS

@@ -21,8 +21,8 @@ from ...parts.task.frame import from_table, made_by, plan
 from ...parts.task.interactions import from_interactions
 from ...parts.task.origin import read_from
 from ...readers.features import TEXT_BACKBONE
-from ..kit.controls import NOTHING
 from ..kit.explain import explained
+from ..kit.field_types import NOTHING
 from ..kit.style import Names
 from . import data_html, guess_columns, text_table
 from .data_html import LOOK

@@ -19,9 +19,10 @@ from ...parts.partition.dirichlet import Dirichlet
 from ...parts.partition.iid import IID
 from ...parts.partition.masked import Masked
 from ...parts.partition.natural import Natural
-from ..kit.controls import Scale, Slider
+from ..kit.controls import Slider
 from ..kit.explain import explained
 from ..kit.field_texts import spelled
+from ..kit.field_types import Scale
 from ..kit.ipywidgets_7 import show
 from ..kit.pages import Folded
 from ..kit.style import Names

@@ -21,17 +21,21 @@ from ...core.spec.part import Part, Spec, catalogue
 from ...core.user_code.user_function import UserFunction
 from ...experiments.editing import removal
 from ...experiments.labels import capitalised, part_description
+from ...experiments.paths import value_at
 from ...experiments.supplied import hidden_fields
 from ..kit import field_texts
 from ..kit.closing import close_all
-from ..kit.controls import NOTHING, Kind, Scale, Slider, kind_of, meant, members, scale_of, start
+from ..kit.controls import Kind, Slider, kind_of
 from ..kit.explain import explained
+from ..kit.field_types import NOTHING, Scale, begun, members, scale_of, start
 from ..kit.menu import Mark, Menu
+from ..state.settings.advice import more_clients
+from ..state.settings.menu_entries import choices
+from ..state.settings.menu_words import in_menu_words
+from ..state.settings.user_code import menu_key
 from .auto_values import auto_checkbox
-from .form_state import FormState, value_at
-from .menu_choices import ChoiceCheck, choices, plain, refusals, told
-from .menu_words import in_menu_words
-from .user_code import menu_key
+from .form_state import FormState
+from .menu_choices import ChoiceCheck, plain, refusals, told
 
 
 class Node:
@@ -251,7 +255,7 @@ class PartField(SlotField):
         return [self.body] if self.body else []
 
     def _choice(self, key: str) -> Any:
-        return self.host.supplied(self.base.slot).get(key) or begun(self.base.slot, key)
+        return self.host.settings.supplied(self.base.slot).get(key) or begun(self.base.slot, key)
 
     def show(self, value: Part | None) -> None:
         waits, name = self.path in self.host.waiting, self.kind.write(value)
@@ -306,7 +310,7 @@ class PartField(SlotField):
 
     def _advise(self) -> None:
         """A button for what would make this choice work better."""
-        found = self.host.advice(self.path)
+        found = more_clients(self.host.experiment) if self.path == "privatise" else None
         if (found and found[0]) == (self.advice and self.advice.description):
             return
         self.advice = None
@@ -317,7 +321,7 @@ class PartField(SlotField):
         self._arrange()
 
     def choices(self) -> dict[str, Any]:
-        there = catalogue(self.base.slot) | self.host.supplied(self.base.slot)
+        there = catalogue(self.base.slot) | self.host.settings.supplied(self.base.slot)
         return {name: self._choice(name) for _, name in self.control.options
                 if name in there and name != self.control.value}
 
@@ -327,7 +331,7 @@ class PartField(SlotField):
 
     def _offer(self, chosen: str) -> None:
         """The parts of the slot as they are in the catalogue now, and the one that is chosen."""
-        pairs, groups = choices(self.base, self.host.supplied(self.base.slot))
+        pairs, groups = choices(self.base, self.host.settings.supplied(self.base.slot))
         if chosen and chosen not in dict(pairs).values():   # gone from the catalogue, and in use here all the same
             pairs.append((chosen.rpartition(":")[2].replace("_", " "), chosen))
         with self.host.silence():
@@ -460,14 +464,6 @@ def _alternative(host, path, cls, name) -> Field:
     kind = kind_of(some[0] if len(some) == 1 else annotation)
     return Field(host, f"{path}.{name}", field_texts.label(cls, name), field_texts.of_field(cls, name), kind,
                  accepts_auto=name in auto_fields(cls))
-
-
-def begun(slot: str, choice: str) -> Any:
-    """A part by its name, with something in the fields that have no default."""
-    name = meant(choice)
-    cls = catalogue(slot).get(name)
-    needs = {n: start(cls, n) for n, f in cls.model_fields.items() if f.is_required()} if cls else {}
-    return {"part": name, **needs} if needs else name
 
 
 def nodes_of(host, path: str, cls: type[BaseModel], skip: tuple[str, ...] = ()) -> list[Node]:

@@ -11,14 +11,15 @@ import traitlets
 
 from ...core.errors import BadInput
 from ...core.spec.part import WATCHERS
-from ...core.user_code.user_objects import map_objects
 from ...experiments.experiment import Experiment
+from ...experiments.paths import value_at
 from ..kit import field_texts
 from ..kit.closing import close_all
 from ..kit.style import Names
+from ..state.settings.settings import Settings
+from ..state.settings.trial import USUAL
 from .fields import Field, Node
-from .form_state import SECTIONS, USUAL, FormState, value_at
-from .user_code import current_version, listed_version
+from .form_state import SECTIONS, FormState
 
 if TYPE_CHECKING:   # a lab opens with its form closed, and without the recipes and parts of its menus
     from .section import Section
@@ -39,15 +40,20 @@ class Form(w.VBox):
     problem = traitlets.Unicode("")
     upload = traitlets.Any()   # the panel for the user's file while it is open, if the form's owner shows it
 
-    def __init__(self, experiment: Experiment | None = None, show: tuple[str, ...] = (),
-                 fixed: Mapping[str, Any] | None = None, search: bool = True, hands_over_upload: bool = False,
-                 **keys):
-        self._searches = search and not show   # a lab has its own search box
-        self._on_upload = partial(self.set_trait, "upload") if hands_over_upload else None
-        self.host, self.before, self.only = FormState(self._accepted, fixed), {}, show
+    def __init__(self, experiment: Experiment | Settings | None = None, show: tuple[str, ...] = (),
+                 fixed: Mapping[str, Any] | None = None, **keys):
+        """With a lab's `Settings`, the lab has the search box, and shows the panel for a file."""
+        in_lab = isinstance(experiment, Settings)
+        self.settings = experiment if in_lab else Settings(experiment or USUAL, fixed)
+        self.host, self.only = FormState(self.settings), show
+        self._searches = not (in_lab or show)
+        self._on_upload = partial(self.set_trait, "upload") if in_lab else None
         super().__init__(**keys)
         self.add_class("fl-form")
-        self.show(experiment or USUAL)
+        self.settings.observe(self._follow, "revision")
+        self.settings.observe(self._follow_lock, "is_locked")
+        self.settings.observe(self._ask_for_data, "awaited_data")
+        self._follow()
         WATCHERS.add(self)
 
     @cached_property
@@ -76,7 +82,7 @@ class Form(w.VBox):
         from .search import Search
 
         if not self.children:
-            search = [Search(self)] if self._searches else []
+            search = [Search(self.settings, self.reveal)] if self._searches else []
             self.children = (*search, *(section.box for section in self.sections.values()), Names())
 
     def _repr_mimebundle_(self, **kwargs):
@@ -85,55 +91,30 @@ class Form(w.VBox):
 
     def show(self, experiment: Experiment) -> None:
         """Set all controls from an experiment; what was typed and refused is forgotten."""
-        with self.host.mutex:
-            self.host.waiting.clear()
-            if experiment.name != self.host.experiment.name:
-                self.before = {}
-            if self.task_field:
-                self.task_field.forget(experiment.task)
-            self.host.experiment = experiment
-            self._accepted()
+        self.settings.load(experiment)
 
     def submit(self, changes: dict[str, Any]) -> str:
         """Apply changes by dotted path, as a user would. "" where they are taken; else why not, and nothing changes."""
-        return self.host.submit_all(changes, "", waits=False)
+        return self.settings.submit(changes)
 
-    def lock(self, locked: bool) -> None:
-        """Disable the controls while a run goes; lines can still be opened."""
-        self.host.locked = bool(locked)
-        for node in self._built():
-            node.lock(self.host.locked)
+    def choose_method(self, name: str) -> None:
+        """Replace the method with a recipe's or the user's own, and keep the setting."""
+        self.settings.choose_method(name)
 
     def refresh(self) -> None:
         """Read the catalogue again: new parts are in the dropdowns, and parts that were defined again are taken."""
         with self.host.mutex, self.host.silence():
             for node in self._built():
                 node.refresh()
-            new, problem = self.host.tried({})
-            if (new := map_objects(new or self.host.experiment, listed_version)) != self.host.experiment:
-                self.host.experiment = new
-            self._accepted()
+            problem = self.settings.refresh()
+            self._follow()
             if problem:
-                self.problem = problem
+                self.settings.problem = self.problem = problem
 
     @property
     def task_field(self) -> TaskField | None:
         """The dataset's field, once it has been built."""
         return next((node for node in self._built() if hasattr(node, "apply_pending")), None)
-
-    def current(self) -> Experiment:
-        """The experiment to run, with the user's file and code as they are now.
-
-        Raises BadInput if an edit cannot be applied.
-        """
-        if self.task_field and not self.host.locked:
-            self.task_field.apply_pending()
-        experiment = map_objects(self.host.experiment, current_version)   # unlocked: it refreshes every open form
-        if experiment is not self.host.experiment:
-            with self.host.mutex:
-                self.host.experiment = experiment
-                self._accepted()
-        return experiment
 
     def reveal(self, path: str) -> None:
         """Open the line in which a setting stands."""
@@ -183,8 +164,23 @@ class Form(w.VBox):
 
     @traitlets.observe("experiment")
     def _given(self, change) -> None:
-        if change.new is not self.host.experiment:
+        if change.new is not self.settings.experiment:
             self.show(change.new)
+
+    def _follow(self, _: object = None) -> None:
+        """Show the experiment as it is now, and what waits."""
+        for section in vars(self).get("sections", {}).values():
+            section.show()
+        self.problem = self.settings.problem
+        self.experiment = self.settings.experiment
+
+    def _follow_lock(self, _: object) -> None:
+        for node in self._built():
+            node.lock(self.settings.is_locked)
+
+    def _ask_for_data(self, _: object) -> None:
+        if self.task_field or self.settings.awaited_data:
+            self.field("task").show(self.settings.experiment.task)
 
     def _rest(self) -> tuple[str, ...]:
         """The fields of an experiment that have no other place."""
@@ -193,17 +189,3 @@ class Form(w.VBox):
 
     def _built(self) -> list[Node]:
         return [node for section in vars(self).get("sections", {}).values() for node in section.nodes]
-
-    def _accepted(self) -> None:
-        """Show the experiment as it is now, and what waits."""
-        self.host.remember_supplied()
-        for section in vars(self).get("sections", {}).values():
-            section.show()
-        self.problem = " ".join(dict.fromkeys(text for _, text in self.host.waiting.values()))
-        self.experiment = self.host.experiment
-
-    def choose_method(self, name: str) -> None:
-        """Replace the method with a recipe's or the user's own, and keep the setting."""
-        from .method import choose
-
-        self.before = choose(self.host, name, self.before)

@@ -6,32 +6,16 @@ import html
 from collections.abc import Mapping
 from typing import Any
 
-from ...core.spec.part import Part, built_in_name, catalogue, paths_in
+from ...core.spec.part import Part, catalogue, paths_in
 from ...core.spec.problem import Problem
-from ...core.spec.saved_spec import BUILT_IN
 from ...core.text import listed
 from ...experiments.experiment import Experiment
-from ...experiments.labels import part_description, part_group_label, slot_label
+from ...experiments.labels import part_description, slot_label
 from ..kit import field_texts
 from ..kit.menu import Mark
+from ..state.settings.menu_groups import when
+from ..state.settings.menu_words import in_menu_words
 from .form_state import FormState
-from .menu_groups import grouped, tag_of, when
-from .menu_words import in_menu_words
-
-
-def choices(base: type[Part], supplied: Mapping[str, Part] | None = None
-            ) -> tuple[list[tuple[str, str]], dict[str, str]]:
-    """(labels and keys of a slot's parts and of the user's `supplied` objects, the group of each key)."""
-    shelf = {key: cls for key, cls in catalogue(base.slot).items()
-             if (base.slot, built_in_name(cls)) not in field_texts.NOT_BY_HAND}
-    labels = {key: field_texts.title(cls) for key, cls in shelf.items()}
-    labels |= {key: f"{label} (yours)" for key, label in labels.items() if BUILT_IN + key in shelf}
-    for key, part in (supplied or {}).items():
-        labels[key] = field_texts.title(part) + " (yours)" * (field_texts.title(part) in labels.values())
-    names, groups = grouped(base.menu_groups, sorted(labels, key=lambda key: labels[key].lower()),
-                            lambda key: tag_of(shelf[key]) if key in shelf else "",
-                            lambda tag: part_group_label(base.slot, tag))
-    return [(labels[key], key) for key in names], groups
 
 
 def told(cls: type[Part]) -> str:

@@ -11,16 +11,18 @@ from typing import Any
 import ipywidgets as w
 
 from ...core.language import translate, translate_label
-from ...core.spec.part import Part, catalogue
+from ...core.spec.part import Part
 from ...experiments.experiment import Experiment
-from ...experiments.paths import slot_path
+from ...experiments.paths import value_at
 from ...experiments.remedies import remedies, taken_out
 from ..kit import field_texts
 from ..kit.closing import close_all
-from ..kit.controls import NOTHING, Kind
+from ..kit.controls import Kind
+from ..kit.field_types import NOTHING, begun
 from ..kit.menu import Mark, Menu
-from .fields import Body, Field, Node, SlotField, begun
-from .form_state import FormState, value_at
+from ..state.settings.menu_entries import offered, place_of
+from .fields import Body, Field, Node, SlotField
+from .form_state import FormState
 from .menu_choices import ChoiceCheck, told
 
 WHOM = (("None", ""), ("Group fairness", "groups"), ("Client fairness", "clients"))
@@ -216,25 +218,11 @@ class Remedy(SlotField):
         """What cannot take the place of the remedy that is there: tried on the experiment without it."""
         bare = copy.copy(self.host)
         if self.place:
-            bare.experiment = self.host.tried(self.owner.without([self.place]))[0] or self.host.experiment
+            bare.settings = self.host.settings.copy()
+            bare.settings.submit(self.owner.without([self.place]))
         marks: dict[str, Mark] = {}
         for name in choices:
             at = place_of(offered()[name])
             held = value_at(bare.experiment, at)
             marks |= ChoiceCheck(bare, at)({name: [*held, name] if isinstance(held, tuple) else name})
         return marks
-
-
-def offered() -> dict[str, type[Part]]:
-    """The remedies of all slots that a form can set, by name."""
-    found = {}
-    for slot, shelf in catalogue().items():
-        for name, cls in shelf.items():
-            if cls.fair_between and (slot, name) not in field_texts.NOT_BY_HAND:
-                found[name] = cls
-    return found
-
-
-def place_of(cls: type[Part]) -> str:
-    """Where a part stands in an experiment."""
-    return slot_path(cls.slot)

@@ -26,11 +26,16 @@ from ...experiments.paths import paths_of, slot_path, value_at
 from ...runs.preparation import ready
 from ..kit import field_texts
 from ..kit.explain import files
+from ..state.baselines import baselines_for
+from ..state.run_options import short_options
+from ..state.settings.advice import more_clients
+from ..state.settings.settings import Settings
 
 if TYPE_CHECKING:
     from ...experiments.wishes.search import Hit
     from ...experiments.wishes.wish import Change, Wish
-    from .form import Form
+    from ..state.run_options import RunOptions
+    from ..state.settings.derivation import Choices
 
 REQUEST = "request"   # the key of the row that applies the text as a request
 RUN_IN_PROGRESS = "A run is in progress. Stop it or wait for it to finish."
@@ -40,19 +45,16 @@ class Search(anywidget.AnyWidget):
     """A combobox whose results and replies float over the page. Nothing that it does starts a run.
 
     Args:
-        form: The form whose experiment it changes.
-        reveal: Called with the path of a setting, or the name of a plot, that the user picked. Defaults to opening the
-            form at that setting.
-        devices: The device menu, for requests such as "train on the GPU".
-        compare: The *Baseline* menu, for requests such as "compare with centralised training".
+        settings: Those that it changes.
+        reveal: Called with the path of a setting, or the name of a plot, that the user picked.
+        options: The lab's, for requests such as "train on the GPU" and "compare with centralised training".
 
-    >>> from fedlab_widgets.widgets.form.form import Form
-    >>> box = Search(Form())
+    >>> box = Search(Settings(Experiment()), print)
     >>> box.ask("20 clients, Krum, central DP")
     >>> box.choices[0]
     'Keep Krum, use DP-SGD'
     >>> box.pick(0)
-    >>> box.form.experiment.local.epsilon
+    >>> box.settings.experiment.local.epsilon
     3.0
     """
 
@@ -63,17 +65,15 @@ class Search(anywidget.AnyWidget):
     choices: traitlets.List = traitlets.List().tag(sync=True)   # the labels of the reply's buttons
     undoable = traitlets.Bool(False).tag(sync=True)
 
-    def __init__(self, form: Form, reveal: Callable[[str], Any] | None = None, devices: Any = None,
-                 compare: Any = None) -> None:
+    def __init__(self, settings: Settings, reveal: Callable[[str], Any], options: RunOptions | None = None) -> None:
         super().__init__(sentences=for_the_page())
-        self.form, self.reveal, self.devices, self.language = form, reveal or form.reveal, devices, language()
-        self.compare = compare
+        self.settings, self.reveal, self.options, self.language = settings, reveal, options, language()
         self.thread: Thread | None = None
-        self._before: tuple[Experiment, Any, Any] = form.experiment, None, None   # and the device and baseline
+        self._before: tuple[Choices, Any, Any] = settings.choices, None, None   # and the device and baseline
         self._actions: list[Callable[[], str]] = []
         self._hits: dict[str, Hit] = {}
         self.on_msg(self._received)
-        form.observe(self._dismiss, "experiment")
+        settings.observe(self._dismiss, "experiment")
 
     def find(self, text: str) -> list[tuple[str, str, str, str]]:
         """The rows (key, label, kind, description) for a text. Enter takes the first."""
@@ -150,17 +150,17 @@ class Search(anywidget.AnyWidget):
         self._actions, self.choices = [*choices.values()], [*choices]
 
     def _check_unlocked(self) -> None:
-        if self.form.host.locked:
+        if self.settings.is_locked:
             raise BadInput(translate(RUN_IN_PROGRESS))
 
     def _undone(self) -> str:
         self._check_unlocked()
-        experiment, device, baseline = self._before
-        self.form.show(experiment)
-        if device is not None:
-            self.devices.value = device
-        if baseline in self._baselines():
-            self.compare.value = baseline
+        choices, device, baseline = self._before
+        self.settings.restore(choices)
+        if self.options and device is not None:
+            self.options.device = device
+        if self.options and baseline in self._baselines():
+            self.options.baseline = baseline
         return ""
 
     def _grant(self, read: Callable[[Experiment], Wish]) -> str:
@@ -168,38 +168,39 @@ class Search(anywidget.AnyWidget):
         from ...experiments.wishes.wish import Conflict
 
         self._check_unlocked()
-        before = self.form.experiment
+        before, current = self.settings.choices, self.settings.experiment
         try:
-            found = read(before)
+            found = read(current)
         except Conflict as conflict:
-            self._offer({label: partial(self._apply, wish, before, before) for label, wish in conflict.choices})
+            self._offer({label: partial(self._apply, wish, before, current) for label, wish in conflict.choices})
             return _paragraph(translate("These settings cannot be combined. Choose what to keep:"), wrong=True) + (
                 f"<p class=fl-search-note>{escape(_with_labels(conflict.reason))}.</p>")
-        return self._apply(found, before, before)
+        return self._apply(found, before, current)
 
-    def _apply(self, found: Wish, before: Experiment, current: Experiment) -> str:
+    def _apply(self, found: Wish, before: Choices, current: Experiment) -> str:
         """Put a result into the form, which must still show `current`. Undo goes back to `before`."""
         from ...experiments.wishes.wish import EXAMPLE
 
         self._check_unlocked()
-        host, new, notes = self.form.host, found.experiment, [*found.notes]
-        held = new.changed(**host.fixed)
-        if fixed := [labels.path_label(held, path) for path in host.fixed if not _same_at(new, held, path)]:
+        settings, new, notes = self.settings, found.experiment, [*found.notes]
+        held = new.changed(**settings.fixed)
+        if fixed := [labels.path_label(held, path) for path in settings.fixed if not _same_at(new, held, path)]:
             raise BadInput(translate("This lab keeps these settings fixed: {settings}.", settings=", ".join(fixed)))
         if found.changes and not new.task.at_sites:
             with cpu_only():
                 ready(new, None, "cpu")   # refuses what only the data can tell
-        with host.mutex:
-            if host.locked or self.form.experiment != current:
+        with settings.mutex:
+            if settings.is_locked or self.settings.experiment != current:
                 raise BadInput(translate("The settings changed in the meantime. Press Enter again."))
             if found.changes:
-                self.form.show(new)
+                settings.assign(new)
             device, moved = self._move(found.device, notes)
             baseline, compared = self._compare_with(found.baseline, notes)
             moved += compared
             self._before, self.undoable = (before, device, baseline), bool(found.changes or moved)
-        self._offer({label: partial(self._apply, wish, before, self.form.experiment) for label, wish in found.choices})
-        if new.privatise != before.privatise and (advice := host.advice("privatise")):
+        now = settings.experiment
+        self._offer({label: partial(self._apply, wish, before, now) for label, wish in found.choices})
+        if new.privatise != before.experiment.privatise and (advice := more_clients(new)):
             notes.append(f"{advice[0]}.")
         if found.unknown and not (found.changes or moved or found.choices):
             notes.append(translate("Nothing changed. Try “{example}”.", example=EXAMPLE))
@@ -214,32 +215,33 @@ class Search(anywidget.AnyWidget):
         """Choose a device. Returns the one before and the change as HTML, or (None, "") with a note on why not."""
         if wanted is None:
             return None, ""
-        if self.devices is None:
+        if self.options is None:
             notes.append(translate("The device is not one of these settings. Pass device=\"{device}\" to the run.",
                                    device=wanted))
             return None, ""
-        offered = [value for _, value in self.devices.options]
+        offered = [value for _, value in short_options()]
         fitting = [value for value in offered if value == wanted
                    or wanted == "cuda" and value not in ("auto", "cpu", "cluster")]
         if not fitting:
             notes.append(translate("No such GPU is available, so the device stays as it is."))
             return None, ""
-        before, self.devices.value = self.devices.value, fitting[0]
+        before, self.options.device = self.options.device, fitting[0]
         return before, _change(translate_label("Device"), str(before), fitting[0])
 
     def _baselines(self) -> dict[str, str]:
-        return {key: label for label, key in self.compare.options} if self.compare is not None else {}
+        labels = {"": "Previous run"} | baselines_for(self.settings.experiment) if self.options else {}
+        return {key: translate(label) for key, label in labels.items()}
 
     def _compare_with(self, wanted: str | None, notes: list[str]) -> tuple[str | None, str]:
         """Choose a baseline. Returns the one before and the change as HTML, or (None, "") with a note on why not."""
         if wanted is None:
             return None, ""
         offered = self._baselines()
-        if wanted not in offered:
+        if self.options is None or wanted not in offered:
             notes.append(translate("That baseline is not available for these settings."))
             return None, ""
-        before, self.compare.value = self.compare.value, wanted
-        return before, _change(translate("Baseline"), offered[before], offered[wanted])
+        before, self.options.baseline = self.options.baseline, wanted
+        return before, _change(translate("Baseline"), offered.get(before, offered[""]), offered[wanted])
 
     def _chosen(self, key: str) -> str:
         slot, is_entry, name = key.partition("/")
@@ -251,31 +253,31 @@ class Search(anywidget.AnyWidget):
         self._check_unlocked()
         if slot == "method":
             return self._set_method(name)
-        if supplied := self.form.host.supplied(slot).get(name):
+        if supplied := self.settings.supplied(slot).get(name):
             return self._set_supplied(slot, supplied)
         return self._set_part(catalogue(slot)[name])
 
     def _set_method(self, name: str) -> str:
         from ...experiments.recipes import BOOK
 
-        before = self.form.experiment
-        self.form.choose_method(name)
-        if self.form.experiment.name != name:
-            raise BadInput(self.form.problem)
-        self._before, self.undoable = (before, None, None), self.form.experiment != before
+        before, choices = self.settings.experiment, self.settings.choices
+        self.settings.choose_method(name)
+        if self.settings.experiment.name != name:
+            raise BadInput(self.settings.problem)
+        self._before, self.undoable = (choices, None, None), self.settings.experiment != before
         return (f"<p><b>{escape(translate_label(labels.method_label(name)))}</b>: "
                 f"{escape(labels.method_description(name))}</p><p class=fl-search-note>{escape(BOOK[name].paper)}</p>")
 
     def _set_supplied(self, slot: str, part: Part) -> str:
-        before = self.form.experiment
-        if problem := self.form.submit({slot: part}):
+        before, choices = self.settings.experiment, self.settings.choices
+        if problem := self.settings.submit({slot: part}):
             raise BadInput(problem)
-        self._before, self.undoable = (before, None, None), True
+        self._before, self.undoable = (choices, None, None), True
         return f"<dl>{_change(labels.slot_label(slot), _value(getattr(before, slot)), _value(part))}</dl>"
 
     def _set_part(self, cls: type[Part]) -> str:
         from ...experiments.wishes.wish import with_part
-        from .fields import begun
+        from ..kit.field_types import begun
 
         start = begun(cls.slot, cls.name)
         fields = {name: value for name, value in start.items() if name != "part"} if isinstance(start, dict) else {}
@@ -288,7 +290,7 @@ class Search(anywidget.AnyWidget):
         if not hit or not hit.owners:
             self.reveal(slot_path(key) if key != "evaluate" else "evaluate.every")
             return ""
-        for path, part in paths_of(self.form.experiment):
+        for path, part in paths_of(self.settings.experiment):
             if type(part) in hit.owners:
                 self.reveal(f"{path}.{name}")
                 return ""
@@ -302,7 +304,7 @@ class Search(anywidget.AnyWidget):
         """The user's own models, functions and data whose name contains the text."""
         return [(f"{slot}/{key}", labels.part_label(part), translate_label(labels.slot_label(slot)),
                  translate("Your own")) for slot in ("task", "partition", "net", "local", "aggregate")
-                for key, part in self.form.host.supplied(slot).items()
+                for key, part in self.settings.supplied(slot).items()
                 if text.strip().lower() in labels.part_label(part).lower()][:3]
 
     def _preview(self, text: str) -> str:
@@ -310,7 +312,7 @@ class Search(anywidget.AnyWidget):
         from ...experiments.wishes.wish import Conflict, interpret
 
         try:
-            found = interpret(text, self.form.experiment, model="", suit_privacy=True)
+            found = interpret(text, self.settings.experiment, model="", suit_privacy=True)
         except Conflict:
             return translate("These settings conflict. Press Enter to choose what to keep.")
         except BadInput as error:

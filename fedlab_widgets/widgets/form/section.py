@@ -11,13 +11,15 @@ from ...core.language import numerals, speaking, translate
 from ...core.spec.part import Part, Spec
 from ...experiments.experiment import Experiment
 from ...experiments.labels import method_label
+from ...experiments.paths import value_at
 from ...experiments.remedies import remedies
 from ...parts.network.base import Network
 from ...parts.schedule.lockstep import Lockstep
 from ...parts.schedule.samplers import Fixed, Full, InTurn, Poisson
 from ..kit import field_texts
+from ..state.settings.trial import USUAL
 from .fields import Body, Node, node_of
-from .form_state import USUAL, FormState, value_at
+from .form_state import FormState
 
 # What the usual parts are, said without their names; "" goes without saying.
 PLAIN = {("encode", "update"): "uncompressed updates", ("distribute", "broadcast"): "", ("server", "apply"): ""}

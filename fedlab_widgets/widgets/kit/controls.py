@@ -3,20 +3,18 @@
 from __future__ import annotations
 
 import math
-import types
 import typing
 from collections.abc import Callable
 from functools import partial
 from typing import Any, NamedTuple
 
-import annotated_types as at
 import anywidget
 import ipywidgets as w
 import traitlets
-from pydantic import BaseModel
 
 from . import field_texts
 from .explain import files
+from .field_types import NOTHING, meant, members
 
 
 class Slider(anywidget.AnyWidget):
@@ -30,55 +28,12 @@ class Slider(anywidget.AnyWidget):
     disabled = traitlets.Bool(False).tag(sync=True)
 
 
-class Scale(NamedTuple):
-    """Positions 0 to 1 as numbers: evenly, or by ratios where the bounds span several powers of ten."""
-
-    low: float
-    high: float
-    ratios: bool
-
-    def number(self, position: float) -> float:
-        if self.ratios:
-            exact = self.low * (self.high / self.low) ** position
-            return float(f"{exact:.2g}")
-        return float(f"{self.low + (self.high - self.low) * position:.3g}")
-
-    def position(self, number: float) -> float:
-        number = min(max(number, self.low), self.high)
-        if self.ratios:
-            return math.log(number / self.low) / math.log(self.high / self.low)
-        return (number - self.low) / (self.high - self.low)
-
-
-def scale_of(metadata) -> Scale | None:
-    """The scale between the bounds of a field; None where one is missing."""
-    low = next((getattr(m, "ge", getattr(m, "gt", None)) for m in metadata if isinstance(m, (at.Ge, at.Gt))), None)
-    high = next((getattr(m, "le", getattr(m, "lt", None)) for m in metadata if isinstance(m, (at.Le, at.Lt))), None)
-    if low is None or high is None:
-        return None
-    ratios = high > 10 and low >= 0
-    return Scale(max(float(low), 0.01) if ratios else float(low), float(high), ratios)
-
-
-NOTHING = ""   # None in a dropdown: ipywidgets takes None itself for "nothing was chosen" and shows no entry
-
-
 class Kind(NamedTuple):
     """How a type is edited: `make` a control with the traits given, `read` what it holds, `write` a value into it."""
 
     make: Callable[..., w.Widget]
     read: Callable[[Any], Any]
     write: Callable[[Any], Any]
-
-
-def members(annotation) -> list:
-    """The types that an annotation admits, without Annotated and unions."""
-    origin, args = typing.get_origin(annotation), typing.get_args(annotation)
-    if origin is typing.Annotated:
-        return members(args[0])
-    if origin in (typing.Union, types.UnionType):
-        return [kind for a in args for kind in members(a)]
-    return [annotation]
 
 
 def kind_of(annotation) -> Kind:
@@ -98,11 +53,6 @@ def kind_of(annotation) -> Kind:
 def _choice(options, empty: bool) -> Kind:
     pairs = [("none", NOTHING)] * empty + [(field_texts.spelled(o), o) for o in options]
     return Kind(partial(w.Dropdown, options=pairs), meant, lambda v: NOTHING if v is None else v)
-
-
-def meant(choice: Any) -> Any:
-    """What a choice in a dropdown stands for."""
-    return None if isinstance(choice, str) and choice == NOTHING else choice
 
 
 def _number(whole: bool) -> Kind:
@@ -144,19 +94,3 @@ def written(value: Any, kinds: list) -> str:
         alone = len(value) == 1 and not all(typing.get_origin(k) is tuple for k in kinds)
         return ", ".join(str(v) for v in value) + ("," if alone else "")
     return "" if value is None else str(value)
-
-
-def start(cls: type[BaseModel], name: str) -> Any:
-    """A value to begin with: the default, if there is one."""
-    key, field = field_texts.key_of(cls, name), cls.model_fields[name]
-    if not field.is_required() and field.default is not None:
-        return field.default
-    if key in field_texts.STARTS:
-        return field_texts.STARTS[key]
-    kind = next(k for k in members(field.annotation) if k is not type(None))
-    if typing.get_origin(kind) is typing.Literal:
-        return typing.get_args(kind)[0]
-    scale = scale_of(field.metadata)
-    if kind in (int, float):
-        return kind(max(scale.low, 1) if scale and scale.high >= 1 else scale.high if scale else 1)
-    return {bool: False, str: ""}.get(kind, ())

@@ -7,17 +7,13 @@ from __future__ import annotations
 
 import re
 import sys
-from collections.abc import Mapping
 from pathlib import Path
 from typing import TypeVar
 from urllib.parse import quote
 
 import ipywidgets as w
 
-from ...core.language import language, speaking, translate
-from ...experiments.labels import capitalised
-from .field_texts import Word, explain
-from .glossary import headword
+from .field_texts import Word, explain, page
 from .ipywidgets_7 import set_tooltip
 
 STATIC = Path(__file__).parents[1] / "static"
@@ -48,20 +44,6 @@ def _speaker(widget: w.DOMWidget) -> w.DOMWidget:
     """What of a box can be clicked: the first that has a label."""
     inside = [_speaker(child) for child in getattr(widget, "children", ())]
     return next((child for child in inside if getattr(child, "description", "") or isinstance(child, w.Label)), widget)
-
-
-def page(told: Mapping[str, Word]) -> str:
-    """Words as the page takes them: a sentence, and on lines of their own an example and something to try. Where there
-    are several, each begins with its name."""
-    return "\n\n".join(_entry(word, name if len(told) > 1 else "") for name, word in told.items())
-
-
-def _entry(word: Word, name: str) -> str:
-    """One of them. A word that is not translated stays English as a whole."""
-    with speaking(language() if translate(word.sentence) != word.sentence else "en"):
-        called = f"{translate(capitalised(headword(name) or name))}: " if name else ""
-        return "\n".join([called + translate(word.sentence), translate("Example: {text}", text=translate(word.example)),
-                          translate("Try: {text}", text=translate(word.lesson))])
 
 
 def files(*names: str) -> str:

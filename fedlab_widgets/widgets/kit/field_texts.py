@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import difflib
 import typing
+from collections.abc import Mapping
 
 from pydantic import BaseModel
 
 from ...core.errors import BadInput
-from ...core.language import translate, translate_label
+from ...core.language import language, speaking, translate, translate_label
 from ...core.spec.auto import AUTO, auto_names
 from ...core.spec.data_fields import shown
 from ...core.spec.field_errors import allowed
@@ -179,3 +180,17 @@ def _setting(called: str, value) -> str:
     if isinstance(value, bool):
         return called if value else f"not {called}"
     return f"{called} {brief(value) if isinstance(value, Part) else spelled(value)}".strip()
+
+
+def page(told: Mapping[str, Word]) -> str:
+    """Words as the page takes them: a sentence, and on lines of their own an example and something to try. Where there
+    are several, each begins with its name."""
+    return "\n\n".join(_entry(word, name if len(told) > 1 else "") for name, word in told.items())
+
+
+def _entry(word: Word, name: str) -> str:
+    """One of them. A word that is not translated stays English as a whole."""
+    with speaking(language() if translate(word.sentence) != word.sentence else "en"):
+        called = f"{translate(labels.capitalised(headword(name) or name))}: " if name else ""
+        return "\n".join([called + translate(word.sentence), translate("Example: {text}", text=translate(word.example)),
+                          translate("Try: {text}", text=translate(word.lesson))])

@@ -106,7 +106,7 @@ class Pages(w.VBox):
         with speaking(self._language):
             if title and title not in self.made:
                 self.made[title] = self.makers[title]()
-            if tab in self._shared and tab not in self._rows:
+            if len(self._shared.get(tab, ())) > 1 and tab not in self._rows:
                 self._rows[tab] = self._row(tab, self._shared[tab], title).add_class("fl-second-row")
                 self._rows[tab].observe(lambda change: self.set_trait("chosen", change.new), "value")
         shown = [self.made[title]] if title else []

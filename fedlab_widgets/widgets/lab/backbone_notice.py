@@ -11,17 +11,19 @@ from ...core.language import language, numerals, speaking, translate
 from ...core.text import size
 from ...core.threads import aside
 from ...experiments.experiment import Experiment
+from ..state.lab_state import LabState
 
 
 class BackboneNotice(w.HTML):
     """One line, which is empty unless features are missing. It asks the Hub on a thread."""
 
-    def __init__(self) -> None:
+    def __init__(self, state: LabState) -> None:
         super().__init__()
-        self._language = language()
+        self._state, self._language = state, language()
         self._wanted: object = None
 
-    def follow(self, e: Experiment, is_busy: bool) -> None:
+    def flush(self) -> None:
+        e, is_busy = self._state.settings.experiment, self._state.is_busy
         wanted = (e.net.cached_backbone, e.task) if e.net.cached_backbone and not is_busy else None
         if wanted == self._wanted:
             return

@@ -1,132 +1,205 @@
-"""The controls that the board draws for a lab: the run's buttons, the clients' roles, the chips and the sentence."""
+"""The controls that the board draws for a lab: the run's buttons, the clients' roles, the runs and the curves."""
 
 from __future__ import annotations
 
-import json
-from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
+from ...core.errors import BadInput
 from ...core.language import speaking, translate
-from ...experiments.experiment import Experiment
-from ...runs.report.differences import settings
-from ...runs.report.run_names import method_name
-from ...runs.run import Run
-from ..runs.phase import Phase
-from .board import _Shown
-from .run_bar import ALWAYS
-from .run_chips import relate_runs
+from ..state import actions, offers
+from ..state.baselines import baselines_for
+from ..state.lab_state import LabState
+from ..state.phase import Phase
+from ..state.run_changes import data
+from ..state.run_entry import RunEntry
+from ..state.session import Session
+from ..state.settings import client_roles
+from .board import Board
 
 if TYPE_CHECKING:
-    from .lab import Lab
+    from ..state.curves.variation import Variation
 
-REPEATS = 5   # seeds
-
-
-def offered(lab: Lab) -> dict[str, Any]:
-    """What can be used now, for `Board.controls`."""
-    bar = lab.bar
-    return {"buttons": [[name, button.description, button.tooltip, button.icon] for name in ALWAYS
-                        if not (button := bar.buttons[name]).disabled],
-            "baselines": [*bar.compare.options[1:]], "baseline": bar.compare.value, "busy": lab.busy,
-            "roles": not lab.lesson, "locked": lab.form.host.locked, "pinned": lab.board.pinned,
-            "earlier": [(run.place, run.name, run.about != lab.board.runs()[0].about) for run in lab.board.earlier],
-            "can_repeat": bool(_repeatable(lab)), "restore": lab._session.offer, **_standard_setting(lab)[0]}
+# The label, tooltip and icon of each button.
+BUTTONS = {
+    "branch": ("Branch", "Continue from this round with the changed settings, as a new run", "code-fork"),
+    "start": ("Start", "Train with these settings", "play"),
+    "pause": ("Pause", "Pause after this step, or resume", "pause"),
+    "step": ("Step", "Train one more round", "step-forward"),
+    "stop": ("Stop", "Stop the run; recorded rounds are kept", "stop"),
+}
 
 
-def _repeatable(lab: Lab) -> dict[str, Experiment]:
-    """The reference and the selected run by name, if a sweep can train them, and more than their seed differs."""
-    own, reference = lab.board.runs()[0], lab.board.reference()
-    if reference is None or lab.busy or lab.runner.phase is not Phase.DONE or own.made is None:
-        return {}
-    differs = reference.relation.distance > ("seed" in reference.relation.keys)
-    if not differs or own.made.task.at_sites or own.marks or reference.marks:
-        return {}
-    return {reference.name: reference.made, own.name + " (2)" * (own.name == reference.name): own.made}
+class BoardControls:
+    """Tells the board what can be used, and carries out what is clicked there.
 
-
-def repeat(lab: Lab) -> None:
-    """Make the selected run and its reference the two values of an axis, with further seeds."""
-    from .vary.axis import Axis
-
-    if pair := _repeatable(lab):
-        with speaking(lab.language):
-            lab._vary(Axis("", translate("Run"), pair), REPEATS)
-
-
-def _standard_setting(lab: Lab) -> tuple[dict[str, str], Callable[[], object] | None]:
-    """For the choice that tells the selected run from its reference: the button to its scenario, and its action.
-
-    The page offers it if the choice changed nothing, or if "idle" says why it cannot help.
+    Args:
+        state: The lab's.
+        board: Draws the controls.
+        session: Offers the runs of an earlier kernel.
+        is_lesson: Whether the user may change only some settings, so that roles and scenarios are not offered.
     """
-    reference = lab.board.reference()
-    if reference is None or lab.busy or lab.board.edited or not lab.setup.loaded:
-        return {}, None
-    from ..form.featured import SUBJECTS, why_idle
 
-    for key in (key for key in SUBJECTS if key in reference.relation.keys):
-        with speaking(lab.language):
-            if offer := lab.setup.demonstration(key):
-                idle = why_idle(key, lab.setup.state["controls"][key]["value"], lab.experiment)
-                return {"offer": offer[0], "idle": idle}, offer[1]
-    return {}, None
+    def __init__(self, state: LabState, board: Board, session: Session, is_lesson: bool) -> None:
+        self._state, self._board, self._session, self._is_lesson = state, board, session, is_lesson
+        self._baselines: tuple[object, dict[str, str]] = None, {}
+        self._links = {"round": "rewound", "all_runs": "shows_all", "criterion": "criterion"}
+        board.on_msg(lambda _widget, message, _buffers: self.handle(message))
+        board.observe(self._board_changed, [*self._links])
+        state.observe(self._follow, ["rewound", "shows_all", "criterion", "client"])
+        state.observe(self._offer, ["changes", "is_edited", "is_shown", "trouble"])
+        state.options.observe(self._offer, "baseline")
+        if not is_lesson and not any(path.startswith("fairness") for path in state.settings.fixed):
+            board.on_advice = self._take_advice
+        self._follow()
+        self._offer()
 
+    def handle(self, message: object) -> None:
+        """Carry out a click, unless it is no longer on offer."""
+        if not isinstance(message, dict):
+            return
+        state, op, value = self._state, message.get("op"), message.get("value")
+        entry = next((each for each in state.history.runs if each.place == message.get("run")), None)
+        with state.reporting(), speaking(state.language):
+            if op == "sync":
+                state.is_shown = True
+            elif op == "press" and value in BUTTONS:
+                actions.press(state, value)
+            elif op == "client":
+                state.open_client(message.get("client"))
+            elif op == "role" and message.get("role") in client_roles.ROLES and not self._is_lesson:
+                self._set_role(message.get("client"), message["role"])
+            elif op == "baseline" and value in ("", *self._offered_baselines()):
+                state.options.baseline = value
+            elif op in ("curves", "repeat"):
+                self._handle_curves(message)
+            elif op == "restore":
+                self._session.restore()
+            elif op == "offer" and not self._is_lesson and (offer := offers.change_offer(state)[0]):
+                offer.action()
+            elif entry is not None:
+                self._change_run(entry, op, value)
 
-def handle(lab: Lab, message: dict[str, Any]) -> None:
-    """Carry out what was clicked, unless it is no longer on offer."""
-    op, value, bar = message.get("op"), message.get("value"), lab.bar
-    run = next((run for run in (*lab.board.runs(), *lab.board.earlier) if run.place == message.get("run")), None)
-    if op == "press" and value in ALWAYS:
-        bar.buttons[value].click()
-    elif op == "role":
-        lab.setup.handle(message)
-    elif op == "baseline" and value in dict(bar.compare.options).values():
-        bar.compare.value = value
-    elif op == "repeat":
-        repeat(lab)
-    elif op == "curves" and lab.variation:
-        with lab.form.host.mutex, speaking(lab.language):
-            if message.get("action") != "metrics":   # which the page also sends unasked
-                lab.say_problem("")
-            lab.variation.handle(message)
-    elif op == "restore":
-        lab._session.is_wanted = True
-    elif op == "page":
-        lab._saved.add_page(str(value))
-    elif op == "offer" and (demonstrate := _standard_setting(lab)[1]):
-        with speaking(lab.language):
-            demonstrate()
-    elif run is not None:
-        with speaking(lab.language):
-            _change_run(lab, run, op, value)
-            relate_runs(lab.board)
-            lab._offer_controls()
-            if not lab._feed.behind:   # else that follows once the selected run has been drawn
-                lab._runs_changed()
+    def _board_changed(self, change: Any) -> None:
+        if change.new != getattr(self._state, self._links[change.name]):
+            with self._state.reporting():
+                if change.name == "round":
+                    self._state.rewind(change.new)
+                else:
+                    self._state.set_trait(self._links[change.name], change.new)
 
+    def _follow(self, _: object = None) -> None:
+        state, board = self._state, self._board
+        with board.hold_sync():
+            board.round, board.all_runs, board.criterion = state.rewound, state.shows_all, state.criterion
+            board.client = state.client
 
-def _change_run(lab: Lab, run: _Shown, op: Any, value: Any) -> None:
-    selected, *others = lab.board.runs()
-    if op == "rename" and run.path:
-        Run(run.path).tell(title=value)
-    elif op == "select" and not lab.busy:
-        _select(lab, run)
-    elif op == "pin":
-        lab.board.pinned = run.place if value else 0
-    elif op == "remove" and not (run is selected and lab.busy):
-        stored = [other for other in others if other.path and other.path.exists()]
-        lab.board.remove(run)
-        if run is selected and stored:
-            _select(lab, stored[0])
-        elif run is selected:
-            lab._reset()
+    def _offer(self, _: object = None) -> None:
+        state, history = self._state, self._state.history
+        with state.mutex, speaking(state.language):
+            own, baselines = state.selected_run, self._offered_baselines()
+            offer, idle = (None, "") if self._is_lesson else offers.change_offer(state)
+            conflict = state.conflicts.find() if state.is_shown else None
+            can_restore = self._session.earlier is not None and not (history.runs or history.variations)
+            others = [each for each in history.runs if each is not own and each.last_round]
+            self._board.controls = {
+                "buttons": [self._button(name) for name in actions.available(state)],
+                "busy": state.is_training,
+                "live": state.is_live,
+                "roles": not self._is_lesson,
+                "locked": state.settings.is_locked,
+                "baselines": [(translate(label), key) for key, label in baselines.items()],
+                "baseline": state.options.baseline,
+                "pinned": history.pinned.place if history.pinned else 0,
+                "earlier": [
+                    (each.place, each.name, not own or data(each.experiment) != data(own.experiment)) for each in others
+                ],
+                "figures": [each.axis.title for each in history.variations],
+                "can_repeat": bool(offers.repeatable(state)),
+                "restore": translate("Restore the earlier settings and runs") if can_restore else "",
+                "offer": offer.label if offer else "",
+                "idle": idle,
+                "problem": state.trouble.text or (conflict.reason if conflict else ""),
+            }
 
+    def _button(self, name: str) -> list[str]:
+        label, tooltip, icon = BUTTONS[name]
+        entry = self._state.selected_run
+        label = translate(label)
+        if name == "branch":
+            label = translate("Branch from round {round}", round=self._state.branching.offered)
+        elif name == "pause" and entry and (entry.runner.phase is Phase.PAUSED or entry.runner.unfinished):
+            label, icon = translate("Resume"), "play"
+        return [name, label, translate(tooltip), icon]
 
-def _select(lab: Lab, run: _Shown) -> None:
-    """Show a run with its settings. The board's experiment still holds the user's objects, unlike the stored one."""
-    before, edited = lab.experiment, lab.board.edited
-    if run.path and lab.runner.show(Run(run.path), run.made):
-        name = method_name(settings(json.loads(run.made.to_json())))   # a baseline's own is in no menu
-        lab.setup.choices.last = ""   # or its description would stand beside another run
-        lab.form.show(run.made.changed(**{"name": name} | lab.form.host.fixed))
-        if edited:
-            lab.setup.replaced(before)
+    def _offered_baselines(self) -> dict[str, str]:
+        """Those that differ from the settings. The chosen one is dropped if it does not."""
+        state, e = self._state, self._state.settings.experiment
+        if self._baselines[0] is not e:
+            self._baselines = e, {} if state.is_live else baselines_for(e)
+            if state.options.baseline not in self._baselines[1]:
+                state.options.baseline = ""
+        return self._baselines[1]
+
+    def _take_advice(self, changes: dict[str, Any]) -> None:
+        with self._state.reporting():
+            actions.start_with(self._state, changes)
+
+    def _set_role(self, client: Any, role: str) -> None:
+        from ..state.settings.first_screen import set_role
+
+        with self._state.changing():
+            set_role(self._state.settings, client, role)
+
+    def _change_run(self, entry: RunEntry, op: Any, value: Any) -> None:
+        state = self._state
+        with state.changing():
+            if op == "rename":
+                state.history.rename(entry, value)
+            elif op == "select" and (state.is_live or not state.trainer.current):
+                if entry.path and not entry.path.exists():
+                    raise BadInput(translate("The folder of “{name}” has been deleted.", name=entry.name))
+                state.select(entry)
+            elif op == "pin":
+                state.history.pinned = entry if value else None
+            elif op == "remove":
+                state.remove(entry)
+
+    def _handle_curves(self, message: dict[str, Any]) -> None:
+        from ..state.curves import actions as curves
+
+        state, action, value = self._state, message.get("action"), message.get("value")
+        if message["op"] == "repeat":
+            if pair := offers.repeatable(state):
+                curves.repeat(state, pair)
+        elif action == "show":
+            if isinstance(value, int) and 0 <= value < len(state.history.variations) and not state.trainer.current:
+                state.select(state.history.variations[value])
+        elif shown := state.selected_curves:
+            if action != "metrics":  # which the page also sends unasked
+                state.report("")
+            self._change_curves(shown, action, value, message.get("curve"))
+
+    def _change_curves(self, shown: Variation, action: Any, value: Any, place: Any) -> None:
+        from ..state.curves import actions as curves
+
+        state = self._state
+        curve = shown.sweeps[place] if place in range(len(shown.sweeps)) else None
+        if action == "start":
+            curves.start(state, shown)
+        elif action == "stop":
+            shown.stop()
+        elif action == "values" and shown.axis.key:
+            curves.change(state, shown, shown.axis.with_values(str(value)), shown.seeds)
+        elif action == "seeds":
+            curves.change(state, shown, shown.axis, value)
+        elif action == "open" and curve:
+            curves.open_point(state, shown, curve, str(value))
+        elif action == "remove" and curve:
+            curves.remove_curve(state, shown, curve)
+        elif action == "close":
+            curves.close(state)
+        with state.changing():
+            if action == "at":
+                shown.choose(str(value))
+            elif action == "metrics" and isinstance(value, list):
+                shown.metrics = [*map(str, value)]

@@ -21,10 +21,10 @@ from ...experiments.experiment import Experiment
 from ...runs.comparison.record import Record
 from ...runs.run import Run
 from ...runs.store.run_folder import SPEC
-from ..form.partition_preview import Preview
-from ..runs.baselines import without_federation
-from ..runs.phase import AT_WORK, Phase
-from ..runs.runner import TICK, Runner
+from ..state.baselines import without_federation
+from ..state.phase import AT_WORK, Phase
+from ..state.runner import TICK, Runner
+from ..state.settings.partition_preview import Preview
 from .common_test_set import scores_on_test_set
 from .join_results import Outcome
 

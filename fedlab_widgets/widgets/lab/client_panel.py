@@ -16,6 +16,7 @@ from ...core.threads import aside
 if TYPE_CHECKING:
     from ...experiments.experiment import Experiment
     from ...runs.run import Run
+    from ..state.lab_state import LabState
     from .board import Board
     from .client_baselines import ClientBaselines
 
@@ -34,27 +35,11 @@ class Request(NamedTuple):
 
 
 class ClientPanel:
-    """Sends the open client's samples and scores. `follow` is polled, and leaves the work to a thread.
+    """Sends the samples and scores of the state's client, while a page shows them. `follow` leaves that to a thread."""
 
-    Args:
-        board: Has the stage.
-        run_on_stage: Gives the ended run whose clients the stage shows, or None.
-        settings: Gives the experiment whose samples are shown without such a run.
-        where: Gives the device or cluster for the baselines, as `fl.run` takes it.
-    """
-
-    def __init__(
-        self,
-        board: Board,
-        run_on_stage: Callable[[], Run | None],
-        settings: Callable[[], Experiment],
-        where: Callable[[], dict[str, Any]],
-    ) -> None:
-        self._board = board
-        self._run_on_stage = run_on_stage
-        self._settings = settings
-        self._where = where
-        self._client: int | None = None
+    def __init__(self, state: LabState, board: Board) -> None:
+        self._state, self._board = state, board
+        self._is_wanted = False
         self._answered: tuple[object, ...] = ()
         self._is_due = False  # whether to answer even the same request again
         self._is_closed = False
@@ -67,12 +52,12 @@ class ClientPanel:
         """Begin to answer if the client, its run or the baselines have changed."""
         if self._is_closed or (self._thread and self._thread.is_alive()):
             return
-        client, run = self._client, self._run_on_stage()
+        client, (e, run) = self._state.client, self._state.subject
         if self._baselines:
             self._baselines.stop_unless(run)
-        if client is None:
+        if client is None or not self._is_wanted:
             return
-        request = Request(client, run, None if run else self._settings())
+        request = Request(client, run, None if run else e)
         if self._is_due or request.key != self._answered:
             self._is_due = False
             self._thread = aside(self._answer, request, language())
@@ -84,14 +69,15 @@ class ClientPanel:
             self._baselines.stop_unless(None)
 
     def _asked(self, _widget: object, message: object, _buffers: object) -> None:
-        if not isinstance(message, dict):
-            return
-        if message.get("op") == "client":
-            client = message.get("client")
-            self._client = client if type(client) is int and client >= 0 else None
+        op = message.get("op") if isinstance(message, dict) else None
+        if op in ("client", "client_shown", "client_hidden"):
+            self._is_wanted = op != "client_hidden"
             self._refresh()
-        elif message.get("op") == "client_baselines" and self._baselines:
+        elif op == "client_baselines" and self._baselines:
             self._baselines.toggle()
+
+    def _where(self) -> dict[str, Any]:
+        return self._state.options.where(self._state.subject.experiment)
 
     def _refresh(self) -> None:
         self._is_due = True

@@ -1,6 +1,6 @@
 """Who holds what, who takes part and who lies: one table that is the picture of the partition and its control.
 
-    table = ClientTable(on_change)            on_change({"schedule.clients": (0, 1, 2)})
+    table = ClientTable(on_change)            on_change({"excluded": (3,)})
     table.show(experiment, Preview.of(experiment))
 
 Wire: one trait `table` with all that is shown (at most MOST rows), and messages {"op": …, "id": …} from the page. An
@@ -25,12 +25,12 @@ from ...core.threads import one_thread
 from ...drawing.numbers import significant
 from ...drawing.theme import COLOURS
 from ...experiments.experiment import Experiment
-from ...parts.attack.base import Attack
 from ...runs.report.primary_metric import PrimaryMetric
-from ..form.partition_preview import Preview
 from ..kit import field_texts
-from ..kit.explain import files, page
-from . import client_roles as roles
+from ..kit.explain import files
+from ..kit.field_texts import page
+from ..state.settings import client_roles as roles
+from ..state.settings.partition_preview import Preview
 from .who_is_alike import WORDS, WhoIsAlike
 
 if TYPE_CHECKING:
@@ -81,8 +81,8 @@ class _Shown(NamedTuple):
 class ClientTable(anywidget.AnyWidget):
     """A row a client: its rows, its mixes of labels and groups, whether it takes part and whether it lies.
 
-    on_change: called with the changes that a tick asks of the experiment, by dotted path; returns "" or why they are
-    refused, which is said above the table. What comes of them is shown by the next `show`. Any thread may call it.
+    on_change: called with the `client_roles.Roles` that a tick asks for, or with values by dotted path; returns "" or
+    why they are refused, which is said above the table. The next `show` has the result. Any thread may call it.
     """
 
     _esm = files("language.js", "words.js", "alike.js", "clients.js")
@@ -96,8 +96,6 @@ class ClientTable(anywidget.AnyWidget):
         self.on_change = on_change
         self._lock = threading.Lock()   # never held while on_change runs: the form has a lock of its own
         self._shown: _Shown | None = None
-        # The last one there was: who takes all liars back and ticks one wants it.
-        self._attack: Attack = roles.DEFAULT_ATTACK
         self._sort, self._said, self._answered = ("client", False), "", ""
         self._valued: tuple[Experiment, Contributions] | None = None
         self.explorer = WhoIsAlike(lambda shown: self.set_trait("alike", shown))
@@ -110,16 +108,12 @@ class ClientTable(anywidget.AnyWidget):
         e, N = experiment, len(preview.sizes)
         known = accuracy is not None and len(accuracy) == N   # and not of another partition
         read = torch.tensor(accuracy) if known else torch.full((N,), math.nan)
-        changes, said = roles.departed(e, N)
         with self._lock, one_thread():   # a second thread, beside a busy browser, takes six times as long
             part = roles.included(e, N)
             self._shown = _Shown(e, preview, read, locked, part, roles.malicious(e, N), metric)
-            self._attack = e.attack or self._attack
             self._said = ""
             self._tell()
         self.explorer.follow(e, N)
-        if changes and not locked:
-            self._change(changes, said)
 
     def show_contributions(self, experiment: Experiment, contributions: Contributions) -> None:
         """Add columns of leave-one-out and Shapley values, whenever the table shows this experiment."""
@@ -153,9 +147,9 @@ class ClientTable(anywidget.AnyWidget):
             elif press and type(client) is int and 0 <= client < self._shown.clients:
                 changes, said = press(client, bool(message.get("on")))
             elif op == "everyone" and not roles.no_choice(self._shown.e):
-                changes = {"schedule.clients": None}
+                changes = {"excluded": ()}
             elif op == "nobody":
-                changes = {"attack": None}
+                changes = {"attackers": ()}
         self._change(changes, said)
 
     def _change(self, changes: dict[str, Any], said: str) -> None:
@@ -168,21 +162,20 @@ class ClientTable(anywidget.AnyWidget):
 
     def _press_part(self, client: int, on: bool) -> tuple[dict[str, Any], str]:
         try:
-            return roles.include(self._shown.e, self._shown.clients, client, on), ""
+            return roles.with_inclusion(self._shown.e, self._shown.clients, client, on), ""
         except BadInput as error:
             return {}, str(error)
 
     def _press_liar(self, client: int, on: bool) -> tuple[dict[str, Any], str]:
         now = self._shown.e.attack
         try:
-            changes = roles.corrupt(self._shown.e, self._shown.clients, client, on, self._attack)
+            changes = roles.with_malice(self._shown.e, self._shown.clients, client, on)
         except BadInput as error:
             return {}, str(error)
-        if changes["attack"] is None:
+        if not changes["attackers"]:
             return changes, ""
         if now is None:
-            return changes, (f"Client {client} is malicious now. Its attack is {field_texts.title(self._attack)}; you "
-                             "can choose another under Attack.")
+            return changes, f"Client {client} is malicious now. You can choose its attack under Attack."
         if now.liars is None:
             return changes, "The malicious clients were chosen by the seed. Now they are those you tick."
         return changes, "" if isinstance(now.liars, tuple) else (

@@ -11,7 +11,6 @@ from ...core.errors import BadInput
 from ...core.text import size
 from ...drawing.html_table import Html, html_table
 from ...engine.execution import ray_connection
-from ...engine.execution.ray_executor import Ray
 from ..data.file_chooser import Status
 from ..kit.explain import explained
 from ..kit.glossary import Word
@@ -37,7 +36,7 @@ STYLE = """<style>
 class ClusterField(w.VBox):
     """An address (empty: this machine) and, once connected, the machines with what is in use of each.
 
-    `executor` is what `run(executor=)` takes. The figures are those of the last second, while the field is shown.
+    The figures are those of the last second, while the field is shown.
     """
 
     def __init__(self, **looks):
@@ -52,10 +51,6 @@ class ClusterField(w.VBox):
         row = w.HBox([self.address, self.button], layout=w.Layout(flex_flow="row wrap", grid_gap="4px"))
         super().__init__([explained(row, CLUSTER, name="a Ray cluster"), self.said, self.machines])
         self.show(False)
-
-    @property
-    def executor(self) -> Ray:
-        return Ray(self.address.value.strip() or None)
 
     def show(self, wanted: bool) -> None:
         self.layout.display = "" if wanted else "none"

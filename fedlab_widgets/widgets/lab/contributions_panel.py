@@ -12,11 +12,11 @@ import ipywidgets as w
 from ...core.errors import BadInput
 from ...core.types import Stop
 from ...experiments.experiment import Experiment
-from ..form.form import Form
 from ..form.search import RUN_IN_PROGRESS
 from ..kit.explain import explained
 from ..kit.field_texts import Word
 from ..kit.job import Job, Steps
+from ..state.settings.settings import Settings
 from .client_table import ClientTable
 
 if TYPE_CHECKING:
@@ -30,11 +30,11 @@ COST = Word("The experiment is trained again with subsets of the clients, called
 
 
 class ContributionsPanel(Job):
-    """`found` is the last result. The table shows it as long as the form holds the experiment that it is of."""
+    """`found` is the last result. The table shows it as long as the settings are the experiment that it is of."""
 
-    def __init__(self, form: Form, table: ClientTable, out: str | Path | None, device: Callable[[], str | None]):
-        self.form, self.table, self.device = form, table, device
-        self.out = Path(out or "runs") / "contributions"
+    def __init__(self, settings: Settings, table: ClientTable, out: Path, device: Callable[[], str | None]):
+        self.settings, self.table, self.device = settings, table, device
+        self.out = out / "contributions"
         self.found: Contributions | None = None
         self._of: Experiment | None = None
         self.method = w.Dropdown(options=[*METHODS.items()], description="Contributions",
@@ -42,14 +42,14 @@ class ContributionsPanel(Job):
                                  style={"description_width": "auto"})
         super().__init__("Compute contributions", "Value each client by training with and without it", self._compute,
                          self._keep, explained(self.method, COST))
-        form.observe(lambda _: None if self.busy else self._summarise(), "experiment")
+        settings.observe(lambda _: None if self.busy else self._summarise(), "experiment")
 
     def _compute(self, stop: Stop) -> Steps:
         from ...studies.contributions import contributions_in_steps
 
-        if self.form.host.locked or self.form.problem:
-            raise BadInput(self.form.problem or RUN_IN_PROGRESS)
-        e = self.form.current()
+        if self.settings.is_locked or self.settings.problem:
+            raise BadInput(self.settings.problem or RUN_IN_PROGRESS)
+        e = self.settings.current()
         steps = contributions_in_steps(e, self.method.value, out=self.out, device=self.device(), stop=stop)
         first, total = next(steps)
         done, began = first, time.monotonic()
@@ -71,7 +71,7 @@ class ContributionsPanel(Job):
     def _summarise(self) -> None:
         if self.found is None:
             self.say("")
-        elif self._of == self.form.experiment:
+        elif self._of == self.settings.experiment:
             self.say(self.found.summary() + " They are in percentage points." * (self.found.metric.scale == "percent"))
         else:
             self.say("The settings have changed since the contributions were computed, so they are not shown.")

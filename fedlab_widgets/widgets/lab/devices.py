@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import ipywidgets as w
-import torch
 
-from ...core.language import translate
 from ...engine.build_world import pick_device
 from ...engine.execution import hardware
-
-CLUSTER = "cluster"   # no device of this machine: many machines, by Ray
+from ..state.run_options import CLUSTER, short_options
 
 
 class DevicePicker(w.Dropdown):
@@ -53,12 +50,3 @@ def options() -> list[tuple[str, str]]:
     auto = f"auto ({gpus[0].device if gpus else cpu})"
     return [(auto, "auto"), *((hardware.words(d), d.device) for d in (hardware.cpu(), *gpus, *apple)),
             ("a Ray cluster", CLUSTER)]
-
-
-def short_options() -> list[tuple[str, str]]:
-    """The same places with short labels, found without using a GPU."""
-    count = torch.cuda.device_count() if torch.cuda.is_available() else 0
-    apple = [("GPU (Apple)", gpu.device) for gpu in hardware.apple_gpus()]
-    cpu = "CPU (auto)" if apple else translate("CPU (no GPU)")
-    return [(translate("GPU (auto)") if count else cpu, "auto"), ("CPU", "cpu"), *apple,
-            *((f"GPU {i}", f"cuda:{i}") for i in range(count)), (translate("Ray cluster"), CLUSTER)]

@@ -9,8 +9,8 @@ import traitlets
 
 from ...core.language import language, speaking, translate
 from ...experiments.published_titles import TITLES
-from ..form.quick_starts import STARTS, QuickStart
 from ..kit.explain import files
+from ..state.settings.quick_starts import STARTS, QuickStart
 
 
 class ExamplesMenu(anywidget.AnyWidget):

@@ -20,7 +20,8 @@ from ...disparity.predictions import Predictions
 from ...experiments.experiment import Experiment
 from ...runs.report.gaps import gap_columns
 from ...runs.report.predictions import group_counts, of_events
-from .board import BITS, Advice, Board, _Shown
+from .board import Board
+from .plotted_run import BITS, Advice, PlottedRun
 
 PATIENCE = 0.5   # seconds that a flush waits for the result: two groups take milliseconds, ten take many seconds
 
@@ -35,23 +36,25 @@ class FairnessFeed:
         self._asked: tuple = ()
         self._thread: threading.Thread | None = None
 
-    def flush(self, ended: bool) -> str:
+    def flush(self, ended: bool, patience: float = PATIENCE) -> str:
         """Bring the board up to date, and return the criterion that it shows. Advice is for a run that has `ended`."""
         runs = self.board.runs()
         now = runs[0]
-        if self._asked[1:3] != (now.number, len(now.events)):   # a resumed run has another model
+        if self._asked[1:3] != (now, len(now.events)):   # a resumed run has another model
             now.choices = {}
-        if self._known != (known := (now.number, len(now.events) > 1)):   # the first evaluation tells
+        if self._known != (known := (now, len(now.events) > 1)):   # the first evaluation tells
             found = _predictions(now) if now.decomposes else None
             self._known, self.criteria = known, found.criteria if found else ()
         criterion = self.board.criterion if self.board.criterion in self.criteria else "parity"
-        self.board.judge_by(criterion, [(key, translate(CRITERIA[key].name), translate(CRITERIA[key].gap))
-                                        for key in self.criteria])
-        asked = criterion, now.number, len(now.events), ended, self.board.shows_choices, now.against
+        now.change(criteria=[(key, translate(CRITERIA[key].name), translate(CRITERIA[key].gap))
+                             for key in self.criteria])
+        for run in runs:
+            run.change(criterion=criterion)
+        asked = criterion, now, len(now.events), ended, self.board.shows_choices, now.against
         needed = self.criteria and (ended or criterion != "parity") and asked != self._asked
         if needed and not (self._thread and self._thread.is_alive()):
             self._asked, self._thread = asked, aside(self._compute, runs, criterion, ended, language())
-            self._thread.join(PATIENCE)
+            self._thread.join(patience)
         return criterion
 
     def each_criterion(self) -> Iterator[str]:
@@ -65,7 +68,7 @@ class FairnessFeed:
                 self._thread.join()
             yield criterion
 
-    def _compute(self, runs: Sequence[_Shown], criterion: str, ended: bool, spoken: str) -> None:
+    def _compute(self, runs: Sequence[PlottedRun], criterion: str, ended: bool, spoken: str) -> None:
         now, choices = runs[0], runs[0].choices
         for run in runs if criterion != "parity" else ():
             first = _predictions(run)
@@ -76,7 +79,7 @@ class FairnessFeed:
                     self._asked = ()
                     return
                 if event.round not in run.judged.get(criterion, ()):
-                    self.board.add_judged(run, criterion, event.round, _values(first.under(criterion), event))
+                    run.add_judged(criterion, event.round, _values(first.under(criterion), event))
         # During training, null ranges follow the schedule of the recorded ones.
         ranged = [event.round for event in now.events if isinstance(event, Evaluated)
                   and (_has_counts(event) if ended else "unique_hi" in event.metrics)]
@@ -92,7 +95,7 @@ class FairnessFeed:
                 row[f"{atom.name}_from"], row[f"{atom.name}_to"] = atom.interval
             with speaking(spoken):
                 now.advice[criterion] = advice(found, now.made)
-        self.board.add_judged(now, criterion, max(ranged), row)
+        now.add_judged(criterion, max(ranged), row)
         if ended and self.board.shows_choices and now.path and criterion not in choices:
             from .threshold_table import choices_of
 
@@ -115,7 +118,7 @@ def _has_counts(event: object) -> bool:
     return isinstance(event, Evaluated) and event.counts is not None
 
 
-def _predictions(run: _Shown, round: int | None = None) -> Predictions | None:
+def _predictions(run: PlottedRun, round: int | None = None) -> Predictions | None:
     """The counts of a round, by default the last; None if there are no groups to compare."""
     events = [event for event in run.events if not isinstance(event, Evaluated) or round in (None, event.round)]
     try:

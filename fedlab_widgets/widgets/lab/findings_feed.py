@@ -6,8 +6,9 @@ import time
 from typing import Any
 
 from ...runs.comparison.record import Record
-from .board import Board, _Shown
+from .board import Board
 from .findings import Findings, Side
+from .plotted_run import PlottedRun
 
 SHARE = 0.02  # of the time that comparing may take during training; a comparison reads all rounds so far
 LONGEST_PAUSE = 10.0  # seconds
@@ -18,7 +19,7 @@ class FindingsFeed:
 
     def __init__(self, board: Board) -> None:
         self._board = board
-        self._records: dict[_Shown, Record] = {}
+        self._records: dict[PlottedRun, Record] = {}
         self._question: tuple[Any, ...] = ()
         self._events = 0  # of the selected run, when it was last compared
         self._due = 0.0
@@ -29,7 +30,7 @@ class FindingsFeed:
         if reference is None or own.results is None or reference.results is None:
             self._records, self._question = {}, ()
             return
-        question = own.number, reference.number, own.criterion, round, is_training
+        question = own, reference, own.criterion, round, is_training
         has_news = len(own.log) != self._events and not (is_training and time.monotonic() < self._due)
         if question == self._question and not has_news:
             return
@@ -46,6 +47,6 @@ class FindingsFeed:
         pause = 0.0 if is_early else (time.thread_time() - began) / SHARE
         self._due = time.monotonic() + min(pause, LONGEST_PAUSE)
 
-    def _record(self, run: _Shown) -> Record:
+    def _record(self, run: PlottedRun) -> Record:
         known = self._records.get(run)
         return known if known and len(known.events) == len(run.log) else Record(run.made, run.log)

@@ -1,16 +1,9 @@
-"""The lab: the main settings, the stage and three live plots on one screen. Everything else opens from it."""
+"""The lab: it creates one state, arranges the views of it, and gives Python access to both."""
 
 from __future__ import annotations
 
-import asyncio
-import functools
-import math
-import re
-import time
-import traceback
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import suppress
-from dataclasses import replace
+from collections.abc import Iterable, Mapping, Sequence
+from functools import cached_property
 from html import escape
 from pathlib import Path
 from types import SimpleNamespace
@@ -19,226 +12,204 @@ from typing import TYPE_CHECKING, Any
 import ipywidgets as w
 
 from ...core.errors import BadInput
-from ...core.events import Event, Started, Warned
-from ...core.federation import Connection
-from ...core.language import language, speaking, translate
-from ...core.machine import give_back
-from ...core.spec.part import parts_in
-from ...core.threads import aside, ending
-from ...core.user_code.user_objects import edited_parts, runs_user_code
-from ...drawing.stage.stage import Stage
-from ...engine.build_world import pack_rows, rows_of
+from ...core.language import speaking, translate
+from ...core.threads import aside
 from ...engine.execution.executors import Executor
 from ...experiments.experiment import Experiment
-from ...experiments.supplied import is_supplied
 from ...runs.preparation import check_executor
-from ...runs.privacy.standing_notes import standing_notes
-from ...runs.quick_try import cut
-from ...runs.report.headline_metric import headline_of
-from ...runs.report.primary_metric import PrimaryMetric
 from ...runs.run import Run
-from ...runs.session import stream
 from ..form.form import Form
-from ..form.main_controls import AXES
-from ..form.menu_words import in_menu_words
-from ..form.partition_preview import Preview
-from ..form.quick_starts import QuickStart
 from ..form.search import Search
-from ..kit.closing import Descendants
-from ..kit.explain import explained
-from ..kit.ipywidgets_7 import show
+from ..kit.closing import Descendants, close_all
+from ..kit.ipywidgets_7 import show as show_widget
 from ..kit.style import Names
-from ..runs.baselines import BaselineFirst
-from ..runs.phase import AT_WORK, Phase
-from ..runs.runner import Runner
-from . import board_controls, board_feed, front_end, open_labs
+from ..state import actions, offers
+from ..state.clock import Clock
+from ..state.lab_state import LabState
+from ..state.run_options import RunOptions
+from ..state.session import Session
+from ..state.settings.quick_starts import QuickStart
+from ..state.settings.settings import Settings
+from ..state.warm_up import warm_up
+from . import front_end, open_labs
 from .backbone_notice import BackboneNotice
-from .board import Board
-from .branching import Branching
-from .client_panel import ClientPanel
-from .earlier_session import EarlierSession
+from .board_view import BoardView, checked_views
 from .examples_menu import ExamplesMenu
-from .forecast_line import SETTLE, SETTLED
-from .live_feed import LiveFeed
+from .notices import ExamplePoint, ProblemLine, WarningLines
 from .panels import Panels
-from .run_bar import PATIENCE, RunBar
 from .run_views import RunViews
 from .saved_output import SavedOutput
-from .scenes import Scene, scene_of
 from .setup_panel import SetupPanel
+from .shared_runs import sweeps_of
+from .state_traits import StateTrait, announce
 
 if TYPE_CHECKING:
     from ...studies.sweep_results import Sweep
-    from .vary.axis import Axis
-    from .vary.variation import Variation
-
-HERTZ = 10             # flushes a second, at most
-FULL_SPEED_HERTZ = 4   # during a run that is not slowed down for watching, with which drawing competes
-SEEDS = 3              # at each value of a varied control
-NUMBERED = re.compile(r"(\d+)-(?!\d\d-\d\dT)")   # run folders of a lab; others begin with a date
+    from ..runs.take_home import ShowCode
+    from .all_settings import AllSettings
+    from .edit_method import EditMethod
+    from .run_bar import RunBar
 
 
-def said(handler: Callable[..., Any]) -> Callable[..., Any]:
-    """A button's handler whose errors are said in the lab: elsewhere nobody would see them."""
-    @functools.wraps(handler)
-    def guarded(self: Lab, *args: Any) -> Any:
-        try:
-            return handler(self, *args)
-        except BadInput as error:
-            self.say_problem(str(error))
-        except Exception as error:   # noqa: BLE001
-            self.say_problem(f"{type(error).__name__}: {error}", traceback.format_exc())
-    return guarded
+def _forwarded(holder: str, name: str, description: str) -> Any:
+    """A property for a panel that another object creates when it is first needed."""
+    return property(lambda lab: getattr(getattr(lab, holder), name), doc=description)
 
 
-class Lab(Panels):
+class Lab(w.VBox):
     """The interactive lab: choose clients, partition, method, fairness, privacy and attack, and watch the training.
 
-    `lab.experiment` holds the current settings and `lab.run` the last run. `await lab.wait()` waits for a run to end
-    and raises its error if it failed. `lab.vary("clients")` makes a control the axis of the plots, and
-    `lab.pages.chosen = "Sweep"` opens a page.
+    `experiment`, `run`, `round` and `client` are traits. You can assign them, and use them with `observe` and
+    `ipywidgets.link`. `control` and `view` give single parts of the lab for your own layout.
 
     Args:
         experiment: The initial settings. Defaults to `fl.Experiment()`.
         out: The folder in which runs are saved. Defaults to `./runs`.
         device: The initial device. Defaults to a GPU if one is available.
-        name: A lab replaces the earlier lab of the same name, and takes over its run in progress. Without a name, it
-            replaces only the lab that the same cell created before. Eight labs without a name stay open; a ninth
-            closes the oldest, unless that is training.
-        show: For a lesson, the only settings that can be changed, such as `("partition", "aggregate")`. The first
-            screen then has only their controls.
+        name: A lab replaces the earlier lab of the same name or, without a name, the one that the same cell created.
+            If both have the same `out`, it takes over that lab's runs and curves. Eight labs without a name stay open;
+            a ninth closes the oldest, unless that is training.
+        show: The only settings that have controls, such as `("partition", "local.lr")`.
         fixed: Settings that cannot be changed, such as `{"rounds": 20}`.
         question: A line of text above the lab.
         projector: Enlarge everything, and hide the search box, *All settings* and the pages.
         round_picture: Open with the picture of the clients' updates beside the stage.
         executor: As in `fl.run`. With that of an `fl.Sites` study, the stage shows which sites are connected.
+        views: The only views to show, by their names in `view`. Each number in `show` then has a slider.
+        live: Train at once, and again after each change. A change deletes the run in progress, and settings that
+            were trained before are shown without training.
 
     Raises:
-        BadInput: If the experiment, a setting or the device is invalid.
+        BadInput: If the experiment, a setting, a view or the device is invalid.
 
     Example:
         >>> import fedlab_widgets as fl
         >>> fl.Lab(fl.recipe("fedprox"), fixed={"rounds": 20})  # doctest: +SKIP
+        >>> fl.Lab(show=["local.lr"], views=["convergence"], live=True)  # doctest: +SKIP
     """
 
-    def __init__(self, experiment: Experiment | None = None, out: str | Path | None = None, device: str | None = None,
-                 name: str | None = None, *, show: Sequence[str] | None = None,
-                 fixed: Mapping[str, Any] | None = None, question: str = "", projector: bool = False,
-                 round_picture: bool = False, executor: Executor | None = None):
-        check_executor(executor)
-        if experiment is not None and not isinstance(experiment, Experiment):
-            raise BadInput(f"experiment = {experiment!r:.60} is not an Experiment; use fl.Experiment() or "
-                           "fl.recipe('fedavg')")
-        if executor and executor.remote and not (experiment and experiment.task.at_sites):
-            raise BadInput("this executor trains on real sites; pass an experiment with task=study.task")
-        self._executor = executor
+    experiment = StateTrait(
+        lambda lab: lab._state.settings.experiment,
+        lambda lab, e: lab._state.set_experiment(e),
+        "The settings that Start would train.",
+    )
+    run = StateTrait(
+        lambda lab: lab._state.run,
+        lambda lab, run: lab.open_run(run),
+        "The selected run; None before the first, and during training. Observers are called only with runs.",
+    )
+    round = StateTrait(
+        lambda lab: lab._state.round,
+        lambda lab, round: lab._state.rewind(round),
+        "The round that is shown. Assign an earlier one to rewind, or None to follow the latest.",
+    )
+    client = StateTrait(
+        lambda lab: lab._state.client,
+        lambda lab, client: lab._state.open_client(client),
+        "The ID of the client whose samples and scores are shown, or None.",
+    )
+
+    pages = _forwarded("_panels", "pages", "The pages beneath the plots. `lab.pages.chosen = 'Privacy'` opens one.")
+    table = _forwarded("_panels", "table", "Each client's data, and whether it participates or is malicious.")
+    contributions = _forwarded("_panels", "contributions", "Each client's leave-one-out and Shapley value.")
+    groups = _forwarded("_panels", "groups", "The gap between groups, and its decomposition under other partitions.")
+    keep = _forwarded("_panels", "keep", "The text, the figures and the model of the selected run.")
+    inside = _forwarded("_panels", "inside", "What the method remembers, round by round.")
+    recorded = _forwarded("_panels", "recorded", "All runs of the folder, to compare, name, delete and open.")
+    border = _forwarded("_views", "border", "The decision boundary of each model, for two-dimensional data.")
+    made = _forwarded("_views", "made", "The samples that a model generates, or the prompt that it writes.")
+    server_view = _forwarded("_views", "server_view", "What a curious server sees, with a tick for each defence.")
+    remedy_view = _forwarded("_views", "remedy_view", "What a fairness mitigation changed, and what it cost.")
+    undo = _forwarded("_all_settings", "reset", "The button that restores the initial settings.")
+
+    def __init__(
+        self,
+        experiment: Experiment | None = None,
+        out: str | Path | None = None,
+        device: str | None = None,
+        name: str | None = None,
+        *,
+        show: Sequence[str] | None = None,
+        fixed: Mapping[str, Any] | None = None,
+        question: str = "",
+        projector: bool = False,
+        round_picture: bool = False,
+        executor: Executor | None = None,
+        views: Sequence[str] | None = None,
+        live: bool = False,
+    ) -> None:
+        _check_arguments(experiment, executor, live)
+        show, views = [show] if isinstance(show, str) else show, checked_views(views)
         old = open_labs.predecessor(name)
-        begin = experiment or (old.experiment if old is not None else None)
-        self.name, self.out, self.lesson, self.language = name or "lab", out, show is not None, language()
-        self._training = old._training if old is not None and old.busy else BaselineFirst(Runner())
-        self.runner = self._training.runner
+        self.name, self.out, self.opened = name or "lab", out, False
+        self._had_more = False  # whether More was open before All settings
         self._initial = (experiment or Experiment()).changed(**fixed or {})
-        self._example: QuickStart | None = None   # whose description is on the screen
-        self._read: Run | None = None   # the last run that has ended
-        self._view_closed = self.opened = False
+        self._is_lesson, self._is_plain = show is not None, show is not None or views is not None or projector
+        start = experiment or (old.experiment if old is not None else Experiment())
+        settings = Settings(start.changed(**fixed) if fixed else start, fixed)
+        self.form = Form(settings, tuple(show or ()))
+        self.form.check_shown()
+        options = RunOptions(device, executor)
+        identities = open_labs.identities(name)
+        self._state = state = LabState(settings, options, out, live, old._hand_over(out) if old is not None else None)
+        self._clock, session = Clock(state), Session(state, identities, self.name)
 
-        self.form = Form((begin or Experiment()).changed(**fixed) if fixed else begin, tuple(show or ()), fixed,
-                         search=False, hands_over_upload=True)
-        self.bar, self.board, self.names = RunBar(self._pressed, device), Board(inside=round_picture), Names()
-        self.setup = SetupPanel(self.form, self.bar.devices, self._open_at, show, self._initial,
-                                demonstrate=None if self.lesson else self._run_example, start=self.start)
+        self._board_view = BoardView(state, session, self._is_lesson, round_picture)
+        self.board, self._panels, self._views = (
+            self._board_view.board,
+            Panels(state),
+            RunViews(state, is_wanted=views is None),
+        )
+        self.setup = SetupPanel(
+            state, self._initial, self._open_at, show, is_bare=self._is_lesson and views is not None
+        )
         self.examples = ExamplesMenu(self._run_example)
-        self.more = w.Button(description=translate("All settings"), icon="sliders", layout=w.Layout(width="auto"),
-                             tooltip=translate("Every setting, in the order of a round")).add_class("fl-opens")
-        self.more.on_click(lambda _: self.settings(not self.opened))
-        self._problem, self._warned, self._point = w.HTML(), w.HTML(), w.HTML().add_class("fedlab-point")
-        self._backbone = BackboneNotice()
-        self.screen = w.Box(layout=w.Layout(width="100%")).add_class("fedlab-screen")
-        self._tools, self._plain = w.HBox().add_class("fedlab-tools"), self.lesson or projector
-        self._views = RunViews(self, self.screen, self._arrange)
-        self._branching = Branching(self)
-        self.variation: Variation | None = None
-        self._variations: dict[str, Variation] = {}   # the last one of each control
-        self._session, self._saved = EarlierSession(self, self._initial), SavedOutput(self.board)
-        self._feed = LiveFeed(self.board, self._training, self._hear, self._flush_panels, self._turned)
-        self._arrange()
-        self.client_panel = ClientPanel(self.board, self._run_on_stage, self._settings_on_stage, lambda: self.bar.where)
-
-        head = w.HBox([self.setup] if self.lesson else [self.setup, self.examples]).add_class("fedlab-head")
-        super().__init__([*([w.HTML(f"<p class=fedlab-question>{escape(question)}</p>")] if question else []),
-                          head, self._tools, self._problem, self._backbone, self.screen, self._warned,
-                          *([] if self._plain else [self.pages]), self.names])
+        self._saved = SavedOutput(state, self.board, views)
+        self._problem, self._point, self._backbone = ProblemLine(state), ExamplePoint(state), BackboneNotice(state)
+        self._warned = WarningLines(state, has_privacy_page=not self._is_plain)
+        self._own_views, self._handed_out = views, list[w.Widget]()
+        self.screen = w.Box(layout={"width": "100%"}).add_class("fedlab-screen")
+        self._tools = w.HBox().add_class("fedlab-tools")
+        super().__init__(self._rows(question))
         self.add_class("fedlab-lab")
         if projector:
             self.add_class("fedlab-projector")
+        self._arrange()
         self._descendants = Descendants(self)
 
-        self.form.observe(self._edited, "experiment")
-        self.form.observe(lambda _: self._say_forms_problem(), "problem")
-        self.setup.observe(lambda _: self._changed(), "loaded")
-        self.setup.observe(self._toggle_more, "expanded")
-        self.setup.on_msg(lambda _widget, message, _buffers: self._vary_clicked(message))
-        self.form.observe(lambda _: self._arrange(), "upload")
-        self.board.observe(lambda _: self._runs_changed(), "all_runs")
-        self.board.on_msg(lambda _widget, message, _buffers: self._clicked(message))
-        self.bar.compare.observe(lambda _: self._offer_controls(), ["value", "options"])
-        if show:
-            self.form.check_shown()
-        self._buttons_follow()
-        self._edited()
+        self._observe_parts()
+        # The board is drawn after the panels, so that they are ready when it says "done".
+        flushes = [self._warned.flush, self._backbone.flush, self._panels.flush, self._views.flush]
+        for flush in (*flushes, self._board_view.flush, self._saved.flush, session.save):
+            self._clock.on_tick(flush)
         open_labs.register(self, old, named=name is not None)
-        aside(self._flush_for_ever, name="fedlab board")
+        self._clock.start()
 
     def __repr__(self) -> str:
         return f"Lab({self.name!r})"
 
     @property
-    def experiment(self) -> Experiment:
-        return self.form.experiment
-
-    @property
-    def run(self) -> Run | None:
-        return self.runner.run
-
-    @property
     def busy(self) -> bool:
-        """Whether a run is in progress, or about to follow its baseline."""
-        return self._training.waiting or self.runner.phase in AT_WORK
-
-    @property
-    def _locked(self) -> bool:
-        """Whether the settings are locked: during a run, unless it is paused or rewound."""
-        return self.busy and self._branching.round is None
-
-    async def wait(self, timeout: float | None = None) -> Run:
-        "Wait for the run to end and return it. Raises the run's error, or TimeoutError after `timeout` seconds."
-        end = time.monotonic() + (timeout or float("inf"))
-        while self.busy or (self._feed.behind or self.variation and self.variation.busy) and not self._view_closed:
-            if time.monotonic() > end:
-                raise TimeoutError(f"the run is still {self.runner.phase} after {timeout} s")
-            await asyncio.sleep(0.05)
-        if curves := self._shown_variation:
-            if curves.training.problem:
-                raise BadInput(curves.training.problem)
-            return curves.run or self.runner.run
-        if self.runner.error is not None:
-            raise self.runner.error
-        if self.runner.phase is Phase.FAILED:
-            raise RuntimeError(self.runner.problem)
-        return self.runner.run
+        """Whether a run is in progress, or about to start."""
+        return self._state.is_training
 
     def start(self) -> None:
-        """Start a run with the current settings, as the Start button does."""
-        self._pressed("start")
+        """Start a run with the current settings, as the Start button does. `wait` raises if that is refused."""
+        with self._state.reporting():
+            actions.press(self._state, "start")
+
+    async def wait(self, timeout: float | None = None) -> Run | None:
+        """Wait for training to end, and return `run`. Raises its error, or TimeoutError after `timeout` seconds."""
+        return await self._clock.wait(timeout)
 
     def vary(self, control: str, values: Iterable[Any] | None = None, seeds: int | None = None) -> None:
-        """Make a control the horizontal axis of the plots, as its ↔ button does, and train in the background.
+        """Make a setting the horizontal axis of the plots, as its ↔ button does, and train in the background.
 
         If it is the axis already, the current settings are added as a further curve. See `wait` and `sweeps`.
 
         Args:
-            control: "clients", "partition", "parameter" (the partition's slider), "method", "aggregate", "fairness",
-                "epsilon", "participation", "rounds", "epochs", "attack", "malicious" or "encode"; or its label.
+            control: The dotted path of any number, such as "local.lr"; or "clients", "partition", "method",
+                "aggregate", "fairness", "epsilon", "participation", "attack", "malicious" or "encode"; or its label.
             values: Numbers as the control shows them, or the names of its entries. By default, the lab proposes some.
             seeds: The number of runs at each value; 3 for a first curve.
 
@@ -248,106 +219,212 @@ class Lab(Panels):
         Example:
             >>> lab.vary("malicious", [0, 20, 40])  # doctest: +SKIP
         """
-        with self.form.host.mutex, speaking(self.language):
-            axis, shown = self._proposed_axis(control), self._shown_variation
-            is_further = shown is not None and shown.axis.title == axis.title
-            axis = shown.axis if shown and is_further else axis
-            axis = axis if values is None else axis.with_values(values)
-            if shown and is_further:
-                shown.add(axis, shown.seeds if seeds is None else seeds, patience=math.inf)
-            else:
-                self._vary(axis, SEEDS if seeds is None else seeds, patience=math.inf)
+        from ..state.curves.actions import vary
+
+        vary(self._state, control, values, seeds)
+
+    def control(self, setting: str) -> w.Widget:
+        """A slider or menu that shows and changes one setting, for your own layout.
+
+        Args:
+            setting: The dotted path of a number, such as "partition.alpha", or a control's key, as in `vary`.
+
+        Returns:
+            A widget, whose trait `value` is the number or the name of the entry.
+
+        Raises:
+            BadInput: If the experiment has no such setting, or it is fixed.
+
+        Example:
+            >>> ipywidgets.HBox([lab.control("local.lr"), lab.control("aggregate")])  # doctest: +SKIP
+        """
+        from .control import Control
+
+        with speaking(self._state.language):
+            return self._hand_out(Control(self._state, self._initial, setting))
+
+    def view(self, name: str) -> w.Widget:
+        """One picture of the lab, for your own layout. It stays live, in any number of cells.
+
+        Args:
+            name: "stage", "convergence", "disparity", "communication", "partition" (the table of clients), or "client"
+                (the samples and scores of `client`).
+
+        Returns:
+            A widget.
+
+        Raises:
+            BadInput: For another name.
+
+        Example:
+            >>> ipywidgets.HBox([lab.view("stage"), lab.view("convergence")])  # doctest: +SKIP
+        """
+        checked_views([name], "name")
+        return self.table if name == "partition" else self._hand_out(self._board_view.tiles([name]))
 
     @property
     def sweeps(self) -> dict[str, Sweep]:
-        """The results so far of each curve, by its name, as `fl.plot_sweeps` takes them."""
-        with self.form.host.mutex:
-            curves = self.variation.curves if self.variation else []
-        return {curve.name: curve.sweep for curve in curves if curve.sweep}
+        """The results so far of the selected or else the latest curves, by name, as `fl.plot_sweeps` takes them."""
+        state = self._state
+        with state.changing():
+            return sweeps_of(state.selected_curves or next(reversed(state.history.variations), None))
 
     @property
     def repeats(self) -> SimpleNamespace:
         """The button *Repeat with more seeds*: `toggle()` presses it or stops its training, and `busy` tells which."""
-        busy = bool(self.variation and self.variation.busy)
-        toggle = self._close_variation if busy else functools.partial(board_controls.repeat, self)
-        return SimpleNamespace(busy=busy, toggle=toggle, close=self._close_variation)
+        from ..state.curves import actions as curves
 
-    @property
-    def _shown_variation(self) -> Variation | None:
-        return self.variation if self.variation and self.variation.is_shown else None
+        state = self._state
+        busy = bool(state.selected_curves and state.selected_curves.is_busy)
 
-    def _proposed_axis(self, key: str) -> Axis:
-        from .vary.axis import Axis
+        def toggle() -> None:
+            if busy:
+                curves.close(state)
+            elif pair := offers.repeatable(state):
+                curves.repeat(state, pair)
 
-        if self.busy:
-            raise BadInput("A run is in progress. Stop it first, or wait until it ends.")
-        self.setup.handle({"op": "load"})
-        self._check_settings()
-        return Axis.of(self.setup, key)
-
-    def _vary(self, axis: Axis, seeds: int, patience: float = PATIENCE) -> None:
-        from .vary.variation import Variation
-
-        with self.form.host.mutex:
-            self.say_problem("")
-            self.board.round = None
-            self.variation = self._variations[axis.key] = Variation(self, axis, seeds, patience)
-
-    @said
-    def _vary_clicked(self, message: object) -> None:
-        if not isinstance(message, dict) or message.get("op") != "vary":
-            return
-        with self.form.host.mutex, speaking(self.language):
-            key, shown = str(message.get("key")), self._shown_variation
-            if shown and shown.axis.key == AXES.get(key):
-                shown.close()
-            elif (former := self._variations.get(AXES.get(key, key))) and self.form.current() in former.settings:
-                self._close_variation()
-                self.variation = former
-                former.show()
-            else:
-                self._vary(self._proposed_axis(key), SEEDS)
-
-    def _follow_variation(self) -> None:
-        if self.variation is None:
-            return
-        if self.busy:   # a single run takes the board
-            self.variation.close()
-        self.variation.follow()
-        self.setup.varied = self.variation.axis.key if self.variation.is_shown else ""
-        self.setup.struck = self.variation.replaced_menus if self.variation.is_shown and not self.board.edited else []
-        (self.screen.add_class if self.variation.is_shown else self.screen.remove_class)("fl-varied")
-
-    def _source(self) -> str:
-        return (self._shown_variation or self._branching).code()
+        return SimpleNamespace(busy=busy, toggle=toggle, close=lambda: curves.close(state))
 
     def open_run(self, run: Run) -> None:
         """Show a saved run and load its settings. Raises BadInput while another run is in progress."""
-        if self.busy or not self.runner.show(run):
-            raise BadInput("A run is in progress. Stop it first, or wait until it ends.")
-        self._close_variation()
-        self.form.show(run.experiment)
-
-    def _close_variation(self) -> None:
-        if self.variation:
-            self.variation.close()
+        if not isinstance(run, Run):
+            raise BadInput(f"run = {run!r:.60} is not a Run; use the result of fl.run, or fl.open_run(folder)")
+        self._state.open_run(run)
 
     def settings(self, wanted: bool = True) -> None:
         """Open or close *All settings*."""
-        self.opened = wanted
-        for widget in (self.more, self.screen):
-            (widget.add_class if wanted else widget.remove_class)("fl-is-open")
-        if wanted:
-            self.form.unfold()
-            self._buttons_follow()
-        self._arrange()
-        if self.form.problem:
-            self._say_forms_problem()
-        self._changed()
+        with self._state.changing():
+            is_new, self.opened = wanted != self.opened, wanted
+            if is_new and not self._is_lesson:  # the row of More would push the plots out of sight
+                had_more, self._had_more = self._had_more, self.setup.expanded
+                self.setup.expanded = had_more and not wanted
+            for widget in (self._more, self.screen):
+                _set_class(widget, "fl-is-open", wanted)
+            if wanted:
+                self._state.is_shown = True
+                self.form.unfold()
+            self._problem.leave_to_fields(wanted)
+            self._arrange()
+            self._follow_state()
+
+    def say_problem(self, text: str, details: str = "", user_frames: str = "") -> None:
+        """Show an error above the plots, with the frames of user code. `details`, a traceback, is collapsed."""
+        self._state.report(text, details, user_frames)
+
+    def retire(self) -> None:
+        """Close this view, because a newer view of the same lab has replaced it."""
+        self._hand_over(None)
+        self._board_view.close()
+        self.close()
+        self._descendants.close()
+        close_all(self._handed_out)
+
+    @cached_property
+    def bar(self) -> RunBar:
+        """The controls for the speed and the device."""
+        from .run_bar import RunBar
+
+        with speaking(self._state.language):
+            return RunBar(self._state)
+
+    @cached_property
+    def drawer(self) -> w.VBox:
+        """The *All settings* panel, with the forecast."""
+        return w.VBox([self.form]).add_class("fedlab-drawer") if self._is_lesson else self._all_settings
+
+    @cached_property
+    def wish_line(self) -> Search:
+        """The box for searches and natural-language requests."""
+        return Search(self._state.settings, self._reveal, self._state.options)
+
+    @cached_property
+    def code(self) -> ShowCode:
+        """The Python for what the screen shows, on request."""
+        from ..runs.take_home import ShowCode
+
+        panel = ShowCode(self._state.code, lambda: self.form.task_field.uploads if self.form.task_field else [])
+        self._state.observe(lambda _: panel.follow(), ["changes", "subject"])
+        return panel
+
+    @cached_property
+    def edit_method(self) -> EditMethod:
+        """The chosen method as plain PyTorch, on request."""
+        from .edit_method import EditMethod
+
+        panel = EditMethod(lambda: self._state.subject.experiment)
+        self._state.observe(lambda _: panel.follow(), "subject")
+        return panel
+
+    @cached_property
+    def _all_settings(self) -> AllSettings:
+        from .all_settings import AllSettings
+
+        with speaking(self._state.language):
+            return AllSettings(self._state, self.form, self.bar, self._initial)
+
+    @cached_property
+    def _more(self) -> w.Button:
+        with speaking(self._state.language):
+            label, tooltip = translate("All settings"), translate("Every setting, in the order of a round")
+        button = w.Button(description=label, tooltip=tooltip, icon="sliders", layout={"width": "auto"})
+        button.on_click(lambda _: self.settings(not self.opened))
+        return button.add_class("fl-opens")
+
+    def _rows(self, question: str) -> list[w.Widget]:
+        head = w.HBox([self.setup] if self._is_lesson else [self.setup, self.examples]).add_class("fedlab-head")
+        rows = [head, self._tools, self._problem, self._backbone, self.screen, self._warned]
+        if question:
+            rows.insert(0, w.HTML(f"<p class=fedlab-question>{escape(question)}</p>"))
+        if "partition" in (self._own_views or ()):
+            rows.append(self.table)
+        return [*rows, *([] if self._is_plain else [self.pages]), Names()]
+
+    @cached_property
+    def _centre(self) -> w.Widget:
+        return self.board if self._own_views is None else self._board_view.tiles(self._own_views, has_foot=True)
+
+    def _arrange(self, _: object = None) -> None:
+        upload, side = self.form.upload, self._views.side  # the upload takes the place of the board and All settings
+        first = upload or (self.drawer if self.opened else None)
+        self.screen.children = (*filter(None, [first]), self._centre, self._point, *self._views.panels)
+        _set_class(self.screen, "fl-uploading", upload is not None)
+        _set_class(self.screen, "fl-has-side", side is not None)
+        for panel in self._views.panels:
+            _set_class(panel, "fl-side", panel is side)
+        has_tools = (self.setup.expanded or self.opened) and not self._is_plain
+        with speaking(self._state.language):
+            self._tools.children = (self.wish_line, self._more, self.code, self.edit_method) if has_tools else ()
+
+    def _observe_parts(self) -> None:
+        state = self._state
+        self.form.observe(self._arrange, "upload")
+        self._views.observe(self._arrange, ["panels", "side"])
+        self.setup.observe(self._toggle_more, "expanded")
+        self.board.observe(self._list_method_state, "views")
+        state.observe(self._follow_state, "changes")
+        state.observe(self._announce, ["experiment", "run", "round", "client"])
+
+    def _announce(self, change: Any) -> None:
+        """Call the user's observers. What they raise is shown, and ends nothing."""
+        if change.name != "run" or change.new is not None:
+            with self._state.reporting():
+                announce(self, change.name, change.old, change.new)
+
+    def _follow_state(self, _: object = None) -> None:
+        self.examples.disabled = self._state.settings.is_locked
+        _set_class(self.screen, "fl-varied", self._state.selected_curves is not None)
+        self._list_method_state()
+        if self.opened and not self._is_lesson:
+            self._all_settings.follow()
+
+    def _list_method_state(self, _: object = None) -> None:
+        # Not at Start: the tab would vanish until the first evaluation.
+        if not self._is_plain and (self.board.views or not self._state.is_training):
+            self.pages.hidden = set() if self.board.views else {"Method state"}
 
     def _toggle_more(self, _: object) -> None:
         """In a lesson, More opens the remaining fields of its settings, since there is nothing else to show."""
-        if self.lesson:
+        if self._is_lesson:
             self.settings(self.setup.expanded)
         self._arrange()
 
@@ -363,364 +440,43 @@ class Lab(Panels):
         elif not self.setup.focus(path):
             self._open_at(path)
 
-    def _arrange(self) -> None:
-        upload = self.form.upload   # it takes the place of the stage, the plots and All settings
-        (self.screen.add_class if upload else self.screen.remove_class)("fl-uploading")
-        first = upload or (self.drawer if self.opened else None)
-        self.screen.children = (*([first] if first else []), self.board, self._point, *self._views.made())
-        wanted = (self.setup.expanded or self.opened) and not self._plain
-        with speaking(self.language):
-            self._tools.children = (self.wish_line, self.more, self.code, self.edit_method) if wanted else ()
-
-    def retire(self) -> None:
-        """Close this view, because a newer view of the same lab has replaced it."""
-        self._view_closed = True
-        self._close_variation()
-        self.close()
-        self._descendants.close()
-        self.client_panel.close()
-
-    def say_problem(self, text: str, details: str = "", user_frames: str = "") -> None:
-        """Show an error above the plots, with the frames of user code. `details`, a traceback, is collapsed."""
-        if text and not user_frames:
-            with speaking(self.language):
-                text = in_menu_words(text, self.experiment)
-        frames = f'<pre class=fl-code tabindex="0">{escape(user_frames)}</pre>' if user_frames else ""
-        more = f"<details><summary>Details</summary><pre>{escape(details)}</pre></details>" if details else ""
-        alert = '<div role="alert" style="border-left:4px solid #D55E00;padding:4px 8px">'
-        self._problem.value = f"{alert}{escape(text)}{frames}{more}</div>" if text else ""
-
-    @property
-    def _problem_is_shown(self) -> bool:
-        """Whether the form's problem stands beside its field, or is shown as a conflict."""
-        return bool(self.opened and self.form.host.waiting or self.setup.shows_conflict)
-
-    def _say_forms_problem(self) -> None:
-        self.say_problem("" if self._problem_is_shown else self.form.problem)
-        self.setup.draw()
-
-    @functools.cached_property
-    def drawer(self) -> w.VBox:
-        """The *All settings* panel, with the forecast."""
-        if self.lesson:
-            return w.VBox([self.form]).add_class("fedlab-drawer")
-        return w.VBox([self.form, self.undo, explained(self._forecast, "forecast"),
-                       self.bar.pace]).add_class("fedlab-drawer")
-
-    @functools.cached_property
-    def undo(self) -> w.Button:
-        """The button that restores the initial settings."""
-        with speaking(self.language):
-            button = w.Button(description=translate("Reset the settings"), icon="undo",
-                              tooltip=translate("Restore the initial settings; saved runs are kept"),
-                              disabled=self.busy, layout={"width": "max-content", "margin": "8px 0"})
-        button.on_click(lambda _: self._undo())
-        return button
-
-    @said
-    def _undo(self) -> None:
-        self._example, self._point.value, self.form.before = None, "", None
-        self.form.show(self._initial)
-
-    @functools.cached_property
-    def wish_line(self) -> Search:
-        """The box for searches and natural-language requests."""
-        return Search(self.form, reveal=self._reveal, devices=self.bar.devices, compare=self.bar.compare)
-
-    def _fetch(self) -> None:
-        """Read the rows and begin a round, for two seconds at most: the first run would else begin a second later."""
-        if runs_user_code(*parts_in(self.experiment)) or self.experiment.net.cached_backbone:
-            return   # these may print, log or take long, so they run on Start only
-        end = time.monotonic() + 2
-        busy = lambda: self.busy or self._view_closed or time.monotonic() > end  # noqa: E731
-        try:
-            for _ in stream(self.experiment.changed(rounds=1), stop=busy):
-                pass
-        except Exception:   # noqa: BLE001   whatever a user's part raises is said when a run is started
-            pass
-
-    # Starting and steering runs.
-
-    @said
     def _run_example(self, example: QuickStart) -> None:
-        if not self.busy or self._branching.round and self.runner.halt():
-            self.form.show(example.experiment.changed(**self.form.host.fixed))
-            self._example = example
-            with speaking(self.language):
-                self._point.value = f"<p>{escape(translate(example.point))}</p>"
-            if example.baseline:
-                self._training.start(self.experiment, example.baseline, self._launch, example.reference)
-            else:   # a published setting may take long, and the settings show the expected time
+        with self._state.reporting():
+            actions.run_example(self._state, example)
+            if not example.baseline:  # a published setting may take long, and the settings show the expected time
                 self.settings(True)
 
-    @said
-    def _clicked(self, message: object) -> None:
-        if isinstance(message, dict):
-            board_controls.handle(self, message)
+    def _hand_out(self, widget: w.Widget) -> w.Widget:
+        self._handed_out.append(widget)
+        return widget
 
-    @said
-    def _pressed(self, name: str) -> None:
-        with speaking(self.language):
-            self._branching.follow()
-        if name in ("start", "step", "branch") and not self._locked:
-            try:
-                self._check_settings()
-            except BadInput as error:   # else `wait` would return an earlier run
-                reason = self.setup.shows_conflict and self.setup.state["notice"].get("reason")
-                self.runner.error = BadInput(reason) if reason else error
-                raise
-        if name == "pause" and self.runner.unfinished:   # the button says Resume
-            self.form.show(self.runner.experiment)
-            self._resume()
-        elif name == "start" and (not self.busy or self._branching.edited and self.runner.halt()):
-            self._training.start(self.experiment, self.bar.compare.value, self._launch)
-        elif name != "start":
-            {"step": self._branching.step, "branch": self._branching.branch, "pause": self._branching.pause,
-             "stop": self._training.stop, "reset": self._reset}[name]()
-
-    def _check_settings(self) -> None:
-        """Take up edits of the user's code. Raises BadInput unless what the screen shows is what would run."""
-        if self.setup.shows_conflict:
-            raise BadInput("Nothing was started. Resolve the conflict first.")
-        if self.form.problem:
-            raise BadInput(f"Nothing was started. {self.form.problem}")
-        self.form.current()
-
-    def _launch(self, e: Experiment, paced: bool) -> None:
-        self._close_variation()
-        self.runner.seconds_a_round = paced * self.bar.seconds / e.rounds
-        self.runner.start(e, self._folder(e), numbered=True, **self.bar.where)
-
-    def _resume(self, paused: bool = False) -> None:
-        self.say_problem("")
-        recorded = next((event.settings for event in self.runner.events if isinstance(event, Started)), {})
-        if edited := edited_parts(self.form.current().changed(), recorded):
-            raise BadInput(f"This run cannot be resumed: {', '.join(edited)} changed since it started. Press Start for "
-                           "a new run.")
-        self.runner.seconds_a_round = self.bar.seconds / self.experiment.rounds
-        if self.runner.resume(paused, **self.bar.where):
-            self._feed.expect_news()
-
-    def _reset(self) -> None:
-        self.runner.reset()
-        self.board.reset()
-        self._feed.views.clear()
-        self._views.clear()
-        if "inside" in vars(self):
-            self.inside.clear()
-        self._warned.value = ""
-        self._changed()
-        self._runs_changed()
-
-    def _folder(self, e: Experiment | None = None) -> Path | None:
-        if self.out is None:
-            return None
-        out = Path(self.out).expanduser()
-        there = [NUMBERED.match(path.name) for path in out.glob("*-*")]
-        last = max((int(found[1]) for found in there if found), default=0)   # not how many: some may have been deleted
-        return out / f"{last + 1:03d}-{(e or self.experiment).name.replace(' ', '-')}"
-
-    # Following the settings.
-
-    def _edited(self, _: object = None) -> None:
-        """Another experiment is in the form: what was said of the one before is taken back."""
-        e, example = self.experiment, self._example
-        simulated = self._executor and self._executor.remote and not e.task.at_sites   # such as an example
-        self.bar.given = None if simulated else self._executor
-        if example is not None and not example.describes(e):
-            self._example, self._point.value = None, ""
-        self.say_problem("" if self._problem_is_shown else self.form.problem)
-        with speaking(self.language):
-            self.bar.offer_baselines(e)
-        self._follow_code()
-        if "edit_method" in vars(self):
-            self.edit_method.follow()
-        self._changed()
-
-    def _changed(self, settle: float = SETTLE) -> None:
-        """Partition the data for whoever shows it: the stage, the table of clients and the forecast."""
-        e, wanted, preview, problem = self.experiment, self._needs_preview, None, ""
-        scene: Scene = []
-        if wanted:
-            try:
-                with speaking(self.language):
-                    federation = replace(Preview.federation(e), connections=self._connections(e))
-                    preview, scene = Preview.of(e), scene_of(Stage(federation))
-            except Exception as error:   # noqa: BLE001   a user's partition may raise anything
-                problem = str(error) if isinstance(error, ValueError) else f"{type(error).__name__}: {error}"
-        with self.form.host.mutex:
-            if (e, wanted) != (self.experiment, self._needs_preview):   # another thread has made a newer preview
-                return
-            self.board.preview = scene
-            self._choose_scene()
-            self._show_preview(e, preview, problem)
-        self._report_privacy()
-        self._offer_controls()
-        if self.opened and not self.lesson:
-            self._forecast.follow(preview and self.experiment, settle)
-
-    def _connections(self, e: Experiment) -> tuple[Connection, ...]:
-        remote = self.bar.given and self.bar.given.remote
-        return remote.connections(dict(e.task)["clients"]) if remote and e.task.at_sites else ()
-
-    @property
-    def _needs_preview(self) -> bool:
-        return self.setup.loaded or self.opened or "table" in vars(self)
-
-    def _show_preview(self, e: Experiment, preview: Preview | None, problem: str) -> None:
-        if problem and not self.setup.shows_conflict:
-            self.say_problem(problem)
-        self._label_empty_board(e, preview)
-        if "table" in vars(self) and preview is None:
-            self.table.refuse(in_menu_words(problem, e))
-        elif "table" in vars(self):
-            values, metric = None, PrimaryMetric.of(self._read.events if self._read else ())
-            if self._read is not None and not preview.by_columns and (
-                    _clients_of(self._read.experiment) == _clients_of(e)):
-                known = self._read.clients.get(metric.name)   # NaN for those that were not evaluated
-                values = None if known is None else known.reindex(range(len(preview.sizes))).tolist()
-            self.table.show(e, preview, values, locked=self._locked, metric=metric)
-        self.setup.show(preview)
-
-    def _choose_scene(self) -> None:
-        """The stage shows the run while the settings are its own, and else what Start or Branch would train."""
-        if curves := self._shown_variation:
-            self.board.edited = curves.is_edited
-        elif self._branching.round is not None:
-            self.board.edited = self._branching.edited
-        elif self.busy:
-            self.board.edited = not self.runner.events
-        else:
-            self.board.edited = bool(board_feed.outdated(self.board.shown(), cut(self.experiment)))
-
-    def _run_on_stage(self) -> Run | None:
-        """The run whose clients the stage shows, once it has ended."""
-        return None if self.busy or self.board.edited else (self._shown_variation or self).run
-
-    def _settings_on_stage(self) -> Experiment:
-        curves = None if self.board.edited else self._shown_variation
-        return curves and curves.experiment or self.experiment
-
-    def _label_empty_board(self, e: Experiment, preview: Preview | None) -> None:
-        """Shipped data are not loaded for this: until a page shows the lab, their metric is taken to be accuracy."""
-        if self.runner.events:
-            return
-        metric = PrimaryMetric()
-        if preview is not None or is_supplied(e.task):
-            with suppress(BadInput):   # missing data are reported on Start
-                metric = PrimaryMetric.of_task(e.net.own_task or e.task, rows_of(e.task))
-        with speaking(self.language):
-            self.board.expect(metric, headline_of(e, metric=metric), preview.group_names if preview else ())
-
-    def _buttons_follow(self) -> None:
-        busy = self.examples.disabled = self.busy
-        with speaking(self.language):
-            self.bar.follow(self.runner, busy, self._branching.edited, self._branching.offered)
-        if "undo" in vars(self):
-            self.undo.disabled = busy
-        was_locked = self.form.host.locked
-        self.form.lock(self._locked)
-        if "table" in vars(self) and was_locked != self._locked:
-            self._changed()
-        self._follow_code()
-        self.setup.draw()
-        self._offer_controls()
-
-    def _offer_controls(self) -> None:
-        with self.form.host.mutex:
-            self.board.controls = board_controls.offered(self)
-
-    # Following the run.
-
-    def _flush_for_ever(self) -> None:
-        with speaking(self.language):
-            hertz = HERTZ
-            while not (ending(1 / hertz) or self._view_closed):
-                self._flush()
-                unpaced = self.runner.phase is Phase.RUNNING and not self.runner.seconds_a_round
-                unpaced |= bool(self.variation and self.variation.training.busy)
-                hertz = FULL_SPEED_HERTZ if unpaced else HERTZ
-
-    @said
-    def _flush(self) -> None:
-        settings = self._branching.shows_run and self.runner.experiment or self.experiment
-        if (connections := self._connections(settings)) != self.board.connections:
-            self.board.show_connections(connections)
-            self._changed()
-        self._feed.flush(settings, lambda: self.say_problem(""))
-        self.client_panel.follow()
-        self._backbone.follow(self.experiment, self.busy or bool(self.variation and self.variation.busy))
-        self._branching.follow()
-        with self.form.host.mutex:
-            self._choose_scene()
-            self._follow_variation()
-            self._session.follow()
-
-    def _hear(self, event: Event) -> None:
-        if "inside" in vars(self):
-            self.inside.hear(event)
-        self._views.hear(event, self.experiment)
-        if isinstance(event, (Started, Warned)):
-            events = self.runner.events
-            on_page = standing_notes(events) if self.pages in self.children else []   # a lesson has no Privacy page
-            notes = [translate("Note: {text}.", text=in_menu_words(text, self.experiment))
-                     for text in board_feed.warnings(events) if text not in on_page]
-            self._warned.value = "".join(f'<p role="status">{escape(note)}</p>' for note in notes)
-
-    def _flush_panels(self, final: bool) -> bool:
-        self._views.flush()
-        if self.board.views or final:   # not at Start: the tab would vanish until the first evaluation
-            self.pages.hidden = set() if self.board.views else {"Method state"}
-        return "inside" in vars(self) and self.inside.flush(now=final)
-
-    def _turned(self, phase: Phase, drawn: bool) -> None:
-        """The runner is in another phase. drawn: whether the board shows it already."""
-        if not drawn:
-            self._buttons_follow()
-            return
-        if phase is Phase.FAILED:
-            self.say_problem(self.runner.problem, self.runner.details, self.runner.user_frames)
-        if not self.runner.events:
-            self._warned.value = ""
-        if phase in (Phase.DONE, Phase.STOPPED) and self.runner.run is not None:
-            self._ended(self.runner.run)
-        elif phase not in (Phase.PAUSED, Phase.STOPPING):
-            self._changed()   # the table of clients is locked during a run
-        if "recorded" in vars(self) and phase not in (Phase.PAUSED, Phase.STOPPING):
-            self.recorded.refresh()
-
-    def _ended(self, run: Run) -> None:
-        self._read = run
-        self._changed(settle=SETTLED)
-        if "keep" in vars(self):
-            self.keep.show(run)
-        if "groups" in vars(self):
-            self.groups.show(run)
-        if "remedy_view" in vars(self):
-            self.remedy_view.show(run)
-        self._runs_changed()
-        pack_rows()
-        give_back()
-
-    def _runs_changed(self) -> None:
-        """Renew the picture that a saved notebook keeps."""
-        if not self.busy:
-            self._saved.renew(self.sweeps if self._shown_variation else {})
-
-    @said
-    def _try(self, changes: dict[str, Any]) -> None:
-        """Run the experiment in the form with some changes."""
-        self.form.show(self.experiment.changed(**changes))
-        self._pressed("start")
+    def _hand_over(self, out: str | Path | None) -> LabState | None:
+        """Stop following the state, and return it if a lab with this folder can take over its history."""
+        self._clock.close()
+        if curves := self._state.selected_curves:
+            curves.stop()
+        is_same = Path(out or "runs").expanduser().resolve() == self._state.folder.resolve()
+        return self._state if is_same or self._state.trainer.current else None
 
     def _ipython_display_(self) -> None:
         """The lab, above it a place to say that no page shows it, beneath it one for the picture a run leaves."""
         front_end.watch(self.board, lambda: self.experiment.to_python())
-        show(self)
-        aside(self._fetch)
+        show_widget(self)
+        aside(warm_up, self._state, lambda: self.comm is None)
         self._saved.display()
 
 
-def _clients_of(e: Experiment) -> tuple:
-    """What decides who the clients are."""
-    return e.task, e.partition, e.seed
+def _check_arguments(experiment: Any, executor: Executor | None, live: Any) -> None:
+    check_executor(executor)
+    if experiment is not None and not isinstance(experiment, Experiment):
+        raise BadInput(
+            f"experiment = {experiment!r:.60} is not an Experiment; use fl.Experiment() or fl.recipe('fedavg')"
+        )
+    if executor and executor.remote and not (experiment and experiment.task.at_sites):
+        raise BadInput("this executor trains on real sites; pass an experiment with task=study.task")
+    if live and experiment and experiment.task.at_sites:
+        raise BadInput("live = True would spend the sites' budgets on every change; leave it out, and press Start")
+
+
+def _set_class(widget: w.DOMWidget, name: str, is_wanted: bool) -> None:
+    (widget.add_class if is_wanted else widget.remove_class)(name)

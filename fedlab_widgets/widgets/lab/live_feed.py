@@ -1,133 +1,150 @@
-"""Brings what a runner has recorded since the last look to the board and to the panels that follow a run."""
+"""Keeps the board on the selected run of a lab's state, beside its reference and the other recent runs."""
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
+from contextlib import suppress
 
-from ...core.events import Branched, Evaluated, Event, RoundEnded, Started, Stopped
-from ...core.language import translate
+from ...core.errors import BadInput
+from ...core.events import Evaluated, Event, RoundEnded, Started, Stopped
+from ...engine.build_world import rows_of
 from ...experiments.experiment import Experiment
+from ...experiments.supplied import is_supplied
 from ...runs.quick_try import cut
+from ...runs.report.headline_metric import headline_of
+from ...runs.report.primary_metric import PrimaryMetric
 from ...runs.report.summaries import Summary, convergence_summary, disparity_summary
 from ...runs.report.upload_share import against_full_tuning
-from ..runs.baselines import BaselineFirst, Reference
-from ..runs.phase import AT_WORK, Phase
+from ..state.event_cursor import EventCursor
+from ..state.lab_state import LabState
+from ..state.phase import AT_WORK, Phase
+from ..state.run_changes import Relation
+from ..state.run_entry import RunEntry
+from ..state.settings.partition_preview import preview_of
 from . import board_feed
 from .board import Board
-from .fairness_feed import FairnessFeed
+from .fairness_feed import PATIENCE, FairnessFeed
 from .findings_feed import FindingsFeed
-from .method_views import MethodViews
-from .run_chips import introduce, relate_runs
+from .plotted_run import PlottedRun
+
+
+class RunFeed:
+    """Brings the events of one run to its plots, and keeps the texts that summarise them."""
+
+    def __init__(self, entry: RunEntry, metric: PrimaryMetric) -> None:
+        self.entry, self.plotted = entry, PlottedRun.blank(entry.experiment, metric)
+        self.events: list[Event] = []  # those that are plotted
+        self.notes = ""  # under the bytes
+        self._cursor = EventCursor()
+        self._summarised: tuple[object, Sequence[Summary]] = None, ()
+        self._evaluations = 0
+
+    def advance(self) -> None:
+        entry = self.entry
+        is_other, fresh = self._cursor.advance(entry.events)
+        self.events = [*fresh] if is_other else [*self.events, *fresh] if fresh else self.events
+        for event in fresh:
+            if isinstance(event, Started):
+                self.plotted = PlottedRun.begun(entry.experiment, event)
+            self.plotted.hear(event)
+        self._evaluations += sum(isinstance(event, (Started, Evaluated, Stopped)) for event in fresh)
+        rounds = sorted({event.round for event in fresh if isinstance(event, (RoundEnded, Evaluated)) and event.round})
+        if rounds or fresh and is_other:
+            notes = against_full_tuning(self.events), self.plotted.add_privacy(self.events, rounds)
+            self.notes = " ".join(filter(None, notes))
+        self.plotted.change(name=entry.name, place=entry.place, style=entry.style, path=entry.path)
+
+    def headlines(self, criterion: str) -> Sequence[Summary]:
+        if self._summarised[0] != (question := (criterion, self._evaluations)):
+            e = self.entry.experiment
+            summaries = convergence_summary(e, self.events), disparity_summary(e, self.events, criterion)
+            self._summarised = question, summaries
+        return self._summarised[1]
 
 
 class LiveFeed:
-    """The only writer of live results. `flush` is for one thread, ten times a second at most.
+    """The only writer of a run's results on the board. `flush` is for the clock's thread."""
 
-    Args:
-        board: The plots.
-        training: The runner, with the baseline that it may be training.
-        hear: Called with every event.
-        flush_panels: Called on every flush, with whether it is the last one of a run; True if it sent pictures.
-        turned: Called with each new phase: first with False, before the events are drawn, and then with True.
-    """
+    def __init__(self, state: LabState, board: Board) -> None:
+        self._state, self._board = state, board
+        self._feeds: dict[RunEntry, RunFeed] = {}
+        self._empty = PlottedRun()
+        self._labelled: object = None  # what the empty plots are labelled for
+        self._related: tuple[int, RunEntry | None, dict[RunEntry, Relation]] = 0, None, {}
+        self._fairness, self._findings = FairnessFeed(board), FindingsFeed(board)
 
-    def __init__(self, board: Board, training: BaselineFirst, hear: Callable[[Event], None],
-                 flush_panels: Callable[[bool], bool], turned: Callable[[Phase, bool], None]) -> None:
-        self.board, self.training = board, training
-        self._hear, self._flush_panels, self._turned = hear, flush_panels, turned
-        self.views, self._fairness = MethodViews(board), FairnessFeed(board)
-        self._findings = FindingsFeed(board)
-        self._criterion = "parity"   # of the headlines
-        self.seen = 0   # events of the current run that have been drawn
-        self._shown: tuple[int, Phase] | None = None   # the runner's number of that run, and its phase
-        self._start: Started | None = None
-        self._headlines: Sequence[Summary] = ()
-        self._notes = ""   # under the bytes
-        self._bytes: Counter[tuple[str, str]] = Counter()   # by direction and kind of message
-
-    @property
-    def behind(self) -> bool:
-        """Whether the page has yet to be told something."""
-        runner = self.training.runner
-        return self.seen != len(runner.events) or self._shown != (runner.runs, runner.phase)
-
-    def expect_news(self) -> None:
-        """Report the next phase even if it is the last one again, as when a resumed run fails between two looks."""
-        if self._shown is not None:
-            self._shown = self._shown[0], Phase.IDLE
-
-    def flush(self, settings: Experiment, began: Callable[[], None]) -> None:
-        """Draw what is new. Results fade if they are not of `settings`; `began` is called if this is another run."""
-        runner = self.training.runner
-        number, events, phase = runner.runs, runner.events, runner.phase   # the runner sets the number last
-        count, changed = len(events), (number, phase) != self._shown   # a short run may begin and end between two looks
-        if self._shown is not None and self._shown[0] != number:
-            self.seen = 0
-            began()
-        fresh, made = events[self.seen if self.seen <= count else 0:count], runner.experiment or settings
-        try:
-            self._draw(fresh, made)
-            if self.training.advance(number, phase):
+    def flush(self) -> None:
+        """Draw what is new. The results fade if the settings are no longer theirs."""
+        state, board = self._state, self._board
+        with state.mutex:
+            entry, e, is_on_baseline = state.selected_run, state.settings.experiment, state.trainer.is_on_baseline
+            phase = _phase(state, entry)  # before its events, of which there may be more by then
+            is_faded = state.is_edited and not state.branching.offered and phase not in AT_WORK
+            if state.selected_curves:
                 return
-            if changed:
-                self._turned(phase, False)   # first: whoever sees a run in progress may press Pause
-            if changed and phase is Phase.FAILED and not events:
-                board_feed.blank(self.board, made)
-                relate_runs(self.board)
-                self.views.clear()
-            before, self._criterion = self._criterion, self._fairness.flush(ended=phase not in AT_WORK)
-            self._summarise(events[:count], fresh, made, changed or before != self._criterion)
-            old = "" if phase in AT_WORK else board_feed.outdated(self.board.shown(), cut(settings))
-            board_feed.say(self.board, events, phase, made.rounds if events else settings.rounds,
-                           runner.seconds_a_round, self._headlines, old, runner.under_way, self._notes,
-                           self.training.waiting, self._bytes if events else None, runner.loops, runner.awaited)
-            self._findings.flush(is_training=phase in AT_WORK and phase is not Phase.PAUSED)
-            self.views.flush(now=changed)
-            if not self._flush_panels(changed and phase not in AT_WORK) or changed:   # they take turns
-                self.board.flush()   # last: when the page says "done", the panels have their final state
-            if changed:
-                self._turned(phase, True)
-        finally:
-            self.seen, self._shown = count, (number, phase)   # a failure is reported once, not ten times a second
+            relations = self._relations(entry) if entry else {}
+        if entry is None:
+            self._show_nothing(e)
+            return
+        feed, runner = self._show(entry, relations), entry.runner
+        criterion = self._fairness.flush(phase not in AT_WORK, patience=0.0 if state.is_live else PATIENCE)
+        old = board_feed.outdated(entry.experiment, cut(e)) if is_faded and feed.plotted.rows else ""
+        kinds = feed.plotted.bytes_by_kind if feed.events else None
+        board_feed.say(
+            board,
+            feed.events,
+            phase,
+            entry.experiment.rounds,
+            runner.seconds_a_round,
+            feed.headlines(criterion),
+            old,
+            runner.under_way,
+            feed.notes,
+            is_on_baseline,
+            kinds,
+            runner.loops,
+            runner.awaited,
+        )
+        self._findings.flush(is_training=phase in AT_WORK and phase is not Phase.PAUSED)
+        board.flush()
 
-    def _draw(self, fresh: Sequence[Event], made: Experiment) -> None:
-        runner, baseline = self.training.runner, 0
-        for event in fresh:
-            if isinstance(event, Started):
-                self._start, self._bytes = event, Counter()
-                is_new = all(run.path != runner.path for run in (*self.board.runs(), *self.board.earlier))
-                if is_new and (reference := self.training.reference):   # else its chip may have been removed
-                    baseline = self._draw_reference(reference)
-            elif isinstance(event, RoundEnded):
-                for direction, kinds in (event.bytes_by_kind or {}).items():
-                    self._bytes.update({(direction, kind): size for kind, size in kinds.items()})
-            board_feed.show(self.board, event, made, self._start, runner.path)
-            self.views.hear(event)
-            self._hear(event)
-        if baseline:
-            self.board.pinned = 0
-            self.board.change(self.board.runs()[0], baseline=baseline)
-        if any(isinstance(event, (Started, Branched)) for event in fresh):
-            label = translate(self.training.label) if self.training.waiting else ""
-            introduce(self.board, label, store=not runner.reopened)
+    def _relations(self, entry: RunEntry) -> dict[RunEntry, Relation]:
+        """The other runs to draw, the reference first, and how the selected run differs from each."""
+        history = self._state.history
+        if (self._state.changes, entry) != self._related[:2]:
+            others = history.drawn_with(entry)
+            self._related = self._state.changes, entry, {each: history.relation(each, entry) for each in others}
+        return self._related[2]
 
-    def _draw_reference(self, reference: Reference) -> int:
-        """Put a run's baseline or parent on the board, and return its place. A parent may have ended meanwhile."""
-        runs = self.board.runs()
-        if self.training.runner.parent or runs[0].path != reference.path:
-            made = next((run.made for run in runs if run.path == reference.path), reference.experiment)
-            for event in reference.events:
-                board_feed.show(self.board, event, made, path=reference.path)
-            introduce(self.board)
-        shown = self.board.runs()[0]
-        board_feed.show_privacy(self.board, shown.made, reference.events, sorted(filter(None, shown.rows)))
-        return shown.place
+    def _show(self, entry: RunEntry, relations: dict[RunEntry, Relation]) -> RunFeed:
+        metric = self._board.runs()[0].metric
+        self._feeds = {each: self._feeds.get(each) or RunFeed(each, metric) for each in (entry, *relations)}
+        for each, feed in self._feeds.items():
+            feed.advance()
+            feed.plotted.change(relation=relations.get(each, Relation()))
+        own, *others = (feed.plotted for feed in self._feeds.values())
+        own.change(against=others[0].place if others else 0)
+        self._board.show(own, others)
+        return self._feeds[entry]
 
-    def _summarise(self, events: Sequence[Event], fresh: Sequence[Event], made: Experiment, changed: bool) -> None:
-        if changed or any(isinstance(event, (Started, Evaluated, Stopped)) for event in fresh):
-            self._headlines = convergence_summary(made, events), disparity_summary(made, events, self._criterion)
-        rounds = sorted({event.round for event in fresh if isinstance(event, (RoundEnded, Evaluated)) and event.round})
-        if rounds or len(events) == len(fresh):
-            notes = against_full_tuning(events), board_feed.show_privacy(self.board, made, events, rounds)
-            self._notes = " ".join(filter(None, notes))
+    def _show_nothing(self, e: Experiment) -> None:
+        """Label the empty plots. Shipped data are loaded only once a page shows the lab; until then it is accuracy."""
+        if self._labelled != (wanted := (e, self._state.is_shown)):
+            self._labelled, self._feeds = wanted, {}
+            preview, metric = preview_of(e)[0] if self._state.is_shown else None, PrimaryMetric()
+            if preview is not None or is_supplied(e.task):
+                with suppress(BadInput):  # missing data are reported on Start
+                    metric = PrimaryMetric.of_task(e.net.own_task or e.task, rows_of(e.task))
+            groups = [*preview.group_names] if preview else []
+            self._empty.change(metric=metric, headline=headline_of(e, metric=metric), groups=groups)
+        self._board.show(self._empty)
+        board_feed.say(self._board, [], Phase.IDLE, e.rounds, 0.0)
+        self._board.flush()
+
+
+def _phase(state: LabState, entry: RunEntry | None) -> Phase:
+    """A run counts as ended once the state has seen that, so that the pages are ready when the board says so."""
+    if entry is None:
+        return Phase.IDLE
+    phase = entry.runner.phase
+    return Phase.RUNNING if entry is state.trainer.current and phase not in AT_WORK else phase

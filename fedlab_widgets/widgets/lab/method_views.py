@@ -7,23 +7,24 @@ import time
 from ...core.events import Event, Started, views_in
 from ...core.language import translate
 from ...core.types import View
+from ..state.event_cursor import EventCursor
+from ..state.lab_state import LabState
 from .board import Board
 
 PACE = 0.5   # seconds between two drawings, at least
 
 
 class MethodViews:
-    """Collects the views of a run and puts them on a board."""
+    """Collects the views of the selected run and puts them on a board."""
 
-    def __init__(self, board: Board) -> None:
-        self.board = board
+    def __init__(self, state: LabState, board: Board) -> None:
+        self._state, self.board, self._cursor = state, board, EventCursor()
         self._views: dict[str, list[tuple[int, View]]] = {}
         self._rounds, self._news, self._next = 0, False, 0.0
         self._until: int | None = None   # the slider's round
 
     def hear(self, event: Event) -> None:
         if isinstance(event, Started):
-            self.clear()
             self._rounds = event.rounds
         for name, reading in views_in(event):
             self._views.setdefault(name, []).append(reading)
@@ -32,10 +33,16 @@ class MethodViews:
     def clear(self) -> None:
         self._views, self._news, self.board.views = {}, False, []
 
-    def flush(self, now: bool = False) -> None:
-        """Draw what is new, unless that was done a moment ago."""
-        if self._views and self._until != self.board.round:
-            self._until, self._news, now = self.board.round, True, True
+    def flush(self) -> None:
+        """Draw what is new, unless that was done a moment ago in a run that goes on."""
+        now, selection = not self._state.is_training, self._state.selection
+        is_other, fresh = self._cursor.advance(selection.events if selection else ())
+        if is_other:
+            self.clear()
+        for event in fresh:
+            self.hear(event)
+        if self._views and self._until != self._state.rewound:
+            self._until, self._news, now = self._state.rewound, True, True
         if not self._news or not now and time.monotonic() < self._next:
             return
         from ...drawing.view_html import page

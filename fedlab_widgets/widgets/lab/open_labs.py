@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -47,6 +48,18 @@ def predecessor(name: str | None) -> Lab | None:
     reloaded = [lab for lab, origin in earlier.items() if lab.busy and origin.code == here.code
                 and origin.page != here.page]
     return next(iter(same_cell + reloaded), None)
+
+
+def identities(name: str | None) -> list[tuple[object, ...]]:
+    """What tells a new lab from others after a restart: its notebook, and its name or else its cell's ID or code."""
+    shell = sys.modules["IPython"].get_ipython() if "IPython" in sys.modules else None
+    names = shell.user_ns if shell is not None else {"__session__": sys.argv[0]}
+    notebook = names.get("__vsc_ipynb_file__") or names.get("__session__") or os.environ.get("JPY_SESSION_NAME")
+    here = current_origin()
+    if name is not None or here.cell is None:
+        return [(notebook, name)]
+    earlier = sum(origin.execution is here.execution for origin in _OPEN.values())   # labs of the same cell
+    return [*dict.fromkeys([(notebook, here.cell, earlier), (notebook, here.code, earlier)])]
 
 
 def register(lab: Lab, replaced: Lab | None, named: bool) -> None:

@@ -1,218 +1,223 @@
-"""The lab's pages and panels. Each is created, and its modules imported, when it is first needed."""
+"""The pages beneath the plots. Each is created, and its modules imported, when it is first needed."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import cached_property
-from pathlib import Path
+from functools import cached_property, partial
+from html import escape
 from typing import TYPE_CHECKING, Any
 
 import ipywidgets as w
+import traitlets
 
-from ..form.menu_words import in_menu_words
+from ...core.language import speaking, translate
+from ...runs.run import Run
 from ..kit.explain import explained
 from ..kit.pages import Pages
-from .forecast_line import ForecastLine
-from .run_chips import relate_runs, shared_runs
+from ..state import actions
+from ..state.event_cursor import EventCursor
+from ..state.lab_state import LabState
+from .shared_runs import shared_runs
 
 if TYPE_CHECKING:
-    from ...experiments.experiment import Experiment
-    from ...runs.run import Run
-    from ..form.form import Form
     from ..memory.method_memory import Inside
-    from ..runs.runner import Runner
     from ..runs.runs_table import RunsTable
-    from ..runs.take_home import Keep, ShowCode
-    from .board import Board
-    from .boundary import Boundary
+    from ..runs.take_home import Keep
     from .client_table import ClientTable
     from .contributions_panel import ContributionsPanel
-    from .edit_method import EditMethod
     from .groups_page import GroupsPage
-    from .live_feed import LiveFeed
-    from .made_view import MadeView
-    from .remedy_view import RemedyView
-    from .run_bar import RunBar
-    from .server_view import ServerView
 
-SHARED_TABS = {"Fairness": {"Fairness": "Last run", "Audit": "Audit"},
-               "Compare": {"Runs": "Runs", "Sweep": "Sweep", "Tuning": "Tuning"}}
+SHARED_TABS = {"Fairness": {"Fairness": "Selected run", "Audit": "Audit"}, "Compare": {"Runs": "Runs"}}
+FORMER_PAGES = {
+    "Sweep": "To compare the values of one setting, click its ↔. For two settings, use fl.SweepPanel in a cell.",
+    "Tuning": "To tune, use fl.tune(lab.experiment) in a cell, or fl.SweepPanel for the runs of a sweep.",
+}
 
 
-class Panels(w.VBox):
-    """The base of `Lab` that makes them. The attributes below are the lab's."""
+class Panels:
+    """Makes the pages, and keeps those that exist on the state's subject."""
 
-    experiment: Experiment
-    run: Run | None
-    busy: bool
-    out: str | Path | None
-    form: Form
-    bar: RunBar
-    board: Board
-    runner: Runner
-    open_run: Callable[[Run], None]
-    _feed: LiveFeed
-    vary: Callable[..., None]
-    _source: Callable[[], str]
-    _folder: Callable[[Experiment], Path | None]
-    _try: Callable[[dict[str, Any]], None]
-    _changed: Callable[[], None]
+    def __init__(self, state: LabState) -> None:
+        self._state = state
+        self._flushes: list[Callable[[], object]] = []  # of the pages that exist, for the clock's thread
+        self._cursor = EventCursor()  # of the Method state page
+
+    def flush(self) -> None:
+        for flush in self._flushes:
+            flush()
 
     @cached_property
     def pages(self) -> Pages:
-        """The pages beneath the plots."""
-        pages = Pages({"Clients": self._clients_page, "Fairness": lambda: self.groups, "Privacy": self._privacy_page,
-                       "Runs": lambda: self.recorded, "Sweep": self._sweep_page, "Tuning": self._tune_page,
-                       "Audit": self._audit_page, "Export": lambda: self.keep, "Method state": self._inside_page},
-                      "Pages", SHARED_TABS)
-        pages.replaced = {"Trade-off": lambda: self.vary("epsilon")}
+        makers: dict[str, Callable[[], w.Widget]] = {
+            "Clients": self._clients_page,
+            "Fairness": lambda: RunPage(self._state, self.groups),
+            "Privacy": self._privacy_page,
+            "Runs": lambda: self.recorded,
+            "Audit": self._audit_page,
+            "Export": lambda: RunPage(self._state, self.keep),
+            "Method state": self._inside_page,
+        }
+        pages = Pages(makers, "Pages", SHARED_TABS)
+        pages.replaced = {title: partial(self._state.report, text) for title, text in FORMER_PAGES.items()}
+        pages.replaced["Trade-off"] = self._vary_epsilon
         pages.hidden = {"Method state"}
-        pages.observe(lambda _: self._page_opened(), "chosen")
+        pages.observe(self._refresh_runs, "chosen")
         return pages
-
-    def _page_opened(self) -> None:
-        self._report_privacy()
-        if self.pages.chosen == "Runs":   # a sweep or another lab may have added some
-            self.recorded.refresh()
-
-    @cached_property
-    def code(self) -> ShowCode:
-        from ..runs.take_home import ShowCode
-
-        return ShowCode(self._source, lambda: self.form.task_field.uploads if self.form.task_field else [])
-
-    def _follow_code(self) -> None:
-        if "code" in vars(self):
-            self.code.follow()
-
-    @cached_property
-    def edit_method(self) -> EditMethod:
-        """The chosen method as plain PyTorch, on request."""
-        from .edit_method import EditMethod
-
-        return EditMethod(lambda: self.experiment)
-
-    @cached_property
-    def _forecast(self) -> ForecastLine:
-        return ForecastLine(lambda: self.bar.device, lambda: not self.busy)
 
     @cached_property
     def table(self) -> ClientTable:
-        """Each client's data, and whether it participates or is malicious."""
-        from .client_table import ClientTable
+        from .clients_feed import client_table_of
 
-        return ClientTable(lambda changes: in_menu_words(self.form.submit(changes), self.experiment))
+        return client_table_of(self._state)
 
     @cached_property
     def contributions(self) -> ContributionsPanel:
-        """Each client's leave-one-out and Shapley value, on request."""
         from .contributions_panel import ContributionsPanel
 
-        return ContributionsPanel(self.form, self.table, self.out, lambda: self.bar.device)
+        state = self._state
+        return ContributionsPanel(state.settings, self.table, state.folder, lambda: state.options.local_device)
 
     @cached_property
     def groups(self) -> GroupsPage:
-        """The gap between groups client by client, and its decomposition under other partitions."""
         from .groups_page import GroupsPage
 
-        page = GroupsPage(lambda partition: self._try({"partition": partition}))
-        if self.run is not None:
-            page.show(self.run)
+        page = GroupsPage(lambda partition: self._start_with({"partition": partition}))
+        traitlets.link((self._state, "criterion"), (page, "criterion"))
+        self._follow_run(page.show)
         return page
 
     @cached_property
-    def border(self) -> Boundary:
-        """The decision boundary of each model, for two-dimensional data."""
-        from .boundary import Boundary
+    def keep(self) -> Keep:
+        from ..runs.take_home import Keep
 
-        return Boundary()
-
-    @cached_property
-    def made(self) -> MadeView:
-        """The samples that a model generates, or the prompt that it writes."""
-        from .made_view import MadeView
-
-        return MadeView(lambda: self.runner.experiment or self.experiment)
-
-    @cached_property
-    def server_view(self) -> ServerView:
-        """What a curious server sees of a run, with a tick for each defence."""
-        from .server_view import ServerView
-
-        return ServerView(lambda: self.experiment, self._try)
-
-    @cached_property
-    def remedy_view(self) -> RemedyView:
-        """What the fairness mitigation of a run changed, and what it cost."""
-        from .remedy_view import RemedyView
-
-        return RemedyView(lambda: self.experiment,
-                          lambda runner, e: runner.start(e, self._folder(e), self.bar.device, numbered=True))
+        page = Keep(self._shared_runs)
+        self._follow_run(page.show)
+        return page
 
     @cached_property
     def inside(self) -> Inside:
-        """What the method remembers, round by round."""
         from ..memory.method_memory import Inside
 
         panel = Inside()
-        for event in self.runner.events[:self._feed.seen]:
-            panel.hear(event)
-        panel.flush(now=True)
+        self._feed_inside(panel)
+        self._flushes = [*self._flushes, partial(self._feed_inside, panel)]
         return panel
 
     @cached_property
     def recorded(self) -> RunsTable:
-        """All runs of the folder, to compare, name, delete and open."""
         from ..runs.runs_table import RunsTable
 
-        table = RunsTable(self.out or "runs", self.open_run)
-        table.observe(lambda _: relate_runs(self.board), "table")   # a run may have been renamed there
+        table = RunsTable(self._state.folder, self._state.open_run)
+        table.observe(self._read_titles, "table")
+        self._state.observe(lambda _: table.refresh(), "run")
         return table
 
-    @cached_property
-    def keep(self) -> Keep:
-        """The text and the figures of the last run."""
-        from ..runs.take_home import Keep
+    def _follow_run(self, show: Callable[[Run], None]) -> None:
+        """Show the selected run now, and each later one before anybody can use the page."""
 
-        page = Keep(lambda: shared_runs(self.board))
-        if self.run is not None and not self.busy:
-            page.show(self.run)
-        return page
+        def follow(_: object = None) -> None:
+            if self._state.run is not None:
+                with self._state.reporting(), speaking(self._state.language):
+                    show(self._state.run)
+
+        self._state.observe(follow, "run")
+        follow()
+
+    def _shared_runs(self) -> Any:
+        with self._state.mutex:
+            return shared_runs(self._state)
+
+    def _refresh_runs(self, change: Any) -> None:
+        if change.new == "Runs":  # a sweep or another lab may have added some
+            self.recorded.refresh()
+
+    def _read_titles(self, _: object) -> None:
+        with self._state.changing():
+            self._state.history.read_titles()
+
+    def _start_with(self, changes: dict[str, Any]) -> None:
+        with self._state.reporting():
+            actions.start_with(self._state, changes)
+
+    def _vary_epsilon(self) -> None:
+        from ..state.curves.actions import vary
+
+        vary(self._state, "epsilon")
+
+    def _feed_inside(self, panel: Inside) -> None:
+        is_at_rest, selection = not self._state.is_training, self._state.selection
+        is_other, fresh = self._cursor.advance(selection.events if selection else ())
+        if is_other:
+            panel.clear()
+        for event in fresh:
+            panel.hear(event)
+        panel.flush(now=is_at_rest)
 
     def _clients_page(self) -> w.Widget:
-        self.table   # noqa: B018   now there is one to be filled
-        self._changed()
-        return w.VBox([explained(w.HTML("<b>Data per client</b>"), "partition picture", "heterogeneity"), self.table,
-                       self.contributions])
+        heading = explained(w.HTML("<b>Data per client</b>"), "partition picture", "heterogeneity")
+        return w.VBox([heading, self.table, self.contributions])
 
     def _privacy_page(self) -> w.Widget:
         from .privacy_page import PrivacyPage
 
-        return PrivacyPage()
+        state, page = self._state, PrivacyPage()
 
-    def _report_privacy(self) -> None:
-        """Of the last run while the settings are still its own, else of the settings."""
-        if self.pages.chosen == "Privacy":
-            own = not self.busy and self.runner.experiment == self.experiment
-            self.pages.made["Privacy"].show(self.experiment, self.runner.events if own else ())
+        def follow(_: object = None) -> None:
+            """A report takes time, so only the open page has one."""
+            e, run = state.subject
+            if self.pages.chosen == "Privacy":
+                with state.reporting(), speaking(state.language):
+                    page.show(e, run.events if run else ())
+
+        state.observe(follow, "subject")
+        self.pages.observe(follow, "chosen")
+        follow()
+        return page
 
     def _inside_page(self) -> w.Widget:
-        nothing = w.HTML("<p>Some methods keep state from round to round and show it here. "
-                         "Try <i>RFFL</i>, <i>Gossip</i> or <i>FedBuff</i> under Method.</p>")
+        nothing = w.HTML(
+            "<p>Some methods keep state from round to round and show it here. "
+            "Try <i>RFFL</i>, <i>Gossip</i> or <i>FedBuff</i> under Method.</p>"
+        )
         w.dlink((self.inside.layout, "display"), (nothing.layout, "display"), lambda gone: None if gone else "none")
         return w.VBox([nothing, self.inside])
-
-    def _sweep_page(self) -> w.Widget:
-        from ..sweep.sweep_page import SweepPage
-
-        return SweepPage(self.form.current, self.out, lambda: self.bar.device)
-
-    def _tune_page(self) -> w.Widget:
-        from ..sweep.tune_page import TunePage
-
-        return TunePage(self.form, lambda: self.bar.device)
 
     def _audit_page(self) -> w.Widget:
         from ..audit.audit_tab import AuditTab
 
-        return AuditTab(Path(self.out).expanduser() / "audits" if self.out else None)
+        return AuditTab(self._state.folder / "audits" if self._state.trainer.out else None)
+
+
+class RunPage(w.VBox):
+    """A page about a run. It gives way to a note while the screen shows settings that have no run."""
+
+    children: tuple[w.Widget, ...]
+
+    def __init__(self, state: LabState, page: w.Widget) -> None:
+        self._state, self._page, self._note = state, page, w.HTML()
+        self._back = w.Button(layout={"width": "max-content"}, tooltip=translate("Restore the settings of this run"))
+        self._back.on_click(self._return)
+        super().__init__()
+        state.observe(self._follow, ["subject", "changes"])
+        self._follow()
+
+    def _follow(self, _: object = None) -> None:
+        state = self._state
+        if state.subject.run is not None:
+            self.children = (self._page,)
+            return
+        with speaking(state.language):
+            can_return = state.is_edited and state.run is not None
+            text = translate("These settings have not been trained. Press Start.")
+            if state.is_busy and not state.is_edited:
+                text = translate("This page is filled when the run has ended.")
+            elif state.selected_curves and not state.is_edited:
+                text = translate("This value has no run.")
+            name = state.selected_run.name if state.selected_run else translate("the curves")
+            self._back.description = translate("Return to {name}", name=name)
+        self._note.value = f"<p>{escape(text)}</p>"
+        self.children = (self._note, self._back) if can_return else (self._note,)
+
+    def _return(self, _: object) -> None:
+        with self._state.reporting():
+            self._state.select(self._state.selection)

@@ -14,7 +14,7 @@ from ...core.language import translate
 from ...experiments.experiment import Experiment
 from ...runs.privacy.privacy_report import privacy_report
 from ...runs.privacy.standing_notes import standing_notes
-from ..form.menu_words import in_menu_words
+from ..state.settings.menu_words import in_menu_words
 
 
 class PrivacyPage(w.HTML):
@@ -22,7 +22,7 @@ class PrivacyPage(w.HTML):
 
     def show(self, e: Experiment, events: Sequence[Event] = ()) -> None:
         """Report on the run with these events; without any, on what the experiment would send."""
-        about = "What the last run sent." if events else "What a run with the current settings would send."
+        about = "What the selected run sent." if events else "What a run with the current settings would send."
         notes = "".join(f"<p>{escape(translate('Note: {text}.', text=in_menu_words(text, e)))}</p>"
                         for text in standing_notes(events))
         try:

@@ -18,8 +18,8 @@ from ...runs.report.remedy_effect import effect
 from ...runs.run import Run
 from ..kit.explain import explained
 from ..kit.field_texts import Word
-from ..runs.phase import AT_WORK, Phase
-from ..runs.runner import Runner
+from ..state.phase import AT_WORK, Phase
+from ..state.runner import Runner
 
 ABOUT = Word(
     "The arrow goes from the run without mitigation to the run with it. Both are evaluated on the clients' validation "
@@ -67,7 +67,7 @@ class RemedyView(w.HBox):
             return False
         else:
             said = self._other.problem
-            self._other.reset()
+            self._other = Runner()
             if not said:
                 self.show(self.told)
                 return True

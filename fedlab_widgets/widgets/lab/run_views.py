@@ -2,98 +2,144 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING, Any
 
-import ipywidgets as w
+import traitlets
 
 from ...core.events import Event, Started
 from ...experiments.experiment import Experiment
 from ...experiments.remedies import remedies
 from ...runs.report.headline import made_by
-from ..runs.phase import Phase
-from .run_changes import data
+from ...runs.run import Run
+from ..state import actions
+from ..state.event_cursor import EventCursor
+from ..state.lab_state import LabState
+from ..state.run_changes import data
+from ..state.runner import Runner
 
-NAMES = ("server_view", "made", "border", "remedy_view")   # cached properties of the lab, the most specific first
-REPLAYED = ("server_view", "made")   # they follow the slider by hearing the run again
+if TYPE_CHECKING:
+    from .boundary import Boundary
+    from .made_view import MadeView
+    from .remedy_view import RemedyView
+    from .server_view import ServerView
+
+NAMES = ("server_view", "made", "border", "remedy_view")  # the most specific first
+REPLAYED = ("server_view", "made")  # they follow the slider by hearing the run again
 
 
-class RunViews:
-    """Creates these panels when a run first needs them, and passes its events on.
+class RunViews(traitlets.HasTraits):
+    """Creates these panels when the selected run first needs them, if that `is_wanted`, and passes its events on.
 
-    The first one stands beside the stage. The others stand beneath the plots.
-
-    Args:
-        lab: Has the panels as cached properties.
-        screen: The box that holds the plots.
-        arrange: Puts `made()` into that box.
+    Attributes:
+        panels: Those that exist.
+        side: The one that stands beside the stage, or None. The others stand beneath the plots.
     """
 
-    def __init__(self, lab: Any, screen: w.Box, arrange: Callable[[], None]) -> None:
-        self._lab, self._screen, self._arrange = lab, screen, arrange
-        self._showing = False   # whether the panels hold something of a run
-        self._events: list[Event] = []   # of that run
-        self._until: int | None = None   # the slider's round, up to which the panels of `REPLAYED` have heard them
-        self._link: w.link | None = None   # between the criteria of the board and of the Fairness page
-        if not lab.lesson and not any(path.startswith("fairness") for path in lab.form.host.fixed):
-            lab.board.on_advice = lab._try
-        lab.form.observe(self._edited, "experiment")
+    panels: Any = traitlets.Tuple()
+    side: Any = traitlets.Any()
 
-    def _edited(self, _: object) -> None:
-        """The mitigation's panel does not name its data, so it is hidden while the settings have other data."""
-        panel = vars(self._lab).get("remedy_view")
-        if panel is not None and panel.told is not None:
-            panel.layout.display = None if data(panel.told.experiment) == data(self._lab.experiment) else "none"
+    def __init__(self, state: LabState, is_wanted: bool) -> None:
+        super().__init__()
+        self._is_wanted = is_wanted
+        self._state, self._cursor = state, EventCursor()
+        self._made: dict[str, Any] = {}
+        self._events: list[Event] = []  # of the selected run
+        self._until: int | None = None  # the slider's round, up to which the panels of `REPLAYED` have heard them
+        self._ended: Run | None = None  # that the mitigation's panel shows
 
-    def made(self) -> list[Any]:
-        """The panels that exist."""
-        return [vars(self._lab)[name] for name in NAMES if name in vars(self._lab)]
+    @cached_property
+    def border(self) -> Boundary:
+        from .boundary import Boundary
 
-    def hear(self, event: Event, e: Experiment) -> None:
-        if isinstance(event, Started):
-            needed = (any(probe.curious for probe in e.probe), made_by(e, event),
-                      any("points" in client for client in event.clients), remedies(e))
-            panels = [getattr(self._lab, name) for name, wanted in zip(NAMES, needed, strict=True) if wanted]
-            self._put_beside(panels[0] if any(needed[:3]) else None)
-            self._showing, self._events, self._until = True, [], None
-            self._arrange()
-        self._events.append(event)
-        for panel in self.made():
-            if self._until is None or panel not in self._replayed():
-                panel.hear(event)
+        return self._add("border", Boundary())
 
-    def _replayed(self) -> list[Any]:
-        return [vars(self._lab)[name] for name in REPLAYED if name in vars(self._lab)]
+    @cached_property
+    def made(self) -> MadeView:
+        from .made_view import MadeView
+
+        return self._add("made", MadeView(self._experiment))
+
+    @cached_property
+    def server_view(self) -> ServerView:
+        from .server_view import ServerView
+
+        return self._add("server_view", ServerView(self._experiment, self._start_with))
+
+    @cached_property
+    def remedy_view(self) -> RemedyView:
+        from .remedy_view import RemedyView
+
+        return self._add("remedy_view", RemedyView(self._experiment, self._start_beside))
+
+    def flush(self) -> None:
+        state, entry = self._state, self._state.selected_run
+        run = state.run if entry else None
+        is_other, fresh = self._cursor.advance(entry.events if entry else ())
+        if is_other:
+            self._events, self._until, self._ended = [], None, None
+            self.side = self.side if entry and state.is_training else None  # the next run will probably need it too
+            for panel in self.panels:
+                panel.clear()
+        self._hear(fresh)
+        self._follow_slider(state.rewound)
+        if panel := self._made.get("remedy_view"):
+            self._follow_mitigation(panel, run)
+        for panel in self.panels:
+            panel.flush()
+
+    def _add(self, name: str, panel: Any) -> Any:
+        self._made[name] = panel
+        self.panels = tuple(self._made[each] for each in NAMES if each in self._made)
+        return panel
+
+    def _experiment(self) -> Experiment:
+        entry = self._state.selected_run
+        return entry.experiment if entry else self._state.settings.experiment
+
+    def _start_with(self, changes: dict[str, Any]) -> None:
+        with self._state.reporting():
+            actions.start_with(self._state, changes)
+
+    def _start_beside(self, runner: Runner, e: Experiment) -> None:
+        runner.start(e, self._state.trainer.folder(e), self._state.options.local_device, numbered=True)
+
+    def _hear(self, events: Sequence[Event]) -> None:
+        for event in events:
+            if isinstance(event, Started) and self._is_wanted:
+                self._make_panels(event)
+            self._events.append(event)
+            for name, panel in self._made.items():
+                if self._until is None or name not in REPLAYED:
+                    panel.hear(event)
+
+    def _make_panels(self, start: Started) -> None:
+        e = self._experiment()
+        is_needed = {
+            "server_view": any(probe.curious for probe in e.probe),
+            "made": made_by(e, start),
+            "border": any("points" in client for client in start.clients),
+            "remedy_view": remedies(e),
+        }
+        needed = {name: getattr(self, name) for name in NAMES if is_needed[name]}
+        self.side = next((panel for name, panel in needed.items() if name != "remedy_view"), None)
 
     def _follow_slider(self, round: int | None) -> None:
-        if round is not None and "border" in vars(self._lab):
-            self._lab.border.rewind(round)
+        if round is not None and "border" in self._made:
+            self.border.rewind(round)
         if round != self._until:
             self._until = round
-            for panel in self._replayed():
+            for panel in (self._made[name] for name in REPLAYED if name in self._made):
                 for event in self._events:
                     if round is None or getattr(event, "round", 0) <= round:
                         panel.hear(event)
 
-    def flush(self) -> None:
-        lab = self._lab
-        if self._showing and lab.runner.phase is Phase.FAILED and not lab.runner.events:   # the plots were cleared
-            self.clear()
-        if self._link is None and "groups" in vars(lab):
-            self._link = w.link((lab.board, "criterion"), (lab.groups, "criterion"))
-        self._follow_slider(lab.board.round)
-        for panel in self.made():
-            panel.flush()
-
-    def clear(self) -> None:
-        self._showing, self._events = False, []
-        self._put_beside(None)
-        for panel in self.made():
-            panel.clear()
-
-    def _put_beside(self, first: w.Box | None) -> None:
-        (self._screen.remove_class if first is None else self._screen.add_class)("fl-has-side")
-        for panel in self.made():
-            panel.remove_class("fl-side")
-        if first is not None:
-            first.add_class("fl-side")
+    def _follow_mitigation(self, panel: RemedyView, run: Run | None) -> None:
+        """The panel does not name its data, so it is hidden while the settings have other data."""
+        if run is not None and run is not self._ended and run.status != "failed":
+            self._ended = run
+            panel.show(run)
+        if panel.told is not None:
+            is_same = data(panel.told.experiment) == data(self._state.settings.experiment)
+            panel.layout.display = None if is_same else "none"

@@ -28,8 +28,8 @@ from ...runs.report.run_names import line_styles
 from ...runs.report.summaries import convergence_summary, disparity_summary
 from ...runs.store.lineage import marker
 from ...runs.store.stored_run import StoredRun
-from ..form.form_state import TRAINING, USUAL
 from ..kit import field_texts
+from ..state.settings.trial import TRAINING, USUAL
 
 if TYPE_CHECKING:
     from ...studies.sweep_results import Sweep
@@ -38,8 +38,11 @@ if TYPE_CHECKING:
 STYLE = "<style>.jp-OutputArea:has(.fedlab-still):not(:has(.fedlab-lab)) .jupyter-widgets{display:none}</style>"
 
 
-def still(runs: Sequence[tuple[str, StoredRun]]) -> dict[str, str]:
-    """A MIME bundle of the first run's last round, beside the other named runs. Empty without an evaluation."""
+def still(runs: Sequence[tuple[str, StoredRun]], views: Sequence[str] | None = None) -> dict[str, str]:
+    """A MIME bundle of the first run's last round, beside the other named runs. Empty without an evaluation.
+
+    It has the stage, and the plots among the `views`; all of them if those name none.
+    """
     if not runs or all(row.get(runs[0][1].metric) is None for row in runs[0][1].rows):
         return {}
     name, run = runs[0]
@@ -48,7 +51,9 @@ def still(runs: Sequence[tuple[str, StoredRun]]) -> dict[str, str]:
         history.hear(event)
     federation, exchange = history.at(last)
     stage = Stage(federation)
-    panels = [panel for panel in (_convergence(runs), _disparity(run), _communication(run)) if panel]
+    plots = {"convergence": _convergence(runs), "disparity": _disparity(run), "communication": _communication(run)}
+    chosen = [panel for view, panel in plots.items() if panel and view in (views or ())]
+    panels = chosen or [panel for panel in plots.values() if panel]
     image = overview(stage.marks(exchange, _results(run)),
                      Axis.between(run.rows[0]["round"], last, translate("Round"), True), panels)
     said = " ".join([stage.summary(exchange), *(f"{p.title}: {p.label} {p.value}." for p in panels if p.value)])

@@ -13,7 +13,7 @@ from ...experiments.experiment import Experiment
 from ...parts.fairness.releases import mechanisms, releases_of
 from ...runs.report.threshold_choices import threshold_choices, with_scope
 from ...runs.store.stored_run import StoredRun
-from .board import Choices
+from .plotted_run import Choices
 
 
 def changes_for(found: Predictions, e: Experiment, scope: str) -> dict[str, Any] | None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import gzip
 import json
 from base64 import b64encode
-from collections import Counter
 from collections.abc import Sequence
 from hashlib import sha256
 from html import escape
@@ -15,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ...core.errors import BadInput
-from ...core.events import RoundEnded, Started
+from ...core.events import Started
 from ...core.files import write_whole
 from ...core.language import language, translate, translate_label
 from ...core.text import without_folders
@@ -30,12 +29,14 @@ from ...runs.store.run_folder import EVENTS
 from ...runs.store.stored_run import StoredRun
 from ..kit.explain import files
 from ..lab import board_feed
-from ..lab.board import MAX_RUNS, Board
+from ..lab.board import Board
 from ..lab.fairness_feed import FairnessFeed
 from ..lab.findings import Side
-from ..lab.run_changes import data, nearest, relation
-from ..lab.run_chips import chip_names
-from ..runs.phase import Phase
+from ..lab.plotted_run import PlottedRun
+from ..state.history import MAX_RUNS
+from ..state.phase import Phase
+from ..state.run_changes import data, nearest, relation
+from ..state.run_names import chip_names
 from .findings import saved_findings
 from .menus import Menu, setting_menus, stated
 
@@ -108,7 +109,7 @@ def _save(path: Path, runs: Sequence[StoredRun], menus: Sequence[Menu], title: s
     tasks = [data(run.experiment) for run in runs]
     recordings, sides = [], {}
     for i, run in enumerate(runs):
-        recordings.append(_recordings(board, run, pool))
+        recordings.append(_recordings(board, run, i + 1, pool))
         shown = board.runs()[0]
         if run.rows and shown.results:
             sides[i] = Side(Record(shown.made, shown.log), shown.results)
@@ -147,31 +148,26 @@ def _relations(chips: Selection, own: int) -> dict[str, Any]:
             "relations": {i: each._replace(text=without_folders(each.text))._asdict() for i, each in found.items()}}
 
 
-def _recordings(board: Board, run: StoredRun, pool: dict[str, int]) -> dict[str, list[int]]:
+def _recordings(board: Board, run: StoredRun, number: int, pool: dict[str, int]) -> dict[str, list[int]]:
     """For each fairness criterion, the board's messages as indices into `pool`, which holds equal ones once.
 
     A method's own views are left out, because they may show samples or reconstructions, and so is an error's text.
     """
     e, events = run.experiment, list(once(run.events))
     start = next((event for event in events if isinstance(event, Started)), None)
-    board.reset()
-    if start is None:
-        board_feed.blank(board, e)
-    kinds: Counter[tuple[str, str]] = Counter()
+    shown = PlottedRun.begun(e, start) if start else PlottedRun.blank(e)
+    shown.place = number
     for event in events:
-        board_feed.show(board, event, e, start=start)
-        if isinstance(event, RoundEnded):
-            for direction, sizes in (event.bytes_by_kind or {}).items():
-                kinds.update({(direction, kind): size for kind, size in sizes.items()})
-    shown = board.runs()[0]
+        shown.hear(event)
+    board.show(shown)
     shown.about = ""   # the task's spec
     shown.marks = {round: without_folders(label) for round, label in shown.marks.items()}
-    privacy = board_feed.show_privacy(board, e, events, [row["round"] for row in run.rows])
+    privacy = shown.add_privacy(events, [row["round"] for row in run.rows])
     phase = {"finished": Phase.DONE, "failed": Phase.FAILED}.get(run.status, Phase.STOPPED)
     found = {}
     for criterion in FairnessFeed(board).each_criterion():
         headlines = convergence_summary(e, events), disparity_summary(e, events, criterion)
-        board_feed.say(board, events, phase, e.rounds, 0.0, headlines, privacy=privacy, kinds=kinds)
+        board_feed.say(board, events, phase, e.rounds, 0.0, headlines, privacy=privacy, kinds=shown.bytes_by_kind)
         found[criterion] = [pool.setdefault(_json([message, [b64encode(each).decode() for each in buffers]]), len(pool))
                             for message, buffers in board.recording()]
     return found

@@ -79,6 +79,7 @@ function makeNumber(key, id, model, send) {
 }
 
 // While it is dragged, only one value is on its way to the kernel at a time: the newest.
+// In a live lab that value is trained, so the run of the value before is replaced.
 function makeSlider(key, id, model, send) {
   const number = makeNumber(key, id, model, send), range = tag("input", { type: "range", min: 0, step: 1 });
   let stops = [], unsent = null, idle = true;
@@ -231,7 +232,7 @@ function render({ model, el }) {
     arrange(state);
     restore.hidden = !state.edited || state.locked;
     more.hidden = state.more === false;
-    root.dataset.lesson = Boolean(state.lesson);
+    Object.assign(root.dataset, { lesson: Boolean(state.lesson), bare: Boolean(state.bare) });
     for (const [key, field] of Object.entries(fields)) field.draw(state.controls[key], !awaited, state.locked);
     const varied = `${state.controls[model.get("varied")]?.path}.`;   // its chip would state only one of the values
     drawChips([state.chips.filter(([path]) => !varied.startsWith(`${path}.`)), state.locked]);

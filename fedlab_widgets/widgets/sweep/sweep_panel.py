@@ -34,7 +34,7 @@ from ..kit.explain import explained, files
 from ..kit.field_texts import Word
 from ..kit.ipywidgets_7 import show
 from ..kit.style import Names
-from ..runs.phase import AT_WORK, Phase
+from ..state.phase import AT_WORK, Phase
 from .sweep_export import SweepExport, sweep_code
 from .sweep_grid import SweepGrid, table_html
 from .sweep_runner import SweepRunner

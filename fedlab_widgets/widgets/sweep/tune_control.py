@@ -7,12 +7,11 @@ from typing import Any
 
 import ipywidgets as w
 
+from ...core.errors import BadInput
 from ...core.language import translate
 from ..kit.explain import explained
 from ..kit.field_texts import Word
-from .sweep_settings import Setting
 
-RATE = Setting("local.lr", "Learning rate", "", kinds=(float,))
 TUNING = Word("Each combination first trains all its candidates with separate seeds, and then uses the one "
               "with the best validation metric.",
               "Three learning rates with three tuning seeds add nine runs to each cell.",
@@ -36,7 +35,17 @@ class TuneControl(w.HBox):
         """`tune` and `tune_seeds`. Raises BadInput for text that is not a list of numbers."""
         if not self.tick.value:
             return None, self._seeds
-        return self._tune or {RATE.path: [*RATE.values(self.box.value).values()]}, self._seeds
+        return self._tune or {"local.lr": _rates(self.box.value)}, self._seeds
 
     def lock(self, locked: bool) -> None:
         self.tick.disabled, self.box.disabled = locked, locked or bool(self._tune) or not self.tick.value
+
+
+def _rates(text: str) -> list[float]:
+    try:
+        rates = [float(word) for word in text.replace(";", ",").split(",") if word.strip()]
+    except ValueError:
+        rates = []
+    if not rates:
+        raise BadInput(f"Learning rates: {text!r:.60} must be numbers with commas between them, as in 0.1, 0.5")
+    return [*dict.fromkeys(rates)]

@@ -6,7 +6,7 @@ from torch import nn
 
 import fedlab_widgets as fl
 from fedlab_widgets.contracts.toy import plan_of, run, table
-from fedlab_widgets.widgets.form.form_state import FormState
+from fedlab_widgets.widgets.state.settings.settings import Settings
 
 pytestmark = pytest.mark.filterwarnings("ignore:the server sees")
 BOTH = pytest.mark.parametrize("local", [fl.AnswerDistillation(rows=20, batch=None),
@@ -77,4 +77,4 @@ def test_what_is_refused_says_why(mixed, refused, fields, words):
 
 
 def test_the_form_allows_it_with_fedavg():
-    assert not FormState(lambda: None).refused("net", "different_nets")
+    assert not Settings(fl.Experiment()).submit({"net": "different_nets"})

@@ -19,7 +19,7 @@ from fedlab_widgets.contrib.domain_adaptation.voted_labels import held
 from fedlab_widgets.core.random.seeds import normals
 from fedlab_widgets.engine.metrics.evaluation import accuracies, measure, readings
 from fedlab_widgets.engine.plan import begin
-from fedlab_widgets.widgets.form.partition_preview import Preview
+from fedlab_widgets.widgets.state.settings.partition_preview import Preview
 
 
 def test_the_loss_of_distillation_on_paper():

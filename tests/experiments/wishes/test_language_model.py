@@ -10,8 +10,8 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.experiments.wishes import local_model
-from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.search import Search
+from fedlab_widgets.widgets.state.settings.settings import Settings
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:Check the result of the request")]
 
@@ -161,9 +161,9 @@ def test_a_query_string_is_kept_and_not_shown(endpoint, path):
 
 def test_the_form_stays_as_it_was(endpoint):
     endpoint.says = "<b>bananas"
-    line = Search(Form())
+    line = Search(Settings(fl.Experiment()), print)
     line.ask(WISH)
-    assert line.form.experiment == fl.Experiment() and "Nothing changed" in line.said and "&lt;b&gt;" in line.said
+    assert line.settings.experiment == fl.Experiment() and "Nothing changed" in line.said and "&lt;b&gt;" in line.said
 
 
 def test_a_folder_without_a_model_and_one_larger_than_memory(tmp_path, monkeypatch):

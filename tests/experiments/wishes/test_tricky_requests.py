@@ -14,8 +14,8 @@ import fedlab_widgets as fl
 from fedlab_widgets.cli import _status
 from fedlab_widgets.experiments.paths import differences, value_at
 from fedlab_widgets.experiments.wishes import language_model
-from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.search import Search
+from fedlab_widgets.widgets.state.settings.settings import Settings
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:Check the result of the request")]
 
@@ -172,14 +172,14 @@ def test_neither_a_language_model_nor_another_choice_replaces_the_data(monkeypat
 
 def test_the_labs_box_asks_before_it_replaces_the_data():
     own = starts()["own"].changed(partition=fl.IID(clients=3))
-    box = Search(Form(own))
+    box = Search(Settings(own), print)
     for text in ("predict heart disease", "only adults", "digits"):   # Enter takes a search result for some
         box.submit(text)
-        assert box.form.experiment == own and len(box.choices) == 1
+        assert box.settings.experiment == own and len(box.choices) == 1
     box.pick(0)
-    assert box.form.experiment.task == fl.Digits()
+    assert box.settings.experiment.task == fl.Digits()
     box.undo()
-    assert box.form.experiment == own
+    assert box.settings.experiment == own
 
 
 def test_the_command_line_confirms_a_choice(tmp_path):

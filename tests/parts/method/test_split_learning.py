@@ -18,8 +18,8 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import RoundEnded
 from fedlab_widgets.runs.report.summaries import convergence_summary
 from fedlab_widgets.studies.sweep_methods import changed
-from fedlab_widgets.widgets.form.partition_preview import Preview
 from fedlab_widgets.widgets.kit.controls import kind_of
+from fedlab_widgets.widgets.state.settings.partition_preview import Preview
 
 from ...gpu.stand_in import Card
 

@@ -20,7 +20,7 @@ from fedlab_widgets.experiments.privacy_choice import without_dp_sgd
 from fedlab_widgets.parts.local.noise_level import noise_per_weight
 from fedlab_widgets.parts.local.private_loop import PrivateRound
 from fedlab_widgets.runs.preparation import ready
-from fedlab_widgets.widgets.lab.run_changes import relation
+from fedlab_widgets.widgets.state.run_changes import relation
 
 from .test_class_weights import CLIP, CROSS_ENTROPY, X, Y, closure, model_and_inputs, noisy_sum, sample_gradients
 

@@ -356,17 +356,17 @@ def test_files_resume_exactly_unless_they_changed(models, folder, tmp_path):
 
 
 def test_the_form_needs_the_models_name_once(models, folder):
-    from fedlab_widgets.widgets.form.form_state import FormState
+    from fedlab_widgets.widgets.state.settings.settings import Settings
 
-    form = FormState(lambda: None)
+    form = Settings(fl.Experiment())
     for path, value in (("task", "text_files"), ("task.path", str(folder)), ("task.tokenizer", models["llama"])):
-        assert form.submit(path, value) == ""
+        assert form.submit({path: value}) == ""
     assert form.experiment.net.of.path == models["llama"] and form.experiment.partition == fl.Natural()
-    assert form.submit("net.of.path", models["gpt2"]) == "" and form.experiment.task.tokenizer == models["gpt2"]
+    assert form.submit({"net.of.path": models["gpt2"]}) == "" and form.experiment.task.tokenizer == models["gpt2"]
 
 
 def test_the_column_client_gives_the_clients_in_code_and_in_the_form(models, tmp_path):
-    from fedlab_widgets.widgets.form.form_state import FormState
+    from fedlab_widgets.widgets.state.settings.settings import Settings
 
     (path := tmp_path / "a.jsonl").write_text("\n".join(
         json.dumps({"text": text, "client": client, "id": 1}) for text, client in zip(TRAIN, CLIENTS, strict=True)))
@@ -374,12 +374,12 @@ def test_the_column_client_gives_the_clients_in_code_and_in_the_form(models, tmp
     assert e.partition == fl.Natural() and e.task.report.clients == ("ann", "bo") and e.task.report.unused == ("id",)
     assert "'id'" in (said := " ".join(toy.plan_of(e).notes)) and "2 clients" not in said
     assert "2 clients" in " ".join(toy.plan_of(e.changed(partition=fl.IID(clients=3))).notes)
-    form = FormState(lambda: None)
+    form = Settings(fl.Experiment())
     for name, value in (("task", "text_files"), ("task.path", str(path))):
-        assert form.submit(name, value) == ""
+        assert form.submit({name: value}) == ""
     assert form.experiment.partition == fl.Natural()
     (tmp_path / "b.txt").write_text(TRAIN[0])
-    assert form.submit("task.path", str(tmp_path / "b.txt")) == "" and form.experiment.partition != fl.Natural()
+    assert form.submit({"task.path": str(tmp_path / "b.txt")}) == "" and form.experiment.partition != fl.Natural()
 
 
 def test_runs_of_version_0_5_keep_their_samples(models, tmp_path):

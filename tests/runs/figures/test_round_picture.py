@@ -18,8 +18,7 @@ from fedlab_widgets.engine.recording import update_recorder
 from fedlab_widgets.engine.recording.effective_weights import effective_weights
 from fedlab_widgets.runs.figures.model_path import ModelPath
 from fedlab_widgets.runs.figures.round_picture import RoundPictures, notes
-from fedlab_widgets.widgets.lab import board_feed
-from fedlab_widgets.widgets.lab.board import Board
+from tests.widgets.lab.driving import board_of
 
 BASE = fl.Experiment(task=fl.Digits(), net=fl.MLP(hidden=(8,)), partition=fl.Dirichlet(alpha=1.0), rounds=2)
 FLIP = fl.SignFlip(liars=(2, 7))
@@ -300,9 +299,7 @@ def test_a_run_of_an_earlier_release_says_why_it_has_none(tmp_path):
     run = fl.open_run(next(tmp_path.rglob("events.jsonl")).parent)
     with pytest.raises(fl.BadInput, match="earlier version") as refusal:
         run.figure("round")
-    board = Board()
-    for event in run.events:
-        board_feed.show(board, event, run.experiment)
+    board = board_of(run.experiment, run.events)
     _, (details, _), (stage, _) = board.recording()
     assert len(stage["scenes"]) == len(run.rows)
     assert details["missing"] and details["missing"] in str(refusal.value) and details["path"] is None

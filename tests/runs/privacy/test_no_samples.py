@@ -17,8 +17,8 @@ from fedlab_widgets.experiments.wishes.language_model import _prompt
 from fedlab_widgets.runs import trackers
 from fedlab_widgets.runs.report.differences import differing, settings
 from fedlab_widgets.runs.report.run_names import run_names
-from fedlab_widgets.widgets.lab.run_changes import changes
 from fedlab_widgets.widgets.share.menus import stated
+from fedlab_widgets.widgets.state.run_changes import changes
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 X = np.random.default_rng(0).uniform(10, 90, size=(60, 3)).round(4)

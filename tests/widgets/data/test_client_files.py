@@ -6,7 +6,7 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.audit.audit_tab import AuditTab
 from fedlab_widgets.widgets.data.own_data import YourFile
-from fedlab_widgets.widgets.kit.controls import NOTHING
+from fedlab_widgets.widgets.kit.field_types import NOTHING
 
 pytestmark = pytest.mark.slow
 

@@ -60,7 +60,7 @@ def test_an_upload_takes_the_boards_place_and_is_saved_only_on_request(tmp_path)
     assert panel is lab.form.task_field.panel and not lab.opened
     panel.chooser.read(CSV.encode(), "sent.csv")
     panel.outcome.value = "outcome"
-    lab.form.current()   # as Start does
+    lab.form.settings.current()   # as Start does
     assert panel not in lab.screen.children and lab.experiment.task.title == "sent.csv"
     lab.code.button.click()
     assert not Path("sent.csv").exists() and lab.code.save.layout.display is None

@@ -12,8 +12,8 @@ from fedlab_widgets.readers.tables.frame_columns import values_of
 from fedlab_widgets.widgets.data import data_html, guess_columns
 from fedlab_widgets.widgets.data.own_data import YourFile
 from fedlab_widgets.widgets.form.form import Form
-from fedlab_widgets.widgets.form.quick_starts import STARTS
-from fedlab_widgets.widgets.kit.controls import NOTHING
+from fedlab_widgets.widgets.kit.field_types import NOTHING
+from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
 
 pytestmark = pytest.mark.slow
 
@@ -237,16 +237,16 @@ def test_a_file_waits_for_its_target_and_start_applies_later_edits(form):
     sent(field.panel, "people.csv", CSV, target=None)
     assert text(field.panel.status).strip() == "Choose the target: the column to predict."
     with pytest.raises(fl.BadInput, match="Choose the target"):
-        form.current()
+        form.settings.current()
     assert form.experiment is start
     field.panel.outcome.value = "readmitted"
-    first = form.current()
+    first = form.settings.current()
     assert (first.task.labels, first.partition) == (("no", "yes"), fl.Natural())
     field.panel.sensitive.value = NOTHING   # after the data were used
-    assert form.experiment.task.groups == first.task.groups != form.current().task.groups
+    assert form.experiment.task.groups == first.task.groups != form.settings.current().task.groups
     field.panel.client.value = "hospital"
     form.show(start)
-    assert form.current() is start
+    assert form.settings.current() is start
 
 
 def test_a_file_that_was_only_looked_at_leaves_nothing_behind(form):
@@ -254,7 +254,7 @@ def test_a_file_that_was_only_looked_at_leaves_nothing_behind(form):
     choose(form, "Your file…")
     sent(form.field("task").panel, "people.csv", CSV)
     choose(form, "digits")
-    assert form.current() == start
+    assert form.settings.current() == start
 
 
 @pytest.mark.parametrize("pending", ["no file", "download", "path", "columns"])
@@ -268,9 +268,9 @@ def test_start_refuses_data_that_are_not_ready(form, pending):
     if pending == "columns":
         field.panel.sensitive.value = field.panel.outcome.value
     with pytest.raises(fl.BadInput):
-        form.current()
+        form.settings.current()
     form.show(start)
-    assert form.current() is start and not field.waiting
+    assert form.settings.current() is start and not form.settings.awaited_data
 
 
 def test_a_partition_that_fits_stays_with_another_data_set(form):
@@ -312,11 +312,11 @@ def test_while_a_run_goes_the_data_stay(form, tmp_path):
     field = form.field("task")
     choose(form, "Your file…")
     sent(field.panel, "people.csv", CSV)
-    form.lock(True)
+    form.settings.is_locked = True
     assert field.panel.button.disabled
     with pytest.raises(fl.BadInput, match="a run is in progress"):
         field.panel.use()
-    form.lock(False)
+    form.settings.is_locked = False
     assert not field.panel.button.disabled
     field.panel.use()
     assert form.experiment.task.title == "people.csv"

@@ -4,7 +4,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.form.form import Form
-from fedlab_widgets.widgets.form.main_choices import MainChoices
+from fedlab_widgets.widgets.state.settings.first_screen import choose
 
 pytestmark = pytest.mark.slow
 
@@ -45,13 +45,12 @@ def test_automatic_steps_become_the_automatic_epochs(optimiser):
 
 
 def test_typing_epsilon_says_what_followed(form):
-    choices = MainChoices(form)
-    said = choices.set("epsilon", 3)
+    said = choose(form.settings, "epsilon", 3)
     rate = form.experiment.local.lr
     assert said == f"DP-SGD is now on. Adjusted automatically: learning rate 0.1 → {rate}."
     assert f"learning rate {rate} (auto)" in form.sections["Local training"].summary()
     assert form.sections["Privacy"].summary() == "DP-SGD (see Local training); no client-level mechanism"
     for key, value in (("epsilon", 1), ("rounds", 10)):
         rate = form.experiment.local.lr
-        said = choices.set(key, value)
+        said = choose(form.settings, key, value)
         assert said == f"Adjusted automatically: learning rate {rate} → {form.experiment.local.lr}."

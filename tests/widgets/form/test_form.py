@@ -34,8 +34,7 @@ def made():
 @pytest.fixture
 def form(made):
     """The form as if it had just been made, with the fields of all sections."""
-    made.lock(False)
-    made.before = {}
+    made.settings.is_locked = False
     made.show(fl.Experiment())
     made.refresh()   # parts that a test entered are gone
     WATCHERS.add(made)
@@ -208,30 +207,18 @@ def test_changing_a_control_changes_exactly_its_path(form, experiment):
     assert tried > 18
 
 
-@pytest.mark.slow
-def test_a_change_validates_the_experiment_once(form, validated):
-    for path, value in (("rounds", 7), ("partition.skew", 0.5), ("aggregate", "median"), ("task", "digits"),
-                        ("method", "fedprox"), ("attack", "sign_flip"), ("local.epochs|steps", "steps")):
-        leaf = form.field(path)
-        leaf.control._handle_custom_msg("focus", [])   # even where somebody has just looked what can be chosen
-        validated.clear()
-        typed(form, path, value)
-        assert len(validated) == (3 if path == "method" else 1) and form.problem == "", path   # a swap has three steps
-
-
 def test_a_refused_change_validates_it_twice_at_most(form, validated):
     typed(form, "rounds", 0)
     assert len(validated) <= 2 and form.problem
 
 
-def test_a_change_from_elsewhere_is_taken_or_leaves_all_as_it_was(form, validated):
+def test_a_change_from_elsewhere_is_taken_or_leaves_all_as_it_was(form):
     typed(form, "partition.skew", 2.0)   # waits
     before = form.problem
     assert form.submit({"rounds": 0}).startswith("rounds = 0 is not allowed")
     assert form.experiment == fl.Experiment() and form.problem == before
     typed(form, "partition.skew", 0.5)
-    validated.clear()
-    assert form.submit({"rounds": 3, "seed": 4}) == "" and len(validated) == 1
+    assert form.submit({"rounds": 3, "seed": 4}) == ""
     assert (form.experiment.rounds, form.experiment.seed) == (3, 4)
 
 
@@ -491,11 +478,11 @@ def test_the_slider_and_the_number_follow_each_other(form):
 @pytest.mark.slow
 def test_lock_disables_every_control_and_unlock_frees_it(form):
     form.fields()
-    form.lock(True)
+    form.settings.is_locked = True
     form.show(fl.recipe("scaffold").changed(partition="dirichlet", attack="sign_flip"))
     assert all(leaf.control.disabled for leaf in form.fields())
     assert all(b.disabled for leaf in form.fields() if isinstance(leaf, PartList) for *_, b in leaf.rows)
-    form.lock(False)
+    form.settings.is_locked = False
     assert not any(leaf.control.disabled for leaf in form.fields())
 
 

@@ -9,11 +9,14 @@ from fedlab_widgets.core.spec.part import catalogue
 from fedlab_widgets.experiments.recipes import BOOK, GROUPS
 from fedlab_widgets.experiments.recipes.book import enter
 from fedlab_widgets.widgets.form.form import Form
-from fedlab_widgets.widgets.form.form_state import TRAINING, FormState
-from fedlab_widgets.widgets.form.menu_choices import ChoiceCheck, choices, refusals
-from fedlab_widgets.widgets.form.menu_groups import grouped, tag_of, when
+from fedlab_widgets.widgets.form.form_state import FormState
+from fedlab_widgets.widgets.form.menu_choices import ChoiceCheck, refusals
 from fedlab_widgets.widgets.kit import field_texts
 from fedlab_widgets.widgets.kit.menu import Mark, Menu
+from fedlab_widgets.widgets.state.settings.menu_entries import choices
+from fedlab_widgets.widgets.state.settings.menu_groups import grouped, tag_of, when
+from fedlab_widgets.widgets.state.settings.settings import Settings
+from fedlab_widgets.widgets.state.settings.trial import TRAINING
 
 from .recipes import VARIED
 
@@ -24,9 +27,7 @@ WITH_MODELS = {"collaborators", "functional_similarity", "gossip", "sybil_wall"}
 
 
 def host_of(experiment):
-    host = FormState(lambda: None)
-    host.experiment = experiment
-    return host
+    return FormState(Settings(experiment))
 
 
 def visit(form, path, by="focus"):
@@ -115,7 +116,7 @@ def test_a_visit_finds_what_is_off_and_why_and_a_change_discards_it():
     assert any(mark.get("off") for mark in leaf.control.marks) and "<details" not in leaf.says.value
     marks = marks_of(form, "aggregate")
     assert marks["krum"]["off"] and marks["krum"]["note"] == "not with Central DP"
-    assert marks["krum"]["why"] == (form.host.tried({"aggregate": "krum"})[1]
+    assert marks["krum"]["why"] == (form.settings.tried({"aggregate": "krum"})[1]
                                     + " To choose it, change Privacy first.")
     assert "mean" not in marks   # in use
     says = leaf.says.value
@@ -173,7 +174,7 @@ def test_whatever_is_off_is_one_choice_elsewhere_away(name):
     """Else disabling would shut a door: two choices of which each is off because of the other."""
     host, usual = host_of(fl.recipe(name)), fl.Experiment()
     elsewhere = {slot: host_of(new) for slot in (*SLOTS, "probe", "net")
-                 if (new := host.tried({slot: getattr(usual, slot)})[0])}
+                 if (new := host.settings.tried({slot: getattr(usual, slot)})[0])}
     for slot in SLOTS:
         held = getattr(host.experiment, slot)
         values = {key: [*held, key] if isinstance(held, tuple) else key for key in catalogue(slot)

@@ -12,7 +12,7 @@ from fedlab_widgets.experiments.supplied import supplied_in
 from fedlab_widgets.experiments.wishes.settings import Settings
 from fedlab_widgets.studies.sweep_methods import changed
 from fedlab_widgets.widgets.form.form import Form
-from fedlab_widgets.widgets.form.quick_starts import STARTS
+from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
 
 from .recipes import VARIED
 
@@ -104,11 +104,11 @@ def test_no_recipe_of_the_book_discards_own_data_or_model(own, name):
     test_no_method_discards_own_data_or_model(own, name)
 
 
-def test_the_users_functions_are_a_method_that_another_replaces(own):
+def test_another_method_replaces_the_users_training_and_keeps_their_aggregator(own):
     setting = own.changed(method=fl.FedAvg())
     assert picked(own, "krum") == setting.changed(name="krum", aggregate=fl.recipe("krum").aggregate)
     assert picked(own, "ifca").net.of == own.net
-    assert picked(own, "fedprox", "krum", "ifca", "fedavg") == setting
+    assert picked(own, "fedprox", "krum", "ifca", "fedavg") == setting.changed(aggregate=own.aggregate)
 
 
 @pytest.mark.slow

@@ -7,8 +7,8 @@ import fedlab_widgets as fl
 from fedlab_widgets.core.events import Evaluated, RoundEnded
 from fedlab_widgets.engine.plan import liars
 from fedlab_widgets.runs.report.summaries import disparity_summary
-from fedlab_widgets.widgets.form.quick_starts import STARTS
-from fedlab_widgets.widgets.runs.baselines import baseline_of
+from fedlab_widgets.widgets.state.baselines import baseline_of
+from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
 
 pytestmark = pytest.mark.slow
 

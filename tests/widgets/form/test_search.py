@@ -1,11 +1,11 @@
 """The box for search and requests, without a browser."""
 
-import ipywidgets as w
 import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.form.form import Form
 from fedlab_widgets.widgets.form.search import Search
+from fedlab_widgets.widgets.state.run_options import RunOptions
 
 pytestmark = pytest.mark.slow
 SMALL = fl.Experiment(task=fl.Points(rows=400), partition=fl.IID(clients=8), net=fl.Logistic())
@@ -15,8 +15,8 @@ SMALL = fl.Experiment(task=fl.Points(rows=400), partition=fl.IID(clients=8), net
 def box(monkeypatch):
     monkeypatch.delenv("FEDLAB_LLM", raising=False)
     revealed, form = [], Form(SMALL)
-    made = Search(form, revealed.append, w.Dropdown(options=[(name, name) for name in ("auto", "cpu", "cuda:0")]))
-    made.revealed = revealed
+    made = Search(form.settings, revealed.append, RunOptions())
+    made.revealed, made.form = revealed, form
     yield made
     form.close()
 
@@ -89,14 +89,16 @@ def test_choices_lapse_when_the_settings_change(box):
     assert (box.choices, box.form.experiment) == ([], SMALL.changed(rounds=3))
 
 
-def test_the_device_is_set_and_undone_or_said_to_be_missing(box):
+def test_the_device_is_set_and_undone_or_said_to_be_missing(box, monkeypatch):
+    places = [(name, name) for name in ("auto", "cpu", "cluster", "cuda:0")]
+    monkeypatch.setattr("fedlab_widgets.widgets.form.search.short_options", lambda: places)
     box.ask("5 rounds on the GPU")
-    assert (box.devices.value, box.form.experiment.rounds) == ("cuda:0", 5)
+    assert (box.options.device, box.form.experiment.rounds) == ("cuda:0", 5)
     box.undo()
-    assert (box.devices.value, box.form.experiment) == ("auto", SMALL)
-    box.devices.options = [("auto", "auto"), ("cpu", "cpu"), ("cluster", "cluster")]
+    assert (box.options.device, box.form.experiment) == ("auto", SMALL)
+    places.pop()
     box.ask("train on the GPU")
-    assert box.devices.value == "auto" and "No such GPU" in box.said and not box.undoable
+    assert box.options.device == "auto" and "No such GPU" in box.said and not box.undoable
 
 
 def test_a_skipped_clause_can_be_set_anyway_and_text_stays_text(box):
@@ -109,7 +111,7 @@ def test_a_skipped_clause_can_be_set_anyway_and_text_stays_text(box):
 
 
 def test_during_a_run_settings_are_found_but_not_changed(box):
-    box.form.lock(True)
+    box.form.settings.is_locked = True
     for text in ("Krum", "FedProx", "5 rounds"):
         box.submit(text)
         assert "in progress" in box.said and box.form.experiment == SMALL

@@ -12,10 +12,10 @@ from fedlab_widgets.experiments.paths import has_path, paths_of
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.scenarios import experiments_of, featured
 from fedlab_widgets.widgets.form.form import Form
-from fedlab_widgets.widgets.form.main_choices import MainChoices
-from fedlab_widgets.widgets.form.main_controls import controls
-from fedlab_widgets.widgets.form.quick_starts import STARTS
-from fedlab_widgets.widgets.form.setting_chips import chips, without
+from fedlab_widgets.widgets.state.settings.first_screen import choose
+from fedlab_widgets.widgets.state.settings.main_controls import controls
+from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
+from fedlab_widgets.widgets.state.settings.setting_chips import chips, without
 
 from .recipes import VARIED
 
@@ -138,22 +138,22 @@ def test_the_values_that_define_a_loaded_method_go_with_it(form, name):
     assert (e.local.steps, e.local.batch, e.stated_clients) == (None, PLAIN.local.batch, 10)
 
 
-@pytest.mark.parametrize("how", ["menu", "method", "way out"])
+@pytest.mark.parametrize("how", ["menu", "way out"])
 def test_an_aggregator_takes_its_momentum_with_it_and_leaves_later_edits(form, how):
     form.show(start := fl.Experiment(task=fl.Digits(), partition=fl.IID()))
-    (choices := MainChoices(form)).set("aggregate", "collaborators")
-    choices.set("epochs", 2)
+    choose(form.settings, "aggregate", "collaborators")
+    choose(form.settings, "epochs", 2)
     assert form.experiment.local.momentum == 0.9
     if how == "way out":
-        choices.take(form.experiment.changed(method=fl.FedAvg()))
+        form.settings.assign(form.experiment.changed(method=fl.FedAvg()))
     else:
-        choices.set(*{"menu": ("aggregate", "mean"), "method": ("method", "fedavg")}[how])
+        choose(form.settings, "aggregate", "mean")
     assert form.experiment == start.changed(**{"local.epochs": 2})
 
 
-def test_a_method_removes_the_schedule_that_a_mitigation_brought(form):
-    (choices := MainChoices(form)).set("fairness", "election")
-    choices.set("method", "fedavg")
+def test_a_mitigation_takes_its_schedule_with_it(form):
+    choose(form.settings, "fairness", "election")
+    choose(form.settings, "fairness", "")
     assert form.experiment == PLAIN
 
 

@@ -4,12 +4,12 @@ import pytest
 from pydantic import Field
 
 import fedlab_widgets as fl
-from fedlab_widgets.widgets.form.form import Form
-from fedlab_widgets.widgets.form.lesson_controls import lesson_controls
-from fedlab_widgets.widgets.form.main_choices import MainChoices
-from fedlab_widgets.widgets.form.main_controls import controls
-from fedlab_widgets.widgets.form.shared_numbers import kept_numbers
-from fedlab_widgets.widgets.lab.run_changes import changes
+from fedlab_widgets.widgets.state.run_changes import changes
+from fedlab_widgets.widgets.state.settings.first_screen import choose
+from fedlab_widgets.widgets.state.settings.lesson_controls import lesson_controls
+from fedlab_widgets.widgets.state.settings.main_controls import controls
+from fedlab_widgets.widgets.state.settings.settings import Settings
+from fedlab_widgets.widgets.state.settings.shared_numbers import kept_numbers
 
 from ...cells import run_cell
 
@@ -28,12 +28,12 @@ PRIVATE = SETTING.changed(aggregate=fl.Mean(weights="uniform", denominator="expe
 )
 def test_a_users_version_and_the_built_in_keep_each_others_numbers(cls, numbers, setting):
     own = getattr(run_cell(fl.source(cls)), f"My{cls.__name__}")(**numbers)
-    choices = MainChoices(Form(setting.changed(**{cls.slot: own})))
+    settings = Settings(setting.changed(**{cls.slot: own}))
     for part in (cls(**numbers), own):
-        before = choices.host.experiment
-        choices.set(cls.slot, part.name)
-        assert getattr(choices.host.experiment, cls.slot) == part
-        assert len(changes(before, choices.host.experiment)) == 1
+        before = settings.experiment
+        choose(settings, cls.slot, part.name)
+        assert getattr(settings.experiment, cls.slot) == part
+        assert len(changes(before, settings.experiment)) == 1
 
 
 def test_a_number_with_another_default_or_beyond_the_limits_is_dropped():

@@ -5,7 +5,8 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec.part import catalogue
 from fedlab_widgets.widgets.kit import field_texts
-from fedlab_widgets.widgets.kit.controls import Scale, kind_of, parsed
+from fedlab_widgets.widgets.kit.controls import kind_of, parsed
+from fedlab_widgets.widgets.kit.field_types import Scale
 
 
 @pytest.mark.parametrize(("annotation", "text", "value"), [

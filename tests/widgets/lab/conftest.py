@@ -8,6 +8,8 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.course.slides.run_notebook import ipc_config
 
+from .driving import end
+
 
 @pytest.fixture
 def executed(tmp_path, monkeypatch, warm_kernel):
@@ -87,4 +89,4 @@ def screen(tmp_path):
         return Screen(labs[-1])
     yield open_
     for lab in labs:
-        lab.retire()
+        end(lab)

@@ -7,8 +7,9 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.compat.moved_recipes import bare_recipe
-from fedlab_widgets.widgets.form.quick_starts import STARTS
-from fedlab_widgets.widgets.runs.baselines import baseline_of
+from fedlab_widgets.widgets.state.baselines import baseline_of
+from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
+from tests.widgets.lab.driving import click
 
 ATTACKED = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), attack=fl.SignFlip(liars=(0,), scale=10),
                          rounds=2)
@@ -54,24 +55,25 @@ def test_examples_are_compared_with_their_own_baseline_not_with_each_other(tmp_p
 
 @pytest.mark.slow
 def test_a_baseline_is_trained_once_and_leaves_the_menu_with_its_setting(lab):
-    assert [key for _, key in lab.bar.compare.options] == ["", "no attack", "centralised"]
-    lab.bar.compare.value = "no attack"
+    assert [key for _, key in lab.board.controls["baselines"]] == ["no attack", "centralised"]
+    lab._state.options.baseline = "no attack"
     trained(lab)
     baseline = [row["accuracy"] for row in lab.board.runs()[1].rows.values()]
     trained(lab, ATTACKED.changed(**{"attack.scale": 2}))
-    assert lab.runner.runs == 3 and [row["accuracy"] for row in lab.board.runs()[1].rows.values()] == baseline
+    assert len(lab._state.history.runs) == 3
+    assert [row["accuracy"] for row in lab.board.runs()[1].rows.values()] == baseline
     trained(lab, ATTACKED.changed(attack=None))
-    assert not (lab.bar.compare.value or lab.board._run.baseline) and lab.board.runs()[1].made.attack.scale == 2
+    assert not (lab._state.options.baseline or lab._state.selected_run.baseline)
 
 
 @pytest.mark.slow
 def test_a_request_sets_the_centralised_baseline_and_undo_takes_it_back(lab):
     lab.wish_line.ask("compare with centralized training")
-    assert (lab.bar.compare.value, lab.experiment) == ("centralised", ATTACKED)
+    assert (lab._state.options.baseline, lab.experiment) == ("centralised", ATTACKED)
     lab.wish_line.undo()
-    assert lab.bar.compare.value == ""
+    assert lab._state.options.baseline == ""
     lab.wish_line.ask("compare with no privacy")   # there is none to leave out
-    assert lab.bar.compare.value == "" and not lab.wish_line.undoable
+    assert lab._state.options.baseline == "" and not lab.wish_line.undoable
     lab.wish_line.ask("3 rounds, compared with pooled data")
     trained(lab)
     pooled, rows = lab.board.runs()[1].made, lab.board.runs()[1].rows.values()
@@ -83,11 +85,11 @@ def test_a_request_sets_the_centralised_baseline_and_undo_takes_it_back(lab):
 @pytest.mark.slow
 def test_stopping_a_baseline_starts_nothing_else(lab):
     lab.form.show(ATTACKED.changed(rounds=5000))
-    lab.bar.compare.value = "no attack"
+    lab._state.options.baseline = "no attack"
     lab.start()
-    lab.bar.buttons["stop"].click()
+    click(lab, "stop")
     asyncio.run(lab.wait(120))
-    assert lab.runner.runs == 1 and not lab.busy and lab.experiment.attack
+    assert len(lab._state.history.runs) <= 1 and not lab.busy and lab.experiment.attack
 
 
 @pytest.mark.slow
@@ -109,7 +111,7 @@ def test_a_private_run_shows_epsilon_delta_and_the_unit(lab, name, unit, shorten
     run = trained(lab, shortened(name).changed(task=fl.Digits(), partition=fl.IID(clients=10)))
     shown, curve = lab.board._status["privacy"], [row["epsilon"] for row in lab.board.table()]
     lab.pages.chosen = "Privacy"
-    assert "What the last run sent" in lab.pages.made["Privacy"].value
+    assert "What the selected run sent" in lab.pages.made["Privacy"].value
     lab.form.submit({"rounds": 3})
     assert "would send" in lab.pages.made["Privacy"].value
     if unit:

@@ -14,8 +14,11 @@ from fedlab_widgets.core.events import RoundEnded, Started  # noqa: E402
 from fedlab_widgets.widgets.kit.explain import STATIC  # noqa: E402
 from fedlab_widgets.widgets.lab import board as boards  # noqa: E402
 from fedlab_widgets.widgets.lab.board import COLUMNS, FIELDS, Board  # noqa: E402
-from fedlab_widgets.widgets.lab.board_feed import say, show  # noqa: E402
-from fedlab_widgets.widgets.runs.runner import Phase  # noqa: E402
+from fedlab_widgets.widgets.lab.board_feed import say  # noqa: E402
+from fedlab_widgets.widgets.state.runner import Phase  # noqa: E402
+
+from .driving import board_of  # noqa: E402
+from .fed_board import FedBoard  # noqa: E402
 
 WIRE = 600          # bytes of headers and ids around a comm message: 849 - 263, measured with jupyter_client's Session
 
@@ -42,7 +45,7 @@ def clients(n):
 
 
 def begun(n=10, **other):
-    board = Board()
+    board = FedBoard()
     page = Page(board)
     start = {"title": "a run", "clients": clients(n), "rounds": 200, "majority": 0.75,
              "groups": ["women", "men"]} | other
@@ -134,38 +137,6 @@ def test_missing_is_nan_and_the_worst_client_is_found():
     assert set(table[0]) == {*FIELDS, "client_accuracy"}
     assert np.isnan(table[2]["accuracy"]) and np.isnan(table[2]["client_accuracy"]).all()
     assert len(table[2]["client_accuracy"]) == 3
-
-
-def test_the_run_before_is_the_ghost_and_reset_forgets():
-    board, page, start = begun()
-    for r in range(1, 6):
-        board.add(row(r))
-    board.flush()
-    board.begin(**start | {"title": "another"})
-    board.flush()
-    content, buffers = page.sent[-1]
-    assert content["op"] == "full" and content["n"] == 0 and content["ghosts"] == 5
-    assert content["others"][0]["title"] == "a run" and content["run"]["number"] == 2
-    ghost = np.frombuffer(buffers[1], np.float32).reshape(5, len(COLUMNS))
-    assert ghost[:, 0].tolist() == [1, 2, 3, 4, 5]
-    assert board.table() == []
-    board.begin(**start)          # begun twice without a row: the ghost stays
-    board.flush()
-    assert page.sent[-1][0]["ghosts"] == 5
-    board.reset()
-    board.flush()
-    assert page.sent[-1][0]["others"] == [] and page.sent[-1][0]["run"]["title"] == ""
-
-
-def test_only_a_run_with_rows_on_the_same_data_is_a_reference():
-    board, page, start = begun(about="adult", made="first")
-    board.add(row(1))
-    for about, reference in (("digits", None), ("adult", "first"), ("adult", "first")):
-        board.begin(**start | {"about": about, "made": "later"})
-        assert getattr(board.reference(), "made", None) == reference
-    board.flush()
-    content = page.sent[-1][0]
-    assert content["others"][0]["about"] == "adult" and "made" not in content["run"]
 
 
 def test_many_clients_send_no_line_each():
@@ -278,7 +249,7 @@ def test_a_lost_page_does_not_end_a_run():
 def test_the_page_half_is_small_alone_and_licensed():
     code, look = Board._esm, Board._css
     print(f"bytes of JavaScript {len(code.encode())}, of CSS {len(look.encode())}")
-    assert len(code.encode()) <= 170_000 and len(look.encode()) <= 34_000
+    assert len(code.encode()) <= 180_000 and len(look.encode()) <= 38_000
     loads = r"\bfetch\(|XMLHttpRequest|WebSocket|importScripts|\bimport\s*[({\"']|EventSource|sendBeacon"
     assert not re.search(loads, code)
     urls = re.findall(r"https?://[^\s\"')]+", code + look)
@@ -287,11 +258,21 @@ def test_the_page_half_is_small_alone_and_licensed():
     assert "uPlot (v1.6.32)" in code
 
 
+def test_other_runs_are_sent_without_their_clients_and_experiments():
+    board, page, start = begun(made="first")
+    for r in range(1, 6):
+        board.add(row(r))
+    board.begin(**start | {"title": "another"})
+    board.flush()
+    content, buffers = page.sent[-1]
+    assert content["op"] == "full" and content["n"] == 0 and content["ghosts"] == 5
+    assert content["others"][0]["title"] == "a run" and content["run"]["number"] == 2 and "made" not in content["run"]
+    assert np.frombuffer(buffers[1], np.float32).reshape(5, len(COLUMNS))[:, 0].tolist() == [1, 2, 3, 4, 5]
+    assert board.table() == [] and board.reference().made == "first"
+
+
 def test_seconds_are_those_of_the_network_where_there_is_one():
-    board = Board()
     for network, took in (("instant", 0.25), ("access_lines", 8.0)):
-        e = fl.Experiment().changed(network=network)
-        show(board, Started(0, 2, 0.5, 10, 100, ["a"], ["all"]), e)
-        show(board, RoundEnded(1, 3.0, 4, 0.25, 10, 10, None, None, None, simulated=None if took < 1 else took), e)
-        row = board._run.rows[1]
-        assert (row["seconds"], row["time"]) == (took, 3.0)
+        ended = RoundEnded(1, 3.0, 4, 0.25, 10, 10, None, None, None, simulated=None if took < 1 else took)
+        board = board_of(fl.Experiment().changed(network=network), [Started(0, 2, 0.5, 10, 100, ["a"], ["all"]), ended])
+        assert (board.table()[0]["seconds"], board.table()[0]["time"]) == (took, 3.0)

@@ -7,7 +7,8 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.widgets.runs.runner import Phase
+from fedlab_widgets.widgets.state.runner import Phase
+from tests.widgets.lab.driving import buttons, click, runner
 
 pytestmark = pytest.mark.slow
 
@@ -26,31 +27,30 @@ def shown(screen):
     made = screen(SMALL)
     made.lab.bar.speed.value = 0.0
     yield made
-    made.lab.runner.halt()
+    made.lab._state.trainer.halt()
 
 
 def step(lab, to):
-    lab.bar.buttons["step"].click()
-    until(lambda: lab.runner.phase is Phase.PAUSED and len(lab.board.table()) == to and not lab._feed.behind
-          and not lab.form.host.locked)
+    click(lab, "step")
+    until(lambda: runner(lab).phase is Phase.PAUSED and len(lab.board.table()) == to
+          and not lab.form.settings.is_locked and lab._state.branching.round == to)
 
 
 def press(lab, name):
-    until(lambda: not lab.bar.buttons[name].disabled)
-    lab.bar.buttons[name].click()
+    until(lambda: name in buttons(lab))
+    click(lab, name)
     return asyncio.run(lab.wait(60))
 
 
 def rewind(lab, round):
     lab.board.round = round
-    lab._branching.follow()
 
 
 def test_a_click_on_a_client_while_paused_branches_the_run(shown):
     lab = shown.lab
     for round in (1, 2):
         step(lab, round)
-    assert lab.bar.buttons["branch"].disabled and lab.bar.buttons["start"].disabled
+    assert "branch" not in buttons(lab) and "start" not in buttons(lab)
     shown.click(3, "malicious")
     step(lab, 3)
     lab.form.submit({"aggregate": fl.Median()})
@@ -67,12 +67,12 @@ def test_the_form_follows_the_slider_until_it_is_edited(shown):
     lab = shown.lab
     branch = fl.run(SMALL, lab.out / "a").branch(3, out=lab.out / "b", aggregate=fl.Median())
     lab.open_run(fl.open_run(branch.path))
-    until(lambda: not lab._feed.behind)
+    asyncio.run(lab.wait(60))
     assert [len(run.rows) for run in lab.board.runs()] == [6, 6] and [*lab.board.runs()[0].marks] == [3]
     for round, expected in ((2, SMALL), (4, branch.experiment), (3, SMALL), (None, branch.experiment), (2, SMALL)):
         rewind(lab, round)
-        assert lab.experiment == expected and lab.bar.buttons["branch"].disabled
-    lab.bar.buttons["step"].click()
+        assert lab.experiment == expected and "branch" not in buttons(lab)
+    click(lab, "step")
     assert lab.board.round == 3 and lab.run.path == branch.path
     lab.form.submit({"local.lr": 0.5})
     rewind(lab, 5)
@@ -88,9 +88,9 @@ def test_a_change_that_cannot_continue_offers_a_fresh_start(shown, changes):
     lab = shown.lab
     step(lab, 1)
     lab.form.submit(changes)
-    lab._pressed("branch")   # the second is refused only with the data
-    until(lambda: "Start a new run" in shown.notice["actions"] and lab.bar.buttons["branch"].disabled)
-    assert len(lab.board.table()) == 1
+    click(lab, "branch")   # the second is refused only with the data
+    until(lambda: "Start a new run" in shown.notice["actions"] and "branch" not in buttons(lab))
+    until(lambda: len(lab.board.table()) == 1)
     shown.press("Start a new run")
     run = asyncio.run(lab.wait(60))
     assert run.experiment == SMALL.changed(**changes) and not run.branch_points
@@ -114,12 +114,11 @@ def test_resume_keeps_only_the_edits_of_a_rewound_run_however_soon_it_ends(shown
     rewind(lab, slider)
     lab.form.submit({"local.lr": 0.5})
     with lab.form.host.mutex:   # the lab cannot poll the run before it has ended
-        lab.bar.buttons["pause"].click()
-        lab.runner.join(60)
+        click(lab, "pause")
+        runner(lab).join(60)
     assert asyncio.run(lab.wait(60)).experiment == SMALL
-    lab._branching.follow()
     assert lab.experiment == (SMALL.changed(**{"local.lr": 0.5}) if kept else SMALL)
-    assert lab._branching.offered == slider
+    assert lab._state.branching.offered == slider
 
 
 def test_a_pause_inside_a_training_function_leaves_the_form_usable(shown):
@@ -133,6 +132,6 @@ def test_a_pause_inside_a_training_function_leaves_the_form_usable(shown):
                                 rounds=1000))
     lab.start()
     until(lambda: lab.board.table())
-    lab.bar.buttons["pause"].click()
-    until(lambda: not lab.form.host.locked)
+    click(lab, "pause")
+    until(lambda: not lab.form.settings.is_locked)
     assert not lab.experiment.problems()   # it seeds the generators that the function uses

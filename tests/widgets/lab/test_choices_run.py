@@ -5,7 +5,8 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.experiments.recipes import BOOK
 from fedlab_widgets.experiments.scenarios import experiments_of, featured
-from fedlab_widgets.widgets.form import verdict
+from fedlab_widgets.widgets.state import offers
+from fedlab_widgets.widgets.state.settings import verdict
 
 pytestmark = pytest.mark.slow
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(), rounds=2)
@@ -30,7 +31,7 @@ def test_f_follows_clicks_a_recipe_and_a_defence_chosen_later(screen):
 def test_f_is_as_large_as_the_clients_allow_and_the_rest_is_a_warning(screen):
     s = screen(DIGITS)
     assert s.set(aggregate="bulyan", attack="sign_flip").aggregate.f == 1
-    assert s.notice["kind"] == "note" and len(s.lab.setup.choices.checks.verdict.warnings) == 1
+    assert s.notice["kind"] == "note" and len(s.lab.form.settings.verdict.warnings) == 1
     assert s.set(aggregate="krum", attack="", clients=5).aggregate.f == 1 and s.set(clients=10).aggregate.f == 2
 
 
@@ -55,7 +56,7 @@ def test_a_conflict_blocks_start_and_its_way_out_keeps_the_choice(screen, choice
     s.set(**choices)
     assert s.notice["kind"] == "conflict" and s.notice["actions"][-1] == "Cancel"
     s.lab.start()
-    assert s.lab.runner.runs == 0
+    assert len(s.lab._state.history.runs) == 0
     assert s.press(way).problems() == [] and not s.notice["kind"] and not s.lab._problem.value
     key, value = [*choices.items()][-1]
     assert s.shows(key) == value and all(s.shows(other) == shown for other, shown in then.items())
@@ -158,14 +159,14 @@ def test_one_click_trains_a_scenario_beside_its_baseline(screen):
     s.lab.bar.speed.value, before = 0.0, s.lab.experiment
     s.send(op="act", label=s.notice["offer"])
     run, (wanted, baseline) = asyncio.run(s.lab.wait(120)), experiments_of(BOOK["scaffold"])
-    assert run.experiment == wanted and s.lab._training.reference.experiment == baseline and s.lab._point.value
+    assert run.experiment == wanted and s.lab._state.selected_run.baseline.experiment == baseline and s.lab._point.value
     assert s.press("Undo") == before != wanted and not s.lab._point.value
 
 
 @pytest.mark.release
 def test_every_scenario_is_offered_when_its_entry_is_chosen(screen, monkeypatch):
     s, started = screen(), []
-    monkeypatch.setattr(s.lab.setup, "_demonstrate", lambda example: started.append(example.title))
+    monkeypatch.setattr(offers, "run_example", lambda _, example: started.append(example.title))
     for key in ("method", "fairness", "aggregate", "encode", "privatise", "attack"):
         for value in s.lab.setup.featured[key][1:]:
             s.lab.form.show(fl.Experiment())
@@ -185,7 +186,7 @@ def test_a_users_invalid_scenario_is_reported_on_the_click(screen):
     s = screen(DIGITS)
     before = s.set(aggregate="mine")
     s.send(op="act", label=s.notice["offer"])
-    assert s.notice["kind"] == "error" and s.lab.experiment == before and s.lab.runner.runs == 0
+    assert s.notice["kind"] == "error" and s.lab.experiment == before and len(s.lab._state.history.runs) == 0
 
 
 def test_an_entry_without_a_scenario_offers_its_recipe(screen):

@@ -16,6 +16,9 @@ from fedlab_widgets.widgets.lab import client_baselines
 from fedlab_widgets.widgets.lab.client_panel import ClientPanel
 from fedlab_widgets.widgets.lab.client_scores import _decision
 from fedlab_widgets.widgets.lab.common_test_set import scores_on_test_set
+from fedlab_widgets.widgets.state.lab_state import LabState
+from fedlab_widgets.widgets.state.run_options import RunOptions
+from fedlab_widgets.widgets.state.settings.settings import Settings
 
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.Shards(clients=4), rounds=2)
 HEART = fl.Experiment(task=fl.HeartDisease(), partition=fl.Natural(), rounds=2)
@@ -40,10 +43,15 @@ class Page:
     def __init__(self, run=None, settings=None):
         self.sent, self.handlers = [], []
         board = SimpleNamespace(on_msg=self.handlers.append, send=self.sent.append)
-        self.panel = ClientPanel(board, lambda: run, lambda: settings, dict)
+        self.state = LabState(Settings(run.experiment if run else settings), RunOptions())
+        if run:
+            self.state.open_run(run, run.experiment)
+        self.panel = ClientPanel(self.state, board)
 
     def ask(self, client=1, op="client"):
         self.sent.clear()
+        if op == "client":
+            self.state.open_client(client)
         self.handlers[0](None, {"op": op, "client": client}, [])
         return answer(self.sent, self.panel.follow)
 

@@ -18,6 +18,9 @@ from fedlab_widgets.widgets.lab import cluster_field
 from fedlab_widgets.widgets.lab.devices import DevicePicker
 from fedlab_widgets.widgets.lab.lab import Lab
 from fedlab_widgets.widgets.lab.run_bar import RunBar
+from fedlab_widgets.widgets.state.lab_state import LabState
+from fedlab_widgets.widgets.state.run_options import RunOptions
+from fedlab_widgets.widgets.state.settings.settings import Settings
 
 MANY = "a Ray cluster"
 
@@ -113,18 +116,17 @@ def cluster(ray_home):
 
 @pytest.fixture
 def bar():
-    made = RunBar(lambda name: None)
+    made = RunBar(LabState(Settings(fl.Experiment()), RunOptions()))
     yield made
     made.devices.value = "auto"   # nobody watches any more
 
 
 def test_the_address_is_asked_for_with_the_cluster_only(bar):
-    assert bar.executor is None and bar.cluster.layout.display == "none"
-    bar.devices.value = "cluster"
-    assert bar.cluster.layout.display == "" and bar.device == "auto"
-    assert bar.executor == fl.Ray(None)   # empty: this machine
-    bar.devices.value = "cpu"
-    assert bar.executor is None and bar.cluster.layout.display == "none" and bar.device == "cpu"
+    for device, expected in (("auto", (None, "auto")), ("cluster", (fl.Ray(None), "auto")), ("cpu", (None, "cpu"))):
+        bar.devices.value = device
+        where = bar._state.options.where(fl.Experiment())
+        assert (where["executor"], where["device"]) == expected
+        assert bar.cluster.layout.display == ("" if device == "cluster" else "none")
 
 
 @pytest.mark.slow

@@ -8,7 +8,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.spec import part
-from fedlab_widgets.widgets.lab import run_changes
+from fedlab_widgets.widgets.state import actions, run_changes
 
 pytestmark = pytest.mark.slow
 BASE = fl.Experiment(task="digits", partition=fl.IID(clients=2), net="logistic", rounds=1)
@@ -98,9 +98,9 @@ def test_a_stopped_run_resumes_only_with_its_own_code(cell, lab, tmp_path):
     lab.open_run(fl.run(BASE.changed(aggregate=cell(RULE.format(1))), tmp_path / "run", stop=lambda: True))
     cell(RULE.format(2))
     with pytest.raises(fl.BadInput, match="mine changed"):
-        lab._resume()
+        actions.press(lab._state, "pause")
     cell(RULE.format(1))
-    lab._resume()
+    actions.press(lab._state, "pause")
     assert asyncio.run(lab.wait(120)).status == "finished"
 
 
@@ -108,7 +108,7 @@ def test_another_object_of_the_same_name_does_not_replace_the_selected_one(cell,
     make = cell("def mine(k):\n    def rule(updates, weights): return k * weights @ updates\n    return rule")
     lab.form.submit({"aggregate": (selected := make(1))})
     BASE.changed(aggregate=make(2))
-    assert lab.form.current().aggregate.value is selected
+    assert lab.form.settings.current().aggregate.value is selected
 
 
 @pytest.mark.parametrize("slot, definition, instance", [
@@ -118,11 +118,11 @@ def test_another_object_of_the_same_name_does_not_replace_the_selected_one(cell,
 def test_an_instance_of_an_edited_class_is_refused(cell, lab, slot, definition, instance):
     lab.form.submit({slot: cell(f"{definition.format(1)}mine = {instance}")})
     cell(definition.format(1))
-    lab.form.current()
+    lab.form.settings.current()
     cell(definition.format(2))
     with pytest.raises(fl.BadInput, match="was redefined"):
         started(lab)
-    assert not lab.runner.runs
+    assert not len(lab._state.history.runs)
 
 
 def test_an_error_shows_the_users_frames_with_client_and_round(lab):
@@ -144,5 +144,5 @@ def test_a_redefined_function_keeps_the_keywords_that_it_still_has(decorator, ce
     lab.form.experiment = BASE.changed(aggregate=fl.AggregationFunction.of(
         cell(rule.format("scale=1.0, gone=1")), scale=0.5, gone=2))
     new = cell(rule.format("scale=1.0, added=1"))
-    part = lab.form.current().aggregate
+    part = lab.form.settings.current().aggregate
     assert part.value is new and part.keyword_values == {"scale": 0.5, "added": 1}

@@ -10,6 +10,7 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.lab.board import COLUMNS
 from fedlab_widgets.widgets.lab.fairness_feed import advice
+from tests.widgets.lab.driving import runner
 
 RNG = np.random.default_rng(0)
 GROUP = RNG.integers(0, 2, 4000)
@@ -75,7 +76,6 @@ def test_the_button_trains_with_the_advised_mitigation_and_the_switch_rejudges_b
     assert after.experiment == E.changed(fairness=fl.FairThresholds())
     assert after.history.parity_gap.iloc[-1] < before.history.parity_gap.iloc[-1] / 3
     page, now = lab.groups, board.runs()[0]
-    until(lambda: lab._views._link)
     for criterion in ("opportunity", "odds", "parity"):
         board._handle_custom_msg({"op": "criterion", "value": criterion}, [])
         until(lambda key=criterion: now.criterion == key and "masked_to" in now.judged.get(key, {}).get(2, ()))
@@ -109,12 +109,14 @@ def test_advice_for_other_settings_is_not_applied(trained):
 def test_a_run_that_fails_before_it_starts_clears_the_last_runs_panels(trained):
     lab = trained(E.changed(fairness="reweigh"))
     assert lab.remedy_view.told is lab.run
-    for e, display in ((fl.Experiment(), "none"), (E, None)):   # other data hide it at once
+    for e, display in ((fl.Experiment(), "none"), (E, None)):   # other data hide it
         lab.form.show(e)
-        assert lab.remedy_view.layout.display == display
-    lab.runner.start(E.changed(partition=fl.IID(clients=100_000)), None)
+        until(lambda display=display: lab.remedy_view.layout.display == display)
+    lab.form.show(E.changed(partition=fl.IID(clients=100_000)))
+    lab.start()
+    until(lambda: not lab.busy)
     until(lambda: lab.remedy_view.told is None and not said(lab)[0])
-    assert lab.remedy_view.layout.display == "none" and lab.runner.problem
+    assert lab.remedy_view.layout.display == "none" and runner(lab).problem
 
 
 @pytest.mark.slow

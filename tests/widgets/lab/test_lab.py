@@ -3,7 +3,6 @@
 import asyncio
 import html
 import re
-import threading
 import time
 
 import ipywidgets
@@ -11,9 +10,10 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.compat.moved_recipes import bare_recipe
-from fedlab_widgets.widgets.form.menu_words import in_menu_words
-from fedlab_widgets.widgets.form.quick_starts import STARTS
 from fedlab_widgets.widgets.lab.lab import Lab
+from fedlab_widgets.widgets.state.settings.menu_words import in_menu_words
+from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
+from tests.widgets.lab.driving import buttons, click, end, runner
 
 QUICK = fl.Experiment(name="quick", partition=fl.ByGroup(clients=4), net=fl.MLP(hidden=(8,)), rounds=3,
                       local=fl.SGD(batch=1024))
@@ -24,9 +24,7 @@ def lab(tmp_path):
     made = Lab(QUICK, out=tmp_path / "runs", name=str(tmp_path))
     made.bar.speed.value = 0.0
     yield made
-    made.runner.stop()
-    made.runner.join(20)
-    made.retire()
+    end(made)
 
 
 def until(condition, seconds=120):
@@ -42,8 +40,8 @@ def _kind(widget) -> str:
 
 @pytest.mark.slow
 def test_start_draws_and_ends_with_the_groups(lab):
-    assert not lab.bar.buttons["start"].disabled and lab.bar.buttons["stop"].disabled
-    lab.bar.buttons["start"].click()
+    assert "start" in buttons(lab) and "stop" not in buttons(lab)
+    click(lab, "start")
     run = asyncio.run(lab.wait(60))
     assert run.status == "finished" and run is lab.run
     rows = lab.board.table()
@@ -54,7 +52,7 @@ def test_start_draws_and_ends_with_the_groups(lab):
     assert "Run “quick” on Adult" in lab.groups.children[0].value
     assert "WhatIf" in map(_kind, lab.groups.children)
     until(lambda: "Sex is not given to the model" in lab.groups.children[1].report.children[-1].value)
-    assert not lab.bar.buttons["start"].disabled and lab.bar.buttons["stop"].disabled
+    assert "start" in buttons(lab) and "stop" not in buttons(lab)
 
 
 @pytest.mark.slow
@@ -64,13 +62,13 @@ def test_the_partition_is_drawn_before_any_training_and_follows_the_form(lab):
     assert "4 clients hold" in lab.table.table["holds"] and len(lab.table.table["rows"]) == 4
     lab.form.show(lab.experiment.changed(**{"partition.clients": 6}))
     assert "6 clients hold" in lab.table.table["holds"] and len(lab.table.table["rows"]) == 6
-    until(lambda: "</b>: at full speed 3 rounds" in lab._forecast.value)
+    until(lambda: "</b>: at full speed 3 rounds" in lab.drawer.forecast.value)
 
 
 @pytest.mark.slow
 def test_what_goes_wrong_is_said_and_raised_by_wait(lab):
     lab.form.show(lab.experiment.changed(**{"local.lr": 1, "local.weight_decay": 10, "local.steps": 200}))
-    lab.bar.buttons["start"].click()
+    click(lab, "start")
     with pytest.raises(RuntimeError, match="local.lr"):
         asyncio.run(lab.wait(60))
     until(lambda: "Learning rate" in lab._problem.value)
@@ -80,14 +78,14 @@ def test_what_goes_wrong_is_said_and_raised_by_wait(lab):
 @pytest.mark.slow
 def test_what_was_said_of_another_experiment_is_taken_back(lab):
     lab.settings()
-    until(lambda: "</b>: at full speed 3 rounds" in lab._forecast.value)
+    until(lambda: "</b>: at full speed 3 rounds" in lab.drawer.forecast.value)
     lab.code.button.click()
     lab.say_problem("of the run before")
     lab.form.show(lab.experiment.changed(rounds=5))
     assert "rounds=5" in lab.code.text.value and "rounds=3" not in lab.code.text.value
-    assert "3 rounds" not in lab._forecast.value and lab._problem.value == ""
+    assert "3 rounds" not in lab.drawer.forecast.value and lab._problem.value == ""
     lab.form.show(lab.experiment.changed(rounds=3))   # there and back, before the forecast has settled
-    until(lambda: "</b>: at full speed 3 rounds" in lab._forecast.value)
+    until(lambda: "</b>: at full speed 3 rounds" in lab.drawer.forecast.value)
     lab.code.button.click()
     lab.form.show(lab.experiment.changed(rounds=5))
     assert lab.code.text.value == ""
@@ -97,11 +95,11 @@ def test_what_was_said_of_another_experiment_is_taken_back(lab):
 def test_nothing_starts_while_a_field_shows_something_else(lab):
     lab.form.field("rounds").control.value = 0
     for name in ("start", "step"):
-        lab.bar.buttons[name].click()
+        click(lab, name)
         assert lab.run is None and "Nothing was started. Rounds = 0 is not allowed" in lab._problem.value
     lab.form.field("rounds").control.value = 2
     assert lab._problem.value == ""
-    lab.bar.buttons["start"].click()
+    click(lab, "start")
     assert len(asyncio.run(lab.wait(60)).history) == 2
 
 
@@ -112,8 +110,10 @@ def test_a_partition_that_cannot_be_is_said_in_place_of_the_picture(lab, partiti
     lab.settings()
     lab.pages.chosen = "Clients"
     lab.form.show(lab.experiment.changed(partition=partition))
-    assert why in lab.table.table["said"] and why in lab._problem.value and lab.table.table["rows"] == []
-    assert "the settings are invalid" in lab._forecast.value
+    assert why in lab.table.table["said"] and lab.table.table["rows"] == []
+    lab.setup.handle({"op": "load"})
+    assert why in lab.setup.state["notice"]["reason"]
+    assert "the settings are invalid" in lab.drawer.forecast.value
     lab.form.show(QUICK)
     assert lab.table.table["said"] == lab._problem.value == "" and len(lab.table.table["rows"]) == 4
 
@@ -129,23 +129,6 @@ def test_a_run_that_never_began_clears_the_board(lab):
     until(lambda: lab.board._status["state"] == "failed")
     assert lab.board.table() == [] and lab.board._run.title == "in vain"
     assert lab.board.runs()[1].title == "quick"   # still there for the next run to be compared with
-
-
-@pytest.mark.slow
-def test_a_run_between_two_looks_is_shown(lab, monkeypatch):
-    lab.start()
-    asyncio.run(lab.wait(60))
-    until(lambda: lab.board._status["state"] == "done")
-    look, gate = lab._flush, threading.Event()
-    monkeypatch.setattr(lab, "_flush", lambda: gate.is_set() and look())
-    time.sleep(0.3)   # the look that was under way is over
-    lab.form.show(lab.experiment.changed(name="again"))
-    lab.start()   # as many events as before, and the same phase in the end
-    lab.runner.join(60)
-    gate.set()
-    until(lambda: not lab._feed.behind)
-    assert lab.board._status["state"] == "done"
-    assert lab.board._run.title == "again" == lab.board._run.name and len(lab.board.table()) == 3
 
 
 @pytest.mark.slow
@@ -176,7 +159,7 @@ def test_a_recorded_run_is_opened_with_its_settings(lab):
     lab.recorded._handle_custom_msg({"op": "tick", "id": "2", "key": first.path.name, "on": True}, [])
     lab.recorded._handle_custom_msg({"op": "delete", "id": "3"}, [])
     (lab.out / "2026-01-31T10-00-00-sweep").mkdir()
-    assert not first.path.exists() and lab._folder().name == "003-quick"   # no number is given twice
+    assert not first.path.exists() and lab._state.trainer.folder(QUICK).name == "003-quick"   # no number is given twice
 
 
 def test_a_lesson_shows_what_it_needs(tmp_path):
@@ -205,7 +188,7 @@ def test_details_of_a_bug_are_folded_away(lab, monkeypatch):
     def broken(*_):
         raise KeyError("no such file")
 
-    monkeypatch.setattr("fedlab_widgets.widgets.runs.runner.folder_for", broken)
+    monkeypatch.setattr("fedlab_widgets.widgets.state.runner.folder_for", broken)
     lab.start()
     with pytest.raises(KeyError):
         asyncio.run(lab.wait(60))
@@ -252,8 +235,9 @@ def test_what_a_run_warns_of_is_said_once(lab):
     lab.pages.chosen = "Privacy"
     shown = lab._warned.value + lab.pages.made["Privacy"].value
     assert texts and all(shown.count(html.escape(in_menu_words(text, run.experiment))) == 1 for text in texts)
-    until(lambda: not lab.bar.buttons["reset"].disabled)
-    lab.bar.buttons["reset"].click()
+    until(lambda: not lab.bar.clear.disabled)
+    lab.bar.clear.click()
+    asyncio.run(lab.wait(60))
     assert not lab._warned.value and lab.board.table() == [] and lab.run is None
 
 
@@ -265,16 +249,14 @@ def test_the_audit_is_a_page_that_needs_no_run(lab):
 @pytest.mark.slow
 def test_a_cell_run_again_attaches_to_the_run_at_work(lab):
     lab.bar.speed.value = 30.0
-    lab.bar.buttons["start"].click()
-    until(lambda: len(lab.runner.events) >= 3)
+    click(lab, "start")
+    until(lambda: len(runner(lab).events) >= 3)
     again = Lab(out=lab.out, name=lab.name)
     try:
-        assert again.runner is lab.runner
+        assert runner(again) is runner(lab)
         until(lambda: again.board.table())
     finally:
-        again.runner.stop()
-        again.runner.join(20)
-        again.retire()
+        end(again)
 
 
 @pytest.mark.slow
@@ -285,11 +267,11 @@ def test_one_click_starts_are_valid(quick):
 
 @pytest.mark.slow
 def test_a_picture_that_fails_is_said_and_the_run_goes_on(lab, monkeypatch):
-    def broken(row):
+    def broken(*_):
         raise KeyError("no such curve")
 
-    monkeypatch.setattr(lab.board, "add", broken)
-    lab.bar.buttons["start"].click()
+    monkeypatch.setattr("fedlab_widgets.widgets.lab.plotted_run.PlottedRun.add", broken)
+    click(lab, "start")
     assert asyncio.run(lab.wait(60)).status == "finished"
     until(lambda: "no such curve" in lab._problem.value)
 
@@ -318,7 +300,7 @@ def test_no_widget_is_left_behind_when_the_cell_runs_again(tmp_path):
     for _ in range(2):
         lab.start()
         asyncio.run(lab.wait(60))
-        lab.pages.made["Sweep"].make()
+    lab.view("stage"), lab.control("local.lr")
     used = set(there) - before
     Lab(name="used")
     assert len(used) > 400 and [type(there[key]).__name__ for key in used & set(there)] == []

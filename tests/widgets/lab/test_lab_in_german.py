@@ -7,8 +7,8 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.core import language
 from fedlab_widgets.widgets.lab.lab import Lab
-from fedlab_widgets.widgets.lab.run_bar import ALWAYS, BUTTONS
-from fedlab_widgets.widgets.runs.runner import Phase
+from fedlab_widgets.widgets.state.runner import Phase
+from tests.widgets.lab.driving import end
 
 pytestmark = pytest.mark.slow
 
@@ -18,9 +18,7 @@ def lab(tmp_path, monkeypatch):
     monkeypatch.setenv("FEDLAB_LANGUAGE", "de")
     made = Lab(fl.Experiment(rounds=2), out=tmp_path / "runs", name=str(tmp_path))
     yield made
-    made.runner.stop()
-    made.runner.join(20)
-    made.retire()
+    end(made)
 
 
 @pytest.fixture
@@ -38,12 +36,12 @@ def left_out(monkeypatch):
 
 
 def test_nothing_on_the_face_is_left_out(left_out, lab, tmp_path):
-    lab.runner.start(lab.experiment, tmp_path / "run")   # not at the pace that a class can watch
+    lab._state.options.seconds = 0
+    lab.start()
     asyncio.run(lab.wait(60))
     lab.setup._handle_custom_msg({"op": "load"}, [])
     assert lab.setup.state["controls"]["rounds"]["label"] == "Runden"
-    in_the_drawer = {text for name, (text, _, tip) in BUTTONS.items() if name not in ALWAYS for text in (text, tip)}
-    assert left_out - in_the_drawer - {""} == set()
+    assert left_out - {""} == set()
     assert {phase.value for phase in Phase} <= {*language._file("de")["page"]}
 
 

@@ -2,9 +2,9 @@
 
 import fedlab_widgets as fl
 from fedlab_widgets.runs.report.run_names import run_names
-from fedlab_widgets.widgets.form.main_controls import controls
-from fedlab_widgets.widgets.form.setting_chips import chips
-from fedlab_widgets.widgets.lab import client_roles
+from fedlab_widgets.widgets.state.settings import client_roles
+from fedlab_widgets.widgets.state.settings.main_controls import controls
+from fedlab_widgets.widgets.state.settings.setting_chips import chips
 
 COUNTED = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), attack=fl.SignFlip(malicious_count=3))
 
@@ -21,7 +21,8 @@ def test_lab_shows_the_count(tmp_path, monkeypatch):
 
 def test_ticking_a_client_replaces_the_count_by_ids():
     first, *others = client_roles.ids(client_roles.malicious(COUNTED, 10))
-    assert client_roles.corrupt(COUNTED, 10, first, False) == {"attack": fl.SignFlip(liars=others)}
+    attackers = client_roles.with_malice(COUNTED, 10, first, False)["attackers"]
+    assert client_roles.corruption(COUNTED, attackers) == {"attack": fl.SignFlip(liars=others)}
     assert len(others) == 2
 
 

@@ -13,11 +13,11 @@ from fedlab_widgets.drawing.chart import COLOURS
 from fedlab_widgets.runs.comparison.rule import least_sampling_error
 from fedlab_widgets.runs.report.client_results import MOST, ClientResults
 from fedlab_widgets.runs.store.run_list import find
-from fedlab_widgets.widgets.form.main_controls import CONTROLS
-from fedlab_widgets.widgets.lab.board_controls import REPEATS
-from fedlab_widgets.widgets.lab.run_changes import Relation, changes, nearest, relation
-from fedlab_widgets.widgets.runs.baselines import baseline_of
 from fedlab_widgets.widgets.runs.comparison import Ticked
+from fedlab_widgets.widgets.state.baselines import baseline_of
+from fedlab_widgets.widgets.state.curves.actions import REPEATS
+from fedlab_widgets.widgets.state.run_changes import Relation, changes, nearest, relation
+from fedlab_widgets.widgets.state.settings.main_controls import CONTROLS
 
 from .test_what_the_screen_shows import ask, chips, page_of
 
@@ -47,7 +47,7 @@ def test_a_featured_choice_is_one_change_in_its_menus_words(screen, key):
     s = screen()
     labels = {value: label for value, label, _ in s.lab.setup.menus[key]}
     for value in s.lab.setup.featured[key]:
-        s.lab.setup.choices.take(USUAL)
+        s.lab.form.show(USUAL)
         e = s.set(**{key: value})
         if dict(e) != dict(USUAL) and s.notice["kind"] != "conflict":
             first, *more = changes(USUAL, e)
@@ -170,9 +170,11 @@ def test_both_runs_are_repeated_with_further_seeds(screen, tmp_path):
 @pytest.mark.slow
 def test_a_defence_without_an_attacker_leads_to_its_standard_setting(screen):
     s = screen(DIGITS)
-    s.start(), s.set(aggregate="median"), s.start()
-    assert s.lab.board.controls["idle"] == s.lab.setup.state["about"] != ""
+    s.start(), s.set(aggregate="median")
+    about = s.lab.setup.state["about"]
+    s.start()
+    assert s.lab.board.controls["idle"] == about != "" == s.lab.setup.state["about"]
     launched = []
-    s.lab._training.start = lambda e, *_: launched.append(e)
+    s.lab._state.trainer.start = lambda e, *_: launched.append(e)
     ask(s.lab, "offer")
     assert launched[0].aggregate == fl.Median() and launched[0].attack is not None

@@ -9,6 +9,7 @@ from traitlets.config import Config
 
 import fedlab_widgets as fl
 from fedlab_widgets.widgets.lab import open_labs
+from tests.widgets.lab.driving import click, end
 
 pytestmark = pytest.mark.slow
 QUICK = fl.Experiment(task=fl.TwoGaussians(), net=fl.Logistic(), partition=fl.IID(clients=3), rounds=3)
@@ -32,9 +33,7 @@ def cell(tmp_path, monkeypatch):
 
     yield run
     for lab in open_labs._OPEN:
-        lab.runner.stop()
-        lab.runner.join(20)
-        lab.retire()
+        end(lab)
 
 
 def are_open(*labs):
@@ -42,16 +41,16 @@ def are_open(*labs):
 
 
 def paused(lab):
-    lab.runner.step(lab.experiment, out=lab.out / "paused")
+    click(lab, "step")
     return lab
 
 
 def test_only_the_same_cell_replaces_a_lab(cell):
     first, second = paused(cell(LAB, "a")), cell(LAB, "b")
-    assert are_open(first, second) == [True, True] and second.runner is not first.runner
+    assert are_open(first, second) == [True, True] and second._state.trainer is not first._state.trainer
     edited = cell("fl.Lab(out=out)", "a")
     assert are_open(first, second, edited) == [False, True, True]
-    assert edited.runner is first.runner and edited.experiment == QUICK
+    assert edited._state.trainer is first._state.trainer and edited.experiment == QUICK
 
 
 def test_a_new_cell_does_not_inherit_the_settings_of_another(cell):
@@ -65,7 +64,7 @@ def test_two_labs_of_one_cell_are_replaced_in_order(cell):
     assert are_open(*old) == [True, True]
     new = cell(f"{LAB}, {LAB}", "a")
     assert are_open(*old, *new) == [False, False, True, True]
-    assert [lab.runner is old[1].runner for lab in new] == [False, True]
+    assert [lab._state.trainer is old[1]._state.trainer for lab in new] == [False, True]
 
 
 def test_without_cell_ids_the_code_identifies_the_cell(cell):
@@ -75,14 +74,14 @@ def test_without_cell_ids_the_code_identifies_the_cell(cell):
 
 def test_a_reloaded_page_with_new_cell_ids_gets_its_run_back(cell):
     first = paused(cell(LAB, "a"))
-    assert cell(LAB, "new", page="reloaded").runner is first.runner
+    assert cell(LAB, "new", page="reloaded")._state.trainer is first._state.trainer
 
 
 def test_a_name_replaces_across_cells_and_nothing_else_does(cell):
     named = paused(cell("fl.Lab(QUICK, out, name='x')", "a"))
     plain = cell(LAB, "a")
     again = cell("fl.Lab(name='x')", "b")
-    assert are_open(named, plain, again) == [False, True, True] and again.runner is named.runner
+    assert are_open(named, plain, again) == [False, True, True] and again._state.trainer is named._state.trainer
 
 
 def test_a_lab_made_outside_a_cell_leaves_those_of_cells_open(cell):

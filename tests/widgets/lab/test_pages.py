@@ -34,7 +34,7 @@ def train(lab, e):
 
 def test_every_page_opens_by_its_own_name_inside_its_tab(lab):
     assert tabs(lab) == FIVE
-    for title, tab in [("Runs", "Compare"), ("Sweep", "Compare"), ("Tuning", "Compare"), ("Audit", "Fairness"),
+    for title, tab in [("Runs", "Compare"), ("Audit", "Fairness"),
                        ("Fairness", "Fairness"), ("Method state", "Method state"), ("Export", "Export")]:
         lab.pages.chosen = title
         assert (lab.pages.chosen, lab.pages.titles.value) == (title, tab)
@@ -45,12 +45,19 @@ def test_every_page_opens_by_its_own_name_inside_its_tab(lab):
 
 def test_a_tab_returns_to_the_page_that_was_open_in_it(lab):
     pages = lab.pages
-    pages.chosen = "Compare"
-    assert pages.chosen == "Runs" and "Sweep" not in pages.made
-    pages.children[1].value = "Tuning"
+    pages.chosen = "Fairness"
+    assert "Audit" not in pages.made
+    pages.children[1].value = "Audit"
     pages.titles.value = "Export"
-    pages.titles.value = "Compare"
-    assert pages.chosen == "Tuning"
+    pages.titles.value = "Fairness"
+    assert pages.chosen == "Audit"
+
+
+@pytest.mark.parametrize("title", ["Sweep", "Tuning"])
+def test_a_former_page_names_its_successor(lab, title):
+    lab.pages.chosen = "Privacy"
+    lab.pages.chosen = title
+    assert lab.pages.chosen == "Privacy" and "fl.SweepPanel" in lab._problem.value
 
 
 def test_runs_made_elsewhere_are_listed_when_the_page_is_opened_again(lab):

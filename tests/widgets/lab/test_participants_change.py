@@ -2,7 +2,7 @@
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.language import translate
-from fedlab_widgets.widgets.lab.run_changes import relation
+from fedlab_widgets.widgets.state.run_changes import relation
 
 
 def test_no_list_means_all_clients():

@@ -6,7 +6,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.experiments.labels import table
-from fedlab_widgets.widgets.form.menu_words import in_menu_words
+from fedlab_widgets.widgets.state.settings.menu_words import in_menu_words
 
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), rounds=2)
 CODE = re.compile(r"\b(privatise|encode|[a-z]+_[a-z_]+|(aggregate|local|fairness|partition|task|attack)(\.\w| = ))")
@@ -44,7 +44,7 @@ def test_no_conflict_is_worded_as_code(screen, key, value, menus):
     s, conflicts = screen(DIGITS), 0
     for other in menus:
         for entry in s.lab.setup.featured[other]:
-            s.lab.setup.choices.take(DIGITS)
+            s.lab.form.show(DIGITS)
             s.set(**{key: value, other: entry})
             conflicts += s.notice["kind"] == "conflict"
             assert not CODE.search(f"{s.notice['text']} {s.notice.get('reason', '')}"), s.notice

@@ -5,9 +5,9 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.engine.samples.features import lacks_features
-from fedlab_widgets.widgets.form.task_field import FILE
 from fedlab_widgets.widgets.lab import backbone_notice
 from fedlab_widgets.widgets.lab.client_samples import sample_sections
+from fedlab_widgets.widgets.state.settings.main_controls import FILE
 from tests.tiny_language import tiny_model, tiny_texts
 from tests.tiny_photos import tiny_photos, tiny_vit
 
@@ -46,7 +46,7 @@ def test_own_data_bring_a_backbone_that_leaves_with_them(shown, screen, tmp_path
     box.predict()
     assert f": {e.task.labels[run.predict([box.sample.value])[0]]}<" in box.status.value
     s.set(method="lora")
-    ways = [way for _, way in s.lab.setup.choices.conflict().ways_out]
+    ways = [way for _, way in s.lab._state.conflicts.find().ways_out]
     assert all(way.task == task for way in ways)
     assert any(way.net.frozen_base == fl.HuggingFace(path=model) for way in ways) == (shown == "rows")
     s.set(method="fedavg")

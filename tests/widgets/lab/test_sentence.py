@@ -15,13 +15,12 @@ from fedlab_widgets.runs.comparison.record import Record
 from fedlab_widgets.runs.comparison.rule import Effect
 from fedlab_widgets.runs.report.client_results import ClientResults
 from fedlab_widgets.runs.report.run_metrics import TEST_BALANCED, describe
-from fedlab_widgets.widgets.lab import board_feed
-from fedlab_widgets.widgets.lab.board import Board
 from fedlab_widgets.widgets.lab.findings import Findings, Side
 from fedlab_widgets.widgets.lab.findings_feed import FindingsFeed
 from fedlab_widgets.widgets.lab.sentence import sentence
 from fedlab_widgets.widgets.share import findings as shared
 from fedlab_widgets.widgets.share.menus import Menu
+from tests.widgets.lab.driving import board_of
 
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=4), rounds=8)
 CHANGES = {
@@ -149,14 +148,15 @@ def test_only_the_same_clients_get_arrows(records):
     ],
 )
 def test_unfinished_runs_are_compared_in_their_last_common_round(records, other, own, slider, common):
-    board = Board()
+    runs = []
     for last, interval in (other, own):
+        runs.append([])
         for event in records["plain"].events:
             round = getattr(event, "round", 0)
             is_skipped = isinstance(event, Stopped) or (isinstance(event, Evaluated) and round % interval)
             if round <= last and not is_skipped:
-                board_feed.show(board, event, DIGITS)
-    feed = FindingsFeed(board)
+                runs[-1].append(event)
+    feed = FindingsFeed(board := board_of(DIGITS, *runs))
     feed.flush(is_training=False)
     board.round = slider
     feed.flush(is_training=False)

@@ -5,9 +5,9 @@ from functools import cache
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.widgets.form.quick_starts import STARTS
 from fedlab_widgets.widgets.lab.lab import Lab
 from fedlab_widgets.widgets.lab.server_view import DEFENCES, ServerView
+from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
 
 START = next(quick.experiment for quick in STARTS if quick.experiment.probe)
 

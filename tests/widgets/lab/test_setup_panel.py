@@ -3,19 +3,18 @@
 import itertools
 import json
 import random
-from threading import get_ident
 
 import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.drawing.stage.stage import Stage
 from fedlab_widgets.experiments.recipes import BOOK
-from fedlab_widgets.widgets.form.main_choices import CAN_CONFLICT, MainChoices
-from fedlab_widgets.widgets.form.main_controls import controls
-from fedlab_widgets.widgets.form.partition_preview import Preview
-from fedlab_widgets.widgets.lab.scenes import scene_of
-from fedlab_widgets.widgets.sweep.sweep_settings import settings_of
+from fedlab_widgets.widgets.state.settings.conflicts import Conflicts
+from fedlab_widgets.widgets.state.settings.first_screen import choose
+from fedlab_widgets.widgets.state.settings.main_controls import PART_MENUS, controls
+from fedlab_widgets.widgets.state.settings.numbers import numbers_of
+from fedlab_widgets.widgets.state.settings.partition_preview import Preview
+from fedlab_widgets.widgets.state.settings.settings import Settings
 
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(), rounds=2)
 
@@ -35,7 +34,7 @@ def test_typing_epsilon_suits_the_clients_and_keeps_the_method(screen):
     s = screen(start := DIGITS.changed(local=fl.SGD(lr=0.3, steps=2), method=fl.FedProx()))
     assert s.lab.setup.menus["privatise"][1][0] == "private_sgd"
     assert s.set(epsilon=2) == start.changed(local=fl.PrivateSGD(lr=0.3, steps=2, epsilon=2), method=fl.FedProx())
-    assert settings_of(s.lab.experiment).keys() & {"local.epsilon", "privatise.epsilon"} == {"local.epsilon"}
+    assert {*numbers_of(s.lab.experiment)} & {"local.epsilon", "privatise.epsilon"} == {"local.epsilon"}
     assert s.set(privatise="") == start
     e = s.set(clients=100, epsilon=2)
     assert (e.privatise, e.local) == (fl.Gaussian(epsilon=2), start.local)
@@ -73,14 +72,11 @@ def test_changing_the_other_choice_resolves_a_conflict(screen):
 def test_every_method_of_the_menu_runs_or_has_a_way_out_that_does(screen):
     s = screen()
     assert sorted(name for name, *_ in s.lab.setup.menus["method"]) == sorted(BOOK)
-    form = type(s.lab.form)()
     for name in sorted(BOOK, key=lambda name: BOOK[name].experiment.task.name):
-        form.show(fl.Experiment())
-        form.before = {}
-        (choices := MainChoices(form)).set("method", name)
-        if choices.blocked:
-            choices.take(choices.conflict().ways_out[0][1])
-        assert form.experiment.name == name and not choices.blocked, name
+        choose(form := Settings(fl.Experiment()), "method", name)
+        if conflict := (conflicts := Conflicts(form)).find():
+            form.assign(conflict.ways_out[0][1], is_followed=True)
+        assert form.experiment.name == name and not conflicts.blocks_start, name
         assert all(control.text for control in controls(form.experiment, 4).values() if control.kind == "menu"), name
 
 
@@ -135,24 +131,9 @@ def test_an_invalid_number_is_reported_and_changes_nothing(screen):
     for key, value, message in [   # neighbours differ in their message, so that an old one cannot pass
             ("clients", "0", "Clients = 0"), ("rounds", "", "Rounds must be a number"), ("clients", "2.5", "Clients"),
             ("participation", "150", "at most 100%"), ("epsilon", "0", "positive"), ("malicious", "-5", "above 0%"),
-            ("epsilon", "nan", "positive"), ("clients", "inf", "Clients"), ("device", "tpu", "selection")]:
+            ("epsilon", "nan", "positive"), ("clients", "inf", "Clients"), ("device", "tpu", "tpu")]:
         assert s.set(**{key: value}) == DIGITS and not s.lab.form.problem
         assert s.notice["kind"] == "error" and message in s.notice["text"]
-
-
-@pytest.mark.slow
-def test_a_preview_that_an_edit_overtakes_is_not_drawn(screen, monkeypatch):
-    s = screen(DIGITS)
-    compute, edits = Preview.of, {get_ident(): lambda: s.set(partition="dirichlet", parameter=0.1)}
-
-    def overtaken(e):
-        edits.pop(get_ident(), lambda: None)()
-        return compute(e)
-
-    monkeypatch.setattr(Preview, "of", overtaken)
-    s.lab._changed()   # as the lab's own thread does when a run ends
-    assert s.lab.experiment.partition.alpha == 0.1
-    assert s.lab.board.preview == scene_of(Stage(Preview.federation(s.lab.experiment)))
 
 
 @pytest.mark.slow
@@ -195,8 +176,8 @@ def test_a_click_changes_no_other_client(screen):
 def test_what_a_choice_also_changed_can_be_undone(screen):
     s = screen()
     before = s.set(aggregate="median")
-    assert s.set(method="ditto") == fl.Experiment(method=fl.Ditto())
-    assert "Aggregator → Mean" in s.notice["text"] and s.press("Undo") == before
+    assert s.set(method="krum").aggregate == fl.recipe("krum").aggregate
+    assert "Aggregator → Krum" in s.notice["text"] and s.press("Undo") == before
 
 
 @pytest.mark.slow
@@ -229,7 +210,8 @@ def test_a_method_that_cannot_keep_the_optimiser_waits_with_a_way_out(screen, lo
 def test_fixed_and_locked_settings_cannot_be_changed(screen):
     s = screen(DIGITS, fixed={"rounds": 3, "partition": fl.IID(clients=4)})
     assert s.set(rounds=9, clients=8, partition="dirichlet") == DIGITS.changed(rounds=3, partition=fl.IID(clients=4))
-    s.lab.form.lock(True)
+    s.lab.bar.speed.value = 30.0
+    s.lab.start()
     assert s.set(aggregate="krum").aggregate == fl.Mean()
     assert screen(DIGITS, show=("partition",)).click(0, "excluded") == "included"
 
@@ -239,9 +221,9 @@ def test_a_gpu_is_the_default_and_is_not_used_before_a_run(screen, monkeypatch):
     monkeypatch.setattr(torch.cuda, "device_count", lambda: 2)
     monkeypatch.setattr(torch.cuda, "mem_get_info", lambda *_: pytest.fail("this opens a context on the GPU"))
     s = screen(DIGITS)
-    assert s.lab.setup.state["controls"]["device"]["text"] == "GPU (auto)" and s.lab.bar.device == "auto"
+    assert s.lab.setup.state["controls"]["device"]["text"] == "GPU (auto)" and s.lab._state.options.device == "auto"
     s.set(device="cuda:1")
-    assert s.lab.bar.where["device"] == "cuda:1"
+    assert s.lab._state.options.where(DIGITS)["device"] == "cuda:1"
 
 
 @pytest.mark.slow
@@ -253,7 +235,7 @@ def test_choices_that_need_more_input_open_all_settings(screen):
 @pytest.mark.release
 def test_any_two_choices_leave_the_screen_true(screen):
     s, draw = screen(DIGITS), random.Random(1)
-    entries = [(key, value) for key in CAN_CONFLICT for value, *_ in s.lab.setup.menus[key]]
+    entries = [(key, value) for key in PART_MENUS for value, *_ in s.lab.setup.menus[key]]
     for (a, x), (b, y) in draw.sample([*itertools.permutations(entries, 2)], 60):
         s.lab.form.show(DIGITS)
         first = controls(s.set(**{a: x}), 10)[a].value

@@ -69,7 +69,6 @@ def run_in(lab, e):
 @pytest.mark.parametrize("case", ["regression", "no validation"])
 def test_every_view_shows_the_primary_metric(lab, tmp_path, case):
     run = run_in(lab, experiment(case))
-    lab._ended(run)
     for title in lab.pages.makers:
         lab.pages.chosen = title
     console = Console(file=io.StringIO(), markup=False)

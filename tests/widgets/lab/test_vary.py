@@ -8,10 +8,11 @@ import time
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.widgets.lab.board import MAX_RUNS
-from fedlab_widgets.widgets.lab.vary.axis import Axis
-from fedlab_widgets.widgets.lab.vary.curve_sweep import CurveSweep
-from fedlab_widgets.widgets.lab.vary.draft_choices import DraftChoices
+from fedlab_widgets.widgets.state.curves.curve_sweep import CurveSweep
+from fedlab_widgets.widgets.state.curves.proposals import proposed_axis
+from fedlab_widgets.widgets.state.history import MAX_RUNS
+from fedlab_widgets.widgets.state.settings.first_screen import outcome
+from fedlab_widgets.widgets.state.settings.partition_preview import Preview
 
 pytestmark = pytest.mark.filterwarnings("ignore")
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=5), rounds=2)
@@ -63,11 +64,11 @@ def test_curves_equal_single_runs_and_their_code_draws_them_without_training(scr
 def test_each_value_is_what_its_control_sets(screen):
     s = screen(fl.Experiment(task=fl.HeartDisease(), partition=fl.ByGroup(clients=8), rounds=1))
     first = s.lab.experiment
-    assert len(s.lab.setup.axes) == 14
+    assert len(s.lab.setup.axes) == 15
     for key in s.lab.setup.axes:
-        axis = Axis.of(s.lab.setup, key)
+        axis = proposed_axis(s.lab.form.settings, key)
         name = [*axis.values][1]
-        cell = axis.experiment(name, DraftChoices(s.lab.setup.choices))
+        cell = CurveSweep(axis, s.lab.form.settings.copy()).experiment(name)
         assert s.lab.experiment == first and axis.with_values(axis.text) == axis
         assert cell == s.set(**{axis.key: axis.values[name]}) != first
         s.send(op="restore")
@@ -88,15 +89,15 @@ def test_refused_and_diverged_values_are_gaps(screen):
 def test_a_long_job_waits_and_finished_runs_are_reused(screen, tmp_path, monkeypatch):
     s = screen(DIGITS)
     own = s.start()
-    monkeypatch.setattr("fedlab_widgets.widgets.lab.vary.training.Training._forecast", lambda _: 100.0)
+    monkeypatch.setattr("fedlab_widgets.widgets.state.curves.training.Training._forecast", lambda _: 100.0)
     s.send(op="vary", key="clients")
-    assert ended(s.lab)["waiting"] and s.lab.variation.training.progress == (1, 18)
+    assert ended(s.lab)["waiting"] and s.lab._state.selected_curves.training.progress == (1, 18)
     assert s.lab.sweeps["FedAvg"].data.seconds.tolist() == [own.history.seconds.sum()]
     click(s.lab, "seeds", value="50")
     click(s.lab, "start")
-    until(lambda: s.lab.variation.training.progress[0] > 2)
+    until(lambda: s.lab._state.selected_curves.training.progress[0] > 2)
     click(s.lab, "stop")
-    assert ended(s.lab)["start"] and 2 < s.lab.variation.training.progress[0] < 300
+    assert ended(s.lab)["start"] and 2 < s.lab._state.selected_curves.training.progress[0] < 300
     before = logs(tmp_path)
     click(s.lab, "values", value="2, 5")
     click(s.lab, "seeds", value="1")
@@ -105,8 +106,8 @@ def test_a_long_job_waits_and_finished_runs_are_reused(screen, tmp_path, monkeyp
 
 def test_a_run_is_adopted_only_if_it_equals_the_point(screen, tmp_path):
     point = DIGITS.changed(net=fl.Logistic(), rounds=1)
-    setup = screen(point).lab.setup
-    curve = CurveSweep(Axis.of(setup, "clients").with_values([5]), DraftChoices(setup.choices))
+    settings = screen(point).lab.form.settings
+    curve = CurveSweep(proposed_axis(settings, "clients").with_values([5]), settings.copy())
     curve.plan(tmp_path, {}, (), stop=lambda: False)
     folder = curve.runner.grid.folder(("5",), point.seed)
     others = {
@@ -139,36 +140,38 @@ def test_a_curve_over_epsilon_states_the_automatic_rate(screen):
 
 def test_typed_values_are_read_or_refused(screen, refused):
     lab = screen(DIGITS).lab
-    epsilon, rules = Axis.of(lab.setup, "privatise"), Axis.of(lab.setup, "aggregate")
+    epsilon, rules = proposed_axis(lab.form.settings, "privatise"), proposed_axis(lab.form.settings, "aggregate")
     assert [*epsilon.with_values("∞, 3 0.5;3").values.values()] == [0.5, 3, math.inf]
     assert [*rules.with_values("KRUM, trimmed_mean").values.values()] == ["krum", "trimmed_mean"]
     for text in ("1,5", "nan", "-1"):
         refused(lambda text=text: epsilon.with_values(text), text)
     refused(lambda: rules.with_values("medain"), "medain", "Median")
-    refused(lambda: lab.vary("task"), "task", "clients")
+    refused(lambda: lab.vary("task"), "task")
     refused(lambda: lab.vary("clients", seeds=0), "0", "50")
 
 
 @pytest.mark.slow
-def test_no_run_is_lost_to_later_ones_or_to_a_restart(screen, tmp_path):
+def test_no_run_is_lost_to_later_ones_or_to_a_restart(screen, tmp_path, monkeypatch):
     s = screen(DIGITS)
     first = s.start()
     for seed in range(1, MAX_RUNS + 1):
         s.lab.form.show(DIGITS.changed(seed=seed))
         s.start()
-    assert [run.path for run in s.lab.board.earlier] == [first.path]
+    assert first.path not in [run.path for run in s.lab.board.runs()]
     s.lab.form.show(DIGITS.changed(aggregate="median"))
     last = s.start()
     assert s.lab.board.reference().path == first.path
     assert len({run.style for run in s.lab.board.runs()}) == MAX_RUNS
     s.lab.vary("clients", [2, 3], seeds=1)
     cards, settings = ended(s.lab)["cards"], s.set(rounds=7)
-    until(lambda: s.lab._session._noted[2] == settings)
-    with s.lab.form.host.mutex:  # the note is then complete
-        again = fl.Lab(DIGITS, tmp_path, name=s.lab.name)
+    ended(s.lab)
+    monkeypatch.setattr("fedlab_widgets.widgets.lab.open_labs._OPEN", {})  # as after a restart
+    again = fl.Lab(DIGITS, tmp_path, name=s.lab.name)
     again.board._handle_custom_msg({"op": "restore"}, [])
     until(lambda: again.experiment == settings)
-    assert ended(again)["cards"] == cards and len(again.board.runs() + again.board.earlier) == MAX_RUNS + 2
+    assert ended(again)["cards"] == cards and len(again._state.history.runs) == MAX_RUNS + 2
+    click(again, "close")
+    ended(again)
     assert (again.run.path, again.board.reference().path) == (last.path, first.path)
     again.retire()
 
@@ -178,7 +181,7 @@ def test_the_skew_slider_starts_where_clients_are_alike(screen):
     task = fl.from_arrays([[i / 300] for i in range(300)], [0, 1] * 150, group=[0, 1, 2] * 100)
     s = screen(fl.Experiment(task=task, partition=fl.ByGroup(clients=3)))
     s.set(parameter=s.lab.setup.state["controls"]["parameter"]["stops"][0])
-    counts = s.lab.setup.preview.groups
+    counts = Preview.of(s.lab.experiment).groups
     assert (counts.amax(0) - counts.amin(0)).max() <= 1
 
 
@@ -188,7 +191,7 @@ def test_curves_are_named_after_what_they_trained(screen):
     s.lab.vary("Malicious", [0, 20.5], seeds=1)
     state = ended(s.lab)
     assert (state["curves"], state["values"]) == (["Median"], ["0", "20"])
-    s.lab.vary("method", ["FedAvg", "FedProx"], seeds=1)
+    s.lab.vary("method", ["krum", "trimmed-mean"], seeds=1)
     assert "Median" not in ended(s.lab)["curves"]
     s.set(aggregate="geometric_median")
     s.lab.vary("method")
@@ -218,19 +221,21 @@ def test_the_curve_of_earlier_code_keeps_its_points(screen):
 @pytest.mark.slow
 def test_the_chosen_entry_keeps_its_values(screen):
     e = DIGITS.changed(partition=fl.Dirichlet(clients=5, alpha=3), method=fl.FedProx(mu=0.3))
-    choices = DraftChoices(screen(e).lab.setup.choices)
-    assert choices.outcome("partition", "dirichlet") == choices.outcome("method", "fedprox") == e
+    settings = screen(e).lab.form.settings
+    assert (
+        outcome(settings, "partition", "dirichlet").experiment == outcome(settings, "method", "fedprox").experiment == e
+    )
 
 
 @pytest.mark.slow
 def test_a_share_must_be_whole_clients_of_each_curve(screen, refused):
     s = screen(DIGITS)
-    axis = Axis.of(s.lab.setup, "malicious").with_values([20, 40])
+    axis = proposed_axis(s.lab.form.settings, "malicious").with_values([20, 40])
     refused(lambda: axis.check_clients(4), "40", "4 clients")
     refused(lambda: axis.with_values("0; 0.2"), "0.2", "20")
     s.set(clients=51)
     axis.check_clients(51)
-    assert axis.experiment("40", DraftChoices(s.lab.setup.choices)).attack.liars == 0.4
+    assert CurveSweep(axis, s.lab.form.settings.copy()).experiment("40").attack.liars == 0.4
 
 
 @pytest.mark.slow
@@ -250,7 +255,7 @@ def test_groups_without_a_favourable_class_are_compared_by_accuracy(screen):
     lab = screen(DIGITS.changed(task=fl.from_arrays(data.x, data.y, group=data.y % 3))).lab
     lab.vary("clients", [4], seeds=1)
     gap = next(plot for plot in ended(lab)["cards"][1] if plot["metric"] == "group_gap")
-    run = lab.variation.run
+    run = lab._state.selected_curves.run
     expected = run.groups.accuracy.max() - run.groups.accuracy.min()
     assert gap["series"][0][1] == pytest.approx([100 * expected])
     effect = fl.difference(fl.run(run.experiment.changed(aggregate="median"), progress=False), run).effects["group_gap"]

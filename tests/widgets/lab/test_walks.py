@@ -5,10 +5,10 @@ import random
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.widgets.form.main_controls import entry_of
+from fedlab_widgets.widgets.state.settings.menu_entries import entry_of
 
 NUMBERS = {"clients": (1, 2, 3, 5, 20, 50, 200), "participation": (10, 30, 50, 100), "epsilon": (0.5, 3, 8),
-           "malicious": (0, 10, 30, 50, 70), "epochs": (1, 2), "rounds": (1, 2, 3)}
+           "malicious": (0, 10, 30, 50, 70), "epochs": (1, 2), "rounds": (1, 2, 3), "local.lr": (0.01, 0.05)}
 STEPS = 6
 
 

@@ -12,7 +12,8 @@ import pytest
 import torch
 
 import fedlab_widgets as fl
-from fedlab_widgets.widgets.lab.board import MAX_RUNS, SNAPSHOT
+from fedlab_widgets.widgets.lab.board import SNAPSHOT
+from fedlab_widgets.widgets.state.history import MAX_RUNS
 
 pytestmark = pytest.mark.slow
 DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=6), rounds=4)
@@ -21,18 +22,17 @@ ATTACKED = DIGITS.changed(attack=fl.SignFlip(liars=(2,), scale=10))
 
 def ask(lab, op, name=None, value=None):
     """Use a control of the board, on the chip of that name, and wait for the result."""
-    place = name and next(run.place for run in lab.board.runs() if run.name == name)
+    place = name and next(run.place for run in lab._state.history.runs if run.name == name)
     lab.board._handle_custom_msg({"op": op, "run": place, "value": value}, [])
     return asyncio.run(lab.wait(300))
 
 
 def chips(lab):
-    return [run.name for run in sorted(lab.board.runs(), key=lambda run: run.place) if run.title]
+    return [run.name for run in lab._state.history.runs]
 
 
 def rewind(lab, round):
     lab.board.round = round
-    lab._branching.follow()
 
 
 def branch(s, round, **choices):
@@ -86,7 +86,7 @@ def test_the_page_holds_the_runs_with_their_names_and_reference(three):
     ask(three, "rename", "FedAvg", "<b>mine</b>")
     page = page_of(three)
     assert (page["names"], page["selected"], page["runs"][2]["against"]) == (["<b>mine</b>", "Median", "Krum"], 2, 0)
-    assert fl.open_run(three.board.runs()[2].path).about.title == "<b>mine</b>"
+    assert fl.open_run(three.board.reference().path).about.title == "<b>mine</b>"
 
 
 def test_what_a_name_leaves_out_is_stated_for_every_other_run(screen):
@@ -147,7 +147,7 @@ def test_the_oldest_run_gives_way_and_other_data_are_not_drawn(screen):
         s.start()
     assert [run.made.seed for run in s.lab.board.runs()] == [*range(MAX_RUNS, 0, -1)]
     s.set(task="points"), s.start()
-    assert len(set(chips(s.lab))) == MAX_RUNS and s.lab.board.comparable() == [] and len(page_of(s.lab)["runs"]) == 1
+    assert len(set(chips(s.lab))) == MAX_RUNS + 2 and len(s.lab.board.runs()) == 1 and len(page_of(s.lab)["runs"]) == 1
 
 
 def test_the_code_follows_branches(screen, monkeypatch, tmp_path):
@@ -160,7 +160,6 @@ def test_the_code_follows_branches(screen, monkeypatch, tmp_path):
     rewind(lab, 1)
     assert code_of(lab) == code, "rewinding alone changes no run"
     s.set(epochs=2)
-    lab._branching.follow()
     offered = code_of(lab)
     assert losses_of(offered) == ask(lab, "press", value="branch").history.loss.tolist()
     s.set(clients=5)

@@ -1,4 +1,4 @@
-"""Requests and tuning, in the lab: they set the form and start nothing."""
+"""Requests in the lab: they set the form and start nothing."""
 
 import asyncio
 import json
@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 import fedlab_widgets as fl
+from tests.widgets.lab.driving import end
 
 pytestmark = pytest.mark.slow
 
@@ -16,11 +17,11 @@ TINY = fl.Experiment(task=fl.Points(rows=100), partition=fl.IID(clients=2), net=
 
 
 @pytest.fixture
-def lab(monkeypatch):
+def lab(monkeypatch, tmp_path):
     monkeypatch.delenv("FEDLAB_LLM", raising=False)
-    made = fl.Lab(TINY, name="wishes", fixed={"local.epochs": 1})
+    made = fl.Lab(TINY, tmp_path, name="wishes", fixed={"local.epochs": 1})
     yield made
-    made.retire()
+    end(made)
 
 
 def test_a_wish_is_set_told_and_undone(lab):
@@ -33,21 +34,12 @@ def test_a_wish_is_set_told_and_undone(lab):
 
 @pytest.mark.parametrize(("text", "said"), [("3 banks, 0 rounds", "rounds = 0"), ("3 epochs", "fixed: Local epochs"),
                                             ("500 banks", "training samples"), ("3 banks", "in progress")])
-def test_a_refused_wish_changes_nothing(lab, text, said, monkeypatch):
-    monkeypatch.setattr(lab.form, "lock", lambda locked: None)
-    lab.form.host.locked = said == "in progress"
+def test_a_refused_wish_changes_nothing(lab, text, said):
+    if said == "in progress":
+        lab.bar.speed.value = 30.0
+        lab.start()
     lab.wish_line.ask(text)
     assert lab.experiment == TINY and said in lab.wish_line.said
-
-
-def test_the_best_settings_wait_for_their_button(lab):
-    lab.pages.chosen = "Tuning"
-    page = lab.pages.made["Tuning"]
-    page.find.click()
-    page.thread.join(60)
-    assert lab.experiment == TINY and page.table.value.count("<tr") == 1 + 7   # step sizes alone are free
-    page.use.click()
-    assert lab.experiment == page.found.experiment != TINY and lab.run is None
 
 
 @pytest.mark.release

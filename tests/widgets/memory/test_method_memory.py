@@ -58,6 +58,7 @@ def shown(round, **views):
 
 # --- pictures -------------------------------------------------------------------------------------------------------
 
+
 def test_lines_run_from_the_first_round_to_the_last_and_bear_their_names():
     read = lines((0.0, 1.0), (0.5, 0.5), (1.0, 0.25))
     paths = titled(drawn(read))
@@ -149,6 +150,7 @@ def test_an_empty_view_is_an_empty_picture(view):
 
 # --- the panel ------------------------------------------------------------------------------------------------------
 
+
 def test_the_panel_is_hidden_until_something_is_shown():
     panel = Inside()
     panel.hear(started())
@@ -218,6 +220,7 @@ def test_events_of_other_kinds_are_passed_over():
 
 # --- in the lab -----------------------------------------------------------------------------------------------------
 
+
 @pytest.fixture
 def telling():
     before = dict(_CATALOGUE["aggregate"])
@@ -258,38 +261,4 @@ def test_a_run_in_the_lab_is_shown_and_the_next_one_without_views_hides_it(tmp_p
             time.sleep(0.02)
         assert 'class="fv"' not in still([("run", lab.run)])["text/html"]
     finally:
-        lab.runner.stop()
-        lab.runner.join(20)
-        lab.retire()
-
-
-@pytest.mark.release
-def test_board_and_pictures_take_turns(tmp_path, telling, monkeypatch):
-    """One message a flush: both only where the runner came to another phase."""
-    lab = Lab(fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), rounds=25, aggregate=telling()),
-              out=tmp_path, name=str(tmp_path))
-    monkeypatch.setattr(panels, "PACE", 0.0)   # there is always a picture to be drawn
-    ticks, look = [], lab._flush
-
-    def one_look():
-        before = lab._feed._shown
-        ticks.append([0, 0])
-        look()
-        ticks[-1].append(before != lab._feed._shown)
-
-    post = lab.board._post
-    monkeypatch.setattr(lab.board, "_post", lambda *a: (ticks and ticks[-1].__setitem__(0, 1), post(*a)))
-    lab.inside.pictures.observe(lambda _: ticks and ticks[-1].__setitem__(1, 1), "value")
-    monkeypatch.setattr(lab, "_flush", one_look)
-    try:
-        lab.start()
-        lab.runner.seconds_a_round = 0.08
-        asyncio.run(lab.wait(60))
-        whole = [tick for tick in ticks if len(tick) == 3]
-        assert sum(tick[1] for tick in whole) >= 3 and sum(tick[0] for tick in whole) >= 3
-        assert not any(tick[:2] == [1, 1] and not tick[2] for tick in whole)
-        assert len(lab.board.table()) == 25 == len(lab.inside.views["trust"])
-    finally:
-        lab.runner.stop()
-        lab.runner.join(20)
-        lab.retire()
+        end(lab)

@@ -6,7 +6,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.core.events import RoundEnded
-from fedlab_widgets.widgets.runs.runner import AT_WORK, MAY, Phase, Runner
+from fedlab_widgets.widgets.state.runner import Phase, Runner
 
 QUICK = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=3), rounds=12)
 
@@ -32,7 +32,7 @@ def rounds(runner):
 
 @pytest.mark.slow
 def test_a_run_ends_done_with_its_record(runner, tmp_path):
-    assert runner.phase is Phase.IDLE and runner.may("start") and not runner.may("stop")
+    assert runner.phase is Phase.IDLE and not runner.may_stop
     assert runner.start(QUICK, tmp_path / "a")
     assert not runner.start(QUICK, tmp_path / "b"), "one at a time"
     runner.join(30)
@@ -43,10 +43,10 @@ def test_a_run_ends_done_with_its_record(runner, tmp_path):
 
 @pytest.mark.slow
 def test_pause_holds_step_gives_one_round_and_resuming_equals_an_undisturbed_run(runner, tmp_path):
-    runner.step(QUICK, out=tmp_path / "a")
+    runner.start(QUICK, tmp_path / "a", paused=True)
     until(lambda: runner.phase is Phase.PAUSED)
     assert rounds(runner) == 1
-    runner.step(QUICK)
+    runner.step()
     until(lambda: rounds(runner) == 2 and runner.phase is Phase.PAUSED)
     time.sleep(0.2)
     assert rounds(runner) == 2
@@ -69,7 +69,7 @@ def test_stop_ends_soon_and_keeps_what_was_recorded(runner, tmp_path):
 
 
 def test_stop_while_paused(runner, tmp_path):
-    runner.step(QUICK, out=tmp_path / "a")
+    runner.start(QUICK, tmp_path / "a", paused=True)
     until(lambda: runner.phase is Phase.PAUSED)
     runner.stop()
     runner.join(10)
@@ -85,11 +85,3 @@ def test_what_goes_wrong_is_said_in_words(runner, tmp_path):
                                local=fl.SGD(lr=1, weight_decay=10, steps=200)), tmp_path / "explodes")
     runner.join(30)
     assert runner.phase is Phase.FAILED and "local.lr" in runner.problem and runner.run.status == "failed"
-    runner.reset()
-    assert runner.phase is Phase.IDLE and not runner.events
-
-
-def test_every_button_has_a_say_in_every_phase():
-    assert all(MAY[b] <= frozenset(Phase) for b in MAY)
-    assert not MAY["start"] & AT_WORK
-    assert MAY["stop"] <= AT_WORK

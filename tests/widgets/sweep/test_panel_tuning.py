@@ -7,8 +7,7 @@ import numpy as np
 import pytest
 
 import fedlab_widgets as fl
-from fedlab_widgets.widgets.runs.runner import Phase
-from fedlab_widgets.widgets.sweep.sweep_page import SweepPage
+from fedlab_widgets.widgets.state.runner import Phase
 
 BASE = fl.Experiment(task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=2), rounds=1,
                      local=fl.SGD(lr=0.0123, batch=256), evaluate=fl.Evaluation(readings=(fl.Accuracy(),)))
@@ -62,13 +61,6 @@ def test_the_control_turns_tuning_on_and_off(tmp_path):
         assert "role=alert" in panel.status.value and text in panel.status.value and panel.buttons["start"].disabled
     panel.tuning.tick.value = False
     assert panel.wait(60).data.equals(plain.data) and panel.sweep.trials is None
-
-
-def test_the_lab_s_page_passes_its_choice_on(tmp_path):
-    page = SweepPage(lambda: BASE, tmp_path)
-    page.tuning.tick.value, page.tuning.box.value = True, "0.5"
-    assert page.make() and page.panel.runner.search.values == {"local.lr": {"0.5": 0.5}}
-    assert page.panel.tuning not in page.panel.children
 
 
 def locking(model, loader, client, lr=0.1):

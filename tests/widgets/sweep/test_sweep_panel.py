@@ -10,7 +10,7 @@ import pytest
 
 import fedlab_widgets as fl
 from fedlab_widgets.studies.sweep import Grid, Sweep
-from fedlab_widgets.widgets.runs.runner import Phase
+from fedlab_widgets.widgets.state.runner import Phase
 from fedlab_widgets.widgets.sweep.sweep_grid import table_html
 from fedlab_widgets.widgets.sweep.sweep_panel import TICK, SweepPanel
 from fedlab_widgets.widgets.sweep.sweep_runner import SweepRunner

@@ -2,6 +2,7 @@
 // the other scripts of this folder precede this file in one module.
 
 const WIDE = 736, ROW = 560;   // the pixels needed for anything beside the stage, and for three plots in a row
+const standalone = new Set();   // the views outside the lab; the first one shows its errors
 const axes = () => ({
   rounds: { unit: translate("round"), entry: translate("by round") }, mb: { unit: "MB", entry: translate("by MB") },
   seconds: { unit: "s", entry: translate("by seconds") }, time: { unit: translate("time"), entry: translate("by virtual time") } });
@@ -45,12 +46,12 @@ function cards(st, env, model, criterion) {
     : [translate("worst client"), st.score(at(env.view.now.worst_client, i))]);
   return [
     { key: "beside", plots: beside }, { key: "path", plots: () => (env.inside && roomForPath() ? [route] : []) },
-    { key: "convergence", title: translate("Convergence"), plots: () => offered(metric, losses),
+    { key: "convergence", place: 0, title: translate("Convergence"), plots: () => offered(metric, losses),
       headline: () => headline(0, st.run.curves[0].label),
       rewound: (i) => [st.run.curves[0].label, valueOf(st.run.curves[0], at(env.view.now[st.run.curves[0].field], i))] },
-    { key: "disparity", title: translate("Disparity decomposition"), plots: middle, control: criterion, hint, rewound: gapAt,
+    { key: "disparity", place: 1, title: translate("Disparity decomposition"), plots: middle, control: criterion, hint, rewound: gapAt,
       headline: () => headline(1, parts.offered() ? translate("Parity gap") : st.metricName()) },
-    { key: "communication", title: translate("Communication"), plots: () => offered(bytes, kinds, epsilon),
+    { key: "communication", place: 2, title: translate("Communication"), plots: () => offered(bytes, kinds, epsilon),
       headline: traffic, rewound: (i) => [translate("Total"), amount(env.view.now.total[i]),
         known(at(env.view.now.epsilon, i)) ? translate("ε = {epsilon} so far. At the end: {guarantee}",
           { epsilon: significant(at(env.view.now.epsilon, i)), guarantee: st.say.privacy }) : st.say.privacy] }];
@@ -137,15 +138,15 @@ function render({ model, el }) {
   sentences = model.get("sentences") || {};
   const st = makeStore(), root = tag("section", { class: "flb", "aria-label": translate("Live results") });
   const env = { axis: "rounds", expanded: "", view: viewOf(st, "rounds"), colours: null, at: null, who: -1,
-    round: null, cut: null, inside: false, covered: () => Boolean(root.closest(".fl-has-side")),   // cut: the row of the slider's round
+    only: null, round: null, cut: null, inside: false, covered: () => Boolean(root.closest(".fl-has-side")),   // cut: the row of the slider's round
     controls: () => model.get("controls") ?? {},
     toggleInside: () => { model.set("inside", !env.inside); model.save_changes(); schedule(); },
     group: `flb-sync-${++serial}`, redraw: schedule, help: (plot) => model.get("told")[plot.key] || plot.about };
-  const foot = makeFoot(model, env), fairness = makeFairness(model), chips = makeChips(model, st, env), vary = makeVary(model, env);
+  const foot = makeFoot(model, env), fairness = makeFairness(model), chips = makeChips(model, st, env), vary = env.vary = makeVary(model, env);
   const staged = new Proxy({}, { get: (_, name) => (vary.isShown ? vary.store : st)[name] }), stage = makeStage(model, staged, env);
   const kinds = cards(st, env, model, fairness.criterion), all = kinds.map((card) => makeCard(card, st, env));
   const [beside, route, ...plots] = all.map((card) => card.node);
-  const lost = tag("p", { class: "flb-lost", role: "alert", hidden: "" }), sentence = makeSentence(model, st, env);
+  const lost = tag("p", { class: "flb-lost", role: "alert", hidden: "" }), problem = lost.cloneNode(), sentence = makeSentence(model, st, env);
   let frame = 0, draws = 0, pointing = 0, width = Infinity, labWidth = Infinity;
 
   env.pointed = (i) => {
@@ -158,24 +159,45 @@ function render({ model, el }) {
   function schedule() {
     if (!frame) frame = requestAnimationFrame(draw);
   }
+  // Inside a box of `Lab.view`, the board draws only the views that the box names.
+  function readBox() {
+    const names = [...root.closest(".fedlab-view")?.classList ?? []].flatMap((name) => name.match(/^fl-view-(.+)/)?.[1] ?? []);
+    if (env.only || !names.length) return;
+    env.only = new Set(names);
+    root.dataset.only = names.join(" ");
+    if (!root.closest(".fedlab-lab")) standalone.add(root);
+    if (env.only.has("client")) plots[0].parentElement.after(stage.detachClient());
+  }
   function arrange() {
-    const side = !vary.isShown && (env.covered() || kinds[0].plots().length > 0);
+    const side = !vary.isShown && !env.only && (env.covered() || kinds[0].plots().length > 0);
     Object.assign(env, { width, narrow: width <= WIDE * zoom });
     env.layout = side || env.narrow ? "row" : "columns";
     if (labWidth <= (side ? WIDE : ROW * zoom)) env.layout = "stack";
-    if (env.expanded) env.layout = "large";
     if (vary.isShown) env.layout = env.narrow ? "stack" : "columns";
-    Object.assign(root.dataset, { vary: vary.isShown, side, narrow: env.narrow, layout: env.layout, expanded: env.expanded });
+    // Beside All settings, there may be room for the stage or for the plots, but not for both.
+    const crowded = env.narrow && labWidth > WIDE * zoom && Boolean(root.closest(".fedlab-screen.fl-is-open")) && !side;
+    if (crowded) env.layout = "columns";
+    if (env.only) env.layout = "tiles";
+    if (env.expanded) env.layout = "large";
+    Object.assign(root.dataset, { vary: vary.isShown, crowded, side, narrow: env.narrow, layout: env.layout, expanded: env.expanded });
   }
   function draw() {
     frame = 0;
+    readBox();
     vary.read();
     env.view = viewOf(staged, env.axis, model.get("all_runs"));
     const cut = env.round === null ? -1 : env.view.now.round.findLastIndex((round) => round <= env.round);
-    Object.assign(env, { cut: cut < 0 || cut === env.view.now.n - 1 ? null : cut, inside: Boolean(model.get("inside")) });
+    Object.assign(env, { cut: cut < 0 || cut === env.view.now.n - 1 ? null : cut, inside: Boolean(model.get("inside")) && !env.only });
     arrange();
     vary.draw(root.firstChild);
-    if (vary.isShown) return stage.draw();
+    put(problem, ([...standalone].find((each) => each.isConnected) === root && env.controls().problem) || "");
+    problem.hidden = !problem.textContent;
+    root.dataset.live = Boolean(env.controls().live);
+    if (vary.isShown) {
+      root.classList.remove("flb-old");
+      [stage, ...all].forEach((part) => part.draw());
+      return vary.tellMetrics(all.map((card) => card.metric()).filter(Boolean));
+    }
     foot.draw(st, env.view);
     chips.draw();
     stage.draw();
@@ -196,7 +218,7 @@ function render({ model, el }) {
   }
 
   root.append(tag("div", { class: "flb-grid" }, stage.node, tag("div", { class: "flb-side" }, beside, route), chips.node,
-    sentence.node, tag("div", { class: "flb-plots" }, ...plots)), foot.node, lost, fairness.node);
+    sentence.node, tag("div", { class: "flb-plots" }, ...plots)), foot.node, lost, problem, fairness.node);
   el.append(root);
   try { st.snapshot(model.get("snapshot")); } catch { /* an old or cut snapshot: wait for the kernel */ }
   recolour();
@@ -206,7 +228,7 @@ function render({ model, el }) {
   };
   document.addEventListener("fedlab-client", marked);
   const found = ({ op, card }) => {   // by the search
-    if (op === "focus") root.querySelector(`[data-card="${card}"] :is(.flb-canvas, .flb-own):not([hidden])`)?.focus();
+    if (op === "focus" && !env.only) root.querySelector(`[data-card="${card}"] :is(.flb-canvas, .flb-own):not([hidden])`)?.focus();
   };
   const traits = ["change:views", "change:inside", "change:preview", "change:edited", "change:controls", "change:all_runs",
     "change:curves", "change:curve_stage"];
@@ -227,7 +249,7 @@ function render({ model, el }) {
       put(lost, gone ? translate("The kernel does not respond. If it was restarted, run this cell again.") : "");
     }),
     watchTheme(() => requestAnimationFrame(recolour)),   // a frame later the new style sheet is in force
-    guardKeys(root), followSavedOutput(model, root), vary.destroy,
+    guardKeys(root), followSavedOutput(model, root), stage.destroy, () => standalone.delete(root),
     () => document.removeEventListener("fedlab-client", marked),
     () => { traits.forEach((name) => model.off(name, schedule)); model.off("msg:custom", found); },
   ];

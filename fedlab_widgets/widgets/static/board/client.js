@@ -39,6 +39,8 @@ function clientRows({ title, head, rows, outcomes, prose }) {
   return tag("figure", { class: "flb-client-rows", tabindex: "0", "aria-label": title, "data-prose": prose }, table);
 }
 
+const showingClient = new Set();   // the kernel computes its sections only while a view shows them
+
 function makeClient(model) {
   const node = tag("article", { class: "flb-client", hidden: "", "aria-label": translate("Scores and samples") });
   let wanted = null;
@@ -72,7 +74,8 @@ function makeClient(model) {
     delete node.dataset.shows;
     model.off("msg:custom", heard);
     if (client !== null) model.on("msg:custom", heard);
-    send({ op: "client", client });
+    showingClient[client === null ? "delete" : "add"](node);
+    if (client !== null || !showingClient.size) send({ op: client === null ? "client_hidden" : "client_shown" });
   }
   return { node, show };
 }

@@ -1,4 +1,4 @@
-// The run chips above the plots and the buttons beneath the stage. lab/board_controls.py carries out what they send.
+// The runs above the plots and the buttons beneath the stage. lab/board_controls.py carries out what they send.
 
 const ICONS = { play: "M4 2l10 6-10 6z", pause: "M4 3h2v10H4zM10 3h2v10h-2z", stop: "M4 4h8v8H4z", "step-forward": "M3 3l7 5-7 5zM13 3v10",
   "code-fork": "M2 12h12M5 12l5-8M10 4h4" };
@@ -67,55 +67,38 @@ function makeChips(model, st, env) {
     const toggle = () => { model.set("all_runs", !everyRun); model.save_changes(); };
     return action(translate("Show all"), toggle, { class: "flb-all", "aria-pressed": String(everyRun), "data-key": "all" });
   }
-  function baselineMenu({ baselines, baseline, busy }) {
-    const menu = tag("select", { "aria-label": translate("Baseline"), "data-key": "baseline", title: translate("Start trains this baseline first.") },
-      new Option(baseline ? translate("No baseline") : `+ ${translate("Baseline")}`, ""),
-      ...baselines.map(([label, value]) => new Option(`+ ${label}`, value)));
-    menu.addEventListener("change", () => model.send({ op: "baseline", value: menu.value }));
-    return Object.assign(menu, { value: baseline, disabled: busy });
+  // In a lab, one menu holds everything but the selected run, so the row stays the same however many there are.
+  function historyMenu({ runs, earlier, figures, baselines, baseline, busy, pinned, everyRun }) {
+    const reference = runs.find(({ isReference }) => isReference), planned = baselines.find(([, key]) => key === baseline);
+    const comparable = earlier.filter(([, , otherData]) => !otherData), entry = (label, ...message) => new Option(label, JSON.stringify(message));
+    const group = (label, entries) => (entries.length ? tag("optgroup", { label }, ...entries) : "");
+    const title = [reference && `${translate("vs")} ${everyRun ? translate("all recent runs") : reference.name}`, planned && `+ ${planned[0]}`];
+    const menu = tag("select", { class: "flb-earlier", "aria-label": translate("Other runs"), "data-key": "earlier" },
+      new Option(title.filter(Boolean).join(" ") || (earlier.length + figures.length ? translate("Other runs") : `+ ${translate("Baseline")}`), ""),
+      group(translate("Compare with"), [...comparable.map(([place, name]) => entry(name, "pin", place, true)),
+        ...(pinned ? [entry(translate("the most similar run"), "pin", pinned, false)] : []),
+        ...(comparable.length > 1 ? [entry(everyRun ? translate("one run only") : translate("all recent runs"), "all")] : [])]),
+      group(translate("Show"), busy ? [] : [...earlier.map(([place, name]) => entry(name, "select", place)),
+        ...figures.map((name, place) => entry(`↔ ${name}`, "curves", null, place))]),
+      group(translate("Train a baseline first"), busy ? [] : [...baselines.map(([label, key]) => entry(label, "baseline", null, key)),
+        ...(baseline ? [entry(translate("No baseline"), "baseline", null, "")] : [])]));
+    menu.addEventListener("change", () => {
+      const [op, run, value] = JSON.parse(menu.value);
+      menu.value = "";
+      if (op !== "all") return model.send({ op, run, value, action: "show" });
+      model.set("all_runs", !everyRun);
+      model.save_changes();
+    });
+    return menu.length > 1 || reference ? tag("span", { class: "flb-chip flb-history" }, reference ? swatch(lineOf(reference)) : "", menu) : "";
   }
-  // The runs that have no chip, or no room for it.
-  const earlierMenu = tag("select", { class: "flb-earlier", "aria-label": translate("Earlier runs"), "data-key": "earlier" });
-  earlierMenu.addEventListener("change", () => {
-    const [op, place] = earlierMenu.value.split(" ");
-    earlierMenu.value = "";
-    model.send({ op, run: +place, value: true });
-  });
-  function listEarlier(runs) {
-    const group = (label, op, some) => tag("optgroup", { label }, ...some.map(({ name, place }) => new Option(name, `${op} ${place}`)));
-    earlierMenu.replaceChildren(new Option(translate("{n} more", { n: runs.length }), ""),
-      group(translate("Compare with"), "pin", runs.filter(({ otherData }) => !otherData)), group(translate("Show"), "select", runs));
-    earlierMenu.hidden = !runs.length;
-  }
-  // The chips keep to one line: the oldest move into the menu, apart from the selected run and its reference.
-  function fit({ runs, earlier }) {
-    const listed = earlier.map(([place, name, otherData]) => ({ place, name, otherData }));
-    node.dataset.tight = false;
-    listEarlier(listed);
-    for (const run of runs.filter(({ selected, isReference }) => !selected && !isReference)) {
-      if (node.scrollWidth <= node.clientWidth) break;
-      node.querySelector(`[data-place="${run.place}"]`).hidden = true;
-      listed.push(run);
-      listEarlier(listed.sort((a, b) => a.place - b.place));
-    }
-    node.dataset.tight = node.scrollWidth > node.clientWidth;
-  }
-  const curvesButton = (title) => action(`↔ ${title}`, () => model.send({ op: "curves", action: "show" }),
-    { class: "flb-all", title: translate("Back to the curves"), "data-key": "curves" });
-  let fitted = "";
-  const fill = redrawn(node, (state) => [...(state.axis && !state.busy ? [curvesButton(state.axis)] : []), earlierMenu,
-    ...state.runs.map((run) => chip(run, state)),
-    ...(state.runs.filter((run) => !run.otherData).length > 2 ? [allButton(state)] : []), ...(state.baselines.length ? [baselineMenu(state)] : [])]);
+  const fill = redrawn(node, (state) => (state.inLab ? [...state.runs.filter(({ selected }) => selected).map((run) => chip(run, state)), historyMenu(state)]
+    : [...state.runs.map((run) => chip(run, state)), ...(state.runs.filter((run) => !run.otherData).length > 2 ? [allButton(state)] : [])]));
   function draw() {
-    const { baselines = [], baseline, busy, buttons, pinned, earlier = [] } = env.controls(), everyRun = Boolean(model.get("all_runs"));
+    const { baselines = [], baseline, busy, buttons, pinned, earlier = [], figures = [] } = env.controls(), everyRun = Boolean(model.get("all_runs"));
     const runs = [st.run, ...st.others].filter((run) => run.title).sort((a, b) => a.place - b.place).map((run) => (
       { name: run.name, place: run.place, style: run.style, selected: run === st.run, isReference: run === env.view.rival?.run,
         otherData: run.about !== st.run.about }));
-    const state = { runs, earlier, baselines, baseline, busy, pinned, everyRun, inLab: Boolean(buttons), axis: model.get("curves")?.title,
-      room: [env.width, env.layout] };
-    if (node.querySelector("input:focus")) return;
-    fill(state);
-    if (fitted !== (fitted = JSON.stringify(state))) fit(state);
+    if (!node.querySelector("input:focus")) fill({ runs, earlier, figures, baselines, baseline, busy, pinned, everyRun, inLab: Boolean(buttons) });
   }
   return { node, draw };
 }

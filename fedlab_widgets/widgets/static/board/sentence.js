@@ -35,7 +35,7 @@ function makeSentence(model, st, env) {
   }
   function draw() {
     const { can_repeat: canRepeat, restore: earlier = "", offer: offered = "", idle = "", buttons } = env.controls(), [parts, matters] = sentence();
-    const isFirst = buttons && st.say.state === "done" && !st.others.length, atEnd = parts.length > 0 && env.cut === null && !st.say.old;
+    const isFirst = buttons && st.say.state === "done" && !st.others.length && !env.controls().earlier?.length, atEnd = parts.length > 0 && env.cut === null && !st.say.old;
     fill(parts);
     put(verdict, isFirst ? translate("Change one setting and press Start again, or click its ↔ to vary it.") : (atEnd && idle) || st.say.waiting || "");
     put(restore, earlier);

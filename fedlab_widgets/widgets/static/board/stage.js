@@ -1,6 +1,7 @@
 // The stage: shows the scenes that Python draws (lab/scenes.py), and lets the user open a client and set its role.
 
 const STAGE = { width: 460, height: 350 }, SERVER = -1, REACH = 16;   // REACH: how far beside a client a click counts
+let clientViews = 0;   // the views of this board that show the open client on its own; a stage then does not cover itself
 const svgTag = (name) => document.createElementNS("http://www.w3.org/2000/svg", name);
 
 function makeStage(model, st, env) {
@@ -25,13 +26,30 @@ function makeStage(model, st, env) {
   const inspector = tag("div", { class: "flb-inspector", hidden: "", tabindex: "-1" }, name, roles, hint, closer, facts, details.node);
   const node = tag("div", { class: "flb-stage" }, view, results.node, inspector);
   view.append(note);
-  let scene = [], targets = [], open = false, wasBusy = false, wasInside = false;
+  let scene = [], targets = [], open = false, wasBusy = false, wasInside = false, isDetached = false;
+  let awaited;   // the client that the kernel has yet to confirm
 
+  const hasLab = () => "buttons" in env.controls();   // on a shared page, nobody would answer
   const clients = () => targets.filter(({ id }) => id !== SERVER);
   const selected = () => clients().find(({ id }) => id === env.marked);
   function select(id) {
     [env.marked, open] = [id, id !== undefined];
+    if (hasLab()) {
+      awaited = (id ?? null) === model.get("client") ? undefined : id ?? null;
+      model.send({ op: "client", client: id ?? null });
+    }
     env.redraw();
+  }
+  function follow() {
+    const id = model.get("client") ?? null;
+    if (awaited !== undefined && awaited !== id) return;
+    [awaited, env.marked, open] = [undefined, id ?? undefined, id !== null];
+    env.redraw();
+  }
+  function detachClient() {
+    isDetached = true;
+    clientViews++;
+    return inspector;
   }
   function close() {
     view.focus();
@@ -79,10 +97,16 @@ function makeStage(model, st, env) {
     if ((busy && !wasBusy) || (env.inside && !wasInside)) open = false;   // it would hide the new run, or the updates
     [wasBusy, wasInside] = [busy, env.inside];
     for (const [key, value] of [["cx", client?.x], ["cy", client?.y], ["r", client && client.radius + 4]]) ring.setAttribute(key, value ?? 0);
-    inspector.hidden = !(client && open);
-    const hasLab = "buttons" in env.controls();   // on a shared page, nobody would answer
-    details.show(hasLab && !inspector.hidden ? client.id : null);
-    if (inspector.hidden) return;
+    const hasRoom = !env.only || (env.only.has("stage") && !clientViews);
+    inspector.hidden = !(isDetached || (client && open && hasRoom));
+    details.show(hasLab() && client && !inspector.hidden ? client.id : null);
+    closer.hidden = isDetached;
+    if (!client) {
+      roles.hidden = hint.hidden = true;
+      put(name, "");
+      put(facts, translate("Click a client on the stage, or set lab.client."));
+    }
+    if (inspector.hidden || !client) return;
     const [title, ...lines] = describe(client).replace(": ", "\n").split("\n");
     put(name, title);
     put(facts, lines.join(" · "));
@@ -101,7 +125,7 @@ function makeStage(model, st, env) {
   view.addEventListener("click", (event) => {
     const target = targetAt(event);
     select(target?.id === SERVER ? undefined : target?.id);
-    if (target?.id === SERVER) env.toggleInside();
+    if (target?.id === SERVER && !env.only) env.toggleInside();
   });
   view.addEventListener("pointermove", (event) => {
     const target = targetAt(event);
@@ -125,5 +149,12 @@ function makeStage(model, st, env) {
     event.preventDefault();
     event.stopPropagation();
   });
-  return { node, draw };
+  model.on("change:client", follow);
+  if (known(model.get("client"))) [env.marked, open] = [model.get("client"), true];
+  function destroy() {
+    model.off("change:client", follow);
+    details.show(null);
+    clientViews -= isDetached;
+  }
+  return { node, draw, detachClient, destroy };
 }

@@ -1,10 +1,9 @@
-// The board while a control is its horizontal axis: the curves' chips, the values, the sentence, the plots and the slider.
-// lab/vary/page_state.py has the state, and variation.py carries out what is sent.
+// The board while a control is its horizontal axis: the curves' chips, the values, the sentence and the slider.
+// lab/curve_page.py has the state, and lab/board_controls.py carries out what is sent.
 
 function makeVary(model, env) {
   const send = (action, more) => model.send({ op: "curves", action, ...more });
-  const vary = { state: {}, at: 0, isShown: false, store: makeStore(), choose, open, picked };   // the store feeds the stage
-  const cards = [0, 1, 2].map((place) => makeVaryCard(place, env, vary));
+  const vary = { state: {}, at: 0, isShown: false, hasPicked: false, store: makeStore(), choose, open };   // the store feeds the stage
   const chips = tag("div", { role: "group", "aria-label": translate("Curves") }), buttons = tag("div", { class: "flb-buttons" });
   const values = tag("input", { type: "text", spellcheck: "false" }), seeds = tag("input", { type: "number", min: "1" });
   const valuesLabel = tag("label", { class: "flb-vary-values" }, translate("Values"), values);
@@ -13,8 +12,8 @@ function makeVary(model, env) {
   const slider = tag("input", { type: "range", min: "0" }), position = tag("span", { class: "flb-vary-at" });
   const close = action(translate("Back to rounds"), () => send("close"));
   const foot = tag("div", { class: "flb-foot flb-vary-foot" }, tag("div", {}, buttons, status, close), tag("div", {}, slider, position));
-  const parts = [bar, tag("div", { class: "flb-vary-sentence" }, text, hint), tag("div", { class: "flb-vary-plots" }, ...cards.map(({ node }) => node))];
-  let awaited = null, hasPicked = false, metrics = "";   // awaited: the value that the kernel has yet to confirm
+  const parts = [bar, tag("div", { class: "flb-vary-sentence" }, text, hint)];
+  let awaited = null, metrics = "";   // awaited: the value that the kernel has yet to confirm
 
   function choose(i) {
     vary.at = Math.max(Math.min(i, vary.state.values.length - 1), 0);
@@ -25,11 +24,10 @@ function makeVary(model, env) {
   function open(curve) {
     send("open", { curve, value: vary.state.values[vary.at] });
   }
-  function picked() {
-    hasPicked = true;
-    const value = cards.map((card) => card.metric()).filter(Boolean);
-    if (metrics !== (metrics = [vary.state.title, value].join())) send("metrics", { value });
-  }
+  // Show code draws the metrics that the user has picked.
+  vary.tellMetrics = (value) => {
+    if (vary.hasPicked && metrics !== (metrics = [vary.state.title, value].join())) send("metrics", { value });
+  };
   slider.addEventListener("input", () => choose(+slider.value));
   values.addEventListener("change", () => send("values", { value: values.value }));
   seeds.addEventListener("change", () => send("seeds", { value: seeds.value }));
@@ -82,9 +80,6 @@ function makeVary(model, env) {
     for (const [input, value] of [[values, state.text], [seeds, state.seeds]]) if (input !== document.activeElement) input.value = value;
     Object.assign(slider, { max: state.values.length - 1, value: vary.at, ariaLabel: state.title, ariaValueText: state.values[vary.at] });
     foot.style.setProperty("--flb-values", state.values.length);
-    cards.forEach((card) => card.draw());
-    if (hasPicked) picked();
   };
-  vary.destroy = () => cards.forEach((card) => card.destroy());
   return vary;
 }

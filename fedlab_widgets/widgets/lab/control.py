@@ -1,0 +1,66 @@
+"""One control of a lab, for the user's own layout."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ...core.errors import BadInput
+from ...experiments.experiment import Experiment
+from ...experiments.paths import within
+from ..state.lab_state import LabState
+from ..state.settings.lesson_controls import lesson_controls
+from ..state.settings.main_controls import CONTROLS, controls
+from ..state.settings.main_controls import Control as ControlState
+from ..state.settings.numbers import unknown_setting
+from .setup_panel import SetupPanel
+from .state_traits import StateTrait, announce
+
+
+class Control(SetupPanel):
+    """A menu or slider for one setting. Raises BadInput if the experiment has no such setting, or it is fixed."""
+
+    value = StateTrait(
+        lambda control: control._read(),
+        lambda control, value: control._write(value),
+        "The number, or the name of the menu's entry.",
+    )
+
+    def __init__(self, lab: LabState, initial: Experiment, setting: str) -> None:
+        e = lab.settings.experiment
+        found = lesson_controls(e, [setting], controls(e, None)) if isinstance(setting, str) else {}
+        key = next((key for key, each in found.items() if setting in (key, each.path)), "")
+        if not key:
+            raise unknown_setting(e, "setting", setting, [key for key in CONTROLS if key != "device"])
+        if any(within(found[key].path, fixed) for fixed in lab.settings.fixed):
+            raise BadInput(f"setting = {setting!r} is fixed in this lab; leave it out of fixed= to give it a control")
+        self._setting = setting
+        super().__init__(lab, initial, reveal=lambda _: None, show=[setting], is_bare=True)
+        self._announced = self.value
+        lab.observe(self._announce, "changes")
+
+    def _own_controls(self, e: Experiment, usual: dict[str, ControlState]) -> dict[str, ControlState]:
+        return {key: each for key, each in super()._own_controls(e, usual).items() if self._setting in (key, each.path)}
+
+    def _current(self) -> tuple[str, ControlState] | None:
+        e = self._settings.experiment
+        found = lesson_controls(e, [self._setting], controls(e, None)).items()
+        return next(((key, each) for key, each in found if self._setting in (key, each.path)), None)
+
+    def _read(self) -> Any:
+        current = self._current()
+        return current and current[1].value
+
+    def _write(self, value: Any) -> None:
+        from ..state.settings.first_screen import outcome
+
+        with self._lab.changing():
+            if (current := self._current()) is None or not current[1].path:
+                raise BadInput(f"{self._setting} is not a setting of the present experiment; change its part first")
+            if value != current[1].value:
+                self._settings.restore(outcome(self._settings, current[0], value).choices)
+
+    def _announce(self, _: object) -> None:
+        old, self._announced = self._announced, self.value
+        if old != self._announced:
+            with self._lab.reporting():
+                announce(self, "value", old, self._announced)

@@ -1,1 +1,0 @@
-"""Makes a control of the lab the horizontal axis of its plots."""

@@ -1,0 +1,1 @@
+"""The state of a lab, without any user interface: its settings, its runs and curves, and the selection."""

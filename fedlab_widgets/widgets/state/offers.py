@@ -1,0 +1,83 @@
+"""What a lab offers to do next: repeat a comparison with more seeds, or show where a menu's entry matters."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import NamedTuple
+
+from ...core.errors import BadInput
+from ...core.language import translate, translate_label
+from ...experiments.experiment import Experiment
+from .actions import run_example
+from .lab_state import LabState
+from .phase import Phase
+from .settings.main_controls import controls
+from .settings.quick_starts import demonstration
+
+
+class Offer(NamedTuple):
+    """A button's label, and what it does."""
+
+    label: str
+    action: Callable[[], object]
+
+
+def repeatable(state: LabState) -> dict[str, Experiment]:
+    """The reference and the selected run by name, if a sweep can train them, and more than their seed differs."""
+    own = state.selected_run
+    if own is None or state.is_training or own.runner.phase is not Phase.DONE or own.experiment.task.at_sites:
+        return {}
+    if (reference := state.history.reference(own)) is None or own.branch_rounds or reference.branch_rounds:
+        return {}
+    relation = state.history.relation(reference, own)
+    if relation.distance <= ("seed" in relation.keys):
+        return {}
+    return {reference.name: reference.experiment, own.name + " (2)" * (own.name == reference.name): own.experiment}
+
+
+def scenario_offer(state: LabState, key: str = "") -> Offer | None:
+    """The offer to show where a menu's entry matters, by default the last choice: its scenario, or else its recipe."""
+    settings, e = state.settings, state.settings.experiment
+    if not state.is_shown or settings.is_locked or settings.fixed:
+        return None
+    from ...experiments.scenarios import scenario_of  # these import all parts and recipes
+    from .settings.featured import recipe_for, subject
+    from .settings.menu_entries import entry_of
+
+    shown = controls(e, None)
+    shown["method"] = shown["method"]._replace(value=settings.held_at("method") or shown["method"].value)
+    entry = entry_of(key, shown[key].value) if key else subject(shown, settings.last)
+    if entry and scenario_of(entry):
+        with suppress(BadInput):  # a user's scenario may be invalid, which the click reports
+            if demonstration(entry).experiment == e:
+                return None
+        action = partial(_replace_settings, state, lambda: run_example(state, demonstration(entry)))
+        return Offer(translate("Show me where this matters"), action)
+    if entry and (recipe := recipe_for(entry, e)):
+        action = partial(_replace_settings, state, partial(settings.load, recipe.experiment))
+        return Offer(translate("Open the recipe {name}", name=translate_label(recipe.label)), action)
+    return None
+
+
+def change_offer(state: LabState) -> tuple[Offer | None, str]:
+    """The `scenario_offer` for what tells the selected run from its reference, and why that cannot help here."""
+    own = state.selected_run
+    reference = own and state.is_shown and not (state.is_training or state.is_edited) and state.history.reference(own)
+    if not (own and reference):
+        return None, ""
+    from .settings.featured import SUBJECTS, why_idle
+
+    e, changed = state.settings.experiment, state.history.relation(reference, own).keys
+    for key in (key for key in SUBJECTS if key in changed):
+        if offer := scenario_offer(state, key):
+            return offer, why_idle(key, controls(e, None)[key].value, e)
+    return None, ""
+
+
+def _replace_settings(state: LabState, load: Callable[[], object]) -> None:
+    with state.changing():
+        before = state.settings.choices
+        load()
+        state.replaced = before

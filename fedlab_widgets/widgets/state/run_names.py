@@ -1,0 +1,62 @@
+"""Names runs after what tells them apart."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ...core.events import Event
+from ...core.language import translate
+from ...core.text import without_folders
+from ...drawing.short_names import elided
+from ...experiments.experiment import Experiment
+from ...runs.report.run_names import run_names, with_number
+from ...runs.store.lineage import branchings, experiment_in
+from ..kit import field_texts
+from .run_changes import changes
+from .run_entry import RunEntry
+
+LONGEST = 32  # characters of a name that lists changes
+
+
+def names_for(run: RunEntry, others: Sequence[RunEntry]) -> list[str]:
+    """Names for a run, the best first: what differs from each of the others in turn."""
+    e = run.experiment
+    if name := _branch_name(e, run.events):
+        return [name]
+    if not others:
+        return [*run_names([e]), elided(without_folders(field_texts.title(e.task)), LONGEST)]
+    names: list[str] = []
+    for other in others:
+        words = [without_folders(change.name) for change in changes(other.experiment, e)]
+        while len(words) > 1 and len(", ".join(words)) > LONGEST:
+            words.pop()
+        if not words and not names:  # a repetition, which is numbered
+            return [other.label] if other.experiment.name == e.name else [*run_names([e]), other.label]
+        names.append(elided(", ".join(words), LONGEST))
+    return [*filter(None, names)]
+
+
+def branch_name(before: Experiment, after: Experiment, round: int) -> str:
+    """The name of a run whose settings changed after a round."""
+    return translate("{change} after round {round}", change=run_names([before, after], most=22)[1], round=round)
+
+
+def chip_names(runs: Sequence[tuple[str, Experiment, Sequence[Event]]]) -> list[str]:
+    """A distinct name for each (title, experiment, events), for runs that were not named one by one in a lab."""
+    names = [title or _branch_name(e, events) for title, e, events in runs]
+    whole = {i: e for i, (_, e, events) in enumerate(runs) if not branchings(events)}
+    among_all = dict(zip(whole, run_names([*whole.values()]), strict=True))
+    for shared in dict.fromkeys(names):  # runs without a name, or with the same one, are told apart from each other
+        alike = [i for i, name in enumerate(names) if name == shared]
+        if len(alike) == 1:
+            names[alike[0]] = shared or among_all[alike[0]]
+            continue
+        for i, name in zip(alike, run_names([runs[i][1] for i in alike], max(38 - len(shared), 16)), strict=True):
+            names[i] = f"{shared}, {name}" if shared else name
+    return [with_number(name, names[:i].count(name) + 1) if name in names[:i] else name for i, name in enumerate(names)]
+
+
+def _branch_name(e: Experiment, events: Sequence[Event]) -> str:
+    if not (points := branchings(events)):
+        return ""
+    return branch_name(experiment_in(points[-1].round, e, events), e, points[-1].round)

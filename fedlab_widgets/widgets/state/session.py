@@ -1,0 +1,249 @@
+"""Notes a lab's settings, runs and curves, so that it can restore them after a kernel restart.
+
+The note is in the user's state folder. Programs expect nothing but runs in a folder of runs, and may share that.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import warnings
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from platformdirs import user_state_path
+from pydantic import BaseModel
+
+from ...compat.former_optimiser import former_spec
+from ...core.errors import BadInput
+from ...core.files import write_whole
+from ...core.language import translate
+from ...core.spec.part import parts_in
+from ...core.user_code.user_objects import UserObject, map_objects
+from ...experiments.experiment import Experiment
+from ...runs.run import Run
+from .lab_state import LabState
+from .settings.settings import Settings
+
+if TYPE_CHECKING:
+    from .curves.variation import Variation
+
+
+class CurveNote(BaseModel):
+    """A curve's settings and the experiment of each value, as JSON, and its folder."""
+
+    settings: str
+    cells: dict[str, str]
+    refusals: dict[str, str]
+    folder: str
+
+
+class FigureNote(BaseModel):
+    """The fields of an axis, and its curves. Without a key, the values are the experiments of its curve."""
+
+    key: str
+    name: str
+    values: list[str]
+    entries: dict[str, str]
+    clients: int
+    unit: str
+    seeds: int
+    value: str
+    curves: list[CurveNote]
+
+
+class FormerCurves(BaseModel):
+    """The one figure that earlier versions noted: a control, and the settings of each curve as JSON."""
+
+    key: str
+    values: list[str]
+    seeds: int
+    settings: list[str]
+    is_shown: bool
+
+
+class Note(BaseModel):
+    """The settings as JSON, the runs' folders and the figures, the oldest first. Paths start at the lab's folder."""
+
+    settings: str = ""
+    runs: list[str] = []
+    baselines: dict[str, str] = {}
+    selected: str = ""
+    pinned: str = ""
+    figures: list[FigureNote] = []
+    selected_figure: int | None = None
+    curves: FormerCurves | None = None
+
+
+class Session:
+    """Keeps the note of one lab. `earlier` is that of an earlier kernel, until it is restored or replaced.
+
+    Args:
+        state: The lab's.
+        identities: What tells the lab from others with the same folder, the most reliable first. The note is written
+            under each, and read under the first that has one.
+        name: The lab's, under which earlier versions kept the note of each starting experiment.
+    """
+
+    def __init__(self, state: LabState, identities: Sequence[tuple[object, ...]], name: str) -> None:
+        self._state, self._folder = state, state.folder.resolve()
+        self._start = state.settings.experiment  # has the user's objects as the cell made them
+        self._files = [self._file(identity) for identity in identities]
+        self._noted: object = None
+        self.earlier: Note | None = None
+        if self._folder.exists() and not (state.history.runs or state.history.variations):
+            with suppress(OSError, ValueError, StopIteration):  # the runs can still be opened under Compare
+                former = [self._file((name, spec)) for spec in (self._start.to_json(), former_spec(self._start))]
+                self.earlier = Note.model_validate_json(next(filter(Path.exists, self._files + former)).read_bytes())
+
+    def save(self) -> None:
+        """Write the note if anything has changed. The earlier one stays until something new has been trained."""
+        state = self._state
+        with state.mutex:
+            runs, figures = [entry for entry in state.history.runs if entry.path], state.history.variations
+            situation = state.changes, runs
+            if situation == self._noted or not (runs or figures or self._noted):
+                return
+            self._noted, self.earlier = situation, None
+            paths = {entry: self._relative(entry.path) for entry in runs}
+            selected = state.selected_run or next(iter(state.history.recent), None)
+            note = Note(
+                settings=state.settings.experiment.to_json(),
+                runs=[*paths.values()],
+                baselines={path: paths[entry.baseline] for entry, path in paths.items() if entry.baseline in paths},
+                selected=paths.get(selected, "") if selected else "",
+                pinned=paths.get(state.history.pinned, "") if state.history.pinned else "",
+                figures=[*map(self._figure_note, figures)],
+                selected_figure=figures.index(state.selection) if state.selection in figures else None,
+            )
+        with suppress(OSError):  # the lab works without it
+            for file in self._files:
+                file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+                write_whole(file, [note.model_dump_json().encode()])
+
+    def restore(self) -> None:
+        """Bring back the earlier runs, curves and settings. Raises BadInput afterwards if any could not be read."""
+        state, problems = self._state, list[str]()
+        with state.changing():
+            note, self.earlier = self.earlier, None
+            if note is None or state.trainer.current:
+                return
+            entries, figures = {}, {}
+            for name in note.runs:
+                with _collected(problems):
+                    run = Run(self._folder / name)
+                    entries[name] = state.history.add_stored(run, self._relinked(run.experiment))
+            for name, entry in entries.items():
+                entry.baseline = entries.get(note.baselines.get(name, "")) or entry.baseline
+            state.history.pinned = entries.get(note.pinned)
+            for place, figure in enumerate(note.figures):
+                with _collected(problems):
+                    figures[place] = self._restore_figure(figure)
+            if former := note.curves:
+                with _collected(problems):
+                    figures[-1] = self._restore_former_curves(former)
+                    note.selected_figure = -1 if former.is_shown else None
+            state.select(entries.get(note.selected) or next(iter(state.history.recent), None), with_settings=False)
+            if note.selected_figure in figures:
+                state.select(figures[note.selected_figure], with_settings=False)
+            with _collected(problems):
+                state.settings.load(map_objects(self._read(note.settings), self._present))
+        if problems:
+            raise BadInput(translate("Not everything was restored: {why}", why=problems[0]))
+
+    def _file(self, identity: tuple[object, ...]) -> Path:
+        key = hashlib.sha256(ascii((str(self._folder), *identity)).encode()).hexdigest()[:16]
+        return user_state_path("fedlab-widgets", appauthor=False) / "labs" / f"{key}.json"
+
+    def _relative(self, path: Path | None) -> str:
+        return os.path.relpath(path.resolve(), self._folder) if path else ""
+
+    def _figure_note(self, variation: Variation) -> FigureNote:
+        curves = [
+            CurveNote(
+                settings=each.settings.to_json(),
+                cells={name: cell.to_json() for name, cell in each.cells.items()},
+                refusals=each.refusals,
+                folder=self._relative(each.path),
+            )
+            for each in variation.sweeps
+        ]
+        axis: dict[str, Any] = vars(variation.axis) | {"values": [*variation.axis.values]}
+        return FigureNote(**axis, seeds=variation.seeds, value=variation.value, curves=curves)
+
+    def _restore_figure(self, note: FigureNote) -> Variation:
+        """Read the curves' runs from their folders. Missing ones wait for a click."""
+        from .curves.actions import train
+        from .curves.axis import Axis
+        from .curves.curve_sweep import CurveSweep, StoredCurve
+        from .curves.variation import Variation
+
+        cells = [{name: self._read(spec) for name, spec in curve.cells.items()} for curve in note.curves]
+        axis = Axis(note.key, note.name, cells[0], note.entries, note.clients, note.unit)
+        axis = axis.with_values(note.values) if note.key else axis
+        sweeps = []
+        for curve, own in zip(note.curves, cells, strict=True):
+            draft = Settings(self._read(curve.settings), self._state.settings.fixed)
+            if all(map(_can_train, (draft.experiment, *own.values()))):
+                sweeps.append(CurveSweep(axis, draft, own))
+            elif curve.folder:
+                sweeps.append(StoredCurve(axis, draft, own, self._folder / curve.folder))
+                sweeps[-1].refusals = curve.refusals
+        if not sweeps or not axis.values:
+            raise BadInput(translate("The curves along {setting} had not been trained.", setting=axis.title))
+        variation = Variation(axis, sweeps, note.seeds)
+        variation.choose(note.value)
+        self._state.history.add_variation(variation)
+        train(self._state, variation, patience=0)
+        return variation
+
+    def _restore_former_curves(self, note: FormerCurves) -> Variation:
+        from .curves.actions import train
+        from .curves.curve_sweep import CurveSweep
+        from .curves.proposals import proposed_axis
+        from .curves.variation import Variation
+
+        drafts = [Settings(self._read(spec), self._state.settings.fixed) for spec in note.settings]
+        axis = proposed_axis(drafts[0], note.key).with_values(note.values)
+        variation = Variation(axis, [CurveSweep(axis, draft) for draft in drafts], note.seeds)
+        self._state.history.add_variation(variation)
+        train(self._state, variation, patience=0)
+        return variation
+
+    def _read(self, spec: str) -> Experiment:
+        return self._relinked(Experiment.from_json(spec))
+
+    def _relinked(self, e: Experiment) -> Experiment:
+        """A recorded experiment with the cell's objects in place of missing ones that have the same code."""
+
+        def relinked(part: UserObject) -> UserObject:
+            twin = self._present(part)
+            if twin is part or twin.code_sha256 != part.code_sha256:
+                return part
+            # It would warn of other initial weights, which the trained ones replace.
+            with warnings.catch_warnings(action="ignore"), suppress(BadInput):
+                return part.restored(twin)
+            return part
+
+        return map_objects(e, relinked)
+
+    def _present(self, part: UserObject) -> UserObject:
+        """The cell's object in the place of a missing one."""
+        own = (each for each in parts_in(self._start) if isinstance(each, UserObject) and type(each) is type(part))
+        return part if part.available else next(own, part)
+
+
+def _can_train(e: Experiment) -> bool:
+    """Whether this kernel has exactly the objects of a recorded experiment, including a module's initial weights."""
+    objects = [part for part in parts_in(e) if isinstance(part, UserObject)]
+    return all(part.available and part.refreshed() == part for part in objects)
+
+
+@contextmanager
+def _collected(problems: list[str]) -> Iterator[None]:
+    try:
+        yield
+    except BadInput as error:
+        problems.append(str(error))

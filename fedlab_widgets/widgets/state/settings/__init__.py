@@ -1,0 +1,1 @@
+"""The user's choices, and the experiment that is derived from them."""

@@ -1,0 +1,146 @@
+"""A conflict on the first screen, and its ways out, in the words of the menus."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from ....core.language import numerals, translate, translate_label
+from ....core.spec.problem import Problem
+from ....experiments.conflicts import Resolution
+from ....experiments.experiment import Experiment
+from ....experiments.labels import path_label
+from ....experiments.methods.swap import separate
+from ....experiments.paths import value_at
+from ....experiments.recipes import BOOK
+from ....experiments.remedies import remedies
+from ...kit import field_texts
+from .main_controls import CONTROLS, control_at, controls, privacy_part, slots_text, value_text
+from .trial import USUAL
+from .ways_out import ways_out
+
+MOST_NAMED = 3   # settings on one button
+
+
+class Conflict(NamedTuple):
+    """Why Start is blocked: the control at fault, a short `text`, the full `reason`, and labelled ways out."""
+
+    path: str
+    text: str
+    reason: str
+    ways_out: list[tuple[str, Experiment]]
+
+
+def conflict_of(wanted: Experiment, problems: Sequence[Problem], key: str, runs: Callable[[Experiment], bool],
+                known: Sequence[Resolution] = ()) -> Conflict:
+    """Describe why an experiment cannot run, and find its ways out.
+
+    Args:
+        wanted: What the user asked for. Its parts need not fit together.
+        problems: Why it cannot run.
+        key: The control whose choice caused this, which the ways out keep if they can; "" if it is unknown.
+        runs: Whether an experiment can run.
+        known: Ways out that were found without the data. If any of them runs, no others are searched for.
+    """
+    problem = problems[0]
+    if known:   # two choices clash, and earlier problems may only concern what one of them brings along
+        problem = next((each for each in problems if len(parties(wanted, each)) > 1), problem)
+    shown, named = controls(wanted, None), parties(wanted, problem)
+    key = key or next(iter(named), "")
+
+    def keeps_choice(e: Experiment) -> bool:
+        return controls(e, None)[key].value == shown[key].value and runs(e)
+
+    ways = [(way.label, way.experiment) for way in known if runs(way.experiment)]
+    if not ways:
+        found = ways_out(wanted, problems, keeps_choice, _slot_of(wanted, key)) if key else []
+        ways = [*{_label(wanted, new): new for new in found or ways_out(wanted, problems, runs)}.items()]
+    choice = value_text(key, shown[key]) if key else ""
+    if key and shown[key].value == "":
+        choice = f"{translate(CONTROLS[key][0])} → {choice}"
+    rivals = sorted(named, key=lambda other: _slot_of(wanted, other) == _slot_of(wanted, key))
+    others = [named[other] for other in rivals if named[other] != choice]
+    if choice and wanted.net.cached_backbone and "net" in problem.paths:   # the model has no control of its own
+        others = [field_texts.title(wanted.net.cached_backbone)]
+    if others:
+        text = translate("{choice} cannot be combined with {other}.", choice=choice, other=others[0])
+    else:
+        text = translate("{choice} cannot run with these settings.", choice=choice) if choice else str(problem)
+    return Conflict(key, text, str(problem), ways)
+
+
+def parties(e: Experiment, problem: Problem) -> dict[str, str]:
+    """The controls that a problem is about, with what they show. Of those at their defaults, only the data count."""
+    shown, usual = controls(e, None), controls(USUAL, None)
+    keys = dict.fromkeys(control_at(e, path) for path in problem.paths)
+    return {key: value_text(key, shown[key]) for key in keys if shown[key].value not in (None, "")
+            and (key in ("task", "partition", "clients") or shown[key].value != usual[key].value)}
+
+
+def loss_of(now: Experiment, wanted: Experiment, lost: Sequence[Problem]) -> Conflict:
+    """A method cannot keep some values. The way out gives them up: "Use Gradient clipping → None"."""
+    def setting(path: str, value: object) -> str:
+        return f"{translate_label(path_label(now, path))} → {numerals(field_texts.brief(value))}"
+
+    path, choice = lost[0].paths[-1], value_text("method", controls(wanted, None)["method"])
+    text = translate("{choice} cannot be combined with {other}.", choice=choice,
+                     other=setting(path, value_at(separate(now)[1], path)))
+    values = [setting(*item) for problem in lost for change in problem.changes for item in change.items()]
+    way = translate("Use {settings}", settings=", ".join(values) or choice)
+    return Conflict("method", text, str(lost[0]), [(way, wanted)])
+
+
+def method_conflict(now: Experiment, new: Experiment, reason: str) -> Conflict:
+    """The method cannot train with the chosen privacy mechanism. The way out has another method."""
+    shown = controls(new, None)
+    choice, method = shown["privatise"].text, controls(now, None)["method"].text
+    text = translate("{choice} cannot be combined with {other}.", choice=choice, other=method)
+    way = translate("Keep {kept}, use {new}", kept=choice, new=shown["method"].text)
+    return Conflict("privatise", text, reason, [(way, new)])
+
+
+def pretraining_conflict(now: Experiment, warm: Experiment | None, problems: Sequence[Problem],
+                         runs: Callable[[Experiment], bool]) -> Conflict:
+    """An adapter has no pretrained model. The way out is `warm`, which pretrains it, or else the recipe's model."""
+    choice = controls(now, None)["method"].text
+    text = translate("{choice} needs a pretrained model. Choose one under All settings → Model.", choice=choice)
+    if warm and runs(warm):
+        return Conflict("method", text, str(problems[0]), [(translate("Pretrain on public samples"), warm)])
+    return conflict_of(now, problems, "method", runs)._replace(text=text)
+
+
+def _slot_of(e: Experiment, key: str) -> str:
+    """The field of the experiment that holds the choice of a control."""
+    path = next(iter(remedies(e)), key) if key == "fairness" else controls(e, None)[key].path
+    return path.partition(".")[0]
+
+
+def _label(wanted: Experiment, new: Experiment) -> str:
+    """A way out as its button says it: "Use Adult", "Remove Krum". Another method stands for all that it sets."""
+    then, now = controls(wanted, None), controls(new, None)
+    method = BOOK[new.name].experiment if new.name != wanted.name and new.name in BOOK else None
+    used, removed = [], []
+    for slot, value in new:
+        if value == getattr(wanted, slot):
+            continue
+        keys = [key for key in CONTROLS if key in now and then[key].value != now[key].value
+                and slot in (_slot_of(wanted, key), _slot_of(new, key))]
+        if slot == privacy_part(wanted)[0] and now["privatise"].value == "" != then["privatise"].value:
+            keys = ["privatise"]   # DP-SGD and secure aggregation stand in other slots, and their loss must be named
+        menus = [key for key in keys if now[key].kind == "menu"]
+        if method and value == getattr(method, slot) and slot not in ("name", "task", "attack"):
+            continue
+        if method and slot == "local" and type(value) is type(method.local) and not menus:   # with the user's values
+            continue
+        if menus and now[menus[0]].value == "":
+            removed.append(then[menus[0]].text)
+        elif menus or keys and type(value) is type(getattr(wanted, slot)):
+            used.append(value_text((menus or keys)[0], now[(menus or keys)[0]]))
+        elif slot == "task" and wanted.task.has_noisy_counts and not value.has_noisy_counts:
+            removed.append(translate("noisy counts"))
+        else:
+            used.append(slots_text(new, [slot]))
+    if len(used) > MOST_NAMED:
+        used[MOST_NAMED - 1:] = [translate("{n:,} other settings", n=len(used) - MOST_NAMED + 1)]
+    return "; ".join(translate(sentence, settings=", ".join(dict.fromkeys(names)))
+                     for sentence, names in (("Use {settings}", used), ("Remove {settings}", removed)) if names)

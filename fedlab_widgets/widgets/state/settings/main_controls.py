@@ -1,0 +1,236 @@
+"""The controls of the first screen: what each shows for an experiment, and the entries of its menus."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable
+from typing import Any, NamedTuple, cast
+
+from ....core.errors import BadInput
+from ....core.language import numerals, translate, translate_label
+from ....core.spec.auto import AUTO, auto_names
+from ....core.spec.part import Part, built_in_name
+from ....experiments.experiment import Experiment
+from ....experiments.labels import EXAMPLES, method_label
+from ....experiments.paths import value_at, within
+from ....experiments.remedies import remedies
+from ....parts.partition.base import Partition
+from ....parts.schedule.samplers import Fixed, Full, InTurn, Poisson
+from ...kit import field_texts
+from ...kit.field_texts import page
+from ...kit.field_types import Scale, members, scale_of
+from .trial import USUAL
+from .user_code import OWN, menu_key
+
+# Key -> (label, the glossary term or field that explains it).
+CONTROLS = {"task": ("Dataset", "task"), "clients": ("Clients", "client"),
+            "participation": ("Participation", "participation"), "partition": ("Partition", "non-iid"),
+            "parameter": ("Parameter", "non-iid"), "device": ("Device", "device"), "rounds": ("Rounds", "round"),
+            "method": ("Method", "method"), "aggregate": ("Aggregator", "aggregator"),
+            "fairness": ("Fairness", "fairness mitigation"), "privatise": ("Privacy", "differential privacy"),
+            "epsilon": ("ε", "epsilon"), "attack": ("Attack", "byzantine client"),
+            "malicious": ("Malicious", "byzantine client"), "epochs": ("Local epochs", "local epoch"),
+            "encode": ("Compression", "compression")}
+# The controls of the first screen, and those that More reveals.
+ROWS = (("task", "clients", "partition", "parameter", "method", "aggregate", "fairness", "privatise", "epsilon"),
+        ("participation", "rounds", "epochs", "local.lr", "attack", "malicious", "encode", "device"))
+PART_MENUS = ("aggregate", "fairness", "encode", "privatise", "attack")   # those that can conflict with a method
+# What varying a control varies. Other data would score other samples, and other mechanisms protect other units.
+AXES = {key: key for key in CONTROLS if key not in ("task", "device")} | {"privatise": "epsilon"}
+# Privacy mechanisms that are parts of other slots, by their names in the Privacy menu.
+PRIVATE_ELSEWHERE = {"private_sgd": "local", "secure_sum": "encode"}
+RATIO_STOPS = (0.01, 0.02, 0.03, 0.05, 0.1, 0.2, 0.3, 0.5, 1.0, 2.0, 3.0, 5.0, 10.0, 20.0, 50.0, 100.0)
+USUAL_NUMBERS: dict[str, tuple[float, ...]] = {
+    "clients": (2, 5, 10, 20, 50, 100), "epsilon": (0.1, 0.3, 1, 3, 10, math.inf),
+    "participation": (10, 20, 40, 60, 80, 100), "malicious": (0, 10, 20, 30, 40, 50), "epochs": (1, 2, 3, 5),
+    "rounds": (1, 3, 10, 30, 100)}
+FILE = "your file"   # in the Dataset menu; no part has a name with a blank
+OFFER = "Your file…"
+Entry = tuple[str, str, str]   # value, label, group
+
+
+class Control(NamedTuple):
+    """One control. `path` is the setting that it edits; without one it is read-only.
+
+    `text` is the label of a menu's value, or the placeholder of an empty number. `stops` are a slider's values.
+    """
+
+    kind: str
+    value: Any
+    path: str = ""
+    text: str = ""
+    unit: str = ""
+    stops: tuple[float, ...] = ()
+    label: str = ""
+    help: str = ""
+
+
+def controls(e: Experiment, clients: int | None) -> dict[str, Control]:
+    """Every control but the device. `clients` is their number, if the data have been partitioned."""
+    count = clients_path(e.partition)
+    clients = (value_at(e, count) or clients) if count else clients
+    mitigations = list(remedies(e).values())
+    private_at, private = privacy_part(e)
+    share = _malicious_share(e, clients)
+    method = translate("FedAvg (example)") if e.name in EXAMPLES else translate_label(method_label(e.name))
+    own = "" if built_in_name(e.local) else OWN + menu_key(e.local)
+    return {
+        "task": _menu("task", e.task), "clients": Control("number", clients, count),
+        "participation": _participation(e, clients), "partition": _menu("partition", e.partition),
+        "parameter": parameter_control(e.partition), "rounds": Control("number", e.rounds, "rounds"),
+        "method": Control("menu", own or e.name, "name", field_texts.title(e.local) if own else method),
+        "aggregate": _menu("aggregate", e.aggregate),
+        "fairness": Control("menu", "+".join(part.name for part in mitigations), "fairness",
+                            " + ".join(field_texts.title(part) for part in mitigations) or field_texts.title(None)),
+        "privatise": _menu("privatise", private), "epsilon": _epsilon(private_at, private),
+        "attack": _menu("attack", e.attack), "epochs": _epochs(_optimiser(e)),
+        "encode": _compression(e.encode),
+        "malicious": Control("number", _percent(share), "attack.liars", unit="%")} | _built_in_privacy(e, private)
+
+
+def _malicious_share(e: Experiment, clients: int | None) -> float | None:
+    if e.attack is None:
+        return 0.0
+    if isinstance(e.attack.liars, float):
+        return e.attack.liars
+    count = e.attack.malicious_count if e.attack.liars is None else len(e.attack.liars)
+    return count / clients if clients else None
+
+
+def clients_path(partition: Part, at: str = "partition") -> str:
+    """The path of the number of clients; empty if the data determine it."""
+    if "clients" in type(partition).model_fields:
+        return f"{at}.clients"
+    inner = getattr(partition, "of", None)
+    return clients_path(inner, f"{at}.of") if isinstance(inner, Part) else ""
+
+
+def privacy_part(e: Experiment) -> tuple[str, Part | None]:
+    """The privacy mechanism that the Privacy menu shows, and its path."""
+    if e.privatise is None:
+        for name, slot in PRIVATE_ELSEWHERE.items():
+            if (part := _optimiser(e) if slot == "local" else getattr(e, slot)).name == name:
+                return slot, part
+    return "privatise", e.privatise
+
+
+def _optimiser(e: Experiment) -> Part:
+    return e.local.optimiser_in_force if e.local.holds_setting else e.local
+
+
+def _menu(path: str, part: Part | None) -> Control:
+    return Control("menu", menu_key(part) if part else "", path, field_texts.title(part))
+
+
+def _compression(codec: Part) -> Control:
+    """Read-only while the codec is a privacy mechanism."""
+    if codec.name in PRIVATE_ELSEWHERE:
+        return Control("menu", "", text="–")
+    return _menu("encode", None if codec == USUAL.encode else codec)
+
+
+def _epochs(local: Part) -> Control:
+    """Read-only for local training without epochs. If it counts steps, typing a number switches to epochs."""
+    fields = dict(local)
+    text = "–"
+    if isinstance(steps := fields.get("steps"), int):
+        text = translate("1 step") if steps == 1 else translate("{n:,} steps", n=steps)
+    unit = AUTO if "epochs" in auto_names(local) else ""
+    return Control("number", fields.get("epochs"), "local.epochs" if "epochs" in fields else "", text, unit)
+
+
+def _percent(share: float | None) -> float | None:
+    return None if share is None else float(f"{100 * share:.3g}")
+
+
+def sampling(e: Experiment, clients: int | None) -> tuple[Part | None, int | None]:
+    """The schedule's sampler, if it has one, and how many of the `clients` it chooses from."""
+    eligible = e.participation(clients).eligible if clients else getattr(e.schedule, "clients", None)
+    return getattr(e.schedule, "sampler", None), len(eligible or ()) or clients
+
+
+def _participation(e: Experiment, clients: int | None) -> Control:
+    sampler, eligible = sampling(e, clients)
+    share = None
+    if isinstance(sampler, (Full, Poisson)):
+        share = getattr(sampler, "q", 1.0)
+    elif isinstance(sampler, (Fixed, InTurn)) and eligible:
+        share = min(1.0, (sampler.m if isinstance(sampler, Fixed) else sampler.size) / eligible)
+    if share is None:
+        return Control("number", None, text="–")
+    return Control("number", _percent(share), "schedule.sampler", unit="%")
+
+
+def parameter_control(partition: Part, at: str = "partition", groups: int = 2) -> Control:
+    """The partition's first bounded number as a slider: the one that sets how non-IID it is."""
+    cls = type(partition)
+    for name, field in cls.model_fields.items():
+        value, scale = getattr(partition, name), scale_of(field.metadata)
+        if name != "clients" and scale and type(value) in (int, float):
+            stops = _stops(scale, int in members(field.annotation))
+            if least := round(cast(Partition, partition).without_skew(groups).get(name, 0), 3):
+                stops = (least, *(stop for stop in stops if stop > least))
+            return Control("slider", value, f"{at}.{name}", stops=stops,
+                           label=field_texts.label(cls, name), help=page({name: field_texts.of_field(cls, name)}))
+    inner = getattr(partition, "of", None)
+    if isinstance(inner, Part):
+        return parameter_control(inner, f"{at}.of", groups)
+    return Control("slider", None, text="–")
+
+
+def _stops(scale: Scale, whole: bool) -> tuple[float, ...]:
+    if whole:
+        return tuple(range(int(scale.low), int(min(scale.high, scale.low + 9)) + 1))
+    if scale.ratios:
+        return tuple(stop for stop in RATIO_STOPS if scale.low <= stop <= scale.high)
+    return tuple(scale.number(i / 20) for i in range(21))
+
+
+def _epsilon(at: str, private: Part | None) -> Control:
+    """The target epsilon. Without a mechanism that has one, typing a value switches differential privacy on."""
+    if private is None or private.name == "secure_sum":
+        return Control("number", None, "privatise.epsilon", text="∞")
+    noise = getattr(private, "noise_multiplier", None)
+    path = f"{at}.epsilon" if "epsilon" in type(private).model_fields else ""
+    return Control("number", getattr(private, "epsilon", None), path, text="–" if noise is None else f"σ={noise:g}")
+
+
+def _built_in_privacy(e: Experiment, shown: Part | None) -> dict[str, Control]:
+    """Read-only controls for a method whose local training is itself the mechanism, such as private bandits."""
+    if shown is not None or not e.local.protected_unit:
+        return {}
+    from ....runs.privacy.privacy_guarantees import privacy_guarantees
+
+    try:
+        guarantee = privacy_guarantees(e)[0]
+    except (BadInput, IndexError):   # the data are missing, or its noise is switched off
+        return {}
+    name, epsilon = guarantee.mechanism, guarantee.epsilon
+    return {"privatise": Control("menu", name, text=translate(name[:1].upper() + name[1:])),
+            "epsilon": Control("number", None, text="–" if epsilon is None else f"{epsilon:.3g}")}
+
+
+def control_at(e: Experiment, path: str) -> str:
+    """The key of the control that a setting belongs to. The method stands for those without one of their own."""
+    private_at, private = privacy_part(e)
+    places = {clients_path(e.partition): "clients", "attack.liars": "malicious", "local.epochs": "epochs",
+              **dict.fromkeys(remedies(e), "fairness"), private_at if private else "privatise": "privatise",
+              "schedule.sampler": "participation", "attack.malicious_count": "malicious"}
+    slot = path.partition(".")[0]
+    return next((key for at, key in places.items() if within(path, at)), slot if slot in CONTROLS else "method")
+
+
+def value_text(key: str, control: Control) -> str:
+    """What a control shows, in words that stand on their own: "Krum", "20 clients", "Participation 30%"."""
+    if control.kind == "menu" or control.value is None:
+        return control.text
+    if key == "clients":
+        return translate("{n:,} client", n=1) if control.value == 1 else translate("{n:,} clients", n=control.value)
+    unit = f" ({AUTO})" if control.unit == AUTO else control.unit
+    return f"{control.label or translate(CONTROLS[key][0])} {numerals(f'{control.value:g}')}{unit}"
+
+
+def slots_text(e: Experiment, slots: Iterable[str]) -> str:
+    """Some slots with their values: "Aggregator → Krum, f 3"."""
+    return "; ".join(f"{field_texts.label(Experiment, slot)} → {numerals(field_texts.brief(getattr(e, slot)))}"
+                     for slot in slots)

@@ -1,0 +1,176 @@
+"""The changes that a control of the first screen makes to an experiment, with the settings that they need."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from typing import Any, cast
+
+from ....core.spec.part import Part
+from ....core.spec.sharing import in_setting, setting_of
+from ....experiments.experiment import Experiment
+from ....experiments.methods.swap import METHOD
+from ....experiments.paths import value_at
+from ....experiments.privacy_choice import budget_of, with_dp_sgd, without_dp_sgd
+from ....experiments.remedies import remedies, taken_out
+from ....parts.local.base import Local
+from ....parts.schedule.samplers import Fixed, InTurn, Poisson
+from ...kit.field_types import begun
+from . import client_roles
+from .choices import Choice
+from .dataset_changes import dataset_changes
+from .main_controls import clients_path, controls, privacy_part, sampling
+from .menu_entries import entry_of, place_of
+from .method_changes import method_changes
+from .shared_numbers import chosen_part, kept_numbers
+from .trial import DATA, USUAL, Changes, beside, tried
+
+
+def changes_for(choice: Choice, e: Experiment, fixed: Mapping[str, Any]) -> Changes | None:
+    """The changes for a control's value; None if the experiment has no place for it."""
+    value = choice.value
+    match choice.key:
+        case "task":
+            return dataset_changes(e, value, fixed)
+        case "partition":
+            return _partition(e, value, fixed)
+        case "clients":
+            return _clients(e, value)
+        case "method":
+            return method_changes(e, value)
+        case "privatise":
+            return _privacy(e, value[0], value[1], fixed)
+        case "participation":
+            has_sampler = controls(e, client_roles.client_count(e))["participation"].path
+            return {"schedule.sampler": _sampler(e, value, client_roles.client_count(e))} if has_sampler else None
+        case "malicious":
+            attack = {} if e.attack else {"attack": client_roles.DEFAULT_ATTACK}
+            return attack | {"attack.liars": value} if value else {"attack": None}
+        case "excluded":
+            return client_roles.exclusion(e, value)
+        case "attackers":
+            return client_roles.corruption(e, value)
+    return _entry(e, choice.key, value, fixed)
+
+
+def _partition(e: Experiment, entry: str | Part, fixed: Mapping[str, Any]) -> Changes:
+    """Another partition with the same number of clients."""
+    if isinstance(entry, Part):
+        return {"partition": entry}
+    if entry == controls(e, None)["partition"].value:
+        return {}
+    changes: Changes = {"partition": _fields(begun("partition", entry))}
+    new = tried(e, changes, fixed)[0]
+    path, clients = new and clients_path(new.partition), client_roles.client_count(e)
+    if path and clients and tried(e, changes | {path: clients}, fixed)[0]:
+        changes[path] = clients
+    return changes
+
+
+def _clients(e: Experiment, count: float) -> Changes | None:
+    """Another number of clients, of which the same share takes part in each round."""
+    if not (path := clients_path(e.partition)):
+        return None
+    changes: Changes = {path: count}
+    is_scaled = isinstance(sampling(e, None)[0], Fixed) and 1 <= count < math.inf
+    if is_scaled and (percent := controls(e, client_roles.client_count(e))["participation"].value):
+        changes["schedule.sampler"] = _sampler(e, percent / 100, int(count))
+    return changes
+
+
+def _privacy(e: Experiment, entry: str, epsilon: float | None, fixed: Mapping[str, Any]) -> Changes:
+    shown = controls(e, None)
+    if entry != shown["privatise"].value:
+        return _entry(e, "privatise", entry, fixed, epsilon)
+    if entry and shown["epsilon"].path and epsilon not in (None, shown["epsilon"].value):
+        return {shown["epsilon"].path: epsilon}
+    return {}
+
+
+def _entry(
+    e: Experiment, key: str, entry: str | Part, fixed: Mapping[str, Any], epsilon: float | None = None
+) -> Changes:
+    """A menu's entry in place of the present one. It brings what it needs, unless that would replace a choice."""
+    if entry == controls(e, None)[key].value:
+        return {}
+    removal = _removal(e, key)
+    if entry == "":
+        return removal
+    bare = tried(e, removal, fixed)[0]
+    if bare is None:  # another part needs the present entry
+        bare, removal = e, {} if key in removal else removal
+    addition = {key: entry} if isinstance(entry, Part) else _addition(e, bare, key, entry, epsilon)
+    if not tried(e, removal | addition, fixed)[0] and (found := beside(bare, addition, fixed)):
+        slots, completed = found
+        if not any(_replaces(bare, slot, completed[slot]) for slot in slots):
+            addition = completed
+    return removal | addition
+
+
+def _removal(e: Experiment, key: str) -> Changes:
+    """The changes that take a menu's present entry out."""
+    if key == "fairness":
+        return taken_out(e, remedies(e))
+    if key == "privatise":
+        at = privacy_part(e)[0]
+        plain = without_dp_sgd(e.local) if at == "local" else None
+        return {at: plain or getattr(USUAL, at)}
+    return {key: getattr(USUAL, key)}
+
+
+def _addition(e: Experiment, bare: Experiment, key: str, entry: str, epsilon: float | None) -> Changes:
+    """The changes that put an entry on `bare`, with the numbers that it shares with the entry of `e`."""
+    cls = cast("type[Part] | None", entry_of(key, entry))
+    if cls is None:
+        return {key: entry}  # which the experiment refuses, with the names that it knows
+    fields = _fields(begun(cls.slot, entry))
+    if key == "attack" and e.attack is not None:
+        given = "malicious_count" if e.attack.liars is None else "liars"
+        fields[given] = getattr(e.attack, given)
+    if epsilon is not None and "epsilon" in cls.model_fields:
+        fields["epsilon"] = epsilon
+    path = place_of(cls)
+    if key == "privatise" and path == "local":
+        return _with_private_optimiser(bare, fields)
+    if replaced := chosen_part(e, key):
+        fields |= kept_numbers(replaced[1], cls, fields)
+    held = value_at(bare, path)
+    return _beneath_method(bare, path, [*held, fields] if isinstance(held, tuple) else fields)
+
+
+def _beneath_method(e: Experiment, path: str, value: Any) -> Changes:
+    """One change. An optimiser goes beneath a method's corrections, or an `fl.Method` that holds it."""
+    if path == "local" and (e.local.holds_setting or e.local.corrections and in_setting(e.local)):
+        return {path: value, METHOD: e.method}
+    return {path: value}
+
+
+def _with_private_optimiser(e: Experiment, fields: dict[str, Any]) -> Changes:
+    """DP-SGD beneath the method, with the optimiser's settings."""
+    if local := with_dp_sgd(e.local, **budget_of(fields)):
+        return {"local": local}
+    optimiser = cast(Local, setting_of(e.local, USUAL.local))
+    return {"local": with_dp_sgd(optimiser, **budget_of(fields)) or fields, METHOD: e.method}
+
+
+def _fields(choice: str | dict[str, Any]) -> dict[str, Any]:
+    return dict(choice) if isinstance(choice, dict) else {"part": choice}
+
+
+def _replaces(e: Experiment, slot: str, new: Any) -> bool:
+    """Whether setting a slot would discard a choice, rather than adjust a default or the same part."""
+    now = getattr(e, slot)
+    return slot in DATA or now != getattr(USUAL, slot) and (isinstance(now, tuple) or type(now) is not type(new))
+
+
+def _sampler(e: Experiment, share: float, clients: int | None) -> Any:
+    """A sampler for this share of the clients per round: of the current kind, or Poisson under central DP."""
+    sampler, eligible = sampling(e, clients)
+    if share == 1:
+        return "full"
+    if isinstance(sampler, Poisson):
+        return sampler.model_copy(update={"q": share})
+    if not eligible or e.privatise is not None and e.privatise.central and not isinstance(sampler, (Fixed, InTurn)):
+        return Poisson(q=share)
+    size = max(1, round(share * eligible))
+    return InTurn(size=size) if isinstance(sampler, InTurn) else Fixed(m=size)

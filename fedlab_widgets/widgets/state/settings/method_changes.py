@@ -1,0 +1,70 @@
+"""The changes that an entry of the Method menu makes. The other menus keep their entries, unless it has its own."""
+
+from __future__ import annotations
+
+from ....core.spec.auto import as_written
+from ....core.spec.part import Part
+from ....experiments.editing import replace
+from ....experiments.experiment import Experiment, Unchecked
+from ....experiments.methods.algorithm import as_method
+from ....experiments.methods.named import FedAvg
+from ....experiments.methods.recipes import has_recipe, is_adapter_recipe, is_method, recipe_changes, without_recipe
+from ....experiments.methods.swap import METHOD, separate
+from ....experiments.paths import has_path, value_at
+from ....experiments.recipes import BOOK
+from ....experiments.remedies import remedies
+from ....experiments.supplied import supplied_in
+from ...kit.field_types import begun
+from .trial import Changes, slot_of
+from .user_code import OWN
+
+
+def is_scenario(name: str) -> bool:
+    """Whether an entry is a whole experiment, such as an attack, and not a method."""
+    return name in BOOK and not is_method(name)
+
+
+def method_changes(e: Experiment, name: str) -> Changes:
+    """Replace the method with a recipe's or the user's own. What the former recipe has set in the setting leaves."""
+    if name == e.name and is_method(name) and has_recipe(e, name):
+        return {}  # it keeps its own numbers
+    setting = separate(e)[1]
+    bare = replace(setting, _without_former_recipe(e, setting), Unchecked)
+    changes = {slot: as_written(bare)[slot] for slot, part in bare if part != getattr(setting, slot)}
+    if name.startswith(OWN):
+        changes[METHOD] = as_method(FedAvg(local=begun("local", name.removeprefix(OWN))).local)
+    else:
+        changes |= recipe_changes(bare, name) if name in BOOK else {METHOD: name}
+    if supplied_in(bare.net) and not supplied_in(changes.get("net", bare.net)):
+        del changes["net"]  # the user's model is never discarded; a method that needs another one waits
+    if name in BOOK and is_scenario(name) or isinstance(changes[METHOD], str):
+        return changes
+    taken = {*changes[METHOD].parts, *map(slot_of, changes)}
+    return {slot: part for slot, part in _other_menus(e).items() if slot not in taken} | changes
+
+
+def _without_former_recipe(e: Experiment, setting: Experiment) -> Changes:
+    """Take out what a loaded recipe has set, as FedSGD sets one step. Privacy is never dropped unasked."""
+    changes: Changes = {}
+    if is_method(e.name) and not BOOK[e.name].experiment.is_private:
+        recipe = separate(BOOK[e.name].experiment)[1]
+        for path, default in without_recipe(e, e.name).items():
+            if path != "encode" and has_path(setting, path) and value_at(setting, path) == value_at(recipe, path):
+                changes[path] = default
+    if is_adapter_recipe(e.name) and "of" in dict(setting.net):
+        changes["net"] = without_recipe(e, e.name).get("net", setting.net)  # its model may be new
+    return changes
+
+
+def _other_menus(e: Experiment) -> dict[str, Part | tuple[Part, ...]]:
+    """The aggregator, compression and mitigations that stand beside the method, by slot."""
+    own = dict(as_method(e.method).defined())
+    if is_method(e.name):
+        own |= separate(BOOK[e.name].experiment)[0]
+    parts = separate(e)[0]
+    slots = parts.keys() & {"aggregate", "encode", *map(slot_of, remedies(e))}
+    return {slot: getattr(e, slot) for slot in slots if _classes(parts[slot]) != _classes(own.get(slot))}
+
+
+def _classes(value: object) -> list[type]:
+    return [*map(type, value if isinstance(value, tuple) else [value])]

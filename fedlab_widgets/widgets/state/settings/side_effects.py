@@ -1,0 +1,53 @@
+"""Sentences on what a choice has changed besides its own setting."""
+
+from __future__ import annotations
+
+from ....core.language import numerals, translate
+from ....core.spec.auto import written_alike
+from ....experiments.automatic import automatic_changes
+from ....experiments.experiment import Experiment
+from ...kit import field_texts
+from .main_controls import PART_MENUS, controls, privacy_part, slots_text
+
+
+def also_changed(key: str, before: Experiment, chosen: Experiment, after: Experiment) -> str:
+    """The settings that a choice changed besides its own, and those that followed; for a method, only the main ones."""
+    privacy = ("privatise", privacy_part(before)[0], privacy_part(after)[0])
+    own = {
+        "clients": ("partition", "schedule"),
+        "parameter": ("partition",),
+        "participation": ("schedule",),
+        "epsilon": privacy,
+        "malicious": ("attack",),
+        "epochs": ("local",),
+        "privatise": privacy,
+    }.get(key, (key,))
+    slots = ("task", "partition", *PART_MENUS, "rounds") if key == "method" else Experiment.model_fields
+    changed = [
+        slot
+        for slot in slots
+        if slot != "name"
+        and getattr(before, slot) != getattr(after, slot)
+        and (slot not in own or getattr(chosen, slot) != getattr(after, slot))
+    ]
+    if "local" in changed and written_alike(before.local, after.local):  # only automatic numbers have moved
+        changed.remove("local")
+    sentences = []
+    if key == "epsilon" and type(privacy_part(before)[1]) is not type(privacy_part(after)[1]):
+        sentences.append(translate("{choice} is now on.", choice=controls(after, None)["privatise"].text))
+    if changed:
+        sentences.append(translate("Also changed: {settings}.", settings=slots_text(after, changed)))
+    if "local" not in changed:
+        sentences.append(automatic_numbers(before, after))
+    return " ".join(sentences).strip()
+
+
+def automatic_numbers(former: Experiment, e: Experiment) -> str:
+    """A sentence on the optimiser's automatic numbers that followed the choices, if any did."""
+    optimiser = type(e.local.optimiser_in_force)
+    texts = []
+    for path, values in automatic_changes(former, e).items():
+        label = field_texts.short_label(optimiser, path.rpartition(".")[2])
+        before, after = (numerals(field_texts.brief(value)) for value in values)
+        texts.append(f"{label} {before} → {after}")
+    return translate("Adjusted automatically: {changes}.", changes="; ".join(texts)) if texts else ""

@@ -1,0 +1,110 @@
+"""Tries changes on an experiment, and finds what else a refused part needs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from ....core.errors import BadInput
+from ....core.spec.part import Part
+from ....core.spec.problem import Problem, problems_of
+from ....experiments.editing import edit
+from ....experiments.experiment import Experiment
+from ....experiments.paths import value_at
+from ....experiments.supplied import supplied_in
+from .language_model import following
+
+USUAL = Experiment()
+# The slots that say how clients train and what the server does, in the order of a round.
+TRAINING = (
+    "schedule",
+    "distribute",
+    "fairness",
+    "local",
+    "personalise",
+    "encode",
+    "network",
+    "privatise",
+    "aggregate",
+    "server",
+)
+DATA = ("task", "partition", "rounds")  # what a part brings that works on one kind of data only
+Changes = dict[str, Any]  # values by dotted path
+
+
+def tried(e: Experiment, changes: Changes, fixed: Mapping[str, Any]) -> tuple[Experiment | None, str]:
+    """The experiment with the changes and "", or None and the reason. The `fixed` values override the changes."""
+    try:
+        return edit(e, following(e, changes) | changes | dict(fixed)), ""
+    except BadInput as error:
+        return None, Problem(str(error), paths=problems_of(error)[0].paths)
+    except Exception as error:  # noqa: BLE001   the validator of a user's part may raise anything
+        return None, f"{', '.join(changes)} cannot be set: {type(error).__name__}: {error}"
+
+
+def slot_of(path: str) -> str:
+    """The field of the experiment that a dotted path leads into."""
+    return path.partition(".")[0]
+
+
+def beside(now: Experiment, changes: Changes, fixed: Mapping[str, Any]) -> tuple[tuple[str, ...], Changes] | None:
+    """Make a refused choice fit, with what a recipe that has the same part sets in other slots.
+
+    It takes one slot if that is enough, and else as few as possible. The data change only for a part that knows none
+    but its own. The default experiment counts as a recipe, since parts that need each other have no other way back.
+
+    Returns:
+        The other slots and all changes, or None.
+    """
+    from ....experiments.recipes import BOOK
+
+    def fits(changes: Changes) -> bool:
+        return tried(now, changes, fixed)[0] is not None
+
+    seen = []
+    books: list[Experiment] = []
+    for extended in (False, True):  # a part without a recipe fits where one that extends it does
+        books = books or [
+            b.experiment for b in BOOK.values() if all(_has(b.experiment, p, v, extended) for p, v in changes.items())
+        ]
+    kept = {*map(slot_of, changes), *(slot for slot, part in now if supplied_in(part))}
+    free = [slot for slot in (*TRAINING, "net") if slot not in kept]
+    here = not books or any(not e.task.apart or type(e.task) is type(now.task) for e in books)
+    for e in books:
+        for slot in free if here else ():
+            extra = {slot: getattr(e, slot)}
+            if extra[slot] != getattr(USUAL, slot) and extra not in seen:
+                seen.append(extra)
+                if fits({**changes, **extra}):
+                    return (slot,), {**changes, **extra}
+    for data in (*[()] * here, [slot for slot in DATA if slot not in kept]):
+        for e in (e for e in (*books, USUAL) if not data or e.task.apart or now.task.apart):
+            extra, whole = _differing(e, now, free), _differing(e, now, data)
+            if e.partition.splits_columns != now.partition.splits_columns and "partition" not in kept:
+                whole["partition"] = e.partition  # a vertical method and its partition need each other
+            if len(extra | whole) > 1 and fits({**changes, **extra, **whole}):
+                for slot in tuple(extra):
+                    fewer = {s: v for s, v in extra.items() if s != slot}
+                    extra = fewer if fits({**changes, **fewer, **whole}) else extra
+                extra = whole | extra
+                if len(extra) > 1 or not fits(extra):  # else it is a choice that can be made elsewhere
+                    return tuple(extra), {**changes, **extra}
+    return None
+
+
+def _has(e: Experiment, path: str, choice: Any, extended: bool = False) -> bool:
+    """Whether an experiment has at a path the part that was chosen, or last added, or if `extended` a subclass."""
+    choice = choice[-1] if isinstance(choice, list) and choice else choice
+    name = choice.get("part") if isinstance(choice, dict) else getattr(choice, "name", choice)
+    try:
+        there = value_at(e, path)
+    except (AttributeError, IndexError):
+        return False
+    parts = [part for part in (there if isinstance(there, tuple) else (there,)) if isinstance(part, Part)]
+    if extended:
+        return isinstance(name, str) and name in [vars(cls).get("name") for each in parts for cls in type(each).mro()]
+    return isinstance(name, str) and name in [part.name for part in parts]
+
+
+def _differing(e: Experiment, now: Experiment, slots: Iterable[str]) -> Changes:
+    return {slot: getattr(e, slot) for slot in slots if getattr(e, slot) != getattr(now, slot)}

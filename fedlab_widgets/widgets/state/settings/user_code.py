@@ -1,0 +1,48 @@
+"""Keep the form's modules and functions in step with the notebook cells that define them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ....core.errors import BadInput
+from ....core.spec.part import Part, catalogue_key
+from ....core.user_code.redefinitions import rebound, redefines
+from ....core.user_code.user_function import UserFunction
+from ....core.user_code.user_objects import UserObject, known, outdated_code
+from ....experiments.supplied import settings_of
+
+CODE_SLOTS = ("net", "local", "aggregate")
+OWN = "local = "   # in the Method menu, before the name of a user's class; no recipe's name has this form
+
+
+def menu_key(part: Part) -> str:
+    """The value of a part's menu entry. Modules and functions share a class, so their title tells them apart."""
+    key = catalogue_key(type(part))
+    return f"{key}:{part.title}" if isinstance(part, UserObject) and part.slot in CODE_SLOTS else key
+
+
+def listed_version(part: Any) -> Any:
+    """The part for a redefinition of its function that was registered since (as by `@fl.part`), or the part itself."""
+    if isinstance(part, UserObject) and part.available:
+        for other in known(part.slot):
+            if redefines(other.value, part.value):
+                return _with_settings(other, part)
+    return part
+
+
+def current_version(part: UserObject) -> UserObject:
+    """The part for what the name of its function or class refers to now, with fresh fingerprints.
+
+    Raises BadInput for an edit that cannot be applied, such as to the class of an existing module.
+    """
+    if part.slot in CODE_SLOTS and (new := rebound(part.value)) is not part.value:
+        return _with_settings(type(part).of(new), part).refreshed()   # type: ignore[attr-defined]
+    for problem in outdated_code(part):
+        raise BadInput(f"{problem}. Run the cells that create it and the lab again.")
+    return part.refreshed()
+
+
+def _with_settings(new: UserObject, old: UserObject) -> UserObject:
+    """A redefinition with the settings of the old part, except for keywords that it no longer has."""
+    names = {*type(new).model_fields, *(new.keyword_values if isinstance(new, UserFunction) else ())}
+    return new.model_copy(update={name: value for name, value in settings_of(old).items() if name in names})

@@ -1,0 +1,104 @@
+"""The experiment is derived: menus keep each other's choices, and what a choice brought leaves with it."""
+
+import itertools
+import random
+
+import pytest
+
+import fedlab_widgets as fl
+from fedlab_widgets.widgets.state.settings.first_screen import choose, set_role
+from fedlab_widgets.widgets.state.settings.quick_starts import STARTS
+from fedlab_widgets.widgets.state.settings.settings import Settings
+
+DIGITS = fl.Experiment(task=fl.Digits(), partition=fl.IID(clients=10), rounds=2)
+COMBINABLE = {
+    "method": "fedprox",
+    "aggregate": "median",
+    "encode": "top_k",
+    "privatise": "private_sgd",
+    "attack": "label_flip",
+    "malicious": 20,
+    "partition": "dirichlet",
+    "clients": 20,
+    "participation": 50,
+    "local.lr": 0.3,
+}
+
+
+def chosen(start, *choices):
+    settings = Settings(start)
+    for key, value in choices:
+        choose(settings, key, value)
+        assert not settings.problem, (choices, settings.problem)
+    return settings
+
+
+def test_a_method_keeps_the_aggregator_the_mitigation_and_the_compression():
+    beside = {"aggregate": fl.Median(), "fairness": fl.Reweigh(), "encode": fl.TopK()}
+    expected = fl.Experiment(method=fl.FedProx(), **beside)
+    by_menus = [("aggregate", "median"), ("fairness", "reweigh"), ("encode", "top_k"), ("method", "fedprox")]
+    assert chosen(fl.Experiment(), *by_menus).experiment == expected.changed(name="fedprox")
+    assert chosen(fl.Experiment(**beside), ("method", "fedprox")).experiment == expected.changed(name="fedprox")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(3))
+def test_the_order_of_the_clicks_does_not_matter(seed):
+    draw = random.Random(seed)
+    choices = draw.sample([*COMBINABLE.items()], 6)
+    first, *others = (chosen(DIGITS, *draw.sample(choices, 6)).experiment for _ in range(3))
+    assert others == [first, first]
+
+
+@pytest.mark.release
+def test_any_two_choices_commute():
+    for one, other in itertools.combinations(COMBINABLE.items(), 2):
+        assert chosen(DIGITS, one, other).experiment == chosen(DIGITS, other, one).experiment, (one, other)
+
+
+def test_a_method_replaces_only_the_entry_that_it_defines():
+    settings = chosen(DIGITS, ("aggregate", "median"), ("encode", "top_k"), ("method", "krum"))
+    assert (settings.experiment.aggregate.name, settings.experiment.encode) == ("krum", fl.TopK())
+    choose(settings, "method", "fedavg")
+    assert settings.experiment == DIGITS.changed(encode=fl.TopK())
+
+
+def test_excluded_clients_stay_few_and_leave_with_their_dataset():
+    settings = Settings(DIGITS)
+    set_role(settings, 3, "excluded")
+    set_role(settings, 7, "malicious")
+    for clients, excluded, attackers in ((50, {3}, (7,)), (5, {3}, None)):
+        choose(settings, "clients", clients)
+        e = settings.experiment
+        assert {*range(clients)} - {*e.schedule.clients} == excluded and getattr(e.attack, "liars", None) == attackers
+    choose(settings, "task", "points")
+    assert settings.experiment.schedule.clients is None
+
+
+@pytest.mark.slow
+def test_an_example_leaves_with_its_dataset_and_the_users_choices_stay():
+    for example in STARTS:
+        settings = chosen(fl.Experiment(), ("encode", "top_k"))
+        settings.load_example(example.experiment)
+        assert settings.experiment == example.experiment
+        choose(settings, "rounds", 3)
+        choose(settings, "task", "heart_disease")
+        expected = chosen(fl.Experiment(), ("encode", "top_k"), ("rounds", 3), ("task", "heart_disease"))
+        assert settings.experiment == expected.experiment, example.title
+
+
+def test_an_assigned_edit_is_a_choice_like_any_other():
+    settings = chosen(DIGITS.changed(partition=fl.Dirichlet()), ("task", "points"))
+    for changes in ({"rounds": 7}, {"aggregate": "median"}, {"net.hidden": (4,)}):
+        settings.assign(wanted := settings.experiment.changed(**changes))
+        assert settings.experiment == wanted and wanted.local.lr == 0.5
+    choose(settings, "task", "digits")
+    assert settings.experiment == DIGITS.changed(
+        partition=fl.Dirichlet(), rounds=7, aggregate="median", net=fl.MLP(hidden=(4,))
+    )
+
+
+def test_privacy_is_never_dropped_for_a_method():
+    settings = chosen(DIGITS.changed(method="fedrep"), ("method", "fedavg"), ("epsilon", 2))
+    choose(settings, "method", "fedrep")
+    assert settings.experiment.local.epsilon == 2 and "method" in settings.waiting
