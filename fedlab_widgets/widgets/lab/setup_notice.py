@@ -98,7 +98,7 @@ class SetupNotice:
 
     def _resolve(self, new: Experiment) -> None:
         before, former = self._settings.choices, self._settings.experiment
-        self._settings.assign(new, is_followed=True)
+        self._settings.resolve(new)
         self.tell_choice("", before, former)
 
     def _fix(self, changes: dict[str, Any]) -> None:

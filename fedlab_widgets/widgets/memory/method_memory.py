@@ -96,7 +96,7 @@ class Inside(w.VBox):
     def clear(self) -> None:
         """Nothing shown."""
         with self._lock:
-            self.views, self._news = {}, bool(self.views)
+            self.views, self._news = {}, self._news or bool(self.views)
 
     def flush(self, now: bool = False) -> bool:
         """Draw what is new, unless that was just done; `now`: in any case. True if a message went out."""

@@ -35,9 +35,9 @@ from ..kit.field_texts import Word
 from ..kit.ipywidgets_7 import show
 from ..kit.style import Names
 from ..state.phase import AT_WORK, Phase
+from ..state.sweep_runner import SweepRunner
 from .sweep_export import SweepExport, sweep_code
 from .sweep_grid import SweepGrid, table_html
-from .sweep_runner import SweepRunner
 from .tune_control import TuneControl
 
 TICK = 1.0         # seconds between two looks at the runs; each sends five messages at most

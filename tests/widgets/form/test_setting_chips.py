@@ -145,7 +145,7 @@ def test_an_aggregator_takes_its_momentum_with_it_and_leaves_later_edits(form, h
     choose(form.settings, "epochs", 2)
     assert form.experiment.local.momentum == 0.9
     if how == "way out":
-        form.settings.assign(form.experiment.changed(method=fl.FedAvg()))
+        form.settings.resolve(form.experiment.changed(method=fl.FedAvg()))
     else:
         choose(form.settings, "aggregate", "mean")
     assert form.experiment == start.changed(**{"local.epochs": 2})

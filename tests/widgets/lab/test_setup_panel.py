@@ -75,7 +75,7 @@ def test_every_method_of_the_menu_runs_or_has_a_way_out_that_does(screen):
     for name in sorted(BOOK, key=lambda name: BOOK[name].experiment.task.name):
         choose(form := Settings(fl.Experiment()), "method", name)
         if conflict := (conflicts := Conflicts(form)).find():
-            form.assign(conflict.ways_out[0][1], is_followed=True)
+            form.resolve(conflict.ways_out[0][1])
         assert form.experiment.name == name and not conflicts.blocks_start, name
         assert all(control.text for control in controls(form.experiment, 4).values() if control.kind == "menu"), name
 

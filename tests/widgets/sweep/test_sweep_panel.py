@@ -11,9 +11,9 @@ import pytest
 import fedlab_widgets as fl
 from fedlab_widgets.studies.sweep import Grid, Sweep
 from fedlab_widgets.widgets.state.runner import Phase
+from fedlab_widgets.widgets.state.sweep_runner import SweepRunner
 from fedlab_widgets.widgets.sweep.sweep_grid import table_html
 from fedlab_widgets.widgets.sweep.sweep_panel import TICK, SweepPanel
-from fedlab_widgets.widgets.sweep.sweep_runner import SweepRunner
 
 pytestmark = pytest.mark.slow
 BASE = fl.Experiment(name="swept", task=fl.Digits(), net=fl.Logistic(), partition=fl.IID(clients=4), rounds=2,

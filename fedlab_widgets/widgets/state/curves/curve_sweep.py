@@ -26,10 +26,10 @@ from ....studies.response.plots import NO_PRIVACY
 from ....studies.sweep_grid import Grid, by_name, slug
 from ....studies.sweep_open import open_sweep
 from ....studies.sweep_results import Sweep
-from ...sweep.sweep_runner import SweepRunner
 from ..settings.first_screen import outcome
 from ..settings.menu_words import in_menu_words
 from ..settings.settings import Settings
+from ..sweep_runner import SweepRunner
 from .axis import Axis
 
 

@@ -30,7 +30,7 @@ from .user_code import menu_key
 def dataset_changes(e: Experiment, entry: str | Task, fixed: Mapping[str, Any]) -> Changes:
     """The changes for an entry of the Dataset menu, or for the user's own data."""
     if entry in (e.task, menu_key(e.task)):
-        return {}
+        return _fitted_partition(e)
     changes: Changes = {"task": entry if isinstance(entry, Task) else begun("task", entry)}
     if (task := task_of(entry)) is None:
         return changes

@@ -102,7 +102,11 @@ class Choices:
             kept = [each for each in others.made if not _is_overruled(each, new, base, wanted.experiment)]
             result = others._with([*kept, *wanted.applied])
             found = result.derivation
-            is_alike = found.experiment == wanted.experiment or not are_edits and _show_alike(found, wanted)
+            is_alike = (
+                found.experiment == wanted.experiment
+                or not are_edits
+                and have_same_entries(found.experiment, wanted.experiment)
+            )
             # The model inside a method's adapter must stay when the adapter leaves.
             loses_model = any(each.key.startswith("net.of") and each not in found.applied for each in kept)
             if is_alike and not (found.refusal or loses_model):
@@ -148,9 +152,9 @@ def _last_stage(choice: Choice) -> int:
     return STAGES.index(SETTING_PARTS if choice.key in ("task", "partition") else METHOD_PARTS)
 
 
-def _show_alike(one: Derivation, other: Derivation) -> bool:
+def have_same_entries(one: Experiment, other: Experiment) -> bool:
     """Whether both have the same entries in all menus, and the same ε and share of malicious clients."""
-    first, second = (controls(each.experiment, None) for each in (one, other))
+    first, second = (controls(each, None) for each in (one, other))
     keys = [key for key, control in first.items() if control.kind == "menu"]
     return all(first[key].value == second[key].value for key in (*keys, "epsilon", "malicious"))
 

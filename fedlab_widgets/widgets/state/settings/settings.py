@@ -16,7 +16,7 @@ from ....core.user_code.user_objects import known, map_objects
 from ....experiments.experiment import Experiment
 from ....experiments.supplied import supplied_in
 from .choices import Choice
-from .derivation import Choices, Refusal
+from .derivation import Choices, Refusal, have_same_entries
 from .main_controls import PART_MENUS, controls
 from .trial import Changes, tried
 from .user_code import CODE_SLOTS, current_version, listed_version, menu_key
@@ -125,18 +125,22 @@ class Settings(traitlets.HasTraits):
             self.awaited_data = ""
             self._take(choices)
 
-    def assign(self, e: Experiment, is_followed: bool = False) -> None:
-        """Make an experiment the present one. If it is an edit of that, the earlier choices stay choices."""
+    def assign(self, e: Experiment) -> None:
+        """Make exactly this experiment the present one. If it is an edit of that, the earlier choices stay choices."""
         with self.mutex:
-            for new in self._explanations(e):
-                result = self.choices.extended(new) if new else self.choices
-                if not isinstance(result, Choices):
-                    continue
-                result = replace(result, is_followed=True) if is_followed else result
-                if (result.experiment if is_followed else self._followed(result)[0]) == e:
-                    self.restore(result)
+            explained = (each for each in self._explanations(e) if self._followed(each)[0] == e)
+            self.restore(next(explained, None) or Choices(e, fixed=self.fixed))
+
+    def resolve(self, e: Experiment) -> None:
+        """Take a way out of a conflict. What came with a replaced entry leaves, and dependent settings follow."""
+        with self.mutex:
+            for choices in self._explanations(e):
+                choices = replace(choices, is_followed=True)
+                is_alike = choices.made != self.choices.made and have_same_entries(choices.experiment, e)
+                if choices.experiment == e or is_alike and not self.adjusted(choices.experiment, choices)[1].problems:
+                    self.restore(choices)
                     return
-            self.restore(Choices(e, fixed=self.fixed, is_followed=is_followed))
+            self.restore(Choices(e, fixed=self.fixed, is_followed=True))
 
     def cancel(self, at: str) -> bool:
         """Forget the choice that waits at a control or field. False if there is none."""
@@ -251,8 +255,14 @@ class Settings(traitlets.HasTraits):
                 del self._held[place], self.waiting[place]
         return choices
 
-    def _explanations(self, e: Experiment) -> Iterator[list[Choice]]:
-        """Choices that may lead to an experiment: entries of the menus, then edits of fields, then of whole parts."""
+    def _explanations(self, e: Experiment) -> Iterator[Choices]:
+        """The present choices with further ones that may lead to an experiment."""
+        for new in self._differences(e):
+            if isinstance(result := self.choices.extended(new) if new else self.choices, Choices):
+                yield result
+
+    def _differences(self, e: Experiment) -> Iterator[list[Choice]]:
+        """What tells an experiment from the present one: as entries of menus, as fields, and as whole parts."""
         from ....experiments.python_code import edits
 
         if e.task != self.experiment.task:

@@ -14,7 +14,7 @@ from ...runs.run import Run
 from ...studies.failures import is_retried
 from ...studies.sweep import Grid, Read, announce
 from ...studies.sweep_tuning import Search
-from ..state.phase import AT_WORK, Phase
+from .phase import AT_WORK, Phase
 
 Job = tuple[tuple[str, ...], int]   # the names of a cell, and a seed
 
